@@ -9,6 +9,7 @@ mod directory;
 mod force_leave;
 mod getters;
 mod incoming;
+mod messages;
 mod outgoing;
 mod pending_replies;
 mod profile;
@@ -26,22 +27,16 @@ pub(crate) use clock::time_of_arrival;
 pub use clock::{Clock, SystemClock};
 
 use directory::{Directory, Newcomers};
-use incoming::{KEPT_UPDATES, LastGossip};
+use incoming::LastGossip;
 use outgoing::{Act, Outbox};
 use pending_replies::PendingReplies;
 use profile::Card;
 
 use crate::config::{AdvancedGossipConfig, Config, GossipConfig, Options, Timers};
-use crate::engine::{
-    Answer, Engine, Incoming, MemberIdx, Message, NoticeMessage, Profile as _, Source, Update,
-    first_incarnation,
-};
+use crate::engine::{Engine, MemberIdx, Profile as _, Update, first_incarnation};
 use crate::error::MetadataError;
 use crate::member::{Member, MemberId, MemberState};
-use crate::message::{Accusation, GossipMessage};
-use crate::message_ref::{MessageRef, Updates};
 use crate::time::{Time, micros};
-use crate::user_event::UserNotice;
 use crate::wire_size::metadata_len;
 
 /// Cluster membership and failure detection by gossip, for one node.
@@ -182,128 +177,6 @@ impl GossipProtocol {
         self.drive(|engine, now, out| engine.start_period(now, out))
     }
 
-    /// Handles one message from the address `from`. Answers go to that address.
-    pub fn handle_message(
-        &mut self,
-        from: SocketAddr,
-        message: GossipMessage,
-    ) -> Vec<GossipAction> {
-        collect(|act| self.handle_message_ref(from, (&message).into(), act))
-    }
-
-    /// Like [`handle_message`](Self::handle_message), with a borrowed message. Passes each action
-    /// to `act`, which must carry it out or copy it. In steady state, this does not allocate.
-    ///
-    /// For each kind, this `match` decides which call of the engine handles it. A message that does
-    /// not name its sender is attributed to the member at the address `from`.
-    pub fn handle_message_ref(
-        &mut self,
-        from: SocketAddr,
-        message: MessageRef<'_>,
-        act: &mut dyn FnMut(ActionRef<'_>),
-    ) {
-        let cards = self.engine.profiles();
-        let instant = self.clock.now();
-        let find = |name: &str| self.directory.find(cards, name);
-        match message {
-            MessageRef::Ping { seq, from: name } => {
-                let member = find(name);
-                self.handle_from_member((instant, act), from, member, Message::Ping { seq });
-            }
-            MessageRef::Ack { seq, from: name } => {
-                let member = find(name);
-                let ack = Message::Ack { seq, member, coordinate: None };
-                self.handle_from_member((instant, act), from, member, ack);
-            }
-            MessageRef::LocatedAck { seq, from: name, coordinate } => {
-                let member = find(name);
-                let ack = Message::Ack { seq, member, coordinate: Some(coordinate) };
-                self.handle_from_member((instant, act), from, member, ack);
-            }
-            MessageRef::PingReq { seq, from: name, target } => {
-                let (member, target) = (find(name), find(target));
-                let request = Message::PingReq { seq, target };
-                self.handle_from_member((instant, act), from, member, request);
-            }
-            MessageRef::Nack { seq, from: name } => {
-                let relay = find(name);
-                let nack = Message::Nack { seq, relay };
-                self.handle_from_member((instant, act), from, relay, nack);
-            }
-            MessageRef::SyncRequest { from: name } => {
-                let member = find(name);
-                self.handle_from_member((instant, act), from, member, Message::SyncRequest);
-            }
-            MessageRef::Gossip { updates }
-            | MessageRef::Sync { members: updates }
-            | MessageRef::Delta { updates, .. } => {
-                self.handle_updates((instant, act), from, (&message, updates));
-            }
-            MessageRef::Digest { digest } => {
-                let digest = incoming::digest(digest);
-                self.handle_from_address((instant, act), from, Message::Digest(digest));
-            }
-            MessageRef::Evidence { ages, accusations } => {
-                self.handle_evidence((instant, act), from, ages, accusations);
-            }
-            MessageRef::Notices { notices } => {
-                let member = self.directory.at(cards, &from);
-                self.handle_notices((instant, act), from, member, NoticeMessage::Tell(notices));
-            }
-            MessageRef::Fetch { stamps } => {
-                let member = self.directory.at(cards, &from);
-                self.handle_notices((instant, act), from, member, NoticeMessage::Fetch(stamps));
-            }
-            MessageRef::Recent { recent } => {
-                let member = self.directory.at(cards, &from);
-                self.handle_notices((instant, act), from, member, NoticeMessage::Recent(recent));
-            }
-            MessageRef::Held { from: name, above, upto, stamps } => {
-                let member = find(name);
-                let held = NoticeMessage::Held { above, upto, stamps };
-                self.handle_notices((instant, act), from, member, held);
-            }
-            MessageRef::QueryAnswer { query, from: name, to, relay, payload, declined } => {
-                let member = find(name);
-                let response = incoming::response(payload, declined);
-                let answer = Answer { query, from: member, to: find(to), relay, response };
-                self.handle_notices((instant, act), from, member, NoticeMessage::Answer(answer));
-            }
-            MessageRef::Reachability { .. } | MessageRef::Signatures { .. } => {}
-        }
-    }
-
-    /// Handles the updates in a `Gossip`, a `Sync` or a `Delta`.
-    fn handle_updates(
-        &mut self,
-        (instant, act): (Instant, Act<'_>),
-        from: SocketAddr,
-        (message, updates): (&MessageRef<'_>, Updates<'_>),
-    ) {
-        let (mut newcomers, mut received) =
-            (Newcomers::default(), std::mem::take(&mut self.received));
-        let is_view = matches!(message, MessageRef::Sync { .. });
-        let names = (self.engine.profiles(), &mut newcomers);
-        incoming::translate(&mut self.directory, names, instant, (updates, is_view), &mut received);
-        self.last_gossip.forget();
-        let message = match message {
-            MessageRef::Sync { .. } => Message::Sync(&mut received[..]),
-            MessageRef::Delta { wanted, .. } => {
-                Message::Delta { updates: &mut received[..], wanted }
-            }
-            _ => {
-                self.last_gossip.set(from, &received);
-                Message::Gossip(&mut received[..])
-            }
-        };
-        self.handle_from_address((instant, act), from, message);
-        self.directory.settle(self.engine.profiles(), &newcomers);
-        received.clear();
-        if received.capacity() <= KEPT_UPDATES {
-            self.received = received;
-        }
-    }
-
     /// Fires a named timer. Unknown, stale or malformed names do nothing.
     pub fn handle_timer(&mut self, timer_name: &str) -> Vec<GossipAction> {
         collect(|act| self.handle_timer_ref(timer_name, act))
@@ -411,66 +284,6 @@ impl GossipProtocol {
     /// they do not.
     pub fn auto_tune(&mut self) {
         self.engine.auto_tune();
-    }
-
-    /// Passes a message of `member`, which may be unknown, to the engine.
-    fn handle_from_member(
-        &mut self,
-        (instant, act): (Instant, Act<'_>),
-        address: SocketAddr,
-        member: Option<MemberIdx>,
-        message: Incoming<'_, Card>,
-    ) {
-        let source = Source { member, address };
-        self.drive_ref((instant, act), |engine, now, out| {
-            engine.handle_message(now, source, message, out);
-        });
-    }
-
-    /// Passes a message that does not name its sender to the engine.
-    fn handle_from_address(
-        &mut self,
-        (instant, act): (Instant, Act<'_>),
-        from: SocketAddr,
-        message: Incoming<'_, Card>,
-    ) {
-        let member = self.directory.at(self.engine.profiles(), &from);
-        self.handle_from_member((instant, act), from, member, message);
-    }
-
-    /// Passes a message about user events to the engine.
-    fn handle_notices(
-        &mut self,
-        (instant, act): (Instant, Act<'_>),
-        address: SocketAddr,
-        member: Option<MemberIdx>,
-        message: NoticeMessage<'_, UserNotice>,
-    ) {
-        let source = Source { member, address };
-        self.drive_ref((instant, act), |engine, now, out| {
-            engine.handle_notices(now, source, message, out);
-        });
-    }
-
-    /// Passes ages and accusers to the engine if the preceding `Gossip` came from that address.
-    fn handle_evidence(
-        &mut self,
-        (instant, act): (Instant, Act<'_>),
-        from: SocketAddr,
-        ages: &[u8],
-        accusations: &[Accusation],
-    ) {
-        if !self.last_gossip.take_from(from) {
-            return;
-        }
-        let cards = self.engine.profiles();
-        let source = Source { member: self.directory.at(cards, &from), address: from };
-        let last = std::mem::take(&mut self.last_gossip);
-        let accused = last.accused(&self.directory, cards, accusations).into_iter();
-        self.drive_ref((instant, act), |engine, now, out| {
-            engine.handle_evidence(now, source, last.ages(ages), accused, out);
-        });
-        self.last_gossip = last;
     }
 
     /// Makes one call of the engine and collects its actions.

@@ -2,24 +2,24 @@
 //!
 //! A rejection is local: this node ignores the update, and gossips nothing about it.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use swim_core::{Digest, GossipProtocol, Member, MemberId, MessageRef, MetadataRef, UpdateRef};
+use swim_core::{Digest, GossipProtocol, MemberId, MessageRef, UpdateRef};
 use swim_transport::Transport;
 use swim_wire::{Codec, Messages};
 use tokio::time::Instant;
 
-use crate::access::{Allowed, Held, Merge, Newcomer, Rules};
+use crate::access::{Allowed, Merge, Rules};
 use crate::diagnostics::counters::Meter;
 use crate::driver::Driver;
+use crate::driver::ingress::admission_questions::{call_program, has_changes, metadata, newcomer};
 use crate::driver::ingress::message_rules::{all_updates, is_forced_leave};
 use crate::driver::ingress::peer_log::PeerLog;
 use crate::driver::ingress::repeated_exchanges::{
     RejectedDifferences, count_differences, has_requests,
 };
-use crate::panics::catch;
 
 /// Log line about a member whose incarnation is rejected.
 const DISTANT_CLOCK: &str =
@@ -435,15 +435,6 @@ fn sync_requester(messages: &Messages<'_>) -> Option<SyncRequester> {
     None
 }
 
-/// Returns true if an update changes a member's address or metadata.
-fn has_changes(member: &Member, update: &UpdateRef<'_>) -> bool {
-    if update.incarnation < member.incarnation || is_forced_leave(update) {
-        return false;
-    }
-    let has_moved = update.address.is_some_and(|address| address != member.address);
-    has_moved || update.metadata.is_some_and(|metadata| !is_same(metadata, &member.metadata))
-}
-
 /// Removes each `Evidence` without a `Gossip` before it. The protocol would apply it to the
 /// `Gossip` of an earlier packet, from which updates may have been removed.
 fn remove_unrelated_evidence(messages: &mut Messages<'_>) {
@@ -452,49 +443,6 @@ fn remove_unrelated_evidence(messages: &mut Messages<'_>) {
         has_gossip |= matches!(message, MessageRef::Gossip { .. });
         has_gossip || !matches!(message, MessageRef::Evidence { .. })
     });
-}
-
-/// Returns true if metadata is equal to that of a member, except for reserved keys.
-fn is_same(metadata: MetadataRef<'_>, held: &HashMap<String, String>) -> bool {
-    let of_user = |key: &str| !Member::is_reserved(key);
-    let entries = || metadata.iter().filter(|(key, _)| of_user(key));
-    if entries().any(|(key, value)| held.get(key).is_none_or(|held| held != value)) {
-        return false;
-    }
-    // A peer can send a key twice.
-    let keys: HashSet<&str> = entries().map(|(key, _)| key).collect();
-    held.keys().filter(|key| of_user(key)).count() == keys.len()
-}
-
-/// Returns the metadata that a member has after an update.
-fn metadata(update: &UpdateRef<'_>, held: Option<&Member>) -> HashMap<String, String> {
-    match (update.metadata, held) {
-        (Some(metadata), _) => metadata.to_map(),
-        (None, Some(held)) => held.metadata.clone(),
-        (None, None) => HashMap::new(),
-    }
-}
-
-/// Returns the question to the embedding program, or `None` if the address is unknown.
-fn newcomer<'a>(
-    update: &UpdateRef<'a>,
-    held: Option<&'a Member>,
-    metadata: &'a HashMap<String, String>,
-    told_from: SocketAddr,
-) -> Option<Newcomer<'a>> {
-    let address = update.address.or(held.map(|member| member.address))?;
-    let held = held.map(|member| Held {
-        address: member.address,
-        metadata: &member.metadata,
-        state: member.state,
-    });
-    Some(Newcomer { name: update.id, address, metadata, held, told_from })
-}
-
-/// Calls a callback of the embedding program. If it panics, the member is rejected and the agent
-/// goes on.
-fn call_program(callback: impl FnOnce() -> Result<(), String>) -> Result<(), String> {
-    catch(callback).unwrap_or_else(|| Err("the admission check panicked".to_owned()))
 }
 
 impl<T: Transport, C: Codec> Driver<T, C> {
@@ -542,49 +490,16 @@ impl<T: Transport, C: Codec> Driver<T, C> {
 
 #[cfg(test)]
 mod tests {
-    use bytes::BytesMut;
-    use swim_core::{GossipMessage, MemberState, MemberUpdate};
-    use swim_wire::ProtobufCodec;
+    use swim_core::GossipMessage;
 
     use super::*;
-
-    fn gossip(metadata: HashMap<String, String>) -> GossipMessage {
-        let update = MemberUpdate {
-            id: "n1".into(),
-            state: MemberState::Alive,
-            incarnation: 3,
-            address: None,
-            metadata: Some(metadata),
-        };
-        GossipMessage::Gossip { updates: vec![update] }
-    }
-
-    #[test]
-    fn repeated_key_hides_no_removed_one() {
-        let entries = |keys: &[&str]| -> HashMap<String, String> {
-            keys.iter().map(|key| ((*key).to_owned(), "yes".to_owned())).collect()
-        };
-        let (codec, mut packet) = (ProtobufCodec::new("swim").unwrap(), BytesMut::new());
-        codec.append(&gossip(entries(&["role", "rolf"])), &mut packet);
-        // The peer sends `role` twice.
-        let at = packet.windows(4).position(|bytes| bytes == b"rolf").unwrap();
-        packet[at + 3] = b'e';
-        let mut whole = BytesMut::new();
-        codec.start(&mut whole);
-        whole.extend_from_slice(&packet);
-        let (mut copies, mut messages) = (Vec::new(), Messages::default());
-        codec.decode_ref(&whole, &mut copies, &mut messages).unwrap();
-        let update = all_updates(&messages).next().unwrap();
-        let is_same_as = |keys| is_same(update.metadata.unwrap(), &entries(keys));
-        assert!(is_same_as(&["role"]));
-        assert!(!is_same_as(&["role", "restricted"]));
-    }
 
     #[test]
     fn evidence_without_gossip_is_removed() {
         let evidence = || GossipMessage::Evidence { ages: vec![1], accusations: vec![] };
         let ping = GossipMessage::Ping { seq: 1, from: "n1".into() };
-        let all = [evidence(), ping, evidence(), gossip(HashMap::new()), evidence()];
+        let all =
+            [evidence(), ping, evidence(), GossipMessage::Gossip { updates: vec![] }, evidence()];
         let mut messages = Messages::from(&all[..]);
         remove_unrelated_evidence(&mut messages);
         let kept: Vec<_> = messages.iter().collect();

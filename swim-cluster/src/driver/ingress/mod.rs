@@ -2,6 +2,7 @@
 
 pub(crate) mod address_validation;
 pub(crate) mod admission;
+mod admission_questions;
 pub(crate) mod amplification;
 pub(crate) mod identification;
 pub(crate) mod member_hosts;
