@@ -1,11 +1,12 @@
 //! A min-max heap (Atkinson, Sack, Santoro, Strothotte 1986) whose entries can be removed by
 //! handle.
 //!
-//! Timers remove the smallest entry, or any entry by handle, for which a plain heap is enough. A
-//! full broadcast queue also drops the greatest. Neither may allocate in steady state, which rules
-//! out a `BTreeMap`. Lazy deletion would let the heap grow without bound.
+//! A broadcast queue sends its smallest entries, and drops the greatest when it is full. It must
+//! not allocate in steady state, which rules out a `BTreeMap`. Lazy deletion would let the heap
+//! grow without bound.
 
 use std::cmp::Ordering;
+use std::hint::select_unpredictable;
 
 /// Identifies an entry until it is removed. Later uses have no effect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -34,20 +35,19 @@ impl Handle {
     }
 }
 
-/// Values by key, with access to the smallest and the greatest key. Without `GREATEST`, it is a
-/// plain heap with access to the smallest one, whose changes take half of the time.
+/// Values by key, with access to the smallest and the greatest key.
 #[derive(Debug, Clone)]
-pub(crate) struct Heap<K, V, const GREATEST: bool = true> {
+pub(crate) struct Heap<K, V> {
     slots: Vec<Slot<V>>,
     /// Keys and slots in the order of the tree. On even levels, no key is greater than the keys
-    /// below it. On odd levels, no key is smaller than the keys below it; a plain heap has none.
+    /// below it. On odd levels, no key is smaller than the keys below it.
     order: Vec<(K, u32)>,
     free: Vec<u32>,
     /// Number of pushes so far.
     generation: u32,
 }
 
-impl<K: Copy + Ord, V: Copy, const GREATEST: bool> Heap<K, V, GREATEST> {
+impl<K: Copy + Ord, V: Copy> Heap<K, V> {
     pub(crate) fn new() -> Self {
         Self { slots: Vec::new(), order: Vec::new(), free: Vec::new(), generation: 0 }
     }
@@ -165,6 +165,7 @@ impl<K: Copy + Ord, V: Copy, const GREATEST: bool> Heap<K, V, GREATEST> {
         self.slots[slot as usize].place = place as u32;
     }
 
+    #[inline]
     fn swap(&mut self, a: usize, b: usize) {
         self.order.swap(a, b);
         self.note_place(a);
@@ -182,9 +183,6 @@ impl<K: Copy + Ord, V: Copy, const GREATEST: bool> Heap<K, V, GREATEST> {
         if place == 0 {
             return;
         }
-        if !GREATEST {
-            return self.rise_in_plain_heap(place);
-        }
         let parent = (place - 1) / 2;
         let first = first_on_level_of(place);
         if self.is_above(place, parent, first.reverse()) {
@@ -193,44 +191,6 @@ impl<K: Copy + Ord, V: Copy, const GREATEST: bool> Heap<K, V, GREATEST> {
         } else {
             self.rise_by_two(place, first);
         }
-    }
-
-    fn rise_in_plain_heap(&mut self, mut place: usize) {
-        let moved = self.order[place];
-        while place > 0 {
-            let parent = self.order[(place - 1) / 2];
-            if parent.0 <= moved.0 {
-                break;
-            }
-            self.put(place, parent);
-            place = (place - 1) / 2;
-        }
-        self.put(place, moved);
-    }
-
-    fn sink_in_plain_heap(&mut self, mut place: usize) {
-        let moved = self.order[place];
-        loop {
-            let (left, right) = (2 * place + 1, 2 * place + 2);
-            let Some(&(mut least)) = self.order.get(left) else { break };
-            let mut next = left;
-            if let Some(&other) = self.order.get(right)
-                && other.0 < least.0
-            {
-                (next, least) = (right, other);
-            }
-            if moved.0 <= least.0 {
-                break;
-            }
-            self.put(place, least);
-            place = next;
-        }
-        self.put(place, moved);
-    }
-
-    fn put(&mut self, place: usize, entry: (K, u32)) {
-        self.order[place] = entry;
-        self.slots[entry.1 as usize].place = place as u32;
     }
 
     /// Moves the entry at `place` up over the levels with the same order.
@@ -247,9 +207,6 @@ impl<K: Copy + Ord, V: Copy, const GREATEST: bool> Heap<K, V, GREATEST> {
 
     /// Moves the entry at `place` down to where it belongs.
     fn sink(&mut self, mut place: usize) {
-        if !GREATEST {
-            return self.sink_in_plain_heap(place);
-        }
         let first = first_on_level_of(place);
         while let Some(next) = self.first_below(place, first) {
             if !self.is_above(next, place, first) {
@@ -269,6 +226,16 @@ impl<K: Copy + Ord, V: Copy, const GREATEST: bool> Heap<K, V, GREATEST> {
 
     /// The child or grandchild that belongs highest.
     fn first_below(&self, place: usize, first: Ordering) -> Option<usize> {
+        let start = 4 * place + 3;
+        if let Some([a, b, c, d]) = self.order.get(start..start + 4) {
+            // A tournament, whose outcome no branch predictor could guess.
+            let best = |x: (K, usize), y: (K, usize)| {
+                select_unpredictable((y.0 < x.0) == first.is_lt(), y, x)
+            };
+            let left = best((a.0, start), (b.0, start + 1));
+            let right = best((c.0, start + 2), (d.0, start + 3));
+            return Some(best(left, right).1);
+        }
         // Each child belongs below its own children, so a child is a candidate only if it is a
         // leaf. The leaves are the second half of the tree.
         let leaves = (2 * place + 1).max(self.len() / 2)..(2 * place + 3).min(self.len());
@@ -283,9 +250,7 @@ impl<K: Copy + Ord, V: Copy, const GREATEST: bool> Heap<K, V, GREATEST> {
         }
         best
     }
-}
 
-impl<K: Copy + Ord, V: Copy> Heap<K, V> {
     /// The entry with the greatest key. O(1).
     pub(crate) fn greatest(&self) -> Option<(K, V)> {
         // Either the root is the only entry, or one of its children is the greatest.
@@ -308,19 +273,8 @@ mod tests {
 
     #[test]
     fn heap_behaves_like_a_sorted_list() {
-        compare_with_list::<true>(|heap, greatest| {
-            assert_eq!(heap.greatest().map(|(key, _)| key), greatest);
-        });
-        compare_with_list::<false>(|_, _| {});
-    }
-
-    type Key = (usize, u32);
-
-    fn compare_with_list<const GREATEST: bool>(
-        check_greatest: impl Fn(&Heap<Key, u32, GREATEST>, Option<Key>),
-    ) {
         let mut rng = SwimRng::new(7);
-        let mut heap = Heap::<_, _, GREATEST>::new();
+        let mut heap = Heap::new();
         let mut model: Vec<((usize, u32), Handle)> = Vec::new();
         for step in 0..20_000u32 {
             match rng.below(5) {
@@ -336,7 +290,7 @@ mod tests {
                 _ => {
                     let least = model.iter().map(|(key, _)| *key).min();
                     let greatest = model.iter().map(|m| m.0).max();
-                    check_greatest(&heap, greatest);
+                    assert_eq!(heap.greatest().map(|(key, _)| key), greatest);
                     assert_eq!(heap.pop().map(|(key, _)| key), least);
                     model.retain(|(key, _)| Some(*key) != least);
                 }
@@ -347,7 +301,7 @@ mod tests {
 
     #[test]
     fn old_handle_is_invalid_after_memory_is_freed() {
-        let mut heap: Heap<_, _> = Heap::new();
+        let mut heap = Heap::new();
         let old = heap.push(1, 'a');
         heap.pop();
         heap.give_back(2);
@@ -360,7 +314,7 @@ mod tests {
 
     #[test]
     fn mapped_keys_stay_in_order() {
-        let (mut rng, mut heap) = (SwimRng::new(3), Heap::<_, _, true>::new());
+        let (mut rng, mut heap) = (SwimRng::new(3), Heap::new());
         let mut keys: Vec<_> = (0..200).map(|_| rng.below(1_000)).collect();
         keys.iter().for_each(|&key| _ = heap.push(key, ()));
         heap.map_keys(|key| key + 7);
@@ -372,7 +326,7 @@ mod tests {
 
     #[test]
     fn old_handle_does_not_reach_reused_slot() {
-        let mut heap: Heap<_, _> = Heap::new();
+        let mut heap = Heap::new();
         let old = heap.push(1, 'a');
         heap.pop();
         let new = heap.push(2, 'b');

@@ -1,7 +1,8 @@
 //! All timers of one engine, by deadline.
 
+use std::collections::BTreeMap;
+
 use super::message::MemberIdx;
-use super::min_max_heap::{Handle, Heap};
 use crate::time::Time;
 
 /// A timer of the engine. Each variant says what happens when it fires.
@@ -43,8 +44,16 @@ pub enum Timer {
     Relay(u64),
 }
 
-/// The key of an armed timer.
-pub(crate) type TimerKey = Handle;
+/// Identifies an armed timer. Keys are ordered as their timers fire.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct TimerKey {
+    at: Time,
+    /// The number of the timer in the order of arming.
+    number: u64,
+}
+
+/// Maximum number of timers in the list of [`Deadlines`].
+const LISTED: usize = 16;
 
 /// Kinds of timers that run once per node.
 const SINGLE_KINDS: usize = 9;
@@ -77,7 +86,11 @@ impl Timer {
 /// All armed timers, ordered by deadline. Timers with equal deadlines fire in the order of arming.
 #[derive(Debug, Clone)]
 pub(crate) struct Deadlines {
-    heap: Heap<(Time, u64), Timer, false>,
+    /// Timers in descending order. A healthy node has few, and changes mostly the earliest ones. A
+    /// short list is fastest for that, and does not allocate.
+    list: Vec<(TimerKey, Timer)>,
+    /// Each timer that was the latest one of a full list.
+    overflow: BTreeMap<TimerKey, Timer>,
     armed: u64,
     /// The timers that run once per node, from arming to [`disarm`](Self::disarm).
     single: [Option<TimerKey>; SINGLE_KINDS],
@@ -85,22 +98,35 @@ pub(crate) struct Deadlines {
 
 impl Deadlines {
     pub(crate) fn new() -> Self {
-        Self { heap: Heap::new(), armed: 0, single: [None; SINGLE_KINDS] }
+        Self { list: Vec::new(), overflow: BTreeMap::new(), armed: 0, single: [None; SINGLE_KINDS] }
     }
 
     /// Arms a timer. One that runs once per node replaces its earlier deadline.
+    #[inline]
     pub(crate) fn arm(&mut self, timer: Timer, at: Time) -> TimerKey {
         self.disarm(timer);
         self.armed += 1;
-        let key = self.heap.push((at, self.armed), timer);
+        let key = TimerKey { at, number: self.armed };
+        if self.list.len() == LISTED {
+            self.make_room();
+        }
+        let earlier = self.list.iter().rev().take_while(|(other, _)| other.at <= at).count();
+        self.list.insert(self.list.len() - earlier, (key, timer));
         if let Some(kind) = timer.single_kind() {
             self.single[kind] = Some(key);
         }
         key
     }
 
+    #[cold]
+    fn make_room(&mut self) {
+        let (key, latest) = self.list.remove(0);
+        self.overflow.insert(key, latest);
+    }
+
     /// Cancels a timer that runs once per node. Returns true if the timer was armed. A timer that
     /// has just fired still counts as armed.
+    #[inline]
     pub(crate) fn disarm(&mut self, timer: Timer) -> bool {
         let Some(kind) = timer.single_kind() else { return false };
         let Some(key) = self.single[kind].take() else { return false };
@@ -115,24 +141,42 @@ impl Deadlines {
     }
 
     /// Cancels a timer. Does nothing if it is no longer armed.
+    #[inline]
     pub(crate) fn cancel(&mut self, key: TimerKey) {
-        self.heap.remove(key);
+        if let Some(place) = self.place_in_list(key) {
+            self.list.remove(place);
+        } else if !self.overflow.is_empty() {
+            self.overflow.remove(&key);
+        }
+    }
+
+    fn place_in_list(&self, key: TimerKey) -> Option<usize> {
+        self.list.iter().rposition(|(listed, _)| listed.number == key.number)
     }
 
     /// The deadline of a timer.
     #[inline]
     pub(crate) fn at(&self, key: TimerKey) -> Option<Time> {
-        self.heap.get(key).map(|((at, _), _)| at)
+        let is_armed = self.place_in_list(key).is_some() || self.overflow.contains_key(&key);
+        is_armed.then_some(key.at)
     }
 
     pub(crate) fn next(&self) -> Option<Time> {
-        self.heap.peek().map(|((at, _), _)| at)
+        self.first().map(|key| key.at)
+    }
+
+    #[inline]
+    fn first(&self) -> Option<TimerKey> {
+        let listed = self.list.last().map(|(key, _)| *key);
+        let Some((&other, _)) = self.overflow.first_key_value() else { return listed };
+        Some(listed.map_or(other, |listed| listed.min(other)))
     }
 
     /// The armed timers in no order, each with its deadline and its number in the order of arming.
     #[cfg(feature = "model")]
     pub(crate) fn entries(&self) -> impl Iterator<Item = ((Time, u64), Timer)> + '_ {
-        self.heap.entries()
+        let overflow = self.overflow.iter().map(|(key, timer)| (*key, *timer));
+        self.list.iter().copied().chain(overflow).map(|(key, timer)| ((key.at, key.number), timer))
     }
 
     /// Number of timers that were armed so far.
@@ -142,18 +186,47 @@ impl Deadlines {
 
     /// Takes the next timer that is due at `now`. Timers that were armed after the first `armed`
     /// ones must wait.
+    #[inline]
     pub(crate) fn pop_due(&mut self, now: Time, armed: u64) -> Option<Timer> {
-        let ((at, number), _) = self.heap.peek()?;
-        if at > now || number > armed {
+        let first = self.first()?;
+        if first.at > now || first.number > armed {
             return None;
         }
-        self.heap.pop().map(|(_, timer)| timer)
+        match self.list.pop_if(|(key, _)| key.number == first.number) {
+            Some((_, timer)) => Some(timer),
+            None => self.overflow.remove(&first),
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::rng::SwimRng;
+
+    #[test]
+    fn many_timers_behave_like_a_sorted_map() {
+        let (mut rng, mut deadlines) = (SwimRng::new(7), Deadlines::new());
+        let mut model = BTreeMap::new();
+        for step in 0..20_000 {
+            // The number of timers rises far above `LISTED` and falls to zero, in turns.
+            let arms_in_ten = if step / 500 % 2 == 0 { 6 } else { 3 };
+            if model.is_empty() || rng.below(10) < arms_in_ten {
+                let (at, timer) = (Time(rng.below(50) as u64), Timer::Relay(step));
+                model.insert((at, timer), deadlines.arm(timer, at));
+            } else if rng.below(2) == 0 {
+                let (&(at, timer), &key) = model.iter().nth(rng.below(model.len())).unwrap();
+                assert_eq!(deadlines.at(key), Some(at));
+                deadlines.cancel(key);
+                assert_eq!(deadlines.at(key), None);
+                model.remove(&(at, timer));
+            } else {
+                let ((at, timer), _) = model.pop_first().unwrap();
+                assert_eq!(deadlines.pop_due(at, u64::MAX), Some(timer));
+            }
+            assert_eq!(deadlines.next(), model.keys().next().map(|(at, _)| *at));
+        }
+    }
 
     #[test]
     fn timers_fire_in_order_unless_cancelled() {
