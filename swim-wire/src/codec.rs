@@ -226,6 +226,7 @@ impl ProtobufCodec {
 }
 
 impl Codec for ProtobufCodec {
+    #[inline]
     fn start(&self, packet: &mut BytesMut) {
         packet.clear();
         packet.extend_from_slice(&self.envelope);
@@ -252,11 +253,11 @@ impl Codec for ProtobufCodec {
     }
 
     fn encoded_len_ref(&self, message: MessageRef<'_>) -> usize {
-        message::len(message)
+        message::len(&message)
     }
 
     fn append_ref(&self, message: MessageRef<'_>, packet: &mut BytesMut) {
-        message::append(message, packet);
+        message::append(&message, packet);
     }
 
     fn decode_ref<'p>(

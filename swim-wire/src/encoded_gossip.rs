@@ -16,6 +16,7 @@ pub struct EncodedGossip {
 impl EncodedGossip {
     /// Appends a message to a packet. `again` is true if the last message of this kind was the same
     /// ([`ActionRef::Send`](swim_core::ActionRef::Send)).
+    #[inline]
     pub fn append(
         &mut self,
         codec: &impl Codec,

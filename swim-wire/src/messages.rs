@@ -73,6 +73,7 @@ impl<'p> Messages<'p> {
     }
 
     /// Removes all messages.
+    #[inline]
     pub fn clear(&mut self) {
         self.entries.clear();
         self.updates.clear();
@@ -160,6 +161,7 @@ impl<'p> Messages<'p> {
     }
 
     /// Returns an empty list for another packet that reuses the memory of this one.
+    #[inline]
     pub fn recycle<'q>(self) -> Messages<'q> {
         let mut empty = Messages { entries: reuse(self.entries), updates: reuse(self.updates) };
         empty.entries.shrink_to(KEPT);
@@ -172,6 +174,7 @@ impl<'p> Messages<'p> {
         self.entries.push(Entry::Owned(GossipMessage::Ack { seq, from }));
     }
 
+    #[inline]
     pub(crate) fn push(&mut self, entry: Entry<'p>) {
         self.entries.push(entry);
     }
@@ -193,6 +196,7 @@ impl<'p> Messages<'p> {
 }
 
 impl Entry<'_> {
+    #[inline]
     fn message<'a>(&'a self, updates: &'a [UpdateRef<'a>]) -> MessageRef<'a> {
         match self {
             Entry::Borrowed(message) => *message,

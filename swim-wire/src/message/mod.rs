@@ -29,7 +29,7 @@ mod signatures;
 mod sync_request;
 mod updates;
 
-use bytes::BytesMut;
+use bytes::{BufMut as _, BytesMut};
 use swim_core::{GossipMessage, MessageRef};
 
 use self::events::{broadcast, event_ids, held, query_answer, recent};
@@ -43,125 +43,115 @@ use crate::messages::{Entry, Messages, UpdatesOf};
 use crate::protobuf::writer::{Out, delimited_len, put_header};
 use crate::tally::Tally;
 
-/// The content of a message, borrowed and ready to be written.
-trait Body {
-    /// Bytes that `put` writes.
-    fn len(&self) -> usize;
-    fn put(&self, packet: &mut Out<'_>);
+/// The destination of an encoded message: a packet, or only its length.
+trait Sink {
+    /// Adds a message of the field `kind`. `put` writes its content, which has `len` bytes.
+    fn add(&mut self, kind: u32, len: usize, put: impl FnOnce(&mut Out<'_>));
 }
 
-impl Body for Probe<'_> {
-    fn len(&self) -> usize {
-        self.len()
-    }
-
-    fn put(&self, packet: &mut Out<'_>) {
-        self.put(packet);
+impl Sink for usize {
+    fn add(&mut self, kind: u32, len: usize, _: impl FnOnce(&mut Out<'_>)) {
+        *self += delimited_len(packet::MESSAGES, delimited_len(kind, len));
     }
 }
 
-/// The functions `len` and `put` of a kind of message.
-struct Parts<L, P>(L, P);
-
-fn parts<L: Fn() -> usize, P: Fn(&mut Out<'_>)>(len: L, put: P) -> Parts<L, P> {
-    Parts(len, put)
+impl Sink for BytesMut {
+    #[inline]
+    fn add(&mut self, kind: u32, len: usize, put: impl FnOnce(&mut Out<'_>)) {
+        put(&mut append_headers(kind, len, self));
+    }
 }
 
-impl<L: Fn() -> usize, P: Fn(&mut Out<'_>)> Body for Parts<L, P> {
-    fn len(&self) -> usize {
-        self.0()
-    }
-
-    fn put(&self, packet: &mut Out<'_>) {
-        self.1(packet);
-    }
+/// Appends the headers of a message, and returns the room for its `len` bytes of content.
+#[inline(always)]
+fn append_headers(kind: u32, len: usize, packet: &mut BytesMut) -> Out<'_> {
+    let (start, message_len) = (packet.len(), delimited_len(kind, len));
+    packet.put_bytes(0, delimited_len(packet::MESSAGES, message_len));
+    let mut out = &mut packet[start..];
+    put_header(packet::MESSAGES, message_len, &mut out);
+    put_header(kind, len, &mut out);
+    out
 }
 
 /// Returns the bytes of a message in a packet.
-pub(crate) fn len(message: MessageRef<'_>) -> usize {
-    with_body(message, |kind, body| message_len(kind, body.len()))
+pub(crate) fn len(message: &MessageRef<'_>) -> usize {
+    let mut len = 0;
+    encode(message, &mut len);
+    len
 }
 
 /// Appends a message to a packet.
-pub(crate) fn append(message: MessageRef<'_>, packet: &mut BytesMut) {
-    with_body(message, |kind, body| {
-        let (start, body_len) = (packet.len(), body.len());
-        packet.resize(start + message_len(kind, body_len), 0);
-        let packet = &mut &mut packet[start..];
-        put_header(packet::MESSAGES, delimited_len(kind, body_len), packet);
-        put_header(kind, body_len, packet);
-        body.put(packet);
-    });
+pub(crate) fn append(message: &MessageRef<'_>, packet: &mut BytesMut) {
+    encode(message, packet);
 }
 
-fn message_len(kind: u32, body_len: usize) -> usize {
-    delimited_len(packet::MESSAGES, delimited_len(kind, body_len))
-}
-
-/// Passes the field number of a message's kind and its content to `call`.
-fn with_body<R>(message: MessageRef<'_>, call: impl FnOnce(u32, &dyn Body) -> R) -> R {
-    match message {
-        MessageRef::Ping { seq, from } => call(field::PING, &Probe::new(seq, from)),
-        MessageRef::Ack { seq, from } => call(field::ACK, &Probe::new(seq, from)),
+fn encode(message: &MessageRef<'_>, sink: &mut impl Sink) {
+    match *message {
+        MessageRef::Ping { seq, from } => encode_probe(field::PING, &Probe::new(seq, from), sink),
+        MessageRef::Ack { seq, from } => encode_probe(field::ACK, &Probe::new(seq, from), sink),
         MessageRef::LocatedAck { seq, from, coordinate } => {
-            call(field::ACK, &Probe { coordinate: Some(coordinate), ..Probe::new(seq, from) })
+            let ack = Probe { coordinate: Some(coordinate), ..Probe::new(seq, from) };
+            encode_probe(field::ACK, &ack, sink);
         }
         MessageRef::PingReq { seq, from, target } => {
-            call(field::PING_REQ, &Probe { target: target.as_bytes(), ..Probe::new(seq, from) })
+            let request = Probe { target: target.as_bytes(), ..Probe::new(seq, from) };
+            encode_probe(field::PING_REQ, &request, sink);
         }
-        MessageRef::Nack { seq, from } => call(field::NACK, &Probe::new(seq, from)),
+        MessageRef::Nack { seq, from } => encode_probe(field::NACK, &Probe::new(seq, from), sink),
         MessageRef::Gossip { updates } => {
             let updates = UpdatesEncoder::new(updates);
-            call(field::GOSSIP, &parts(|| updates.len(), |out| updates.put(out)))
+            sink.add(field::GOSSIP, updates.len(), |out| updates.put(out));
         }
         MessageRef::Sync { members } => {
             let members = UpdatesEncoder::new(members);
-            call(field::SYNC, &parts(|| members.len(), |out| members.put(out)))
+            sink.add(field::SYNC, members.len(), |out| members.put(out));
         }
         MessageRef::SyncRequest { from } => {
-            let body = parts(|| sync_request::len(from), |out| sync_request::put(from, out));
-            call(field::SYNC_REQUEST, &body)
+            let len = sync_request::len(from);
+            sink.add(field::SYNC_REQUEST, len, |out| sync_request::put(from, out));
         }
         MessageRef::Evidence { ages, accusations } => {
-            let len = || evidence::len(ages, accusations);
-            call(field::EVIDENCE, &parts(len, |out| evidence::put(ages, accusations, out)))
+            let len = evidence::len(ages, accusations);
+            sink.add(field::EVIDENCE, len, |out| evidence::put(ages, accusations, out));
         }
         MessageRef::Digest { digest } => {
-            call(field::DIGEST, &parts(|| digest::len(digest), |out| digest::put(digest, out)))
+            sink.add(field::DIGEST, digest::len(digest), |out| digest::put(digest, out));
         }
         MessageRef::Delta { updates, wanted } => {
             let updates = UpdatesEncoder::new(updates);
-            let len = || delta::len(&updates, wanted);
-            call(field::DELTA, &parts(len, |out| delta::put(&updates, wanted, out)))
+            let len = delta::len(&updates, wanted);
+            sink.add(field::DELTA, len, |out| delta::put(&updates, wanted, out));
         }
         MessageRef::Notices { notices } => {
-            let body = parts(|| broadcast::len(notices), |out| broadcast::put(notices, out));
-            call(field::NOTICES, &body)
+            sink.add(field::NOTICES, broadcast::len(notices), |out| broadcast::put(notices, out));
         }
         MessageRef::Fetch { stamps } => {
-            let body = parts(|| event_ids::len(stamps), |out| event_ids::put(stamps, out));
-            call(field::FETCH, &body)
+            sink.add(field::FETCH, event_ids::len(stamps), |out| event_ids::put(stamps, out));
         }
         MessageRef::Recent { recent } => {
-            call(field::RECENT, &parts(|| recent::len(&recent), |out| recent::put(&recent, out)))
+            sink.add(field::RECENT, recent::len(&recent), |out| recent::put(&recent, out));
         }
         MessageRef::Held { from, above, upto, stamps } => {
             let held = held::Held { from, above, upto, stamps };
-            call(field::HELD, &parts(|| held.len(), |out| held.put(out)))
+            sink.add(field::HELD, held.len(), |out| held.put(out));
         }
         MessageRef::QueryAnswer { query, from, to, relay, payload, declined } => {
             let answer = query_answer::Answer { query, from, to, relay, payload, declined };
-            call(field::QUERY_ANSWER, &parts(|| answer.len(), |out| answer.put(out)))
+            sink.add(field::QUERY_ANSWER, answer.len(), |out| answer.put(out));
         }
         MessageRef::Reachability { node, address, incarnation, answer } => {
             let question = reachability::Question { node, address, incarnation, answer };
-            call(field::REACHABILITY, &parts(|| question.len(), |out| question.put(out)))
+            sink.add(field::REACHABILITY, question.len(), |out| question.put(out));
         }
-        MessageRef::Signatures { signatures: all } => call(
-            field::SIGNATURES,
-            &parts(|| signatures::len(all), |out| signatures::put(all, out)),
-        ),
+        MessageRef::Signatures { signatures: all } => {
+            sink.add(field::SIGNATURES, signatures::len(all), |out| signatures::put(all, out));
+        }
     }
+}
+
+#[inline]
+fn encode_probe(kind: u32, probe: &Probe<'_>, sink: &mut impl Sink) {
+    sink.add(kind, probe.len(), |out| probe.put(out));
 }
 
 /// Decodes one message and adds it to `messages`. A message of an unknown kind is only counted.
@@ -176,7 +166,8 @@ pub(crate) fn decode<'p>(
     let body = field.bytes("kind")?;
     let entry = match kind {
         Kind::Ping | Kind::Ack | Kind::PingReq | Kind::Nack => {
-            Entry::Borrowed(decode_probe(kind, body, tally)?)
+            messages.push(Entry::Borrowed(decode_probe(kind, body, tally)?));
+            return Ok(());
         }
         Kind::Gossip => {
             Entry::Updates(UpdatesOf::Gossip, updates::decode(body, tally, messages.updates())?)

@@ -13,6 +13,7 @@ use crate::tally::Tally;
 /// # Errors
 /// [`DecodeError::Repeated`] if several are set. Protobuf would use the last one, but a valid
 /// sender never writes two.
+#[inline]
 pub(crate) fn one_of<'a, K>(
     name: &'static str,
     kind_of: impl Fn(u32) -> Option<K>,

@@ -71,9 +71,22 @@ impl<'a> Fields<'a> {
         Ok(None)
     }
 
-    /// Returns `None` for invalid protobuf.
-    #[inline]
+    /// Returns `None` for invalid protobuf. Most fields are short strings or messages.
+    #[inline(always)]
     fn read(&mut self) -> Option<Field<'a>> {
+        match *self.rest {
+            [key @ 8..0x80, len @ 0..0x80, ref rest @ ..]
+                if key & 7 == WireType::LengthDelimited as u8 =>
+            {
+                let (bytes, rest) = rest.split_at_checked(len.into())?;
+                self.rest = rest;
+                Some(Field { number: u32::from(key >> 3), value: Value::Bytes(bytes) })
+            }
+            _ => self.read_any(),
+        }
+    }
+
+    fn read_any(&mut self) -> Option<Field<'a>> {
         let (number, wire_type) = key(&mut self.rest)?;
         let value = match wire_type {
             WireType::Varint => Value::Varint(varint(&mut self.rest)?),
@@ -106,7 +119,7 @@ impl<'a> Fields<'a> {
 impl<'a> Iterator for Fields<'a> {
     type Item = Result<Field<'a>, DecodeError>;
 
-    #[inline]
+    #[inline(always)]
     fn next(&mut self) -> Option<Self::Item> {
         if self.rest.is_empty() {
             return None;
@@ -121,33 +134,34 @@ impl<'a> Iterator for Fields<'a> {
     }
 }
 
-/// Passes the texts at the start of a message to `add`, as long as they have this field number and
-/// fewer than 128 bytes. Returns the rest of the message.
+/// Returns the texts at the start of a message, as long as they have this field number and 1 to
+/// 127 bytes. Also returns the rest of the message.
 ///
 /// Their headers are ASCII characters, so all of them are checked as one text. That is several
 /// times faster than to read field by field.
-pub(crate) fn leading_texts<'a, E>(
+pub(crate) fn leading_texts(
     number: u32,
-    message: &'a [u8],
-    mut add: impl FnMut(&'a str) -> Result<(), E>,
-) -> Result<&'a [u8], E> {
+    message: &[u8],
+) -> (impl ExactSizeIterator<Item = &str>, &[u8]) {
     let key = (number << 3 | WireType::LengthDelimited as u32) as u8;
-    let end_of = |at: usize| match message.get(at..) {
-        Some([found, len @ 0..0x80, ..]) if *found == key => Some(at + 2 + usize::from(*len)),
-        _ => None,
+    let (mut count, mut rest) = (0, message);
+    while let [found @ 0..0x80, len @ 1..0x80, ref tail @ ..] = *rest
+        && found == key
+        && let Some(tail) = tail.get(usize::from(len)..)
+    {
+        (count, rest) = (count + 1, tail);
+    }
+    let (mut fields, count, rest) = match str::from_utf8(&message[..message.len() - rest.len()]) {
+        Ok(fields) => (fields, count, rest),
+        Err(_) => ("", 0_usize, message),
     };
-    let mut end = 0;
-    while let Some(next) = end_of(end).filter(|next| *next <= message.len()) {
-        end = next;
-    }
-    let Ok(texts) = str::from_utf8(&message[..end]) else { return Ok(message) };
-    let mut at = 0;
-    while let Some(next) = end_of(at).filter(|next| *next <= end) {
-        let Some(text) = texts.get(at + 2..next) else { break };
-        add(text)?;
-        at = next;
-    }
-    Ok(&message[at..])
+    let texts = (0..count).map(move |_| {
+        // No character is split, because ASCII headers surround each text.
+        let (text, others) = fields[2..].split_at(fields.as_bytes()[1].into());
+        fields = others;
+        text
+    });
+    (texts, rest)
 }
 
 /// One field of a message.

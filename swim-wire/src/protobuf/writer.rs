@@ -12,7 +12,7 @@ pub(crate) type Out<'a> = &'a mut [u8];
 /// Bytes of a string, column or message of `len` bytes, with its header.
 #[inline]
 pub(crate) fn delimited_len(field: u32, len: usize) -> usize {
-    key_len(field) + encoded_len_varint(len as u64) + len
+    number_len(u64::from(field << 3)) + number_len(len as u64) + len
 }
 
 /// As [`delimited_len`], for a field that is omitted if it is empty.
@@ -33,15 +33,21 @@ fn put_key(field: u32, wire_type: WireType, packet: &mut Out<'_>) {
     put_number(u64::from(field << 3 | wire_type as u32), packet);
 }
 
-/// Writes a varint without a key. The short path for one byte makes encoding a `Gossip` a tenth
-/// faster.
+/// Writes a varint without a key. Unlike prost's function, this one is inlined, so `out` stays in
+/// registers.
 #[inline]
-pub(crate) fn put_number(value: u64, out: &mut Out<'_>) {
-    if value < 0x80 {
-        out.put_u8(value as u8);
-    } else {
-        prost::encoding::encode_varint(value, out);
+pub(crate) fn put_number(mut value: u64, out: &mut Out<'_>) {
+    while value >= 0x80 {
+        out.put_u8(value as u8 | 0x80);
+        value >>= 7;
     }
+    out.put_u8(value as u8);
+}
+
+/// Bytes of a varint without a key.
+#[inline]
+fn number_len(value: u64) -> usize {
+    if value < 0x80 { 1 } else { encoded_len_varint(value) }
 }
 
 /// Writes a string or bytes, unless it is empty.

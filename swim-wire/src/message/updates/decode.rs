@@ -1,7 +1,7 @@
 //! Decodes columns to records. A first pass reads the names and finds the other columns, a second
 //! one reads these.
 
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::ops::Range;
 
 use swim_core::{MemberState, MetadataRef, UpdateRef};
@@ -63,16 +63,13 @@ impl<'p> Columns<'p> {
         list: &mut Vec<UpdateRef<'p>>,
     ) -> Result<Self, DecodeError> {
         let first = list.len();
-        let mut add = |name, tally: &mut Tally<'_>| {
-            tally.take_updates(1)?;
-            let (state, incarnation) = (MemberState::Alive, 0);
-            list.push(UpdateRef { id: name, state, incarnation, address: None, metadata: None });
-            Ok(())
-        };
-        let rest = leading_texts(field::NAME, body, |name| {
+        let (names, rest) = leading_texts(field::NAME, body);
+        tally.take_updates(names.len())?;
+        list.reserve(names.len());
+        for name in names {
             tally.check_name("name", name.len())?;
-            add(name, tally)
-        })?;
+            list.push(named(name));
+        }
         let (mut status, mut epoch) = (Column::default(), Column::default());
         let mut addresses: &[u8] = &[];
         let (mut metadata, mut metadata_entries) = (Fields::of("updates", &[]), 0);
@@ -81,7 +78,10 @@ impl<'p> Columns<'p> {
             let here = fields.clone();
             let Some(field) = fields.next().transpose()? else { break };
             match field.number {
-                field::NAME => add(tally.name_text("name", field.bytes("name")?)?, tally)?,
+                field::NAME => {
+                    tally.take_updates(1)?;
+                    list.push(named(tally.name_text("name", field.bytes("name")?)?));
+                }
                 field::STATUS => status.add("status", Number::Varint, &field)?,
                 field::ADDRESSES => addresses = field.bytes("addresses")?,
                 field::EPOCH => epoch.add("epoch", Number::Varint, &field)?,
@@ -114,6 +114,11 @@ impl<'p> Columns<'p> {
     }
 }
 
+/// Returns a record whose other columns are still to be read.
+fn named(id: &str) -> UpdateRef<'_> {
+    UpdateRef { id, state: MemberState::Alive, incarnation: 0, address: None, metadata: None }
+}
+
 /// A cursor in each column.
 struct Rows<'c, 'p> {
     status: Varints<'c>,
@@ -139,7 +144,7 @@ impl<'p> Rows<'_, 'p> {
         let invalid = || DecodeError::Status { status: bits, entry };
         let status = Status::from_bits(bits).ok_or_else(invalid)?;
         update.state = status.state;
-        update.address = self.addresses.next(&status, invalid)?;
+        self.addresses.read_next(&status, invalid, &mut update.address)?;
         let epoch = i64::from(self.epoch_before).checked_add(difference);
         let Some(epoch) = epoch.and_then(|epoch| u32::try_from(epoch).ok()) else {
             return Err(DecodeError::Epoch { difference, entry });
@@ -189,26 +194,37 @@ struct Addresses<'p> {
 }
 
 impl Addresses<'_> {
-    /// Returns the address that `status` announces. Returns the error `invalid` if `status` repeats
-    /// the previous port, but no address precedes it.
-    fn next(
+    /// Reads the address that `status` announces, if any. Writing it in place is much faster than
+    /// returning it.
+    fn read_next(
         &mut self,
         status: &Status,
         invalid: impl Fn() -> DecodeError,
-    ) -> Result<Option<SocketAddr>, DecodeError> {
-        let mut address = match status.family {
-            Family::None => return Ok(None),
-            Family::V4 => SocketAddr::from((Ipv4Addr::from(self.take::<4>()?), 0)),
-            Family::V6 => SocketAddr::from((Ipv6Addr::from(self.take::<16>()?), 0)),
-        };
+        address: &mut Option<SocketAddr>,
+    ) -> Result<(), DecodeError> {
+        match status.family {
+            Family::None => {}
+            Family::V4 => *address = Some((self.take::<4>()?, self.port(status, invalid)?).into()),
+            Family::V6 => *address = Some((self.take::<16>()?, self.port(status, invalid)?).into()),
+        }
+        Ok(())
+    }
+
+    /// Returns the error `invalid` if `status` repeats the previous port, but no address precedes
+    /// it.
+    #[inline]
+    fn port(
+        &mut self,
+        status: &Status,
+        invalid: impl Fn() -> DecodeError,
+    ) -> Result<u16, DecodeError> {
         let port = match self.port_before {
             Some(port) if status.same_port => port,
             None if status.same_port => return Err(invalid()),
             _ => u16::from_be_bytes(self.take()?),
         };
         self.port_before = Some(port);
-        address.set_port(port);
-        Ok(Some(address))
+        Ok(port)
     }
 
     fn take<const N: usize>(&mut self) -> Result<[u8; N], DecodeError> {

@@ -29,7 +29,7 @@ struct Rows {
 }
 
 impl Rows {
-    #[inline]
+    #[inline(always)]
     fn next(&mut self, update: &UpdateRef<'_>) -> Row {
         let (epoch, counter) = split(update.incarnation);
         let (family, port) = match &update.address {
@@ -139,6 +139,7 @@ impl<'a> UpdatesEncoder<'a> {
 
 /// Writes the header of a column, unless it is empty. Returns the part of the packet for its
 /// content.
+#[inline]
 fn take_column<'a>(number: u32, len: usize, packet: &mut Out<'a>) -> Out<'a> {
     if len > 0 {
         put_header(number, len, packet);
@@ -146,6 +147,7 @@ fn take_column<'a>(number: u32, len: usize, packet: &mut Out<'a>) -> Out<'a> {
     take(len, packet)
 }
 
+#[inline]
 fn take<'a>(len: usize, packet: &mut Out<'a>) -> Out<'a> {
     packet.split_off_mut(..len).expect("the columns were measured")
 }
