@@ -53,9 +53,9 @@ struct Outbox {
 }
 
 impl Outbox {
-    fn act(&mut self, action: ActionRef<'_>) {
-        match action {
-            ActionRef::Send { to, message, by_stream, again, .. } => {
+    fn act(&mut self, action: &ActionRef<'_>) {
+        match *action {
+            ActionRef::Send { ref to, ref message, by_stream, again, .. } => {
                 if by_stream {
                     self.flush();
                 }
@@ -64,30 +64,30 @@ impl Outbox {
                     self.flush();
                 }
             }
-            other => _ = std::hint::black_box(&other),
+            _ => _ = std::hint::black_box(action),
         }
     }
 
-    fn pack(&mut self, to: SocketAddr, message: MessageRef<'_>, again: bool) {
-        match message {
-            MessageRef::Ping { seq, .. } => self.requests.pinged = Some((to, seq)),
-            MessageRef::PingReq { seq, .. } => self.requests.relays.push((to, seq)),
+    fn pack(&mut self, to: &SocketAddr, message: &MessageRef<'_>, again: bool) {
+        match *message {
+            MessageRef::Ping { seq, .. } => self.requests.pinged = Some((*to, seq)),
+            MessageRef::PingReq { seq, .. } => self.requests.relays.push((*to, seq)),
             _ => {}
         }
-        if self.to != Some(to) {
+        if self.to.as_ref() != Some(to) {
             self.flush();
             self.codec.start(&mut self.packet);
-            self.to = Some(to);
+            self.to = Some(*to);
         }
         let before = self.packet.len();
-        self.encoded.append(&self.codec, message, again, &mut self.packet);
+        self.encoded.append(&self.codec, *message, again, &mut self.packet);
         if self.packet.len() > BUDGET {
             // The message goes into the next datagram.
             let message = self.packet.split_off(before);
             self.flush();
             self.codec.start(&mut self.packet);
             self.packet.extend_from_slice(&message);
-            self.to = Some(to);
+            self.to = Some(*to);
         }
     }
 
@@ -162,7 +162,7 @@ impl Swim {
     fn act(&mut self, actions: &[GossipAction]) {
         for action in actions {
             if let GossipAction::Send { to, message } = action {
-                self.outbox.pack(*to, message.into(), false);
+                self.outbox.pack(to, &message.into(), false);
             }
         }
         self.outbox.flush();
@@ -182,7 +182,7 @@ impl Swim {
         self.clock.advance_to(due);
         self.wake_ups += 1;
         let Self { protocol, outbox, .. } = self;
-        protocol.handle_timeout_ref(due, &mut |action| outbox.act(action));
+        protocol.handle_timeout_ref(due, &mut |action| outbox.act(&action));
         outbox.flush();
         true
     }
@@ -241,7 +241,7 @@ impl Node for Swim {
         // The agent also checks whether the address is a member's.
         std::hint::black_box(protocol.member_at(&from));
         for message in messages.iter() {
-            protocol.handle_message_ref(from, message, &mut |action| outbox.act(action));
+            protocol.handle_message_ref(from, message, &mut |action| outbox.act(&action));
         }
         outbox.flush();
         self.messages = messages.recycle();
@@ -289,7 +289,7 @@ impl Node for Swim {
 
     fn gossip(&mut self) {
         let Self { protocol, outbox, .. } = self;
-        protocol.handle_timer_ref("gossip", &mut |action| outbox.act(action));
+        protocol.handle_timer_ref("gossip", &mut |action| outbox.act(&action));
         outbox.flush();
     }
 

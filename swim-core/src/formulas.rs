@@ -37,8 +37,11 @@ pub(crate) fn suspicion_timeout(
     if possible == 0 || confirmed == 0 {
         return max;
     }
-    let share = f64::from(confirmed.min(possible) + 1).ln() / f64::from(possible + 1).ln();
-    max - (max - min).mul_f64(share.clamp(0.0, 1.0))
+    if confirmed >= possible {
+        return min;
+    }
+    let share = f64::from(confirmed + 1).ln() / f64::from(possible + 1).ln();
+    max - (max - min).mul_f64(share)
 }
 
 /// Returns how long a node waits for another node to act first, as a share of the longest wait.
@@ -63,12 +66,13 @@ pub(crate) fn retransmit_limit(multiplier: u32, n: usize) -> u32 {
 /// Returns when a relay without an answer sends a nack: after 80 % of the time that the origin of
 /// the request waits (Lifeguard, section 4.1).
 pub(crate) fn nack_delay(indirect_timeout: Duration) -> Duration {
-    indirect_timeout.mul_f64(0.8)
+    indirect_timeout * 4 / 5
 }
 
 /// Scales a duration by the local health. A node that misses answers suspects others more slowly.
+#[inline]
 pub(crate) fn scaled(duration: Duration, local_health: u8) -> Duration {
-    duration * (u32::from(local_health) + 1)
+    if local_health == 0 { duration } else { duration * (u32::from(local_health) + 1) }
 }
 
 #[expect(clippy::cast_precision_loss, reason = "member counts are far below 2^52")]

@@ -257,14 +257,18 @@ impl<'a> Updates<'a> {
         })
     }
 
-    /// Calls `f` for each update. This is faster than [`iter`](Self::iter) for small functions.
+    /// Calls `f` for each update. Unlike [`iter`](Self::iter), this does not copy them.
     #[inline]
     pub fn for_each(self, mut f: impl FnMut(&UpdateRef<'a>)) {
-        match self.0 {
-            List::Borrowed(updates) => updates.iter().for_each(f),
-            List::Updates(updates) => updates.iter().for_each(|update| f(&update.into())),
-            List::Members(members) => members.iter().for_each(|member| f(&member.into())),
-            List::Other(updates) => (0..updates.count()).for_each(|index| f(&updates.at(index))),
+        for index in 0..self.len() {
+            // One call of `f`, so that it is inlined.
+            let update = match self.0 {
+                List::Borrowed(updates) => &updates[index],
+                List::Updates(updates) => &UpdateRef::from(&updates[index]),
+                List::Members(members) => &UpdateRef::from(&members[index]),
+                List::Other(updates) => &updates.at(index),
+            };
+            f(update);
         }
     }
 
@@ -402,7 +406,9 @@ impl<'a> MetadataRef<'a> {
         match self.0 {
             Entries::Map(metadata) => metadata.is_empty(),
             Entries::One(..) => false,
-            Entries::Encoded(entries, _) => entries.is_empty() || self.iter().next().is_none(),
+            Entries::Encoded(mut entries, next) => {
+                entries.is_empty() || next(&mut entries).is_none()
+            }
         }
     }
 
@@ -418,7 +424,6 @@ impl<'a> MetadataRef<'a> {
     pub fn to_map(self) -> HashMap<String, String> {
         match self.0 {
             Entries::Map(metadata) => metadata.clone(),
-            _ if self.is_empty() => HashMap::new(),
             _ => self.iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect(),
         }
     }

@@ -15,18 +15,21 @@ impl Time {
     pub const ZERO: Self = Self(0);
 
     /// Returns the time from `earlier` to this one; zero if `earlier` is later.
+    #[inline]
     pub fn since(self, earlier: Self) -> Duration {
         Duration::from_micros(self.0.saturating_sub(earlier.0))
     }
 }
 
 /// Returns the whole microseconds of a duration, at most `u64::MAX`.
+#[inline]
 pub(crate) fn micros(duration: Duration) -> u64 {
-    u64::try_from(duration.as_micros()).unwrap_or(u64::MAX)
+    duration.as_secs().saturating_mul(1_000_000).saturating_add(duration.subsec_micros().into())
 }
 
 impl Add<Duration> for Time {
     type Output = Self;
+    #[inline]
     fn add(self, delay: Duration) -> Self {
         Self(self.0.saturating_add(micros(delay)))
     }

@@ -67,7 +67,7 @@ impl Accusers {
 
     /// Returns true if `member` is an accuser.
     pub fn contains(&self, member: MemberIdx) -> bool {
-        self.iter().any(|(held, _)| held == member)
+        self.members[..self.len()].contains(&member.0)
     }
 
     /// The accusers in the order in which they were added, each with its local health.

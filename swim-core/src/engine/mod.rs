@@ -244,9 +244,14 @@ impl<P: Profile> Engine<P> {
 
     /// Arms the periodic timers at the first call of any kind.
     fn start<O: Output<P>>(&mut self, now: Time, out: &mut O) {
-        if std::mem::replace(&mut self.started, true) {
-            return;
+        if !self.started {
+            self.arm_periodic_timers(now, out);
         }
+    }
+
+    #[cold]
+    fn arm_periodic_timers<O: Output<P>>(&mut self, now: Time, out: &mut O) {
+        self.started = true;
         if self.config.timers == Timers::Owned {
             let delay = self.config.probe_interval.mul_f64(self.rng.unit());
             self.arm(Timer::Period, now, delay, out);
@@ -266,6 +271,7 @@ impl<P: Profile> Engine<P> {
         self.deadlines.arm(timer, at)
     }
 
+    #[inline(always)]
     fn transmit<O: Output<P>>(&mut self, to: Dest<P::Address>, message: Outgoing<'_>, out: &mut O) {
         self.stats.messages_sent += 1;
         out.send(&self.table.profiles, to, message);

@@ -133,18 +133,18 @@ impl Directory {
     }
 
     /// Updates the index of addresses after a profile was added or changed.
-    pub(super) fn moved(&mut self, cards: &[Card], member: MemberIdx, from: Option<SocketAddr>) {
-        let Some(address) = card(cards, member.0).map(|member| member.address) else { return };
+    pub(super) fn moved(&mut self, cards: &[Card], member: MemberIdx, from: Option<&SocketAddr>) {
+        let Some(address) = card(cards, member.0).map(|member| &member.address) else { return };
         if from == Some(address) {
             return;
         }
         if let Some(from) = from {
-            self.leave_address(member, &from);
+            self.leave_address(member, from);
         }
         let Self { by_address, hasher, .. } = self;
         let rehash =
             |&at: &u32| card(cards, at).map_or(0, |member| hash_address(hasher, &member.address));
-        by_address.insert_unique(hash_address(hasher, &address), member.0, rehash);
+        by_address.insert_unique(hash_address(hasher, address), member.0, rehash);
     }
 
     fn leave_address(&mut self, member: MemberIdx, address: &SocketAddr) {

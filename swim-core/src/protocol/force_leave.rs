@@ -24,6 +24,7 @@ pub(super) fn mark<'a>(cards: &'a [Card], rumor: &Rumor) -> Option<MetadataRef<'
 
 /// Adds a forced leave from the metadata of an update to its rumor. Returns false if the update is
 /// no forced leave.
+#[inline]
 pub(super) fn read(
     directory: &Directory,
     (cards, newcomers): (&[Card], &Newcomers<'_>),

@@ -1,6 +1,7 @@
 //! Incoming messages: replaces the names in them by the engine's indices.
 
 use std::collections::HashMap;
+use std::iter;
 use std::net::SocketAddr;
 use std::time::Instant;
 
@@ -36,7 +37,7 @@ pub(super) fn translate<'a>(
     }
     // After a changed profile, `cards` may differ from what the engine compares later updates with.
     let mut has_changes = false;
-    for update in updates.iter() {
+    updates.for_each(|update| {
         let at = directory.intern(cards, newcomers, update.id);
         let held = cards.get(at.0 as usize).and_then(Card::member);
         let mut rumor = Rumor {
@@ -48,23 +49,23 @@ pub(super) fn translate<'a>(
             accusers: Accusers::default(),
             removal: Removal::No,
         };
-        let mut profile = None;
         let can_be_forced = is_view || update.address.is_none();
-        if can_be_forced && force_leave::read(directory, (cards, newcomers), &update, &mut rumor) {
-            translated.push(Update { rumor, profile });
-            continue;
+        if can_be_forced && force_leave::read(directory, (cards, newcomers), update, &mut rumor) {
+            return translated.push(Update { rumor, profile: None });
         }
         rumor.with_profile = match held {
             Some(_) => update.address.is_some() || update.metadata.is_some(),
             None => update.address.is_some(),
         };
-        let is_new = has_changes || held.is_none_or(|held| !is_profile(held, &update));
-        if rumor.with_profile && is_new {
-            profile = card(held, now, update);
-            has_changes = true;
-        }
-        translated.push(Update { rumor, profile });
-    }
+        let is_new = has_changes || held.is_none_or(|held| !is_profile(held, update));
+        let is_copied = rumor.with_profile && is_new;
+        has_changes |= is_copied;
+        // Unlike `push`, this builds the large value in place.
+        translated.extend(iter::once_with(|| Update {
+            rumor,
+            profile: if is_copied { card(held, now, update) } else { None },
+        }));
+    });
 }
 
 /// Returns true if an update surely has the known profile of its member.
@@ -75,15 +76,17 @@ fn is_profile(held: &Member, update: &UpdateRef<'_>) -> bool {
 
 /// Copies the profile in an update, completed by the one in this node's table. `None` if the
 /// address of its member remains unknown.
-fn card(held: Option<&Member>, now: Instant, update: UpdateRef<'_>) -> Option<Card> {
+#[inline(always)]
+fn card(held: Option<&Member>, now: Instant, update: &UpdateRef<'_>) -> Option<Card> {
+    let address = update.address.as_ref().or(held.map(|member| &member.address))?;
     let metadata = match (update.metadata, held) {
-        (Some(metadata), _) => metadata.to_map(),
+        (Some(metadata), _) if !metadata.is_empty() => metadata.to_map(),
         (None, Some(held)) => held.metadata.clone(),
-        (None, None) => HashMap::new(),
+        _ => HashMap::new(),
     };
     Some(Card(Some(Member {
         id: MemberId::from(update.id),
-        address: update.address.or(held.map(|member| member.address))?,
+        address: *address,
         state: update.state,
         incarnation: update.incarnation,
         metadata,

@@ -7,11 +7,11 @@ use super::action::{EventKind, GossipAction};
 use super::action_ref::{ActionRef, MemberEventRef, ProbeReportRef};
 use super::directory::Directory;
 use super::force_leave;
-use super::profile::{Card, name};
+use super::profile::{Card, NOWHERE, name};
 use super::timer_name;
 use crate::engine::{
     Answer, Change, Dest, DigestRef, FailedProbe, MemberIdx, Message, NoticeMessage, Outgoing,
-    Output, Profile, Response, Rumor, Timer,
+    Output, Removal, Response, Rumor, Timer,
 };
 use crate::event_envelope::{Notice, Said, Stamp};
 use crate::member::{MemberId, MemberState};
@@ -44,36 +44,36 @@ const LEAST_DELAY: Duration = Duration::from_millis(1);
 
 /// Where a message goes; see [`ActionRef::Send`].
 #[derive(Clone, Copy)]
-struct Route {
-    to: SocketAddr,
+struct Route<'a> {
+    /// A reference, because each copy of an address stalls the processor.
+    to: &'a SocketAddr,
     to_live: bool,
     by_stream: bool,
     again: bool,
 }
 
-impl Route {
-    fn new(cards: &[Card], to: Dest<SocketAddr>) -> Self {
+impl<'a> Route<'a> {
+    fn new(cards: &'a [Card], to: &'a Dest<SocketAddr>) -> Self {
         let (to, to_live) = match to {
             Dest::Address(address) => (address, false),
-            Dest::Member(at) => {
-                let card = &cards[at.0 as usize];
-                let is_live = card.member().is_some_and(|member| member.state.is_live());
-                (card.address(at), is_live)
-            }
+            Dest::Member(at) => match cards[at.0 as usize].member() {
+                Some(member) => (&member.address, member.state.is_live()),
+                None => (&NOWHERE, false),
+            },
         };
         Self { to, to_live, by_stream: false, again: false }
     }
 }
 
 impl Outbox<'_> {
-    fn act_send(&mut self, route: Route, message: MessageRef<'_>) {
+    fn act_send(&mut self, route: Route<'_>, message: MessageRef<'_>) {
         let Route { to, to_live, by_stream, again } = route;
-        (self.act)(ActionRef::Send { to, message, by_stream, to_live, again });
+        (self.act)(ActionRef::Send { to: *to, message, by_stream, to_live, again });
     }
 
-    fn send_message(&mut self, cards: &[Card], route: Route, message: Outgoing<'_>) {
+    #[inline(always)]
+    fn send_message(&mut self, cards: &[Card], route: Route<'_>, message: Outgoing<'_>) {
         let from = name(cards, self.me).unwrap_or_default();
-        let summary;
         let message = match message {
             Message::Ping { seq } => MessageRef::Ping { seq, from },
             Message::Ack { seq, member, coordinate } => {
@@ -90,8 +90,7 @@ impl Outbox<'_> {
             Message::Nack { seq, .. } => MessageRef::Nack { seq, from },
             Message::SyncRequest => MessageRef::SyncRequest { from },
             Message::Digest(digest) => {
-                summary = owned(digest);
-                MessageRef::Digest { digest: &summary }
+                return self.act_send(route, MessageRef::Digest { digest: &owned(digest) });
             }
             Message::Gossip(rumors)
             | Message::Sync(rumors)
@@ -107,7 +106,7 @@ impl Outbox<'_> {
     fn send_updates(
         &mut self,
         cards: &[Card],
-        route: Route,
+        route: Route<'_>,
         (message, rumors): (&Outgoing<'_>, &[Rumor]),
     ) {
         let is_known = |rumor: &Rumor| name(cards, rumor.member).is_some();
@@ -132,7 +131,7 @@ impl Outbox<'_> {
 
     /// Sends the `Evidence` for a `Gossip`, if it needs one. The sender of a datagram counts as the
     /// accuser if none is named. A stream does not show its sender, so all accusers are named.
-    fn send_evidence(&mut self, cards: &[Card], route: Route, rumors: &[Rumor]) {
+    fn send_evidence(&mut self, cards: &[Card], route: Route<'_>, rumors: &[Rumor]) {
         // `max_piggyback` is at most 255.
         let mut ages = [0; u8::MAX as usize];
         let mut has_ages = false;
@@ -156,7 +155,7 @@ impl Outbox<'_> {
         cards: &'a [Card],
         change: &Change,
         updated: bool,
-        from: Option<SocketAddr>,
+        from: Option<&SocketAddr>,
     ) -> Option<MemberEventRef<'a>> {
         let kind = EventKind::of(change, change.member == self.me, updated)?;
         let member = cards[change.member.0 as usize].member()?;
@@ -164,7 +163,7 @@ impl Outbox<'_> {
             kind,
             member: &member.id.0,
             address: member.address,
-            old_address: from.filter(|from| *from != member.address),
+            old_address: from.filter(|from| **from != member.address).copied(),
             old_state: change.old.filter(|_| !change.hidden),
             state: change.new.filter(|_| kind != EventKind::Forgotten),
             incarnation: change.incarnation,
@@ -175,17 +174,18 @@ impl Outbox<'_> {
 }
 
 impl Output<Card> for Outbox<'_> {
+    #[inline(always)]
     fn send(&mut self, cards: &[Card], to: Dest<SocketAddr>, message: Outgoing<'_>) {
-        self.send_message(cards, Route::new(cards, to), message);
+        self.send_message(cards, Route::new(cards, &to), message);
     }
 
     fn send_again(&mut self, cards: &[Card], to: Dest<SocketAddr>, message: Outgoing<'_>) {
-        let route = Route { again: true, ..Route::new(cards, to) };
+        let route = Route { again: true, ..Route::new(cards, &to) };
         self.send_message(cards, route, message);
     }
 
     fn send_by_stream(&mut self, cards: &[Card], to: Dest<SocketAddr>, message: Outgoing<'_>) {
-        let route = Route { by_stream: true, ..Route::new(cards, to) };
+        let route = Route { by_stream: true, ..Route::new(cards, &to) };
         self.send_message(cards, route, message);
     }
 
@@ -214,7 +214,7 @@ impl Output<Card> for Outbox<'_> {
                 MessageRef::QueryAnswer { query, from, to, relay, payload, declined }
             }
         };
-        let route = Route::new(cards, to);
+        let route = Route::new(cards, &to);
         self.act_send(route, message);
     }
 
@@ -257,17 +257,18 @@ impl Output<Card> for Outbox<'_> {
             member.incarnation = change.incarnation;
             member.last_update = self.instant;
         }
-        let newcomer = change.old.is_none();
         let was_live = change.old.is_some_and(|state| state.is_live());
         self.has_new_member |= !was_live && change.new.is_some_and(|state| state.is_live());
         let updated = replaced.is_some();
-        let has_new_metadata = match (&replaced, &cards[at]) {
-            (Some(Card(Some(before))), Card(Some(now))) => before.metadata != now.metadata,
+        let before = replaced.as_ref().and_then(Card::member);
+        let has_new_metadata = match (before, cards[at].member()) {
+            (Some(before), Some(now)) => before.metadata != now.metadata,
             _ => false,
         };
-        let from = replaced.and_then(|card| card.0).map(|member| member.address);
-        let other = from.or(self.claimed.take());
-        if newcomer || updated {
+        let from = before.map(|member| &member.address);
+        let claimed = self.claimed.take();
+        let other = from.or(claimed.as_ref());
+        if change.old.is_none() || updated {
             self.directory.moved(cards, change.member, from);
         }
         let old_state = change.old.unwrap_or(MemberState::Dead);
@@ -284,10 +285,11 @@ impl Output<Card> for Outbox<'_> {
                 EventKind::Joined => has_new_metadata,
                 _ => updated,
             };
-            let update = if needs_update_event { split_off_update(&mut event) } else { None };
-            (self.act)(ActionRef::Event(event));
-            if let Some(update) = update {
+            if needs_update_event && let Some(update) = split_off_update(&mut event) {
+                (self.act)(ActionRef::Event(event));
                 (self.act)(ActionRef::Event(update));
+            } else {
+                (self.act)(ActionRef::Event(event));
             }
         }
         if change.new.is_none() {
@@ -332,17 +334,15 @@ impl UpdateList for NamedUpdates<'_> {
 
     fn at(&self, index: usize) -> UpdateRef<'_> {
         let rumor = &self.rumors[index];
-        let member = self.cards[rumor.member.0 as usize].member();
-        let removal = force_leave::mark(self.cards, rumor);
-        let profile = member.filter(|_| rumor.with_profile && removal.is_none());
-        let address = if self.is_view { member } else { profile }.map(|member| member.address);
-        UpdateRef {
-            id: member.map_or("", |member| member.id.as_str()),
-            state: rumor.state,
-            incarnation: rumor.incarnation,
-            address,
-            metadata: removal.or(profile.map(|member| (&member.metadata).into())),
+        let Rumor { state, incarnation, .. } = *rumor;
+        let bare = |id| UpdateRef { id, state, incarnation, address: None, metadata: None };
+        let Some(member) = self.cards[rumor.member.0 as usize].member() else { return bare("") };
+        if rumor.with_profile && rumor.removal == Removal::No {
+            return UpdateRef { state, incarnation, ..UpdateRef::from(member) };
         }
+        let address = self.is_view.then_some(member.address);
+        let metadata = force_leave::mark(self.cards, rumor);
+        UpdateRef { address, metadata, ..bare(&member.id.0) }
     }
 
     fn last_update(&self, index: usize) -> Option<Instant> {

@@ -15,7 +15,8 @@ use crate::wire_size;
 #[derive(Debug, Default)]
 pub(super) struct Card(pub(super) Option<Member>);
 
-const NOWHERE: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 0);
+/// The address of an index that is not in use.
+pub(super) const NOWHERE: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 0);
 
 impl Card {
     pub(super) fn member(&self) -> Option<&Member> {

@@ -124,7 +124,8 @@ impl Probe {
 #[derive(Debug, Clone)]
 pub(crate) struct Probes {
     pub(crate) open: VecDeque<Probe>,
-    /// The probed members, each with the first sequence number of its probe.
+    /// The probed members, each with the first sequence number of its probe. The newest probe is
+    /// left out, so that a node with one probe at a time hashes nothing.
     members: HashTable<(MemberIdx, u64)>,
     pub(crate) last_seq: u64,
     /// Smoothed round trip over all members.
@@ -162,10 +163,12 @@ impl Probes {
 
     /// Adds a probe under [`next_seqs`](Self::next_seqs) and returns its place. The member must not
     /// have another open probe.
+    #[inline]
     pub(crate) fn open(&mut self, probe: Probe) -> usize {
         debug_assert!(!self.is_open(probe.member), "a member has one open probe");
-        let entry = (probe.member, probe.seq);
-        self.members.insert_unique(hash(probe.member), entry, |(member, _)| hash(*member));
+        if let Some(&Probe { member, seq, .. }) = self.open.back() {
+            self.members.insert_unique(hash(member), (member, seq), |(held, _)| hash(*held));
+        }
         self.open.push_back(probe);
         self.open.len() - 1
     }
@@ -183,7 +186,11 @@ impl Probes {
     }
 
     /// The place of a member's open probe.
+    #[inline]
     pub(crate) fn of(&self, member: MemberIdx) -> Option<usize> {
+        if self.open.back()?.member == member {
+            return Some(self.open.len() - 1);
+        }
         let (_, seq) = self.members.find(hash(member), |(held, _)| *held == member)?;
         self.open.binary_search_by_key(seq, |probe| probe.seq).ok()
     }
@@ -191,8 +198,11 @@ impl Probes {
     /// Removes an open probe and cancels its timers.
     pub(crate) fn close(&mut self, place: usize, deadlines: &mut Deadlines) -> Option<Probe> {
         let probe = self.open.remove(place)?;
-        let held = self.members.find_entry(hash(probe.member), |(held, _)| *held == probe.member);
-        if let Ok(entry) = held {
+        // If the newest probe was closed, the one before it is the newest.
+        let unlisted = if place == self.open.len() { self.open.back() } else { Some(&probe) };
+        if let Some(&Probe { member, .. }) = unlisted
+            && let Ok(entry) = self.members.find_entry(hash(member), |(held, _)| *held == member)
+        {
             entry.remove();
         }
         deadlines.cancel(probe.timer);
@@ -220,12 +230,14 @@ impl Probes {
 impl Index<usize> for Probes {
     type Output = Probe;
 
+    #[inline]
     fn index(&self, place: usize) -> &Probe {
         &self.open[place]
     }
 }
 
 impl IndexMut<usize> for Probes {
+    #[inline]
     fn index_mut(&mut self, place: usize) -> &mut Probe {
         &mut self.open[place]
     }

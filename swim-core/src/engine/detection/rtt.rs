@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use crate::formulas::PING_TIMEOUT_FLOOR;
+use crate::time::micros;
 
 /// Smoothed round trip and its deviation as TCP keeps them (Jacobson 1988), in units of 64 us.
 #[derive(Debug, Clone, Copy, Default)]
@@ -16,7 +17,7 @@ const UNIT_MICROS: u64 = 64;
 impl Rtt {
     /// Adds one measured round trip.
     pub(crate) fn sample(&mut self, round_trip: Duration) {
-        let units = u64::try_from(round_trip.as_micros()).unwrap_or(u64::MAX) / UNIT_MICROS;
+        let units = micros(round_trip) / UNIT_MICROS;
         let sample = u16::try_from(units).unwrap_or(u16::MAX).max(1);
         if self.smoothed == 0 {
             self.smoothed = sample;
@@ -44,9 +45,9 @@ impl Rtt {
     /// Smoothed round trip plus four deviations, within the floor and `cap`; `None` if none was
     /// measured.
     pub(crate) fn timeout(self, cap: Duration) -> Option<Duration> {
-        let smoothed = self.smoothed()?;
-        let learned = smoothed + Duration::from_micros(4 * u64::from(self.deviation) * UNIT_MICROS);
-        Some(learned.clamp(PING_TIMEOUT_FLOOR.min(cap), cap))
+        let units = u64::from(self.smoothed) + 4 * u64::from(self.deviation);
+        let learned = (units * UNIT_MICROS).max(micros(PING_TIMEOUT_FLOOR));
+        (self.smoothed > 0).then(|| Duration::from_micros(learned).min(cap))
     }
 }
 

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use super::broadcast_queue::SENT;
+use super::piggyback::Filled;
 use crate::config::Timers;
 use crate::engine::Engine;
 use crate::engine::membership::merge::{MergeOutcome, UpdateOrigin};
@@ -51,15 +51,17 @@ impl<P: Profile> Engine<P> {
         // After a healed partition or a mass join, one datagram for each target would take too many
         // rounds.
         let datagrams = (self.dissemination.queue.len() / LONG_QUEUE).clamp(1, MOST_DATAGRAMS);
-        self.dissemination.rumors.clear();
-        let (mut bytes_left, mut last_by_datagram) = (0, false);
+        let (mut bytes_left, mut repeats, mut last_by_datagram) = (0, 0, false);
         for &target in targets.iter() {
             let by_datagram = !self.only_streams_reach(target);
             for _ in 0..datagrams {
-                let is_repeated = self.repeat_last_message();
-                if !is_repeated {
+                let is_repeated = repeats > 0;
+                if is_repeated {
+                    repeats -= 1;
+                    self.count_whole_queue_as_sent(repeats);
+                } else {
                     let room = self.room_beside(0, true);
-                    bytes_left = self.fill(None, usize::MAX, room).bytes_left;
+                    Filled { bytes_left, repeats, .. } = self.fill(None, usize::MAX, room);
                 }
                 let is_one_message = self.dissemination.rumors.len() <= self.config.max_piggyback;
                 if is_repeated && is_one_message && by_datagram && last_by_datagram {
@@ -82,40 +84,22 @@ impl<P: Profile> Engine<P> {
     }
 
     /// Arms the next gossip round if there is something to send and a member to send it to.
+    #[inline]
     pub(crate) fn arm_gossip<O: Output<P>>(&mut self, now: Time, out: &mut O) {
         let idle = !self.has_gossip() || self.table.others() == 0;
-        if idle || !self.config.mechanisms.gossip_rounds {
-            return;
+        if !idle
+            && self.config.mechanisms.gossip_rounds
+            && self.deadlines.deadline(Timer::Gossip).is_none()
+        {
+            self.arm_next_round(now, out);
         }
-        if self.deadlines.deadline(Timer::Gossip).is_some() {
-            return;
-        }
+    }
+
+    fn arm_next_round<O: Output<P>>(&mut self, now: Time, out: &mut O) {
         let interval = self.gossip_interval();
         let passed = now.since(self.dissemination.queue.last_round);
         let least = (interval / GATHER).max(Duration::from_millis(1));
         self.arm(Timer::Gossip, now, interval.saturating_sub(passed).max(least), out);
-    }
-
-    /// Counts the updates of the last message as sent once more, if the next message would be the
-    /// same. Returns false if the next message must be filled anew. Repetition saves half of the
-    /// time of a gossip round, or a fifth if the codec is included.
-    fn repeat_last_message(&mut self) -> bool {
-        let rumors = &self.dissemination.rumors;
-        if rumors.is_empty() || rumors.len() != self.dissemination.queue.len() {
-            return false;
-        }
-        let limit = self.retransmit_weight();
-        let stays_queued = |rumor: &Rumor| {
-            let limit = self.limit_of(rumor.member, limit);
-            let queued = self.queued_update(rumor.member);
-            queued.is_some_and(|(priority, _)| priority.sent() + SENT < limit)
-        };
-        if !rumors.iter().all(stays_queued) {
-            return false;
-        }
-        // All priorities change alike, so their order stays.
-        self.dissemination.queue.heap.map_keys(|priority| priority.after(SENT));
-        true
     }
 
     /// Returns true if updates or user events wait to be gossiped.

@@ -1,7 +1,7 @@
 //! Piggyback (SWIM, section 4.1): fill the rest of a datagram with the updates that are next in the
 //! queue.
 
-use super::broadcast_queue::{Priority, SENT, UpdateEntry};
+use super::broadcast_queue::{SENT, UpdateEntry};
 use crate::engine::Engine;
 use crate::engine::membership::table::NOT_QUEUED;
 use crate::engine::message::{Accusers, Dest, MemberIdx, Message, Removal, Rumor};
@@ -25,13 +25,16 @@ pub(crate) struct Room {
 pub(crate) struct Filled {
     pub(crate) updates: usize,
     pub(crate) bytes_left: usize,
+    /// Number of further datagrams that would get the same updates. It is 0 unless these are the
+    /// whole queue.
+    pub(crate) repeats: u32,
 }
 
 /// A message counts as full after this many updates did not fit.
 pub(crate) const MISFITS: usize = 4;
 
 /// Maximum queued updates that are tried all at once.
-const SHORT_QUEUE: usize = 16;
+const SHORT_QUEUE: usize = 32;
 
 impl<P: Profile> Engine<P> {
     /// Sends waiting updates together with a probe message, which has `carried` bytes more than
@@ -51,7 +54,7 @@ impl<P: Profile> Engine<P> {
         if unreachable {
             // The datagram would be lost, but its updates would count as sent.
             let room = self.room_beside(wire_size::PROBE + carried, evidence);
-            return Filled { updates: 0, bytes_left: room.bytes };
+            return Filled { updates: 0, bytes_left: room.bytes, repeats: 0 };
         }
         let used = wire_size::PROBE + carried + self.table.profile(self.table.me).wire_len(false);
         let room = self.room_beside(used, evidence);
@@ -68,8 +71,10 @@ impl<P: Profile> Engine<P> {
             self.put(&rumor, &mut room);
         }
         let retransmit_limit = self.retransmit_weight();
-        if first.is_none() && self.put_short_queue(max, &mut room, retransmit_limit) {
-            return Filled { updates: self.dissemination.rumors.len(), bytes_left: room.bytes };
+        if first.is_none()
+            && let Some(filled) = self.fill_with_whole_queue(max, room, retransmit_limit)
+        {
+            return filled;
         }
         let mut misfits = 0;
         while self.dissemination.rumors.len() < max && misfits < MISFITS {
@@ -98,36 +103,51 @@ impl<P: Profile> Engine<P> {
         while let Some((priority, entry)) = self.dissemination.queue.taken.pop() {
             self.requeue(priority, entry);
         }
-        Filled { updates: self.dissemination.rumors.len(), bytes_left: room.bytes }
+        Filled { updates: self.dissemination.rumors.len(), bytes_left: room.bytes, repeats: 0 }
     }
 
-    /// Adds all queued updates to the buffer, if they fit and none of them is sent for the last
-    /// time. Otherwise changes nothing and returns false. All priorities change alike, so their
-    /// order stays. That is four times as fast as to take out each update and put it back.
-    fn put_short_queue(&mut self, max: usize, room: &mut Room, retransmit_limit: u32) -> bool {
-        let queued = self.dissemination.queue.len();
-        if queued > max.min(SHORT_QUEUE) {
-            return false;
+    /// Adds all queued updates to the buffer, if they fit. Otherwise changes nothing. That is four
+    /// times as fast as to take out each update and put it back.
+    fn fill_with_whole_queue(&mut self, max: usize, mut room: Room, limit: u32) -> Option<Filled> {
+        let updates = self.dissemination.queue.len();
+        if updates > max.min(SHORT_QUEUE) {
+            return None;
         }
-        let mut left = *room;
-        let mut order = [(Priority::new(false, 0, 0), 0); SHORT_QUEUE];
-        let order = &mut order[..queued];
-        for (place, entry) in order.iter_mut().enumerate() {
-            *entry = (self.dissemination.queue.heap.key_at(place), place);
-        }
-        order.sort_unstable();
-        for &mut (priority, place) in order {
-            let Some((_, entry)) = self.dissemination.queue.heap.at(place) else { break };
-            let is_last = priority.sent() + SENT >= self.limit_of(entry.member, retransmit_limit);
+        let heap = &self.dissemination.queue.heap;
+        let mut order: [u8; SHORT_QUEUE] = std::array::from_fn(|place| place as u8);
+        order[..updates].sort_unstable_by_key(|&place| heap.key_at(place.into()));
+        let mut repeats = if updates == 0 { 0 } else { u32::MAX };
+        for &place in &order[..updates] {
+            let (priority, entry) = self.dissemination.queue.heap.at(place.into())?;
+            let weight_left = self.limit_of(entry.member, limit).saturating_sub(priority.sent());
             let rumor = self.rumor(entry.member, self.current_age(&entry));
-            if is_last || !self.put(&rumor, &mut left) {
+            if weight_left == 0 || !self.put(&rumor, &mut room) {
                 self.dissemination.rumors.clear();
-                return false;
+                return None;
+            }
+            repeats = repeats.min((weight_left - 1) / SENT);
+        }
+        self.count_whole_queue_as_sent(repeats);
+        Some(Filled { updates, bytes_left: room.bytes, repeats })
+    }
+
+    /// Counts one transmission of the buffer, which holds the whole queue. If no `repeats` are
+    /// left, the updates that have reached their limit leave the queue.
+    pub(crate) fn count_whole_queue_as_sent(&mut self, repeats: u32) {
+        // All priorities change alike, so their order stays.
+        self.dissemination.queue.heap.map_keys(|priority| priority.after(SENT));
+        if repeats > 0 {
+            return;
+        }
+        let limit = self.retransmit_weight();
+        for index in 0..self.dissemination.rumors.len() {
+            let member = self.dissemination.rumors[index].member;
+            if let Some((priority, _)) = self.queued_update(member)
+                && priority.sent() >= self.limit_of(member, limit)
+            {
+                self.dequeue(member);
             }
         }
-        *room = left;
-        self.dissemination.queue.heap.map_keys(|priority| priority.after(SENT));
-        true
     }
 
     /// Returns true if an update fits into a datagram of its own. The caller drops an update that
@@ -138,6 +158,7 @@ impl<P: Profile> Engine<P> {
     }
 
     /// Adds an update to the buffer. Returns false if there is no room for it.
+    #[inline]
     pub(crate) fn put(&mut self, rumor: &Rumor, room: &mut Room) -> bool {
         let rumors = &self.dissemination.rumors;
         let mut len = self.rumor_len(rumor);
@@ -162,6 +183,7 @@ impl<P: Profile> Engine<P> {
 
     /// The update that other members receive about `member`. A suspicion that is local or has no
     /// accuser is sent as Alive.
+    #[inline]
     pub(crate) fn rumor(&self, member: MemberIdx, age: u8) -> Rumor {
         let suspicions = &self.detection.suspicions;
         let (mut state, incarnation) = match self.table.get(member) {
@@ -197,6 +219,7 @@ impl<P: Profile> Engine<P> {
     }
 
     /// The most bytes that an update takes on the wire, evidence included.
+    #[inline]
     fn rumor_len(&self, rumor: &Rumor) -> usize {
         let name_len = |member| self.table.profile(member).wire_len(false);
         let subject = self.table.profile(rumor.member).wire_len(rumor.with_profile);

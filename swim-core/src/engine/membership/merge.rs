@@ -154,9 +154,10 @@ impl<P: Profile> Engine<P> {
         update: &mut Update<P>,
         out: &mut O,
     ) -> MergeOutcome {
-        let Some(profile) = update.profile.take() else { return MergeOutcome::Ignored };
+        let Some(profile) = &mut update.profile else { return MergeOutcome::Ignored };
         let rumor = &update.rumor;
         self.table.insert(rumor.member, profile, rumor.incarnation);
+        update.profile = None;
         let change = Change {
             member: rumor.member,
             old: None,

@@ -8,11 +8,9 @@ use crate::engine::message::MemberIdx;
 use crate::engine::vec_growth::make_room;
 use crate::rng::SwimRng;
 
-/// Callback that receives the new place of each member that moved.
-pub(crate) type Moved<'a> = &'a mut dyn FnMut(MemberIdx, u32);
-
 /// The order in which members are probed. Those before `cursor` were already probed in this pass.
-/// Every member is probed within 2n - 1 steps.
+/// Every member is probed within 2n - 1 steps. Methods pass each member that changes its place to
+/// `moved`.
 #[derive(Debug, Default, Clone)]
 pub(crate) struct ProbeOrder {
     order: Vec<MemberIdx>,
@@ -46,13 +44,13 @@ impl ProbeOrder {
     }
 
     /// Adds a member among those still to be probed in this pass.
-    pub(crate) fn insert(&mut self, member: MemberIdx, moved: Moved<'_>) {
+    pub(crate) fn insert(&mut self, member: MemberIdx, moved: &mut impl FnMut(MemberIdx, u32)) {
         moved(member, self.order.len() as u32);
         self.order.push(member);
     }
 
     /// Removes the member at `place`.
-    pub(crate) fn remove(&mut self, place: u32, moved: Moved<'_>) {
+    pub(crate) fn remove(&mut self, place: u32, moved: &mut impl FnMut(MemberIdx, u32)) {
         let mut hole = place as usize;
         if hole >= self.order.len() {
             return;
@@ -73,7 +71,11 @@ impl ProbeOrder {
     }
 
     /// The next member to probe.
-    pub(crate) fn next(&mut self, rng: &mut SwimRng, moved: Moved<'_>) -> Option<MemberIdx> {
+    pub(crate) fn next(
+        &mut self,
+        rng: &mut SwimRng,
+        moved: &mut impl FnMut(MemberIdx, u32),
+    ) -> Option<MemberIdx> {
         if self.cursor >= self.order.len() {
             (self.cursor, self.drawn) = (0, 0);
         }
@@ -97,7 +99,7 @@ impl ProbeOrder {
     }
 
     /// Moves the member at `place` to the front of those that this pass has not probed yet.
-    pub(crate) fn promote(&mut self, place: u32, moved: Moved<'_>) {
+    pub(crate) fn promote(&mut self, place: u32, moved: &mut impl FnMut(MemberIdx, u32)) {
         let place = place as usize;
         let front = self.cursor + self.promoted;
         if place >= front && place < self.order.len() {
@@ -107,7 +109,8 @@ impl ProbeOrder {
         }
     }
 
-    fn swap(&mut self, a: usize, b: usize, moved: Moved<'_>) {
+    #[inline]
+    fn swap(&mut self, a: usize, b: usize, moved: &mut impl FnMut(MemberIdx, u32)) {
         self.order.swap(a, b);
         moved(self.order[a], a as u32);
         moved(self.order[b], b as u32);

@@ -90,7 +90,9 @@ impl<P: Profile> Engine<P> {
         member: MemberIdx,
         out: &mut O,
     ) {
-        self.membership.reconnect.drop_address(self.table.address(member));
+        if !self.membership.reconnect.lost.is_empty() {
+            self.membership.reconnect.drop_address(self.table.address(member));
+        }
         self.arm_gossip(now, out);
     }
 

@@ -67,7 +67,7 @@ pub(crate) struct Table<P> {
 }
 
 impl<P: Profile> Table<P> {
-    pub(crate) fn new(me: MemberIdx, profile: P, incarnation: Incarnation) -> Self {
+    pub(crate) fn new(me: MemberIdx, mut profile: P, incarnation: Incarnation) -> Self {
         let mut table = Self {
             me,
             records: Vec::new(),
@@ -78,7 +78,7 @@ impl<P: Profile> Table<P> {
             alive: 0,
             suspects: 0,
         };
-        table.insert(me, profile, incarnation);
+        table.insert(me, &mut profile, incarnation);
         table
     }
 
@@ -151,18 +151,19 @@ impl<P: Profile> Table<P> {
         self.records.iter().enumerate().map(known).filter(|(_, record)| record.state.is_some())
     }
 
-    /// Adds a new member as Alive.
-    pub(crate) fn insert(&mut self, member: MemberIdx, profile: P, incarnation: Incarnation) {
+    /// Adds a new member as Alive. Takes its profile, which is too large to pass by value.
+    #[inline]
+    pub(crate) fn insert(&mut self, member: MemberIdx, profile: &mut P, incarnation: Incarnation) {
         let at = member.0 as usize;
         if at >= self.records.len() {
             self.reserve(at + 1);
-            self.records.resize(at + 1, Record::VACANT);
-            self.rtts.resize(at + 1, Rtt::default());
-            self.profiles.resize_with(at, P::default);
-            self.profiles.push(profile);
-        } else {
-            self.profiles[at] = profile;
         }
+        while at >= self.records.len() {
+            self.records.push(Record::VACANT);
+            self.rtts.push(Rtt::default());
+            self.profiles.push(P::default());
+        }
+        std::mem::swap(&mut self.profiles[at], profile);
         self.write(member, Some(MemberState::Alive), incarnation);
     }
 
