@@ -4,8 +4,12 @@
 use std::time::Duration;
 
 use allocation_counter::measure;
+use swim_benches::address;
 use swim_benches::engine::{alive_update, source};
-use swim_core::{Engine, MemberIdx, Message, Options, Time, Timer, Timers};
+use swim_benches::protocol::{alive, joined_protocol, view};
+use swim_core::{
+    Engine, GossipMessage, MemberIdx, MemberUpdate, Message, Options, Time, Timer, Timers,
+};
 
 use swim_benches::hot::{
     FRESH_PACKETS, HotOperation, Sent, a_coordinate, datagram_fresh, datagram_known, decode,
@@ -103,4 +107,25 @@ fn datagrams_allocate_nothing() {
     for (name, operation) in operations {
         assert_eq!(allocations(operation), 0, "{name}");
     }
+}
+
+#[test]
+fn short_updates_do_not_multiply_long_metadata() {
+    let (mut protocol, _) = joined_protocol(3);
+    let metadata = Some([("key".to_owned(), "x".repeat(60_000))].into());
+    let updates = vec![MemberUpdate { metadata, ..alive(2, 1) }];
+    protocol.handle_message(address(1), GossipMessage::Gossip { updates });
+    let moved = MemberUpdate { address: Some(address(9)), metadata: None, ..alive(2, 2) };
+    let gossip = GossipMessage::Gossip { updates: vec![moved; 2_000] };
+    let peak = measure(|| drop(protocol.handle_message(address(1), gossip))).bytes_max;
+    assert!(peak < 1_000_000, "{peak} bytes");
+    assert_eq!(protocol.member_at(&address(9)).unwrap().metadata.len(), 1);
+}
+
+#[test]
+fn new_member_causes_no_copies_of_known_ones() {
+    let (mut protocol, _) = joined_protocol(MEMBERS);
+    let view = view((1..=MEMBERS + 1).rev());
+    let count = measure(|| drop(protocol.handle_message(address(1), view))).count_total;
+    assert!(count < 50, "{count} allocations");
 }

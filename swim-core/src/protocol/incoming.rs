@@ -1,6 +1,6 @@
 //! Incoming messages: replaces the names in them by the engine's indices.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::iter;
 use std::net::SocketAddr;
 use std::time::Instant;
@@ -21,8 +21,11 @@ pub(super) const KEPT_UPDATES: usize = 128;
 /// Translates the updates of one message and appends them to `translated`. New names get an index.
 ///
 /// A profile is copied only if it differs from the one that this node has. Nearly all updates end
-/// here without a copy. `is_view` is true for the records of a `Sync`, which always have an
-/// address.
+/// here without a copy. `is_view` is true for the records of a `Sync`.
+///
+/// An update with only an address needs a copy of the known metadata, which may be thousands of
+/// times its size. So a long message is cut off where it needs a second such copy for one member.
+/// No node lists a member twice.
 pub(super) fn translate<'a>(
     directory: &mut Directory,
     (cards, newcomers): (&[Card], &mut Newcomers<'a>),
@@ -37,7 +40,11 @@ pub(super) fn translate<'a>(
     }
     // After a changed profile, `cards` may differ from what the engine compares later updates with.
     let mut has_changes = false;
+    let (mut completed, mut is_cut_off) = (BTreeSet::new(), false);
     updates.for_each(|update| {
+        if is_cut_off {
+            return;
+        }
         let at = directory.intern(cards, newcomers, update.id);
         let held = cards.get(at.0 as usize).and_then(Card::member);
         let mut rumor = Rumor {
@@ -49,8 +56,7 @@ pub(super) fn translate<'a>(
             accusers: Accusers::default(),
             removal: Removal::No,
         };
-        let can_be_forced = is_view || update.address.is_none();
-        if can_be_forced && force_leave::read(directory, (cards, newcomers), update, &mut rumor) {
+        if force_leave::read(directory, (cards, newcomers), update, &mut rumor) {
             return translated.push(Update { rumor, profile: None });
         }
         rumor.with_profile = match held {
@@ -59,7 +65,13 @@ pub(super) fn translate<'a>(
         };
         let is_new = has_changes || held.is_none_or(|held| !is_profile(held, update));
         let is_copied = rumor.with_profile && is_new;
-        has_changes |= is_copied;
+        if is_copied && held.is_some() {
+            has_changes = true;
+            if update.metadata.is_none() && updates.len() > KEPT_UPDATES && !completed.insert(at) {
+                is_cut_off = true;
+                return;
+            }
+        }
         // Unlike `push`, this builds the large value in place.
         translated.extend(iter::once_with(|| Update {
             rumor,

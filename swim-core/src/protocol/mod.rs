@@ -196,7 +196,7 @@ impl GossipProtocol {
         self.engine.next_timeout().map(|at| self.origin + Duration::from_micros(at.0))
     }
 
-    /// Fires all timers that are due at `now`, with owned timers.
+    /// Fires all timers that are due at `now`, with owned timers. The [`Clock`] is not read.
     pub fn handle_timeout(&mut self, now: Instant) -> Vec<GossipAction> {
         collect(|act| self.handle_timeout_ref(now, act))
     }

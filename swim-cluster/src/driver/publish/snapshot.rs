@@ -173,8 +173,10 @@ impl View {
     /// event.
     pub(crate) fn note_incarnations(&mut self, message: MessageRef<'_>, protocol: &GossipProtocol) {
         for update in updates(message) {
-            let held = protocol.member_named(update.id);
-            if held.is_some_and(|member| update.incarnation == member.incarnation) {
+            if let Some(published) = self.members.get(update.id)
+                && let Some(held) = protocol.member_named(update.id)
+                && held.incarnation != published.incarnation
+            {
                 self.changed_members.push(update.id.into());
             }
         }

@@ -214,3 +214,24 @@ async fn many_user_events_are_announced() {
         assert!(arrived[0] == whole && announced.contains(&arrived[1]), "{arrived:?} of {count}");
     }
 }
+
+#[tokio::test]
+async fn repeated_gossip_has_the_latest_updates() {
+    let (mut sender, to, there, codec) = sender_with_peer();
+    let (mut packet, mut received) = (BytesMut::new(), Vec::new());
+    for incarnation in [1, 2] {
+        let (id, state) = ("n3".into(), MemberState::Alive);
+        let update = MemberUpdate { id, state, incarnation, address: None, metadata: None };
+        let round = [
+            GossipMessage::Gossip { updates: vec![update] },
+            GossipMessage::Evidence { ages: vec![incarnation as u8], accusations: vec![] },
+        ];
+        for (to, again) in [("10.0.0.9:7946".parse().unwrap(), false), (to, true)] {
+            round.iter().for_each(|message| sender.send_to_live(to, message.into(), again));
+        }
+        sender.flush();
+        timeout(Duration::from_secs(30), there.recv_from(&mut packet)).await.unwrap().unwrap();
+        codec.decode(&packet, &mut received).unwrap();
+        assert_eq!(format!("{received:?}"), format!("{round:?}"));
+    }
+}

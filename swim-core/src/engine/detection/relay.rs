@@ -3,7 +3,7 @@
 
 use crate::coordinate::Coordinate;
 use crate::engine::Engine;
-use crate::engine::message::{Dest, MemberIdx, Message, Source};
+use crate::engine::message::{Dest, MemberIdx, Message, Removal, Source};
 use crate::engine::output::{Output, Profile};
 use crate::engine::timers::{Deadlines, Timer, TimerKey};
 use crate::formulas;
@@ -85,7 +85,14 @@ impl<P: Profile> Engine<P> {
         }
         if self.table.state(target) == Some(MemberState::Left) {
             // The asker missed the leave, and would report a failure.
-            self.send_correction(target, back, out);
+            if self.membership.forced_leaves.of(target) == Removal::No {
+                self.send_correction(target, back, out);
+            } else if let Some(asker) = source.member
+                && self.table.lives_at(asker, source.address)
+            {
+                // Another address would get a forced leave as a graceful one.
+                self.send_correction(target, Dest::Member(asker), out);
+            }
         }
         let own_seq = self.detection.probes.next_seq();
         // Only streams reach the member, so a ping by datagram will probably fail. The nack is sent

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use crate::support::lone::Lone;
+use crate::support::lone::{Lone, claim};
 use crate::support::{Cluster, addr, id};
 use swim_core::{
     EventKind, GossipMessage, Member, MemberEvent, MemberId, MemberState, MemberUpdate, Options,
@@ -388,11 +388,11 @@ fn anti_entropy_reports_removals_in_turn() {
 #[test]
 fn reused_slot_is_not_named_as_remover() {
     let mut lone = Lone::settled(8, Options { dead_retention: 10_000, ..Options::default() });
-    lone.gossip(3, vec![crate::support::lone::claim(3, MemberState::Left)]);
+    lone.gossip(3, vec![claim(3, MemberState::Left)]);
     lone.run(5.0);
     for (member, by) in [(5, 3), (6, 1)] {
         let metadata = Some(HashMap::from([(Member::REMOVED.to_owned(), id(by).0)]));
-        let update = crate::support::lone::claim(member, MemberState::Left);
+        let update = claim(member, MemberState::Left);
         lone.gossip(1, vec![MemberUpdate { metadata, ..update }]);
     }
     lone.run(6.0);
@@ -407,9 +407,37 @@ fn reused_slot_is_not_named_as_remover() {
 #[test]
 fn pruned_count_excludes_other_departures() {
     let mut lone = Lone::settled(8, Options::default());
-    lone.gossip(4, vec![crate::support::lone::claim(4, MemberState::Left)]);
+    lone.gossip(4, vec![claim(4, MemberState::Left)]);
     for (member, prune, pruned) in [(1, false, 0), (2, true, 1), (3, true, 2), (1, true, 3)] {
         lone.protocol.force_leave(&id(member), prune).unwrap();
         assert_eq!(lone.protocol.pruned_count(), pruned);
     }
+}
+
+/// Admission does not check the metadata of a removal.
+#[test]
+fn removal_with_an_address_changes_no_profile() {
+    let mut lone = Lone::settled(3, Options::default());
+    let metadata = [(Member::REMOVED, ""), ("role", "admin")];
+    let metadata = Some(metadata.map(|(key, value)| (key.into(), value.into())).into());
+    let mut update =
+        MemberUpdate { metadata, address: Some(addr(9)), ..claim(2, MemberState::Left) };
+    update.incarnation += 1;
+    lone.gossip(1, vec![update]);
+    let member = lone.protocol.member(&id(2)).unwrap();
+    assert_eq!((member.state, member.address), (MemberState::Left, addr(2)));
+    assert_eq!(member.metadata, HashMap::new());
+}
+
+#[test]
+fn relay_reports_a_removal_as_a_removal() {
+    let mut lone = Lone::settled(3, Options::default());
+    let actions = lone.protocol.force_leave(&id(2), false).unwrap();
+    lone.act(actions);
+    lone.clear_log();
+    let request = GossipMessage::PingReq { seq: 77, from: id(1), target: id(2) };
+    lone.receive(9, request.clone());
+    assert_eq!(lone.gossip_about(2, MemberState::Left), [], "the address is not the asker's");
+    lone.receive(1, request);
+    assert_eq!(removals_sent(&lone), BTreeSet::from([(id(2).0, id(0).0)]));
 }
