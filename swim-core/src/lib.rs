@@ -120,7 +120,7 @@ pub use message::{
     Accusation, Digest, GossipMessage, MemberUpdate, Reachability, Signature, Signed,
     UnreachedReason,
 };
-pub use message_ref::{MessageRef, MetadataRef, NextEntry, UpdateList, UpdateRef, Updates};
+pub use message_ref::{MessageRef, MetadataRef, NextEntry, UpdateRef, Updates};
 pub use protocol::{
     ActionRef, Builder, Clock, EventKind, GossipAction, GossipProtocol, MemberEvent,
     MemberEventRef, ProbeReport, ProbeReportRef, SystemClock,

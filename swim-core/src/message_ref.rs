@@ -13,6 +13,7 @@ use crate::message::{Accusation, Digest, GossipMessage, MemberUpdate, Reachabili
 use crate::user_event::{Decline, UserNotice};
 
 /// A [`GossipMessage`] that borrows its content. The variants and fields have the same meaning.
+/// Each member of a `Sync` must have an address.
 #[derive(Debug, Clone, Copy)]
 #[expect(missing_docs, reason = "`GossipMessage` documents the variants and fields")]
 pub enum MessageRef<'a> {
@@ -100,8 +101,8 @@ impl<'a> From<&'a GossipMessage> for MessageRef<'a> {
             GossipMessage::PingReq { seq, from, target } => {
                 Self::PingReq { seq: *seq, from: &from.0, target: &target.0 }
             }
-            GossipMessage::Gossip { updates } => Self::Gossip { updates: updates.into() },
-            GossipMessage::Sync { members } => Self::Sync { members: members.into() },
+            GossipMessage::Gossip { updates } => Self::Gossip { updates: updates[..].into() },
+            GossipMessage::Sync { members } => Self::Sync { members: members[..].into() },
             GossipMessage::SyncRequest { from } => Self::SyncRequest { from: &from.0 },
             GossipMessage::Nack { seq, from } => Self::Nack { seq: *seq, from: &from.0 },
             GossipMessage::LocatedAck { seq, from, coordinate } => {
@@ -110,7 +111,7 @@ impl<'a> From<&'a GossipMessage> for MessageRef<'a> {
             GossipMessage::Evidence { ages, accusations } => Self::Evidence { ages, accusations },
             GossipMessage::Digest { digest } => Self::Digest { digest },
             GossipMessage::Delta { updates, wanted } => {
-                Self::Delta { updates: updates.into(), wanted }
+                Self::Delta { updates: updates[..].into(), wanted }
             }
             GossipMessage::Notices { notices } => Self::Notices { notices },
             GossipMessage::Fetch { stamps } => Self::Fetch { stamps },
@@ -188,16 +189,13 @@ enum List<'a> {
 }
 
 /// A list that creates each update when it is read.
-pub trait UpdateList: Sync {
+pub(crate) trait UpdateList: Sync {
     /// Returns the number of updates.
     fn count(&self) -> usize;
     /// Returns an update by its index, which is below [`count`](Self::count).
     fn at(&self, index: usize) -> UpdateRef<'_>;
     /// Returns when the record of this member last changed, if it is known.
-    fn last_update(&self, index: usize) -> Option<Instant> {
-        let _ = index;
-        None
-    }
+    fn last_update(&self, index: usize) -> Option<Instant>;
 }
 
 impl fmt::Debug for Updates<'_> {
@@ -212,25 +210,23 @@ impl<'a> From<&'a [UpdateRef<'a>]> for Updates<'a> {
     }
 }
 
-impl<'a> From<&'a Vec<MemberUpdate>> for Updates<'a> {
-    fn from(updates: &'a Vec<MemberUpdate>) -> Self {
+impl<'a> From<&'a [MemberUpdate]> for Updates<'a> {
+    fn from(updates: &'a [MemberUpdate]) -> Self {
         Self(List::Updates(updates))
     }
 }
 
-impl<'a> From<&'a Vec<Member>> for Updates<'a> {
-    fn from(members: &'a Vec<Member>) -> Self {
+impl<'a> From<&'a [Member]> for Updates<'a> {
+    fn from(members: &'a [Member]) -> Self {
         Self(List::Members(members))
     }
 }
 
-impl<'a> From<&'a dyn UpdateList> for Updates<'a> {
-    fn from(updates: &'a dyn UpdateList) -> Self {
+impl<'a> Updates<'a> {
+    pub(crate) fn of_list(updates: &'a dyn UpdateList) -> Self {
         Self(List::Other(updates))
     }
-}
 
-impl<'a> Updates<'a> {
     /// Returns the number of updates.
     pub fn len(self) -> usize {
         match self.0 {
@@ -373,7 +369,7 @@ impl<'a> From<&'a HashMap<String, String>> for MetadataRef<'a> {
 
 impl<'a> MetadataRef<'a> {
     /// Returns metadata with one entry.
-    pub fn one(key: &'a str, value: &'a str) -> Self {
+    pub(crate) fn one(key: &'a str, value: &'a str) -> Self {
         Self(Entries::One(key, value))
     }
 

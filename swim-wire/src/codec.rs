@@ -110,7 +110,7 @@ pub trait Codec: Send + Sync + 'static {
     ) -> Result<Decoded, DecodeError> {
         messages.clear();
         let decoded = self.decode(packet, copies)?;
-        copies.iter().for_each(|message| messages.borrow(message));
+        copies.iter().for_each(|message| messages.push(message.into()));
         Ok(decoded)
     }
 }

@@ -5,12 +5,13 @@ use swim_core::MessageRef;
 
 use crate::codec::Codec;
 
-/// Encodes messages, and reuses the bytes of a `Gossip` and its `Evidence` that are sent again. It
-/// must encode each of them, or it would send older ones again.
+/// Encodes messages, and reuses the bytes of a `Gossip` that is sent again.
+///
+/// Pass it every `Gossip` in order, also one that you drop afterwards. Otherwise it repeats an
+/// older one.
 #[derive(Debug, Default)]
 pub struct EncodedGossip {
-    gossip: Vec<u8>,
-    evidence: Vec<u8>,
+    last: Vec<u8>,
 }
 
 impl EncodedGossip {
@@ -24,18 +25,16 @@ impl EncodedGossip {
         again: bool,
         packet: &mut BytesMut,
     ) {
-        let last = match message {
-            MessageRef::Gossip { .. } => &mut self.gossip,
-            MessageRef::Evidence { .. } => &mut self.evidence,
-            _ => return codec.append_ref(message, packet),
-        };
+        if !matches!(message, MessageRef::Gossip { .. }) {
+            return codec.append_ref(message, packet);
+        }
         if again {
-            packet.extend_from_slice(last);
+            packet.extend_from_slice(&self.last);
             return;
         }
         let start = packet.len();
         codec.append_ref(message, packet);
-        last.clear();
-        last.extend_from_slice(&packet[start..]);
+        self.last.clear();
+        self.last.extend_from_slice(&packet[start..]);
     }
 }

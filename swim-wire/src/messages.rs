@@ -45,7 +45,7 @@ pub(crate) enum UpdatesOf<'p> {
 impl<'p> From<&'p [GossipMessage]> for Messages<'p> {
     fn from(messages: &'p [GossipMessage]) -> Self {
         let mut borrowed = Self::default();
-        messages.iter().for_each(|message| borrowed.borrow(message));
+        messages.iter().for_each(|message| borrowed.push(message.into()));
         borrowed
     }
 }
@@ -79,23 +79,36 @@ impl<'p> Messages<'p> {
         self.updates.clear();
     }
 
-    /// Appends a message without a copy of its updates.
-    pub fn borrow(&mut self, message: &'p GossipMessage) {
-        let message = MessageRef::from(message);
+    /// Appends a message without a copy of its names and metadata.
+    pub fn push(&mut self, message: MessageRef<'p>) {
         let (of, updates) = match message {
-            MessageRef::Gossip { updates } => (UpdatesOf::Gossip, updates),
+            MessageRef::Gossip { updates } => return self.push_gossip(updates.iter()),
             MessageRef::Sync { members } => (UpdatesOf::Sync, members),
             MessageRef::Delta { updates, wanted } => {
                 (UpdatesOf::Delta { wanted: wanted.into() }, updates)
             }
             _ => return self.entries.push(Entry::Borrowed(message)),
         };
+        self.push_updates(of, updates.iter());
+    }
+
+    /// Appends a `Gossip`, for codecs that decode its updates one by one.
+    pub fn push_gossip(&mut self, updates: impl IntoIterator<Item = UpdateRef<'p>>) {
+        self.push_updates(UpdatesOf::Gossip, updates);
+    }
+
+    fn push_updates(
+        &mut self,
+        of: UpdatesOf<'p>,
+        updates: impl IntoIterator<Item = UpdateRef<'p>>,
+    ) {
         let start = self.updates.len();
-        self.updates.extend(updates.iter());
+        self.updates.extend(updates);
         self.entries.push(Entry::Updates(of, start..self.updates.len()));
     }
 
-    /// Removes the messages for which `keep` returns false.
+    /// Removes the messages for which `keep` returns false. Remove an `Evidence` together with its
+    /// `Gossip`, or it applies to an earlier one.
     pub fn retain(&mut self, mut keep: impl FnMut(MessageRef<'_>) -> bool) {
         let Self { entries, updates } = self;
         entries.retain(|entry| keep(entry.message(updates)));
@@ -175,7 +188,7 @@ impl<'p> Messages<'p> {
     }
 
     #[inline]
-    pub(crate) fn push(&mut self, entry: Entry<'p>) {
+    pub(crate) fn push_entry(&mut self, entry: Entry<'p>) {
         self.entries.push(entry);
     }
 

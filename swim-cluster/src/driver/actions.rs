@@ -20,7 +20,7 @@ const KEPT_ACTIONS: usize = 64;
 pub(super) fn push_action(actions: &mut Vec<GossipAction>, action: ActionRef<'_>) {
     // `Event` has the same change with more details.
     if !matches!(action, ActionRef::MembershipChange { .. }) {
-        actions.push(action.to_action());
+        actions.push(action.into_action());
     }
 }
 
@@ -35,7 +35,7 @@ impl<T: Transport, C: Codec> Driver<T, C> {
         protocol.handle_timeout_ref(now, &mut |action| match action {
             // A message to a live member needs no check, so it is sent without a copy. The actions
             // keep their order.
-            ActionRef::Send { to, message, by_stream: false, to_live: true, again }
+            ActionRef::Send { to, message, by_stream: false, to_live: true, again, .. }
                 if is_plain && actions.is_empty() && !has_consequences(message) =>
             {
                 sender.send_to_live(to, message, again);

@@ -13,6 +13,7 @@ use crate::time::Time;
 #[derive(Debug)]
 pub enum ActionRef<'a> {
     /// Send a message: see [`GossipAction::Send`] and [`GossipAction::SendByStream`].
+    #[non_exhaustive]
     Send {
         /// The destination.
         to: SocketAddr,
@@ -46,7 +47,7 @@ pub enum ActionRef<'a> {
 
 impl ActionRef<'_> {
     /// Copies the action.
-    pub fn to_action(self) -> GossipAction {
+    pub fn into_action(self) -> GossipAction {
         match self {
             Self::Send { to, message, by_stream: false, .. } => {
                 GossipAction::Send { to, message: message.to_message() }

@@ -334,6 +334,6 @@ impl GossipProtocol {
 /// Collects the actions of one call.
 fn collect(call: impl FnOnce(Act<'_>)) -> Vec<GossipAction> {
     let mut actions = Vec::new();
-    call(&mut |action| actions.push(action.to_action()));
+    call(&mut |action| actions.push(action.into_action()));
     actions
 }

@@ -116,7 +116,7 @@ impl Outbox<'_> {
         }
         let is_view = matches!(message, Message::Sync(_));
         let named = NamedUpdates { cards, rumors, is_view };
-        let updates = Updates::from(&named as &dyn UpdateList);
+        let updates = Updates::of_list(&named);
         match message {
             Message::Sync(_) => self.act_send(route, MessageRef::Sync { members: updates }),
             Message::Delta { wanted, .. } => {

@@ -101,6 +101,7 @@ use swim_core::{GossipMessage, Member, MemberId, MemberState, MemberUpdate};
 use crate::codec::Codec;
 use crate::error::DecodeError;
 use crate::limits::CLUSTER_BYTES;
+use crate::messages::Messages;
 
 pub use messages::RandomMessages;
 
@@ -134,6 +135,27 @@ pub fn run_all<C: Codec>(make: impl Fn(&str) -> C) {
     packets_of_other_clusters_are_rejected(&make);
     invalid_members_are_rejected(&make);
     damaged_packets_are_rejected_or_decoded(&make);
+    borrowed_messages_arrive_unchanged(&make);
+}
+
+/// The methods for borrowed messages, which nodes use, agree with those for owned ones.
+pub fn borrowed_messages_arrive_unchanged<C: Codec>(make: impl Fn(&str) -> C) {
+    let rule = "borrowed_messages_arrive_unchanged";
+    let codec = make(CLUSTER);
+    let earlier = [ping(1)];
+    for message in (0..SEEDS).flat_map(|seed| RandomMessages::new(seed).one_of_each_kind()) {
+        let mut packet = packet(&codec, &[]);
+        let expected = packet.len() + codec.encoded_len_ref((&message).into());
+        codec.append_ref((&message).into(), &mut packet);
+        assert_eq!(packet.len(), expected, "{rule}: encoded_len_ref of {message:?}");
+        let sent = [message];
+        assert_same(rule, &decode(rule, &codec, &packet), &sent);
+        let (mut copies, mut messages) = (Vec::new(), Messages::from(&earlier[..]));
+        if let Err(error) = codec.decode_ref(&packet, &mut copies, &mut messages) {
+            panic!("{rule}: an intact packet was rejected: {error}");
+        }
+        assert_same(rule, &messages.into_messages(), &sent);
+    }
 }
 
 /// [`start`](Codec::start) removes the previous content of the buffer.

@@ -166,7 +166,7 @@ pub(crate) fn decode<'p>(
     let body = field.bytes("kind")?;
     let entry = match kind {
         Kind::Ping | Kind::Ack | Kind::PingReq | Kind::Nack => {
-            messages.push(Entry::Borrowed(decode_probe(kind, body, tally)?));
+            messages.push_entry(Entry::Borrowed(decode_probe(kind, body, tally)?));
             return Ok(());
         }
         Kind::Gossip => {
@@ -202,7 +202,7 @@ pub(crate) fn decode<'p>(
             Entry::Owned(GossipMessage::Signatures { signatures })
         }
     };
-    messages.push(entry);
+    messages.push_entry(entry);
     Ok(())
 }
 

@@ -6,8 +6,8 @@ use std::time::Instant;
 
 use bytes::{BufMut, BytesMut};
 use swim_core::{
-    GossipMessage, Member, MemberId, MemberState, MemberUpdate, Notice, Said, Stamp, UserNotice,
-    UserQuery,
+    GossipMessage, Member, MemberId, MemberState, MemberUpdate, MessageRef, Notice, Said, Stamp,
+    UserNotice, UserQuery,
 };
 use swim_wire::{Codec, DecodeError, Decoded, ProtobufCodec, conformance};
 
@@ -25,6 +25,7 @@ enum Fault {
     ReportsNoCluster,
     KeepsMessagesAfterError,
     PanicsOnError,
+    ReturnsWrongBorrowedLen,
 }
 
 /// The protobuf codec with a fault.
@@ -68,6 +69,11 @@ impl Codec for Faulty {
     fn encoded_len(&self, message: &GossipMessage) -> usize {
         let wrong = usize::from(self.fault == Fault::ReturnsWrongLen);
         self.codec.encoded_len(message) + self.added(message) + wrong
+    }
+
+    fn encoded_len_ref(&self, message: MessageRef<'_>) -> usize {
+        let wrong = usize::from(self.fault == Fault::ReturnsWrongBorrowedLen);
+        self.encoded_len(&message.to_message()) + wrong
     }
 
     fn append(&self, message: &GossipMessage, packet: &mut BytesMut) {
@@ -137,6 +143,7 @@ fn each_fault_is_found_by_its_rule() {
         (Fault::ReportsNoCluster, "packets_of_other_clusters_are_rejected"),
         (Fault::KeepsMessagesAfterError, "damaged_packets_are_rejected_or_decoded"),
         (Fault::PanicsOnError, "damaged_packets_are_rejected_or_decoded"),
+        (Fault::ReturnsWrongBorrowedLen, "borrowed_messages_arrive_unchanged"),
     ] {
         let text = verdict(fault);
         assert!(text.contains(rule), "{fault:?}: {text}");

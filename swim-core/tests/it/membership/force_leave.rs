@@ -437,7 +437,9 @@ fn relay_reports_a_removal_as_a_removal() {
     lone.clear_log();
     let request = GossipMessage::PingReq { seq: 77, from: id(1), target: id(2) };
     lone.receive(9, request.clone());
-    assert_eq!(lone.gossip_about(2, MemberState::Left), [], "the address is not the asker's");
+    assert!(lone.sent.iter().all(|(_, to, _)| *to != 9), "the address is not the asker's");
+    lone.clear_log();
     lone.receive(1, request);
+    lone.sent.retain(|(_, to, _)| *to == 1);
     assert_eq!(removals_sent(&lone), BTreeSet::from([(id(2).0, id(0).0)]));
 }
