@@ -1,4 +1,7 @@
 //! Benchmarks of encryption and decryption, next to encoding and decoding the same datagram.
+//!
+//! The ciphers are compared with those of `ring`. `aws-lc-rs` takes minutes to build, so it needs
+//! `cargo bench -p swim-benches --bench seal --config 'build.rustflags=["--cfg=aws_lc"]'`.
 #![allow(missing_docs, reason = "criterion's macros make public items")]
 
 use std::hint::black_box;
@@ -7,7 +10,6 @@ use std::time::{Duration, Instant};
 use bytes::BytesMut;
 use criterion::measurement::WallTime;
 use criterion::{BenchmarkGroup, Criterion, criterion_group, criterion_main};
-use ring::aead;
 use swim_benches::Node as _;
 use swim_benches::datagram::Swim;
 use swim_wire::seal::{Algorithm, Carrier, Key, Keyring, Mode, OVERHEAD, Seal};
@@ -86,23 +88,32 @@ fn seal_and_open(c: &mut Criterion) {
     }
 }
 
-/// Measures the same ciphers of `ring`, for comparison.
-fn seal_with_ring(c: &mut Criterion) {
-    for cipher in [&aead::AES_256_GCM, &aead::CHACHA20_POLY1305] {
-        let mut group = group(c, &format!("seal/ring {cipher:?}"));
-        let key = aead::UnboundKey::new(cipher, &[7; 32]).expect("a key of 32 bytes");
-        let key = aead::LessSafeKey::new(key);
-        for len in SIZES {
-            let mut packet = packet(len);
-            group.bench_function(format!("seal {len}"), |b| {
-                b.iter(|| {
-                    let nonce = aead::Nonce::assume_unique_for_key([7; 12]);
-                    let header = aead::Aad::from([7; OVERHEAD - 16]);
-                    key.seal_in_place_separate_tag(nonce, header, &mut packet).expect("a packet")
+/// Measures the ciphers of a library with the API of `ring`.
+macro_rules! seal_with {
+    ($library:ident, $criterion:expr) => {{
+        use $library::aead;
+        for cipher in [&aead::AES_256_GCM, &aead::CHACHA20_POLY1305] {
+            let mut group = group($criterion, &format!("seal/{} {cipher:?}", stringify!($library)));
+            let key = aead::UnboundKey::new(cipher, &[7; 32]).expect("a key of 32 bytes");
+            let key = aead::LessSafeKey::new(key);
+            for len in SIZES {
+                let mut packet = packet(len);
+                group.bench_function(format!("seal {len}"), |b| {
+                    b.iter(|| {
+                        let nonce = aead::Nonce::assume_unique_for_key([7; 12]);
+                        let header = aead::Aad::from([7; OVERHEAD - 16]);
+                        key.seal_in_place_separate_tag(nonce, header, &mut packet).expect("a tag")
+                    });
                 });
-            });
+            }
         }
-    }
+    }};
+}
+
+fn other_libraries(c: &mut Criterion) {
+    seal_with!(ring, c);
+    #[cfg(aws_lc)]
+    seal_with!(aws_lc_rs, c);
 }
 
 /// Creates a ping with as many updates as fit an encrypted datagram of 1,400 bytes.
@@ -132,5 +143,5 @@ fn the_same_datagram(c: &mut Criterion) {
     });
 }
 
-criterion_group!(benches, seal_and_open, seal_with_ring, the_same_datagram);
+criterion_group!(benches, seal_and_open, other_libraries, the_same_datagram);
 criterion_main!(benches);

@@ -1,8 +1,8 @@
 //! Prints all figures of one run as a Markdown table: `swim`, foca and al8n's memberlist, the
 //! goals, the growth by cluster size, and the limits of the machine.
 //!
-//! Run it with `cargo run --release -p swim-benches --example table [-- --quick]`. It takes one
-//! minute, or two seconds with `--quick`. Progress goes to stderr.
+//! Run it with `cargo run --release -p swim-benches --example table [-- --quick]`. It takes two
+//! minutes, or a few seconds with `--quick`. Progress goes to stderr.
 #![forbid(unsafe_code)]
 
 #[path = "../../benches/common/foca.rs"]

@@ -42,11 +42,6 @@ const OPERATIONS: [Operation; 9] = [
     Operation::IdleSecond,
     Operation::PingFreshBusy,
 ];
-/// Maximum number of nodes that learn a view for a median.
-const LEARNERS: usize = 101;
-/// Maximum cluster size for foca. A view that it has to gossip takes half as long again as one that
-/// it only stores, which is 9 s for 100,000 members.
-const MAX_FOCA_NODES: usize = 10_000;
 /// Time in which wake-ups are counted, in seconds.
 const SECONDS: u64 = 60;
 
@@ -79,8 +74,12 @@ impl Table {
 }
 
 fn of_size(table: &mut Table, each: Duration, n: usize) {
-    let (mut ours, ours_learned) = learned::<Swim>(each, n, true);
-    let (mut foca, foca_learned) = learned::<Foca>(each, n, true);
+    let (mut foca, mut ours) = (None, None);
+    let [foca_learned, ours_learned] = learning(
+        each,
+        [&mut || learn::<Foca>(n, true, &mut foca), &mut || learn::<Swim>(n, true, &mut ours)],
+    );
+    let (mut foca, mut ours) = foca.zip(ours).expect("each has learned at least once");
     let mut al8n = Harness::<Memberlist>::new(n);
     // Measured first, because many changes make version numbers longer.
     let bytes = [foca.fresh_ping().1, al8n.fresh_ping().1, ours.fresh_ping().1];
@@ -108,12 +107,15 @@ fn of_size(table: &mut Table, each: Duration, n: usize) {
     let wake_ups = [wake_ups(&mut foca), al8n_wake_ups, wake_ups(&mut ours)].map(Some);
     assert_eq!(ours.node.other_wake_ups(), before, "an empty queue causes no wake-ups");
     table.put("wake-ups in an idle second", goals::OPEN, wake_ups);
-    let learning = [Some(foca_learned), None, Some(ours_learned)];
-    table.put("learn a view, per member", goals::LEARN, learning);
+    let learned = [Some(foca_learned), None, Some(ours_learned)];
+    table.put("learn a view, per member", goals::LEARN, learned);
     drop((foca, al8n, ours));
-    let ours = learned::<Swim>(each, n, false).1;
-    let foca = (n <= MAX_FOCA_NODES).then(|| learned::<Foca>(each, n, false).1);
-    table.put("learn a view and gossip it, per member", goals::OPEN, [foca, None, Some(ours)]);
+    let [foca, ours] = learning(
+        each,
+        [&mut || learn::<Foca>(n, false, &mut None), &mut || learn::<Swim>(n, false, &mut None)],
+    );
+    let learned = [Some(foca), None, Some(ours)];
+    table.put("learn a view and gossip it, per member", goals::OPEN, learned);
     let (took, bytes) = exchange(each, n);
     table.put("equal views compared, both sides", goals::EXCHANGE, [None, None, Some(took)]);
     table.put("bytes of that", goals::EXCHANGE_BYTES, [None, None, Some(bytes)]);
@@ -166,10 +168,7 @@ fn medians<const N: usize>(each: Duration, mut runs: [Run<'_>; N]) -> [f64; N] {
             }
         }
     }
-    batches.map(|mut took| {
-        took.sort_by(f64::total_cmp);
-        took[took.len() / 2]
-    })
+    batches.map(middle)
 }
 
 /// Returns how many runs take about a hundredth of `each`.
@@ -186,19 +185,33 @@ fn median(each: Duration, mut run: impl FnMut(u64) -> Duration) -> f64 {
     median
 }
 
-/// Returns a node that learned a view, and the time per member: the median of several nodes.
-fn learned<N: Node>(each: Duration, n: usize, joins: bool) -> (Harness<N>, f64) {
-    let start = Instant::now();
-    let mut took = Vec::new();
-    let harness = loop {
-        let (harness, learning) = Harness::learned(n, joins);
-        took.push(learning.as_secs_f64() * 1e6 / n as f64);
-        if took.len() == LEARNERS || start.elapsed() > each {
-            break harness;
+/// Replaces `node` by one that learned a view. Returns the microseconds per member.
+fn learn<N: Node>(n: usize, joins: bool, node: &mut Option<Harness<N>>) -> f64 {
+    *node = None;
+    let (learned, took) = Harness::learned(n, joins);
+    *node = Some(learned);
+    took.as_secs_f64() * 1e6 / n as f64
+}
+
+/// Returns the median result of each run. Unlike in [`medians`], a run may take many seconds, and
+/// then misses its further turns.
+fn learning(each: Duration, mut runs: [&mut dyn FnMut() -> f64; 2]) -> [f64; 2] {
+    let mut results = [const { (Duration::ZERO, Vec::new()) }; 2];
+    for turn in 1..=TURNS {
+        for (run, (spent, took)) in runs.iter_mut().zip(&mut results) {
+            while *spent < each * turn / TURNS {
+                let start = Instant::now();
+                took.push(run());
+                *spent += start.elapsed();
+            }
         }
-    };
-    took.sort_by(f64::total_cmp);
-    (harness, took[took.len() / 2])
+    }
+    results.map(|(_, took)| middle(took))
+}
+
+fn middle(mut values: Vec<f64>) -> f64 {
+    values.sort_by(f64::total_cmp);
+    values[values.len() / 2]
 }
 
 fn wake_ups<N: Node>(harness: &mut Harness<N>) -> f64 {

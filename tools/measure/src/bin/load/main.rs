@@ -15,6 +15,8 @@
 //! (`/proc`). Compare times only within one run.
 #![forbid(unsafe_code)]
 
+#[cfg(target_os = "linux")]
+mod batches;
 mod datagrams;
 mod fleet;
 mod sender;
