@@ -7,8 +7,8 @@ use crate::codec::Codec;
 
 /// Encodes messages, and reuses the bytes of a `Gossip` that is sent again.
 ///
-/// Pass it every `Gossip` in order, also one that you drop afterwards. Otherwise it repeats an
-/// older one.
+/// Call `append` for every `Gossip`, even if you then drop the packet. Otherwise `again` repeats an
+/// older message.
 #[derive(Debug, Default)]
 pub struct EncodedGossip {
     last: Vec<u8>,

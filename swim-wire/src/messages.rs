@@ -92,7 +92,8 @@ impl<'p> Messages<'p> {
         self.push_updates(of, updates.iter());
     }
 
-    /// Appends a `Gossip`, for codecs that decode its updates one by one.
+    /// Appends a `Gossip`, for codecs that decode its updates one by one. Other kinds with updates
+    /// are rare: copy them, and [`push`](Self::push) the copy.
     pub fn push_gossip(&mut self, updates: impl IntoIterator<Item = UpdateRef<'p>>) {
         self.push_updates(UpdatesOf::Gossip, updates);
     }

@@ -127,7 +127,7 @@ fn of_size(table: &mut Table, each: Duration, n: usize) {
 fn look_ups(each: Duration, n: usize) -> f64 {
     let (stopwatch, mut random, names) =
         (Stopwatch::default(), RandomMembers::default(), Names::new(n));
-    median(each, |times| {
+    median_time(each, |times| {
         let some = names.some(&mut random, 8 * times as usize);
         stopwatch.time(|| _ = std::hint::black_box(names.look_up(&some)))
     })
@@ -136,7 +136,7 @@ fn look_ups(each: Duration, n: usize) -> f64 {
 /// Returns the time to run the tasks of al8n's memberlist when they have nothing to do.
 pub(crate) fn scheduler(effort: &Effort) -> f64 {
     let (stopwatch, mut al8n) = (Stopwatch::default(), Memberlist::newcomer(1, true));
-    median(effort.each, |times| stopwatch.time(|| (0..times).for_each(|_| al8n.run())))
+    median_time(effort.each, |times| stopwatch.time(|| (0..times).for_each(|_| al8n.run())))
 }
 
 /// Returns the kernel's time to send and receive a ping with this number of updates: a lower limit
@@ -144,7 +144,7 @@ pub(crate) fn scheduler(effort: &Effort) -> f64 {
 pub(crate) fn kernel(effort: &Effort, updates: usize) -> f64 {
     let (stopwatch, mut loopback) = (Stopwatch::default(), Loopback::default());
     let ping = Swim::without_members(0).ping(1, &[(1, 1); 8][..updates]);
-    median(effort.each, |times| {
+    median_time(effort.each, |times| {
         stopwatch.time(|| (0..times).for_each(|_| loopback.send_and_receive(&ping)))
     })
 }
@@ -168,7 +168,7 @@ fn medians<const N: usize>(each: Duration, mut runs: [Run<'_>; N]) -> [f64; N] {
             }
         }
     }
-    batches.map(middle)
+    batches.map(median)
 }
 
 /// Returns how many runs take about a hundredth of `each`.
@@ -180,7 +180,7 @@ fn batch_size(each: Duration, run: Run<'_>) -> u64 {
     (each.as_nanos() / 100 / one.as_nanos().max(1)).clamp(1, 65_536) as u64
 }
 
-fn median(each: Duration, mut run: impl FnMut(u64) -> Duration) -> f64 {
+fn median_time(each: Duration, mut run: impl FnMut(u64) -> Duration) -> f64 {
     let [median] = medians(each, [&mut run]);
     median
 }
@@ -206,10 +206,10 @@ fn learning(each: Duration, mut runs: [&mut dyn FnMut() -> f64; 2]) -> [f64; 2] 
             }
         }
     }
-    results.map(|(_, took)| middle(took))
+    results.map(|(_, took)| median(took))
 }
 
-fn middle(mut values: Vec<f64>) -> f64 {
+fn median(mut values: Vec<f64>) -> f64 {
     values.sort_by(f64::total_cmp);
     values[values.len() / 2]
 }
@@ -236,7 +236,7 @@ fn bytes_passed_on(harness: &mut Harness<Swim>) -> f64 {
 fn exchange(each: Duration, n: usize) -> (f64, f64) {
     let (mut one, mut other) = Swim::with_equal_views(n);
     let stopwatch = Stopwatch::default();
-    let took = median(each, |times| {
+    let took = median_time(each, |times| {
         stopwatch.time(|| (0..times).for_each(|_| compare_views(&mut one, &mut other)))
     });
     let before = one.wire().bytes;

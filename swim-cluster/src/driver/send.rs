@@ -189,7 +189,7 @@ impl<T: Transport, C: Codec> MessageSender<T, C> {
     }
 
     /// Queues a message to a live member. If the last message of this kind was the same, `again` is
-    /// true, and its bytes are used again.
+    /// true, and the bytes of a `Gossip` are used again.
     pub(crate) fn send_to_live(&mut self, to: SocketAddr, message: MessageRef<'_>, again: bool) {
         if !again || self.open.to == Some(to) {
             return self.send(to, message, &mut Origin::Validated);

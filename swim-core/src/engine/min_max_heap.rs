@@ -228,7 +228,7 @@ impl<K: Copy + Ord, V: Copy> Heap<K, V> {
     fn first_below(&self, place: usize, first: Ordering) -> Option<usize> {
         let start = 4 * place + 3;
         if let Some([a, b, c, d]) = self.order.get(start..start + 4) {
-            // A tournament, whose outcome no branch predictor could guess.
+            // Selects one of four grandchildren without branches, which are often mispredicted.
             let best = |x: (K, usize), y: (K, usize)| {
                 select_unpredictable((y.0 < x.0) == first.is_lt(), y, x)
             };

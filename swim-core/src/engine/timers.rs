@@ -47,7 +47,7 @@ pub enum Timer {
 /// Identifies an armed timer. Keys are ordered as their timers fire.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct TimerKey {
-    at: Time,
+    pub(crate) at: Time,
     /// The number of the timer in the order of arming.
     number: u64,
 }
@@ -87,9 +87,9 @@ impl Timer {
 #[derive(Debug, Clone)]
 pub(crate) struct Deadlines {
     /// Timers in descending order. A healthy node has few, and changes mostly the earliest ones. A
-    /// short list is fastest for that, and does not allocate.
+    /// short list is fastest for that, and does not allocate in steady state.
     list: Vec<(TimerKey, Timer)>,
-    /// Each timer that was the latest one of a full list.
+    /// Timers that were moved out of a full list. They may be due before listed ones.
     overflow: BTreeMap<TimerKey, Timer>,
     armed: u64,
     /// The timers that run once per node, from arming to [`disarm`](Self::disarm).

@@ -18,14 +18,15 @@ use crate::user_event::Decline;
 /// shorter ones.
 pub(super) const KEPT_UPDATES: usize = 128;
 
+/// An update with only an address needs a copy of the known metadata, which may be thousands of
+/// times its size. A message may cause one such copy per member, and this many more. The rest of it
+/// is ignored. A correct peer lists each member once.
+const MAX_REPEATED_COPIES: usize = 8;
+
 /// Translates the updates of one message and appends them to `translated`. New names get an index.
 ///
 /// A profile is copied only if it differs from the one that this node has. Nearly all updates end
 /// here without a copy. `is_view` is true for the records of a `Sync`.
-///
-/// An update with only an address needs a copy of the known metadata, which may be thousands of
-/// times its size. So a long message is cut off where it needs a second such copy for one member.
-/// No node lists a member twice.
 pub(super) fn translate<'a>(
     directory: &mut Directory,
     (cards, newcomers): (&[Card], &mut Newcomers<'a>),
@@ -40,9 +41,9 @@ pub(super) fn translate<'a>(
     }
     // After a changed profile, `cards` may differ from what the engine compares later updates with.
     let mut has_changes = false;
-    let (mut completed, mut is_cut_off) = (BTreeSet::new(), false);
+    let (mut copied_members, mut repeated_copies) = (BTreeSet::new(), 0);
     updates.for_each(|update| {
-        if is_cut_off {
+        if repeated_copies >= MAX_REPEATED_COPIES {
             return;
         }
         let at = directory.intern(cards, newcomers, update.id);
@@ -57,7 +58,8 @@ pub(super) fn translate<'a>(
             removal: Removal::No,
         };
         if force_leave::read(directory, (cards, newcomers), update, &mut rumor) {
-            return translated.push(Update { rumor, profile: None });
+            translated.push(Update { rumor, profile: None });
+            return;
         }
         rumor.with_profile = match held {
             Some(_) => update.address.is_some() || update.metadata.is_some(),
@@ -65,12 +67,10 @@ pub(super) fn translate<'a>(
         };
         let is_new = has_changes || held.is_none_or(|held| !is_profile(held, update));
         let is_copied = rumor.with_profile && is_new;
-        if is_copied && held.is_some() {
+        if is_copied && let Some(held) = held {
             has_changes = true;
-            if update.metadata.is_none() && updates.len() > KEPT_UPDATES && !completed.insert(at) {
-                is_cut_off = true;
-                return;
-            }
+            let copies_metadata = update.metadata.is_none() && !held.metadata.is_empty();
+            repeated_copies += usize::from(copies_metadata && !copied_members.insert(at));
         }
         // Unlike `push`, this builds the large value in place.
         translated.extend(iter::once_with(|| Update {

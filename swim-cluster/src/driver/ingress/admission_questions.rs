@@ -1,5 +1,6 @@
 //! Questions to the embedding program, which decides about new and changed members.
 
+use std::borrow::Cow;
 use std::collections::{HashMap, HashSet};
 use std::net::SocketAddr;
 
@@ -31,11 +32,14 @@ fn is_same(metadata: MetadataRef<'_>, held: &HashMap<String, String>) -> bool {
 }
 
 /// Returns the metadata that a member has after an update.
-pub(super) fn metadata(update: &UpdateRef<'_>, held: Option<&Member>) -> HashMap<String, String> {
+pub(super) fn metadata<'a>(
+    update: &UpdateRef<'_>,
+    held: Option<&'a Member>,
+) -> Cow<'a, HashMap<String, String>> {
     match (update.metadata, held) {
-        (Some(metadata), _) => metadata.to_map(),
-        (None, Some(held)) => held.metadata.clone(),
-        (None, None) => HashMap::new(),
+        (Some(metadata), _) => Cow::Owned(metadata.to_map()),
+        (None, Some(held)) => Cow::Borrowed(&held.metadata),
+        (None, None) => Cow::default(),
     }
 }
 

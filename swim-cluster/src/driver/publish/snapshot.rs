@@ -169,8 +169,8 @@ impl View {
         live <= usize::from(own_state.is_live())
     }
 
-    /// Notes the members whose incarnation a message may have raised, because that alone causes no
-    /// event.
+    /// Notes the members of a message whose incarnation differs from the published one. A new
+    /// incarnation alone causes no event.
     pub(crate) fn note_incarnations(&mut self, message: MessageRef<'_>, protocol: &GossipProtocol) {
         for update in updates(message) {
             if let Some(published) = self.members.get(update.id)

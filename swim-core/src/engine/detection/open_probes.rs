@@ -198,7 +198,7 @@ impl Probes {
     /// Removes an open probe and cancels its timers.
     pub(crate) fn close(&mut self, place: usize, deadlines: &mut Deadlines) -> Option<Probe> {
         let probe = self.open.remove(place)?;
-        // If the newest probe was closed, the one before it is the newest.
+        // `members` omits the newest probe. If that was closed, the one before it is removed.
         let unlisted = if place == self.open.len() { self.open.back() } else { Some(&probe) };
         if let Some(&Probe { member, .. }) = unlisted
             && let Ok(entry) = self.members.find_entry(hash(member), |(held, _)| *held == member)

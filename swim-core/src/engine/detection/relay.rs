@@ -89,9 +89,10 @@ impl<P: Profile> Engine<P> {
                 self.send_correction(target, back, out);
             } else if let Some(asker) = source.member
                 && self.table.lives_at(asker, source.address)
+                && self.take_correction()
             {
-                // Another address would get a forced leave as a graceful one.
-                self.send_correction(target, Dest::Member(asker), out);
+                // `send_correction` would remove the mark of the forced leave.
+                self.send_rumor(self.rumor(target, 0), back, out);
             }
         }
         let own_seq = self.detection.probes.next_seq();

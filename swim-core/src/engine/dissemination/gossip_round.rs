@@ -154,6 +154,7 @@ impl<P: Profile> Engine<P> {
         let limit = self.membership.incarnation_limit.alive;
         for update in own_last(self.table.me, limit, updates) {
             let rumor = update.rumor;
+            // A caller may pass a profile without the flag, or set the flag for a known profile.
             let outcome = match rumor.with_profile || update.profile.is_some() {
                 true => self.apply_record(now, &origin, update, out),
                 false => self.apply(now, &origin, update, out),

@@ -34,7 +34,7 @@ pub(crate) struct Filled {
 pub(crate) const MISFITS: usize = 4;
 
 /// Maximum queued updates that are tried all at once.
-const SHORT_QUEUE: usize = 32;
+const SHORT_QUEUE: usize = 64;
 
 impl<P: Profile> Engine<P> {
     /// Sends waiting updates together with a probe message, which has `carried` bytes more than
@@ -106,8 +106,8 @@ impl<P: Profile> Engine<P> {
         Filled { updates: self.dissemination.rumors.len(), bytes_left: room.bytes, repeats: 0 }
     }
 
-    /// Adds all queued updates to the buffer, if they fit. Otherwise changes nothing. That is four
-    /// times as fast as to take out each update and put it back.
+    /// Adds all queued updates to the buffer and counts them as sent. That is four times as fast as
+    /// to take out each update and put it back. Changes nothing if they do not all fit.
     fn fill_with_whole_queue(&mut self, max: usize, mut room: Room, limit: u32) -> Option<Filled> {
         let updates = self.dissemination.queue.len();
         if updates > max.min(SHORT_QUEUE) {

@@ -151,7 +151,7 @@ impl<P: Profile> Table<P> {
         self.records.iter().enumerate().map(known).filter(|(_, record)| record.state.is_some())
     }
 
-    /// Adds a new member as Alive. Takes its profile, which is too large to pass by value.
+    /// Adds a new member as Alive. Moves the profile out of `profile`, which saves a copy.
     #[inline]
     pub(crate) fn insert(&mut self, member: MemberIdx, profile: &mut P, incarnation: Incarnation) {
         let at = member.0 as usize;

@@ -96,7 +96,7 @@ impl<P: Profile> Engine<P> {
         let mut oldest = Vec::new();
         for (&member, &timer) in &self.membership.tombstones.timers {
             if member != self.table.me && !self.is_pruned(member) {
-                oldest.push((self.deadlines.at(timer), member));
+                oldest.push((timer.at, member));
             }
         }
         if most < oldest.len() {

@@ -66,6 +66,16 @@ fn ping_request_opens_no_stream() {
 }
 
 #[test]
+fn request_for_removed_member_opens_no_stream() {
+    let mut lone = by_stream();
+    lone.protocol.force_leave(&id(2), false).unwrap();
+    lone.clear_log();
+    lone.receive(5, GossipMessage::PingReq { seq: 1, from: id(5), target: id(2) });
+    assert!(lone.streamed.is_empty(), "{:?}", lone.streamed);
+    assert!(lone.gossip_about(2, MemberState::Left).iter().any(|(_, to)| *to == 5));
+}
+
+#[test]
 fn refutations_by_stream_are_limited() {
     let mut lone = by_stream();
     lone.clear_log();

@@ -210,8 +210,8 @@ impl Addresses<'_> {
         Ok(())
     }
 
-    /// Returns the error `invalid` if `status` repeats the previous port, but no address precedes
-    /// it.
+    /// Reads a port. Returns the error `invalid` if `status` repeats the previous port, but no
+    /// address precedes it.
     #[inline]
     fn port(
         &mut self,

@@ -8,7 +8,7 @@
 //!
 //! `datagrams` sends prepared datagrams over the loopback to an agent whose runtime has one thread.
 //! The rate increases until the agent drops some. Then it sends as fast as datagrams are answered.
-//! The same run measures three echo servers without a protocol, which show the share of the kernel
+//! The same run measures echo servers without a protocol, which show the share of the kernel
 //! and of Tokio. On the loopback, a send includes the delivery to the receiver's socket.
 //!
 //! `fleet` starts many agents in one process and measures them idle. All figures come from Linux

@@ -1,5 +1,4 @@
-//! Received messages: names become indices, and each kind goes to the call of the engine that
-//! handles it.
+//! Passes each kind of received message to the call of the engine that handles it.
 
 use std::net::SocketAddr;
 use std::time::Instant;
