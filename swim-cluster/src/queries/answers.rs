@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::future::poll_fn;
+use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -90,6 +91,10 @@ pub struct Answers {
     /// Whether the stream has ended.
     is_over: bool,
 }
+
+// Its boxed future only waits on a channel, so a panic cannot leave it half changed.
+impl UnwindSafe for Answers {}
+impl RefUnwindSafe for Answers {}
 
 /// Reason to stop waiting for replies.
 enum Interruption {
