@@ -116,8 +116,8 @@ pub(crate) type GivenKeys = (Keys, Mode);
 pub(crate) type GivenKeys = std::convert::Infallible;
 
 type BindTransport<T> = Pin<Box<dyn Future<Output = Result<T, BindError>> + Send>>;
-type MakeTransport<T> = Box<dyn FnOnce(SocketAddr) -> BindTransport<T> + Send>;
-type MakeCodec<C> = Box<dyn FnOnce(&str) -> Result<C, CodecError> + Send>;
+pub(crate) type MakeTransport<T> = Box<dyn FnOnce(SocketAddr) -> BindTransport<T> + Send>;
+pub(crate) type MakeCodec<C> = Box<dyn FnOnce(&str) -> Result<C, CodecError> + Send>;
 
 impl Default for NodeBuilder {
     /// UDP and TCP with the protobuf wire format.

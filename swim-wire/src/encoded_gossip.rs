@@ -20,7 +20,7 @@ impl EncodedGossip {
     #[inline]
     pub fn append(
         &mut self,
-        codec: &impl Codec,
+        codec: &(impl Codec + ?Sized),
         message: MessageRef<'_>,
         again: bool,
         packet: &mut BytesMut,

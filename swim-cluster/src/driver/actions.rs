@@ -3,8 +3,6 @@
 use std::net::SocketAddr;
 
 use swim_core::{ActionRef, GossipAction, GossipMessage, MessageRef};
-use swim_transport::Transport;
-use swim_wire::Codec;
 use tokio::time::Instant;
 
 use crate::driver::Driver;
@@ -24,7 +22,7 @@ pub(super) fn push_action(actions: &mut Vec<GossipAction>, action: ActionRef<'_>
     }
 }
 
-impl<T: Transport, C: Codec> Driver<T, C> {
+impl Driver {
     /// Handles the timers that are due.
     pub(super) fn handle_timeouts(&mut self) {
         let now = Instant::now().into_std();

@@ -14,7 +14,6 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use swim_transport::Transport;
-use swim_wire::Codec;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::driver::{Driver, Sources};
@@ -85,10 +84,10 @@ fn log_standstill(lasted: Duration, was_suspected: bool) {
     );
 }
 
-impl<T: Transport, C: Codec> Driver<T, C> {
+impl Driver {
     /// Handles the waiting inputs, then the timers. `timeout` is when the node should have woken
     /// up.
-    pub(crate) async fn wake_up(
+    pub(crate) async fn wake_up<T: Transport>(
         &mut self,
         timeout: Instant,
         sources: &mut Sources<T>,
@@ -118,7 +117,7 @@ impl<T: Transport, C: Codec> Driver<T, C> {
 
     /// Handles the inputs that have already arrived. After a late wake-up, the runtime first needs
     /// time to find them.
-    async fn handle_waiting_inputs(
+    async fn handle_waiting_inputs<T: Transport>(
         &mut self,
         is_late: bool,
         sources: &mut Sources<T>,
@@ -131,7 +130,7 @@ impl<T: Transport, C: Codec> Driver<T, C> {
             let handled = self.handle_waiting_datagrams(datagrams_left, sources, datagram).await;
             datagrams_left -= handled;
             let mut was_idle = handled == 0;
-            while let Ok(input) = sources.inputs.try_recv() {
+            while let Ok(input) = sources.channels.inputs.try_recv() {
                 self.handle_input(input);
                 was_idle = false;
             }
@@ -148,7 +147,7 @@ impl<T: Transport, C: Codec> Driver<T, C> {
     }
 
     /// Handles at most `most` datagrams that have already arrived. Returns their number.
-    pub(crate) async fn handle_waiting_datagrams(
+    pub(crate) async fn handle_waiting_datagrams<T: Transport>(
         &mut self,
         most: usize,
         sources: &mut Sources<T>,

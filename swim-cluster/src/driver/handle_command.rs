@@ -1,8 +1,6 @@
 //! Executes the commands of a node's handles.
 
 use swim_core::{MemberId, MemberState, RemovalError};
-use swim_transport::Transport;
-use swim_wire::Codec;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -16,7 +14,7 @@ use crate::driver::send::Origin;
 use crate::error::{JoinError, Joined};
 use crate::state::Keeper;
 
-impl<T: Transport, C: Codec> Driver<T, C> {
+impl Driver {
     /// Executes a command. `None` means that the last handle was dropped.
     pub(crate) fn handle_command(&mut self, command: Option<Command>) {
         match command {

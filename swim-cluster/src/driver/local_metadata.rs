@@ -4,8 +4,6 @@ use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
 use swim_core::{GossipAction, Member, MetadataError};
-use swim_transport::Transport;
-use swim_wire::Codec;
 use tokio::time::Instant;
 
 use crate::driver::Driver;
@@ -79,7 +77,7 @@ impl LocalMetadata {
     }
 }
 
-impl<T: Transport, C: Codec> Driver<T, C> {
+impl Driver {
     /// Changes metadata at run time.
     pub(crate) fn change_metadata(
         &mut self,

@@ -7,6 +7,7 @@
 mod actions;
 mod catch_up;
 pub(crate) mod command;
+pub(crate) mod dyn_transport;
 pub(crate) mod encryption;
 mod handle_command;
 pub(crate) mod ingress;
@@ -49,6 +50,7 @@ use crate::queries::received::SharedQuery;
 use crate::shared::NodeContext;
 use crate::state::Keeper;
 use catch_up::DatagramReceiver;
+use dyn_transport::{BoxFuture, DynTransport};
 use ingress::Ingress;
 use ingress::address_validation::pending_updates;
 use packet::Wire;
@@ -71,12 +73,28 @@ const MAX_INPUTS: usize = 64;
 /// Sleep time when no timer is set.
 const IDLE_SLEEP: Duration = Duration::from_secs(3600);
 
+/// A transport, and the only code of the driver that depends on its type.
+pub(crate) struct BoundTransport {
+    pub(crate) transport: Arc<dyn DynTransport>,
+    run: Box<dyn FnOnce(Driver, Channels) -> BoxFuture<'static, ()> + Send>,
+}
+
+impl BoundTransport {
+    pub(crate) fn new<T: Transport>(transport: T) -> Self {
+        let transport = Arc::new(transport);
+        let receiver = DatagramReceiver::new(Arc::clone(&transport));
+        let run = |driver: Driver, channels| -> BoxFuture<'static, ()> {
+            Box::pin(driver.run(Sources { receiver, channels }))
+        };
+        Self { transport, run: Box::new(run) }
+    }
+}
+
 /// Everything that a driver starts with.
-pub(crate) struct Setup<T, C> {
+pub(crate) struct Setup {
     pub(crate) context: Arc<NodeContext>,
     pub(crate) protocol: GossipProtocol,
-    pub(crate) codec: C,
-    pub(crate) transport: Arc<T>,
+    pub(crate) codec: Box<dyn Codec>,
     /// Maximum bytes of a datagram.
     pub(crate) datagram_budget: usize,
     pub(crate) rules: Rules,
@@ -93,13 +111,13 @@ pub(crate) struct Setup<T, C> {
 }
 
 /// Owns the protocol and orders the calls of the mechanisms around it.
-struct Driver<T, C> {
+struct Driver {
     context: Arc<NodeContext>,
     protocol: GossipProtocol,
-    transport: Arc<T>,
-    wire: Arc<Wire<C>>,
-    sender: MessageSender<T, C>,
-    exchange: Arc<Exchange<C>>,
+    transport: Arc<dyn DynTransport>,
+    wire: Arc<Wire>,
+    sender: MessageSender,
+    exchange: Arc<Exchange>,
     ingress: Ingress,
     joins: JoinState,
     local_metadata: LocalMetadata,
@@ -122,6 +140,11 @@ struct Driver<T, C> {
 /// Where the driver's inputs come from.
 struct Sources<T> {
     receiver: DatagramReceiver<T>,
+    channels: Channels,
+}
+
+/// The inputs that other tasks send, and the task that accepts streams.
+struct Channels {
     inputs: mpsc::Receiver<Input>,
     commands: mpsc::Receiver<Command>,
     accepting: JoinHandle<()>,
@@ -139,7 +162,7 @@ pub(crate) struct Started {
 }
 
 /// Starts the tasks of a node.
-pub(crate) fn start<T: Transport, C: Codec>(mut setup: Setup<T, C>) -> Started {
+pub(crate) fn start(mut setup: Setup, bound: BoundTransport) -> Started {
     let (commands, received_commands) = mpsc::channel(MAX_COMMANDS);
     let dead = std::mem::take(&mut setup.dead);
     let view = View::new(setup.protocol.local_member(), dead, setup.failed_retention);
@@ -155,30 +178,31 @@ pub(crate) fn start<T: Transport, C: Codec>(mut setup: Setup<T, C>) -> Started {
     };
     let runtime = setup.context.runtime.clone();
     let span = setup.context.span();
-    let new_driver = || Driver::new(setup, view, queries, ready, received_commands);
-    let (driver, sources) = span.in_scope(new_driver);
-    runtime.spawn(driver.run(sources).instrument(span));
+    let BoundTransport { transport, run } = bound;
+    let new_driver = || Driver::new(setup, transport, view, queries, ready, received_commands);
+    let (driver, channels) = span.in_scope(new_driver);
+    runtime.spawn(run(driver, channels).instrument(span));
     started
 }
 
-impl<T: Transport, C: Codec> Driver<T, C> {
+impl Driver {
     /// Creates a driver, and starts the task that accepts streams.
     fn new(
-        setup: Setup<T, C>,
+        setup: Setup,
+        transport: Arc<dyn DynTransport>,
         view: View,
         queries: QueryRouter,
         ready: watch::Sender<bool>,
         commands: mpsc::Receiver<Command>,
-    ) -> (Self, Sources<T>) {
-        let Setup { context, protocol, codec, transport, meter, rules, limits, .. } = setup;
+    ) -> (Self, Channels) {
+        let Setup { context, protocol, codec, meter, rules, limits, .. } = setup;
         let allowed = rules.allowed.clone();
         let wire = Arc::new(Wire::new(codec, context.keys.as_ref(), allowed, Arc::clone(&meter)));
         let (input_sender, inputs) = mpsc::channel(MAX_INPUTS);
         let exchange = Arc::new(Exchange::new(Arc::clone(&wire), Arc::clone(&meter), input_sender));
         let queue = StreamQueue::new(Arc::clone(view.hosts()), limits.stranger_streams);
         let accept = streams::server::accept(Arc::clone(&transport), Arc::clone(&exchange), queue);
-        let sources = Sources {
-            receiver: DatagramReceiver::new(Arc::clone(&transport)),
+        let channels = Channels {
             inputs,
             commands,
             accepting: context.runtime.spawn(accept.in_current_span()),
@@ -215,18 +239,11 @@ impl<T: Transport, C: Codec> Driver<T, C> {
             actions: Vec::new(),
             context,
         };
-        (driver, sources)
+        (driver, channels)
     }
 
-    async fn run(mut self, mut sources: Sources<T>) {
-        tracing::info!(
-            address = %self.context.advertise_addr,
-            bound = %self.context.local_addr,
-            cluster = self.context.cluster,
-            "agent started"
-        );
-        self.local_metadata.save_at_start(self.keeper.as_ref());
-        self.handle_timeouts();
+    async fn run<T: Transport>(mut self, mut sources: Sources<T>) {
+        self.begin();
         let mut datagram = BytesMut::new();
         let sleep = tokio::time::sleep_until(self.next_timeout());
         tokio::pin!(sleep);
@@ -241,12 +258,25 @@ impl<T: Transport, C: Codec> Driver<T, C> {
                     let at_most = catch_up::MAX_DATAGRAMS;
                     self.handle_waiting_datagrams(at_most, &mut sources, &mut datagram).await;
                 }
-                Some(input) = sources.inputs.recv() => self.handle_input(input),
-                command = sources.commands.recv() => self.handle_command(command),
+                Some(input) = sources.channels.inputs.recv() => self.handle_input(input),
+                command = sources.channels.commands.recv() => self.handle_command(command),
                 () = &mut sleep => self.wake_up(timeout, &mut sources, &mut datagram).await,
             }
         }
-        self.close(sources).await;
+        drop(sources.receiver);
+        self.close(sources.channels).await;
+    }
+
+    /// Runs once, before the first input.
+    fn begin(&mut self) {
+        tracing::info!(
+            address = %self.context.advertise_addr,
+            bound = %self.context.local_addr,
+            cluster = self.context.cluster,
+            "agent started"
+        );
+        self.local_metadata.save_at_start(self.keeper.as_ref());
+        self.handle_timeouts();
     }
 
     /// Returns when [`handle_timeouts`](Self::handle_timeouts) is due next.
@@ -312,15 +342,15 @@ impl<T: Transport, C: Codec> Driver<T, C> {
     }
 
     /// Ends all tasks and frees the address before the callers of `leave` get their replies.
-    async fn close(mut self, mut sources: Sources<T>) {
+    async fn close(mut self, mut channels: Channels) {
         self.ready.send_replace(false);
         // The last snapshot stays readable, and must not name this node as a leader for ever.
         self.view.begin_isolation();
         let has_left = self.has_left();
-        sources.accepting.abort();
+        channels.accepting.abort();
         // An error means that the task was aborted.
-        let _ = sources.accepting.await;
-        drop((self.transport, sources.receiver, sources.inputs));
+        let _ = channels.accepting.await;
+        drop((self.transport, channels.inputs));
         self.sender.close().await;
         if let Some(keeper) = self.keeper {
             keeper.close().await;
@@ -330,8 +360,8 @@ impl<T: Transport, C: Codec> Driver<T, C> {
             return;
         }
         // Users may have called `leave` again while the node stopped.
-        sources.commands.close();
-        while let Ok(command) = sources.commands.try_recv() {
+        channels.commands.close();
+        while let Ok(command) = channels.commands.try_recv() {
             if let Command::Leave(caller) = command {
                 self.shutdown.callers.push(caller);
             }

@@ -51,8 +51,8 @@ pub(crate) struct Plaintext<'p> {
 }
 
 /// Converts messages to packets and back. Shared by the driver and the tasks of streams.
-pub(crate) struct Wire<C> {
-    codec: C,
+pub(crate) struct Wire {
+    codec: Box<dyn Codec>,
     encryption: Encryption,
     allowed: Allowed,
     meter: Arc<Meter>,
@@ -60,9 +60,9 @@ pub(crate) struct Wire<C> {
     quic_hosts: Mutex<PeerLog>,
 }
 
-impl<C: Codec> Wire<C> {
+impl Wire {
     pub(crate) fn new(
-        codec: C,
+        codec: Box<dyn Codec>,
         keys: Option<&Arc<Keyholder>>,
         allowed: Allowed,
         meter: Arc<Meter>,
@@ -97,8 +97,8 @@ impl<C: Codec> Wire<C> {
     }
 
     /// Returns the codec, which writes plaintext packets.
-    pub(crate) fn codec(&self) -> &C {
-        &self.codec
+    pub(crate) fn codec(&self) -> &dyn Codec {
+        &*self.codec
     }
 
     /// Bytes that encryption adds to a packet.

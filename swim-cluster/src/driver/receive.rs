@@ -5,8 +5,7 @@ use std::net::SocketAddr;
 
 use bytes::BytesMut;
 use swim_core::{ActionRef, GossipMessage, MessageRef};
-use swim_transport::Transport;
-use swim_wire::{Codec, Messages};
+use swim_wire::Messages;
 use tokio::time::Instant;
 
 use crate::driver::Driver;
@@ -25,7 +24,7 @@ use crate::driver::streams::exchange::{FailureKind, Input};
 /// Reason of a failed join if this node rejects the whole cluster.
 const ALL_REJECTED: &str = "this agent accepts none of the members there: its log has the reason";
 
-impl<T: Transport, C: Codec> Driver<T, C> {
+impl Driver {
     /// Passes a datagram through the ingress checks and handles its messages.
     pub(crate) fn handle_datagram(&mut self, source: SocketAddr, datagram: &mut [u8]) {
         self.meter.datagrams_received.one();

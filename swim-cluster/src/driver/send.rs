@@ -7,10 +7,10 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 use swim_core::{MessageRef, Notice, Said, UserNotice};
-use swim_transport::Transport;
 use swim_wire::{Codec, EncodedGossip};
 
 use crate::diagnostics::counters::Meter;
+use crate::driver::dyn_transport::DynTransport;
 use crate::driver::ingress::amplification::{AnswerBudget, without_metadata, without_updates};
 use crate::driver::ingress::message_rules::{AnswerRoute, Delivery, delivery, is_urgent};
 use crate::driver::open_packet::OpenPacket;
@@ -59,7 +59,7 @@ pub(crate) struct Answer {
 }
 
 impl Answer {
-    fn add(&mut self, codec: &impl Codec, message: MessageRef<'_>) {
+    fn add(&mut self, codec: &dyn Codec, message: MessageRef<'_>) {
         if self.messages == 0 {
             codec.start(&mut self.packet);
         }
@@ -74,11 +74,11 @@ impl Answer {
 }
 
 /// Sends messages to other nodes.
-pub(crate) struct MessageSender<T, C> {
-    transport: Arc<T>,
-    wire: Arc<Wire<C>>,
+pub(crate) struct MessageSender {
+    transport: Arc<dyn DynTransport>,
+    wire: Arc<Wire>,
     meter: Arc<Meter>,
-    streams: OutboundStreams<T, C>,
+    streams: OutboundStreams,
     pub(crate) signatures: Signatures,
     /// Maximum bytes of a datagram before encryption.
     budget: usize,
@@ -92,12 +92,12 @@ pub(crate) struct MessageSender<T, C> {
     unsent: Vec<SocketAddr>,
 }
 
-impl<T: Transport, C: Codec> MessageSender<T, C> {
+impl MessageSender {
     pub(crate) fn new(
-        transport: Arc<T>,
-        wire: Arc<Wire<C>>,
+        transport: Arc<dyn DynTransport>,
+        wire: Arc<Wire>,
         meter: Arc<Meter>,
-        streams: OutboundStreams<T, C>,
+        streams: OutboundStreams,
         signatures: Signatures,
         budget: usize,
     ) -> Self {

@@ -5,8 +5,6 @@
 use std::time::Duration;
 
 use swim_core::MemberState;
-use swim_transport::Transport;
-use swim_wire::Codec;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -53,7 +51,7 @@ impl Shutdown {
     }
 }
 
-impl<T: Transport, C: Codec> Driver<T, C> {
+impl Driver {
     /// Starts a graceful leave. `caller` gets its reply when the driver has ended.
     pub(crate) fn leave(&mut self, caller: oneshot::Sender<()>) {
         if !self.shutdown.is_leaving() {

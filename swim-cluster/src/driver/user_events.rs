@@ -9,8 +9,6 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::SystemTime;
 
 use swim_core::{Decline, EventError, UserEvent as ReceivedEvent, UserQuery};
-use swim_transport::Transport;
-use swim_wire::Codec;
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, broadcast, mpsc};
 use tokio::time::Instant;
@@ -71,7 +69,7 @@ impl QueryRouter {
     }
 }
 
-impl<T: Transport, C: Codec> Driver<T, C> {
+impl Driver {
     /// Sends a user event to all members.
     pub(crate) fn send_event(&mut self, name: String, payload: Vec<u8>) -> Result<(), EventError> {
         let actions = self.protocol.send_event(name, payload)?;

@@ -8,8 +8,6 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use swim_core::Decline;
-use swim_transport::Transport;
-use swim_wire::Codec;
 
 use crate::diagnostics::counters::Meter;
 use crate::diagnostics::info::SessionCounts;
@@ -79,7 +77,7 @@ impl Encryption {
     }
 }
 
-impl<T: Transport, C: Codec> Driver<T, C> {
+impl Driver {
     /// Declines a query about keys, because there are none.
     pub(crate) fn handle_key_query(&mut self, incoming: Incoming) {
         self.decline(incoming.id, &incoming.query, Decline::NoHandler);

@@ -8,8 +8,6 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use swim_core::Decline;
-use swim_transport::Transport;
-use swim_wire::Codec;
 use swim_wire::seal::{self, KeyId, OVERHEAD, Opened, Seal};
 pub(crate) use swim_wire::seal::{Carrier, OpenError};
 use tokio::time::Instant;
@@ -161,7 +159,7 @@ impl Meter {
     }
 }
 
-impl<T: Transport, C: Codec> Driver<T, C> {
+impl Driver {
     /// Answers a query that reads or changes the keys. This may write a file, so a task does it.
     pub(crate) fn handle_key_query(&mut self, incoming: Incoming) {
         let Some(keys) = self.context.keys.clone() else {

@@ -6,8 +6,7 @@
 use std::time::Duration;
 
 use swim_core::{EventKind, MemberEvent as ProtocolEvent, MessageRef, ProbeReport};
-use swim_transport::Transport;
-use swim_wire::{Codec, Messages};
+use swim_wire::Messages;
 
 use crate::driver::Driver;
 use crate::driver::join::reachability::PING_SEQ;
@@ -20,7 +19,7 @@ const MIN_LIFETIME: Duration = Duration::from_secs(1);
 /// datagrams, or a failed host.
 const MIN_LIFETIME_UNSURE: Duration = Duration::from_secs(600);
 
-impl<T: Transport, C: Codec> Driver<T, C> {
+impl Driver {
     /// Starts a new session if neither the probed member nor a relay answered. If the packets of
     /// all members are dropped as replays, no suspicion reaches this node, and failed probes are
     /// the only sign.

@@ -7,8 +7,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use swim_core::{Digest, GossipProtocol, MemberId, MessageRef, UpdateRef};
-use swim_transport::Transport;
-use swim_wire::{Codec, Messages};
+use swim_wire::Messages;
 use tokio::time::Instant;
 
 use crate::access::{Allowed, Merge, Rules};
@@ -445,7 +444,7 @@ fn remove_unrelated_evidence(messages: &mut Messages<'_>) {
     });
 }
 
-impl<T: Transport, C: Codec> Driver<T, C> {
+impl Driver {
     /// Removes rejected updates from a packet that came from exactly this address.
     pub(crate) fn admit(&mut self, from: SocketAddr, messages: &mut Messages<'_>) {
         // A seed is no member yet when it answers with the members of its cluster.

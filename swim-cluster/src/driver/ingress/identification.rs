@@ -10,8 +10,7 @@ use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use swim_core::{GossipProtocol, MemberId, MessageRef};
-use swim_transport::Transport;
-use swim_wire::{Codec, Messages};
+use swim_wire::Messages;
 
 use crate::driver::Driver;
 use crate::driver::ingress::address_validation::Validation;
@@ -166,7 +165,7 @@ fn question_message<'a>(
     }
 }
 
-impl<T: Transport, C: Codec> Driver<T, C> {
+impl Driver {
     /// Returns the question to the unknown sender of a datagram, and the name in the datagram.
     /// `None` if it does not matter who the sender is.
     pub(crate) fn question_to_sender(

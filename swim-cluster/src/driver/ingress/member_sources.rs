@@ -9,8 +9,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use swim_core::{GossipMessage, MemberId, MessageRef};
-use swim_transport::Transport;
-use swim_wire::{Codec, Messages};
+use swim_wire::Messages;
 use tokio::time::Instant;
 
 use crate::driver::Driver;
@@ -127,7 +126,7 @@ impl MemberSources {
     }
 }
 
-impl<T: Transport, C: Codec> Driver<T, C> {
+impl Driver {
     /// Returns the advertised address of the live member that sends from this other address.
     pub(crate) fn member_at_source(&self, source: &SocketAddr) -> Option<SocketAddr> {
         if self.is_validated(source) {

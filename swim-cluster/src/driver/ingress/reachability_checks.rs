@@ -10,8 +10,6 @@ use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use swim_core::{GossipMessage, Incarnation, MemberId, Reachability, UnreachedReason};
-use swim_transport::Transport;
-use swim_wire::Codec;
 
 use crate::driver::Driver;
 use crate::driver::ingress::address_validation::Validation;
@@ -157,7 +155,7 @@ impl Check {
     }
 }
 
-impl<T: Transport, C: Codec> Driver<T, C> {
+impl Driver {
     /// Returns the answer to a joining node that asks whether this node lists and reaches it.
     pub(crate) fn answer_reachability(
         &mut self,

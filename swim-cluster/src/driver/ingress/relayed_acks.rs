@@ -10,8 +10,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use swim_core::{MemberId, MessageRef, Signature, Signed};
-use swim_transport::Transport;
-use swim_wire::Codec;
 use tokio::time::Instant;
 
 use crate::driver::Driver;
@@ -44,7 +42,7 @@ impl RelayedAcks {
     }
 }
 
-impl<T: Transport, C: Codec> Driver<T, C> {
+impl Driver {
     /// Asks for the signature of the target, if `message` asks a relay to ping it.
     pub(crate) fn request_signed_ack(&mut self, relay: SocketAddr, message: MessageRef<'_>) {
         let MessageRef::PingReq { seq, from, target } = message else { return };

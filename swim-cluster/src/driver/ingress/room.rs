@@ -2,14 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use swim_transport::Transport;
-use swim_wire::{Codec, Messages};
+use swim_wire::Messages;
 
 use crate::driver::Driver;
 use crate::driver::ingress::message_rules::all_updates;
 use crate::driver::send::Origin;
 
-impl<T: Transport, C: Codec> Driver<T, C> {
+impl Driver {
     /// Reaps members if the table has no free place for each new member in a packet.
     pub(super) fn make_room(&mut self, messages: &Messages<'_>) {
         // The packet may also revive a member that is reaped here, which then needs a place too.

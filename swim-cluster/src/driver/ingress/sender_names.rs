@@ -7,10 +7,10 @@
 use std::net::SocketAddr;
 
 use swim_core::MessageRef;
-use swim_transport::Transport;
-use swim_wire::{Codec, Messages};
+use swim_wire::Messages;
 
 use crate::driver::Driver;
+use crate::driver::dyn_transport::DynTransport;
 use crate::driver::ingress::address_validation::Validation;
 use crate::driver::ingress::message_rules::{SenderName, sender_name};
 use crate::driver::ingress::peer_log::PeerLog;
@@ -37,7 +37,7 @@ fn is_validating_ping(message: MessageRef<'_>, name: &str) -> bool {
     Validation::is_ping(message) && name.bytes().all(|byte| byte == b'?')
 }
 
-impl<T: Transport, C: Codec> Driver<T, C> {
+impl Driver {
     /// Removes the messages in which the peer at `source` uses a name that it has not proved.
     pub(crate) fn remove_false_names(&mut self, source: SocketAddr, messages: &mut Messages<'_>) {
         let Some(names) = self.transport.authenticated_names(source) else { return };
@@ -82,7 +82,7 @@ impl<T: Transport, C: Codec> Driver<T, C> {
 /// Compares a member's address with the peer that the transport has there. Without authenticated
 /// names, a validated address does not show which member is there.
 pub(crate) fn check_location(
-    transport: &impl Transport,
+    transport: &dyn DynTransport,
     member: &str,
     address: SocketAddr,
 ) -> Location {

@@ -9,8 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use swim_core::{MemberState, MessageRef, Notice, Said, Signed, UpdateRef, UserNotice};
-use swim_transport::Transport;
-use swim_wire::{Codec, Messages};
+use swim_wire::Messages;
 use tokio::time::Instant;
 
 use crate::driver::Driver;
@@ -46,7 +45,7 @@ impl SignatureChecks {
 /// Signatures of one packet by subject. A signature is replaced by `None` when it is checked.
 type Received = HashMap<Signed, Option<Arc<[u8]>>>;
 
-impl<T: Transport, C: Codec> Driver<T, C> {
+impl Driver {
     /// Removes what the peer at `source` passes on without a valid signature of the origin, if the
     /// transport authenticates peers.
     pub(crate) fn remove_unsigned(&mut self, source: SocketAddr, messages: &mut Messages<'_>) {

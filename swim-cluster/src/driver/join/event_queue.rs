@@ -7,8 +7,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use swim_core::{EventError, GossipAction, MemberId, UserEvent};
-use swim_transport::Transport;
-use swim_wire::Codec;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -85,7 +83,7 @@ impl EventQueue {
     }
 }
 
-impl<T: Transport, C: Codec> Driver<T, C> {
+impl Driver {
     /// Returns whether a join is under way that may bring this node its first members.
     fn is_joining(&self) -> bool {
         // A member that has just come through this node may know a larger cluster.

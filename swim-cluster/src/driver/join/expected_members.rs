@@ -6,8 +6,6 @@ use std::net::SocketAddr;
 use std::time::SystemTime;
 
 use swim_core::{EventKind, MemberEvent as ProtocolEvent, MemberId, MemberState, MessageRef};
-use swim_transport::Transport;
-use swim_wire::Codec;
 
 use crate::diagnostics::info::Missing;
 use crate::driver::Driver;
@@ -141,7 +139,7 @@ impl ExpectedMembers {
     }
 }
 
-impl<T: Transport, C: Codec> Driver<T, C> {
+impl Driver {
     /// Stops expecting and listing members that have left according to `message` and that the
     /// protocol does not know. O(n) in the updates of the message, if there are such members.
     pub(crate) fn handle_left_members(&mut self, message: MessageRef<'_>) {

@@ -10,8 +10,6 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use swim_core::GossipMessage;
-use swim_transport::Transport;
-use swim_wire::Codec;
 use tokio::time::Instant;
 
 use crate::driver::Driver;
@@ -64,7 +62,7 @@ impl FormerMembers {
     }
 }
 
-impl<T: Transport, C: Codec> Driver<T, C> {
+impl Driver {
     /// Returns true if only a former member is known at this address. An address that was given as
     /// a seed does not count: whoever answers there is joined.
     pub(crate) fn belongs_to_former_member(&self, address: &SocketAddr) -> bool {

@@ -21,8 +21,7 @@ use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use swim_core::{GossipProtocol, MessageRef, UpdateRef};
-use swim_transport::Transport;
-use swim_wire::{Codec, Messages};
+use swim_wire::Messages;
 use tracing::Instrument as _;
 
 use crate::discovery::own_address::OwnAddress;
@@ -255,7 +254,7 @@ pub(crate) fn has_live_member(protocol: &GossipProtocol, address: &SocketAddr) -
     protocol.member_at(&without_scope(*address)).is_some_and(|member| member.state.is_live())
 }
 
-impl<T: Transport, C: Codec> Driver<T, C> {
+impl Driver {
     /// Handles the timers of all joins.
     pub(crate) fn handle_join_timeouts(&mut self, now: Instant) {
         if self.joins.calls.expire(now) {

@@ -10,8 +10,6 @@ use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use swim_core::{GossipProtocol, MessageRef, Reachability, UnreachedReason};
-use swim_transport::Transport;
-use swim_wire::Codec;
 
 use crate::diagnostics::Unreached;
 use crate::driver::Driver;
@@ -224,7 +222,7 @@ fn reachability_question(protocol: &GossipProtocol) -> MessageRef<'_> {
     }
 }
 
-impl<T: Transport, C: Codec> Driver<T, C> {
+impl Driver {
     /// Adds the question to a join request.
     pub(crate) fn extend_join_request(&mut self, to: SocketAddr, message: MessageRef<'_>) {
         if !matches!(message, MessageRef::SyncRequest { .. }) {

@@ -5,9 +5,6 @@ use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant, SystemTime};
 
-use swim_transport::Transport;
-use swim_wire::Codec;
-
 use crate::driver::Driver;
 use crate::driver::join::has_live_member;
 use crate::state::{Place, Standing};
@@ -141,7 +138,7 @@ impl Rejoin {
     }
 }
 
-impl<T: Transport, C: Codec> Driver<T, C> {
+impl Driver {
     /// Asks the next remembered members, if an attempt is due. A member that was given up is saved
     /// as dead. Otherwise the state file would collect such members from restart to restart.
     pub(super) fn rejoin(&mut self, now: Instant) {

@@ -8,8 +8,7 @@
 use std::net::SocketAddr;
 
 use swim_core::{MessageRef, Reachability, UnreachedReason, UpdateRef, Updates};
-use swim_transport::Transport;
-use swim_wire::{Codec, Messages};
+use swim_wire::Messages;
 use tokio::time::Instant;
 
 use crate::diagnostics::Unreached;
@@ -28,7 +27,7 @@ fn members<'a>(messages: &'a Messages<'_>) -> impl Iterator<Item = UpdateRef<'a>
     members.flat_map(|members| members.iter())
 }
 
-impl<T: Transport, C: Codec> Driver<T, C> {
+impl Driver {
     /// Returns whether this node is a single-node cluster, and a packet has its first members.
     pub(crate) fn has_first_members(&self, messages: &Messages<'_>) -> bool {
         let own = self.protocol.local_member();

@@ -4,9 +4,6 @@ use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::time::Instant;
 
-use swim_transport::Transport;
-use swim_wire::Codec;
-
 use crate::diagnostics::contact::{Contact, StreamContact};
 use crate::driver::Driver;
 use crate::driver::ingress::rate_limit::{Bucket, Rate};
@@ -77,7 +74,7 @@ impl Contacts {
     }
 }
 
-impl<T: Transport, C: Codec> Driver<T, C> {
+impl Driver {
     /// Records that a datagram came from a live member's address.
     pub(crate) fn record_datagram(&mut self, from: SocketAddr) {
         self.contacts.record_datagram(from, tokio::time::Instant::now().into_std());

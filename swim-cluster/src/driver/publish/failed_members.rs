@@ -7,8 +7,6 @@ use std::collections::{BTreeSet, HashMap};
 use std::time::{Duration, Instant, SystemTime};
 
 use swim_core::{GossipMessage, Member, MemberId, MemberState, MemberUpdate};
-use swim_transport::Transport;
-use swim_wire::Codec;
 
 use crate::driver::Driver;
 use crate::driver::send::Origin;
@@ -79,7 +77,7 @@ pub(crate) fn dead_before_start(state: &State) -> Vec<MemberInfo> {
     dead.map(|(name, place)| MemberInfo::dead(name, place, now)).collect()
 }
 
-impl<T: Transport, C: Codec> Driver<T, C> {
+impl Driver {
     /// Removes a member that the protocol no longer knows, on all live members. Returns whether
     /// this node remembered it.
     pub(crate) fn remove_failed_member(&mut self, id: &MemberId, prune: bool) -> bool {

@@ -6,8 +6,6 @@ use std::time::SystemTime;
 use swim_core::{
     EventKind, MemberEvent as ProtocolEvent, MemberId, MemberState, ProbeReport, Reason,
 };
-use swim_transport::Transport;
-use swim_wire::Codec;
 use tokio::time::Instant;
 
 use crate::diagnostics::contact::StreamContact;
@@ -102,7 +100,7 @@ fn is_accusation(event: &MemberEvent) -> bool {
     }
 }
 
-impl<T: Transport, C: Codec> Driver<T, C> {
+impl Driver {
     /// Passes a change of a member to the joins, the log and the view.
     pub(crate) fn handle_member_event(&mut self, event: ProtocolEvent) {
         self.joins.expected.handle_event(&event);

@@ -6,8 +6,6 @@
 use std::time::{Duration, Instant, SystemTime};
 
 use swim_core::{MemberId, MemberState};
-use swim_transport::Transport;
-use swim_wire::Codec;
 
 use crate::diagnostics::info::Isolation;
 use crate::driver::Driver;
@@ -61,7 +59,7 @@ impl IsolationMonitor {
     }
 }
 
-impl<T: Transport, C: Codec> Driver<T, C> {
+impl Driver {
     /// Updates the state of isolation after each input. O(1).
     pub(crate) fn watch_isolation(&mut self) {
         let last_message = self.protocol.last_message();

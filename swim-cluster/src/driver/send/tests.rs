@@ -3,7 +3,7 @@
 use swim_core::{
     GossipMessage, MemberId, MemberState, MemberUpdate, Notice, Said, Stamp, UserEvent, UserNotice,
 };
-use swim_transport::{MemoryTransport, Network};
+use swim_transport::{MemoryTransport, Network, Transport};
 use swim_wire::ProtobufCodec;
 use tokio::sync::mpsc;
 use tokio::time::{Duration, timeout};
@@ -12,19 +12,18 @@ use super::*;
 use crate::access::Allowed;
 use crate::driver::streams::exchange::Exchange;
 
-type TestSender = MessageSender<MemoryTransport, ProtobufCodec>;
-
 /// Creates a sender with a peer: the peer's address, transport and codec.
-fn sender_with_peer() -> (TestSender, SocketAddr, MemoryTransport, ProtobufCodec) {
+fn sender_with_peer() -> (MessageSender, SocketAddr, MemoryTransport, ProtobufCodec) {
     let network = Network::new();
     let [from, to] = ["10.0.0.1:7946", "10.0.0.2:7946"].map(|at| at.parse().unwrap());
     let (transport, there) = (Arc::new(network.bind(from).unwrap()), network.bind(to).unwrap());
     let codec = ProtobufCodec::new("swim").unwrap();
     let meter = Arc::new(Meter::default());
     let (inputs, _received) = mpsc::channel(1);
-    let wire = Arc::new(Wire::new(codec.clone(), None, Allowed::default(), Arc::clone(&meter)));
+    let wire =
+        Arc::new(Wire::new(Box::new(codec.clone()), None, Allowed::default(), Arc::clone(&meter)));
     let exchange = Arc::new(Exchange::new(Arc::clone(&wire), Arc::clone(&meter), inputs));
-    let streams = OutboundStreams::new(Arc::clone(&transport), exchange);
+    let streams = OutboundStreams::new(transport.clone(), exchange);
     let signatures = Signatures::new("swim", "n1");
     (MessageSender::new(transport, wire, meter, streams, signatures, 1_400), to, there, codec)
 }
@@ -52,7 +51,7 @@ async fn messages_by_stream_share_their_own_packet() {
         timeout(Duration::from_secs(30), there.recv_from(&mut packet)).await.unwrap().unwrap();
         assert_eq!(seqs(&packet), [expected]);
     }
-    let (mut stream, _) = there.accept().await.unwrap();
+    let (mut stream, _) = Transport::accept(&there).await.unwrap();
     let large = tokio::sync::Semaphore::new(1);
     let packet = crate::driver::streams::frame::read(&mut stream, &large, Duration::from_secs(30))
         .await
@@ -152,7 +151,7 @@ async fn user_events_never_share_a_stream() {
         let messages = next(&there, &codec).await;
         assert!(matches!(messages[..], [GossipMessage::Notices { .. }]), "{messages:?}");
     }
-    there.accept().await.unwrap();
+    Transport::accept(&there).await.unwrap();
 }
 
 #[tokio::test]

@@ -12,7 +12,8 @@ use std::sync::Arc;
 use leaves::SignedLeaves;
 use statement::Statement;
 use swim_core::{GossipMessage, MemberId, MessageRef, Signature, Signed};
-use swim_transport::Transport;
+
+use crate::driver::dyn_transport::DynTransport;
 
 /// Maximum signatures under events and queries. The protocol keeps at most as many events, and
 /// drops the oldest ones first too.
@@ -93,7 +94,7 @@ impl Signatures {
 
     /// Signs the statements of this node in `message`, unless it has signed them before. Received
     /// statements under its name are its own too: `remove_unsigned` has removed forged ones.
-    pub(crate) fn sign(&mut self, transport: &impl Transport, message: MessageRef<'_>) {
+    pub(crate) fn sign(&mut self, transport: &dyn DynTransport, message: MessageRef<'_>) {
         if self.is_direct_answer(message) {
             return;
         }
@@ -111,7 +112,7 @@ impl Signatures {
     /// Signs a statement of this node.
     pub(crate) fn sign_one(
         &self,
-        transport: &impl Transport,
+        transport: &dyn DynTransport,
         statement: &Statement<'_>,
     ) -> Option<Arc<[u8]>> {
         transport.sign(&statement.text(&self.cluster)).map(Into::into)
@@ -120,7 +121,7 @@ impl Signatures {
     /// Checks the signature under a statement, and keeps it if it is valid.
     pub(crate) fn check(
         &mut self,
-        transport: &impl Transport,
+        transport: &dyn DynTransport,
         statement: &Statement<'_>,
         signature: Arc<[u8]>,
     ) -> bool {

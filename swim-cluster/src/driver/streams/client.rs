@@ -6,13 +6,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
-use swim_transport::Transport;
-use swim_wire::Codec;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 use tracing::Instrument as _;
 
+use crate::driver::dyn_transport::DynTransport;
 use crate::driver::ingress::address_validation::{STREAM_TIMEOUT, Validation};
 use crate::driver::packet::Carrier;
 use crate::driver::streams::exchange::{
@@ -83,11 +82,11 @@ impl Purpose {
     }
 }
 
-impl<C: Codec> Exchange<C> {
+impl Exchange {
     /// Sends `packet` to `to` and passes the answers to the driver. Returns the number of answers.
-    async fn send_and_receive<T: Transport>(
+    async fn send_and_receive(
         &self,
-        transport: Arc<T>,
+        transport: Arc<dyn DynTransport>,
         to: SocketAddr,
         packet: BytesMut,
         purpose: Purpose,
@@ -125,9 +124,9 @@ struct WaitingPacket {
 }
 
 /// Streams that this node opens.
-pub(crate) struct OutboundStreams<T, C> {
-    transport: Arc<T>,
-    exchange: Arc<Exchange<C>>,
+pub(crate) struct OutboundStreams {
+    transport: Arc<dyn DynTransport>,
+    exchange: Arc<Exchange>,
     slots: Arc<Semaphore>,
     validation_slots: Arc<Semaphore>,
     tasks: JoinSet<()>,
@@ -137,8 +136,8 @@ pub(crate) struct OutboundStreams<T, C> {
     waiting_bytes: usize,
 }
 
-impl<T: Transport, C: Codec> OutboundStreams<T, C> {
-    pub(crate) fn new(transport: Arc<T>, exchange: Arc<Exchange<C>>) -> Self {
+impl OutboundStreams {
+    pub(crate) fn new(transport: Arc<dyn DynTransport>, exchange: Arc<Exchange>) -> Self {
         Self {
             transport,
             exchange,
@@ -252,16 +251,17 @@ mod tests {
     const PEER: ([u8; 4], u16) = ([10, 0, 0, 2], 7946);
 
     /// Returns streams to a peer that does not answer, and the peer.
-    fn streams() -> (OutboundStreams<MemoryTransport, ProtobufCodec>, MemoryTransport) {
+    fn streams() -> (OutboundStreams, MemoryTransport) {
         let network = Network::new();
         let transport = Arc::new(network.bind(([10, 0, 0, 1], 7946).into()).unwrap());
         let (codec, meter) = (ProtobufCodec::new("swim").unwrap(), Arc::new(Meter::default()));
-        let wire = Arc::new(Wire::new(codec, None, Allowed::default(), Arc::clone(&meter)));
+        let wire =
+            Arc::new(Wire::new(Box::new(codec), None, Allowed::default(), Arc::clone(&meter)));
         let exchange = Arc::new(Exchange::new(wire, meter, mpsc::channel(1).0));
         (OutboundStreams::new(transport, exchange), network.bind(PEER.into()).unwrap())
     }
 
-    fn transfer(streams: &mut OutboundStreams<MemoryTransport, ProtobufCodec>) {
+    fn transfer(streams: &mut OutboundStreams) {
         assert!(streams.send(PEER.into(), BytesMut::from("long"), Purpose::Transfer));
     }
 

@@ -8,7 +8,6 @@ use std::time::Duration;
 use bytes::BytesMut;
 use swim_core::GossipMessage;
 use swim_transport::BacklogFull;
-use swim_wire::Codec;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
 use crate::diagnostics::counters::Meter;
@@ -46,8 +45,8 @@ pub(crate) enum Input {
 }
 
 /// State that all streams share.
-pub(crate) struct Exchange<C> {
-    pub(super) wire: Arc<Wire<C>>,
+pub(crate) struct Exchange {
+    pub(super) wire: Arc<Wire>,
     pub(super) meter: Arc<Meter>,
     pub(super) inputs: mpsc::Sender<Input>,
     /// Permits to read large packets on inbound streams.
@@ -152,8 +151,8 @@ impl Failure {
     }
 }
 
-impl<C: Codec> Exchange<C> {
-    pub(crate) fn new(wire: Arc<Wire<C>>, meter: Arc<Meter>, inputs: mpsc::Sender<Input>) -> Self {
+impl Exchange {
+    pub(crate) fn new(wire: Arc<Wire>, meter: Arc<Meter>, inputs: mpsc::Sender<Input>) -> Self {
         let [large_requests, large_answers] = [frame::MAX_LARGE_READS; 2].map(Semaphore::new);
         Self { wire, meter, inputs, large_requests, large_answers, refused: Mutex::default() }
     }

@@ -4,13 +4,12 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use swim_transport::Transport;
-use swim_wire::Codec;
 use tokio::sync::oneshot;
 use tokio::task::{self, JoinError, JoinSet};
 use tokio::time::{Instant, sleep, timeout};
 use tracing::Instrument as _;
 
+use crate::driver::dyn_transport::{BoxStream, DynTransport};
 use crate::driver::encryption::is_own_packet;
 use crate::driver::packet::{Carrier, PacketError};
 use crate::driver::streams::exchange::{EXCHANGE_TIMEOUT, Exchange, Failure, Input};
@@ -27,12 +26,9 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 /// First and longest wait after an error of the transport itself.
 const ERROR_PAUSES: [Duration; 2] = [Duration::from_millis(20), Duration::from_secs(1)];
 
-impl<C: Codec> Exchange<C> {
+impl Exchange {
     /// Serves one inbound stream: reads a packet, and writes the driver's answer.
-    async fn serve<S>(&self, mut stream: S, from: SocketAddr) -> Result<(), Failure>
-    where
-        S: tokio::io::AsyncRead + tokio::io::AsyncWrite + Unpin,
-    {
+    async fn serve(&self, mut stream: BoxStream, from: SocketAddr) -> Result<(), Failure> {
         let read = frame::read(&mut stream, &self.large_requests, FIRST_BYTE_TIMEOUT);
         let request = timeout(REQUEST_TIMEOUT, read).await;
         let request = request.map_err(|_| Failure::Timeout(REQUEST_TIMEOUT))??;
@@ -57,10 +53,7 @@ impl<C: Codec> Exchange<C> {
     }
 
     /// Serves a stream with a timeout, and counts and logs a failure.
-    async fn serve_with_timeout<S>(self: Arc<Self>, stream: S, from: SocketAddr)
-    where
-        S: tokio::io::AsyncRead + tokio::io::AsyncWrite + Unpin,
-    {
+    async fn serve_with_timeout(self: Arc<Self>, stream: BoxStream, from: SocketAddr) {
         let served = timeout(EXCHANGE_TIMEOUT, self.serve(stream, from)).await;
         if let Err(failure) = served.unwrap_or(Err(Failure::Timeout(EXCHANGE_TIMEOUT))) {
             self.meter.streams_failed.one();
@@ -80,10 +73,10 @@ fn task_id(ended: Result<(task::Id, ()), JoinError>) -> task::Id {
 }
 
 /// Accepts streams until it is aborted. Each stream gets a task of its own once a slot is free.
-pub(crate) async fn accept<T: Transport, C: Codec>(
-    transport: Arc<T>,
-    exchange: Arc<Exchange<C>>,
-    mut queue: StreamQueue<T::Stream>,
+pub(crate) async fn accept(
+    transport: Arc<dyn DynTransport>,
+    exchange: Arc<Exchange>,
+    mut queue: StreamQueue<BoxStream>,
 ) {
     let mut tasks = JoinSet::new();
     let [first, longest] = ERROR_PAUSES;

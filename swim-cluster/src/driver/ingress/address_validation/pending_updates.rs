@@ -9,8 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use swim_core::{GossipMessage, GossipProtocol, MemberState, MemberUpdate, MessageRef, UpdateRef};
-use swim_transport::Transport;
-use swim_wire::{Codec, Messages};
+use swim_wire::Messages;
 use tokio::time::Instant;
 
 use crate::discovery::advertised_address::no_host;
@@ -96,7 +95,7 @@ pub(crate) fn is_host_address(address: &SocketAddr) -> bool {
     address.port() != 0 && no_host(address.ip()).is_none()
 }
 
-impl<T: Transport, C: Codec> Driver<T, C> {
+impl Driver {
     /// Holds back the updates in a packet that place members at unvalidated addresses, and pings
     /// these. `budget` limits the bytes of the pings.
     pub(crate) fn hold_back_updates(
