@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use rustix::process::Signal;
 
-use crate::common::{Agent, assert_fails, file, run, stderr, until};
+use crate::common::{Agent, LONG_SUSPICIONS, assert_fails, file, run, stderr, until};
 
 /// A directory with an authority, and with the certificates that it issued.
 pub(crate) struct Authority(PathBuf);
@@ -65,7 +65,7 @@ fn members_with_certificates_form_a_cluster() {
     for agent in [&a, &others[0], &others[1]] {
         agent.until_states("web-1:alive web-2:alive web-3:alive");
     }
-    assert!(a.ok(&["query", "ping"]).contains("3 acks"));
+    assert!(a.ok(&["query", "ping", "--timeout", "60s"]).contains("3 acks"));
     others[0].ok(&["event", "deploy", "v2"]);
     others[1].ok(&["leave"]);
     a.until_states("web-1:alive web-2:alive web-3:left");
@@ -122,7 +122,8 @@ fn unusable_certificate_files_prevent_the_start() {
     assert_fails(&run(&["check-config", &config]), 2, "QUIC needs tls_key");
 }
 
-/// The running agents take new certificates without an interruption.
+/// The running agents take new certificates. `renewed_certificate_interrupts_nothing` of
+/// `swim-quic` shows that connections stay open.
 #[test]
 fn renewed_certificate_needs_no_restart() {
     let authority = Authority::new("renewed");
@@ -138,9 +139,6 @@ fn renewed_certificate_needs_no_restart() {
     for agent in [&a, &b, &c] {
         agent.until_states("web-1:alive web-2:alive web-3:alive");
     }
-    for agent in [&a, &b] {
-        assert!(!agent.process.stderr().contains("suspected"), "{}", agent.process.stderr());
-    }
     fs::write(authority.path("web-1.pem"), "damaged").unwrap();
     a.process.signal(Signal::HUP);
     until_log(&a, "SIGHUP: nothing was changed: ");
@@ -151,6 +149,9 @@ fn renewed_certificate_needs_no_restart() {
 }
 
 /// Each agent is restarted once, and then changes its mode by SIGHUP.
+///
+/// From the step to `send` on, pings wait for a handshake, which a busy machine can delay beyond
+/// the probe timeout. So `swim-quic` tests on virtual time that no member is suspected.
 #[test]
 fn running_cluster_changes_to_quic() {
     change_to_quic("change", &[]);
@@ -177,7 +178,7 @@ fn change_to_quic(test: &str, flags: &[&str]) {
             authority.path(&format!("{name}.pem")),
             authority.path(&format!("{name}.key")),
         );
-        file(&format!("{test}-{name}.toml"), &text)
+        file(&format!("{test}-{name}.toml"), &(text + LONG_SUSPICIONS))
     };
     let mut agents: Vec<Agent> = Vec::new();
     for name in names {
@@ -209,12 +210,12 @@ fn change_to_quic(test: &str, flags: &[&str]) {
             until_log(agent, &format!("TLS mode is {mode}"));
         }
         for agent in &agents {
-            assert!(agent.ok(&["query", "ping"]).contains("3 acks"));
+            assert!(agent.ok(&["query", "ping", "--timeout", "60s"]).contains("3 acks"));
         }
     }
     for agent in &agents {
         let log = agent.process.stderr();
-        assert!(!log.contains("suspected") && !log.contains("died"), "{log}");
+        assert!(!log.contains("rejected"), "{log}");
         agent.until_states(everybody);
     }
 }

@@ -3,5 +3,6 @@
 mod conformance;
 mod connections;
 mod identity;
+mod modes;
 mod nodes;
 mod support;

@@ -6,7 +6,7 @@ pub(crate) mod skip;
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Read};
-use std::net::SocketAddr;
+use std::net::{SocketAddr, UdpSocket};
 use std::path::PathBuf;
 use std::process::{Child, Command, ExitStatus, Output, Stdio};
 use std::sync::atomic::{AtomicU16, Ordering};
@@ -19,6 +19,10 @@ use serde_json::{Value, json};
 
 /// Timeout of every wait, far longer than anything takes on an idle machine.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Configuration in which a suspicion outlasts [`TIMEOUT`]. On a busy machine, any agent may be
+/// suspected. Tests in which no member may die meanwhile use this.
+pub(crate) const LONG_SUSPICIONS: &str = "[protocol]\nsuspicion_multiplier = 1000\n";
 
 /// Returns the command under test without environment variables that would change its behaviour.
 pub(crate) fn swim(args: &[&str]) -> Command {
@@ -68,13 +72,19 @@ pub(crate) fn eventually<T>(what: &str, mut found: impl FnMut() -> Option<T>) ->
             return found;
         }
         assert!(start.elapsed() < TIMEOUT, "{what}: not within {TIMEOUT:?}");
-        thread::sleep(Duration::from_millis(50));
+        thread::sleep(Duration::from_millis(20));
     }
 }
 
 /// Waits until `is_so` returns true.
 pub(crate) fn until(what: &str, mut is_so: impl FnMut() -> bool) {
     eventually(what, || is_so().then_some(()));
+}
+
+/// Returns a shell command that waits for a condition, or until the test's process has ended.
+pub(crate) fn shell_until(condition: &str) -> String {
+    let test = std::process::id();
+    format!("until {condition}; do kill -0 {test} || exit; sleep 0.05; done")
 }
 
 /// Process that is killed by its ID on drop.
@@ -241,9 +251,17 @@ impl Agent {
         serde_json::from_str(&text).expect("the answer is JSON")
     }
 
+    /// Returns the answer to a GET request. For waits, because a command takes far more CPU time.
+    pub(crate) fn get(&self, path: &str) -> Value {
+        let config = ureq::Agent::config_builder().proxy(None).timeout_global(Some(TIMEOUT));
+        let request = config.build().new_agent().get(format!("http://{}{path}", self.http));
+        let body = request.call().expect("the agent answers").into_body().into_reader();
+        serde_json::from_reader(BufReader::new(body)).expect("the answer is JSON")
+    }
+
     /// Returns all members by name.
     pub(crate) fn members(&self) -> BTreeMap<String, Value> {
-        let body = self.json(&["members"]);
+        let body = self.get("/v1/members");
         let members = body["members"].as_array().expect("an array of members").iter();
         members.map(|member| (text(&member["name"]), member.clone())).collect()
     }
@@ -288,12 +306,26 @@ pub(crate) fn free_port() -> u16 {
     let first = (std::process::id() % 100) as u16 * 100;
     let is_free = |port: &u16| {
         let address = ("127.0.0.1", *port);
-        std::net::TcpListener::bind(address).is_ok() && std::net::UdpSocket::bind(address).is_ok()
+        std::net::TcpListener::bind(address).is_ok() && UdpSocket::bind(address).is_ok()
     };
     std::iter::repeat_with(|| 20_000 + (first + ASKED.fetch_add(1, Ordering::Relaxed)) % 10_000)
         .take(1000)
         .find(is_free)
         .expect("a port is free")
+}
+
+/// Sends datagrams that are no packets to an agent, in batches that fit into its socket's buffer.
+/// `info` returns the agent's answer to `swim info`.
+pub(crate) fn send_junk(from: &UdpSocket, to: SocketAddr, count: u64, info: impl Fn() -> Value) {
+    const BATCH: u64 = 100;
+    for sent in 1..=count {
+        from.send_to(b"what is no packet", to).expect("it goes out");
+        if sent % BATCH == 0 || sent == count {
+            until("the datagrams have arrived", || {
+                info()["counters"]["datagrams_received"].as_u64() >= Some(sent)
+            });
+        }
+    }
 }
 
 /// Starts an agent with metadata, and a monitor that shows its events.
