@@ -20,7 +20,7 @@ fn agent_outside_allowed_networks_is_rejected_and_logged() {
     let counter = |name: &str| a.json(&["info"])["counters"][name].as_u64().unwrap();
     until("b has gossiped c", || counter("claims_refused_address") > 0);
     until("c has tried to join", || counter("refused_address") > 0);
-    assert_eq!(a.states(), "a:alive b:alive");
+    a.until_states("a:alive b:alive");
     assert_eq!(counter("sends_refused"), 0);
     let log = a.process.stderr();
     assert!(log.contains("outside of the networks that this agent allows, 127.40.1.0/24"), "{log}");

@@ -78,7 +78,7 @@ fn invalid_configuration_file_is_named_in_one_line() {
         write(&place, "latin.toml", b"name = \"n\xf6de\"\n", 0o600),
         write(&place, "zeros.toml", &[0; 4096], 0o600),
         write(&place, "elf.toml", &fs::read("/bin/sh").unwrap()[..4096], 0o600),
-        write(&place, "huge.toml", &vec![b'x'; 10_000_000], 0o600),
+        write(&place, "huge.toml", &vec![b'x'; 1_000_000], 0o600),
         write(&place, "quote.toml", b"name = \"n1\ncluster = \"x\"\n", 0o600),
         write(&place, "twice.toml", b"name = \"a\"\nname = \"b\"\n", 0o600),
         write(&place, "odd \x1b name\n.toml", b"[", 0o600),

@@ -7,15 +7,22 @@ use rustix::process::Signal;
 use serde_json::Value;
 
 use crate::common::{
-    Agent, Process, TIMEOUT, assert_fails, eventually, free_port, run, swim, text, until,
+    Agent, LONG_SUSPICIONS, Process, TIMEOUT, assert_fails, eventually, file, free_port, run, swim,
+    text, until,
 };
 use crate::metrics::get;
 
 /// Starts agents with these names and waits until they see each other.
 fn cluster(names: &[&str]) -> Vec<Agent> {
-    let mut agents = vec![Agent::start(names[0], &[])];
+    cluster_with(names, &[])
+}
+
+/// Starts the same agents with more arguments.
+fn cluster_with(names: &[&str], args: &[&str]) -> Vec<Agent> {
+    let mut agents = vec![Agent::start(names[0], args)];
+    let seed = agents[0].gossip.to_string();
     for name in &names[1..] {
-        agents.push(Agent::join(name, &agents[0]));
+        agents.push(Agent::start(name, &[args, &["--join", &seed]].concat()));
     }
     let states = states(names, "alive");
     agents.iter().for_each(|agent| agent.until_states(&states));
@@ -114,7 +121,10 @@ fn agents_stopped_together_exit_cleanly() {
 
 #[test]
 fn agents_stopped_together_are_marked_left() {
-    let mut agents = cluster(&["a", "b", "c", "v", "w", "x", "y", "z"]);
+    // A lost leave would show as a suspicion that does not end.
+    let config = file("stopped-together.toml", LONG_SUSPICIONS);
+    let names = ["a", "b", "c", "v", "w", "x", "y", "z"];
+    let mut agents = cluster_with(&names, &["--config", &config]);
     let leavers = agents.split_off(3);
     leavers.iter().for_each(|agent| agent.process.signal(Signal::TERM));
     for mut agent in leavers {
@@ -122,7 +132,6 @@ fn agents_stopped_together_are_marked_left() {
     }
     for agent in &agents {
         agent.until_states("a:alive b:alive c:alive v:left w:left x:left y:left z:left");
-        assert!(!agent.process.stderr().contains("member died"), "{}", agent.process.stderr());
     }
 }
 
@@ -205,7 +214,7 @@ fn isolated_agent_is_unready_on_request() {
 
 #[test]
 fn reaped_member_is_still_listed_as_dead() {
-    let file = crate::common::file("reap.toml", "[protocol]\ntombstone_retention = 1000\n");
+    let file = file("reap.toml", "[protocol]\ntombstone_retention = 1000\n");
     let agent = survivor("a", &["--config", &file]);
     until("the others are reaped", || agent.json(&["info"])["members_held"] == 1);
     assert_eq!(agent.states(), "a:alive b:dead c:dead");

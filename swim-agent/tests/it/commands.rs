@@ -1,8 +1,11 @@
 //! Tests of the commands that contact a running agent.
 
+use std::net::UdpSocket;
 use std::path::{Path, PathBuf};
 
-use crate::common::{Agent, Process, assert_fails, eventually, file, stderr, stdout, text, until};
+use crate::common::{
+    Agent, Process, assert_fails, eventually, file, send_junk, stderr, stdout, text, until,
+};
 use rustix::process::Signal;
 use serde_json::Value;
 
@@ -249,7 +252,8 @@ fn agent_survives_closed_output_pipes() {
 fn agent_continues_when_its_output_pipes_are_full() {
     let http = format!("127.0.0.1:{}", crate::common::free_port());
     let ports = ["--bind", "127.0.0.1:0", "--http-addr", &http, "--log-level", "debug"];
-    let mut command = crate::common::swim(&[&["agent", "--name", "a"], &ports[..]].concat());
+    let unlimited = ["agent", "--name", "a", "--unknown-peer-datagrams", "0"];
+    let mut command = crate::common::swim(&[&unlimited[..], &ports[..]].concat());
     let piped = std::process::Stdio::piped;
     // Both pipes stay open and fill up.
     let mut child = command.stdout(piped()).stderr(piped()).spawn().unwrap();
@@ -259,16 +263,13 @@ fn agent_continues_when_its_output_pipes_are_full() {
         output.status.success().then(|| stdout(&output))
     });
     let info: Value = serde_json::from_str(&body).unwrap();
-    let socket = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
+    let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
     // Each packet is logged as refused in one line. Together the lines exceed the pipe and the
     // queue.
-    for round in 0..4_000 {
-        socket.send_to(b"nonsense", text(&info["address"])).unwrap();
-        if round % 100 == 0 {
-            std::thread::sleep(std::time::Duration::from_millis(1));
-        }
-    }
-    assert!(ask(&["info"]).status.success());
+    send_junk(&socket, text(&info["address"]).parse().unwrap(), 4_000, || {
+        let output = ask(&["info", "--format", "json"]);
+        serde_json::from_str(&stdout(&output)).expect("the agent answers")
+    });
     assert!(ask(&["leave"]).status.success());
     assert_eq!(child.wait().unwrap().code(), Some(0));
 }

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use crate::common::{Agent, assert_fails, file, run, stderr, stdout, swim, text, until};
 use crate::metrics::get;
@@ -171,8 +171,8 @@ fn answered_changes_survive_repeated_kills() {
                     last.store(n, Ordering::Relaxed);
                 }
             });
-            until("a change is answered", || last.load(Ordering::Relaxed) > acked);
-            thread::sleep(Duration::from_millis(17 * life));
+            // The changes go on, so the kill hits one of them at a random stage.
+            until("changes are answered", || last.load(Ordering::Relaxed) > acked + life);
             hammered.process.signal(Signal::KILL);
         });
         acked = last.into_inner();

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::PathBuf;
 
-use crate::common::{Agent, Process, assert_fails, file, run, until};
+use crate::common::{Agent, Process, assert_fails, file, run, shell_until, until};
 use rustix::process::{Pid, Signal, test_kill_process_group};
 
 /// Returns an unused path for the output of handlers, also as text.
@@ -70,7 +70,8 @@ fn removed_handler_finishes_running_and_drops_waiting_events() {
     let (received, to_received) = fresh("file-outlive-received");
     // Eight commands run at a time, and the others wait.
     let slow = format!(
-        "echo begun >> {to}; while ! test -e {to_go}; do sleep 0.1; done; echo done >> {to}"
+        "echo begun >> {to}; {}; echo done >> {to}",
+        shell_until(&format!("test -e {to_go}"))
     );
     let text = format!("[[event_handlers]]\nfilter = \"user\"\ncommand = \"{slow}\"\n");
     let config = file("outlive.toml", &text);

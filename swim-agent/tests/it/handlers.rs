@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
-use crate::common::{Agent, TIMEOUT, assert_fails, run, text, until};
+use crate::common::{Agent, TIMEOUT, assert_fails, run, shell_until, text, until};
 use rustix::process::{Pid, Signal, kill_process, test_kill_process_group};
 use serde_json::Value;
 use swim_agent::state;
@@ -140,9 +140,11 @@ fn until_fast(client: &ureq::Agent, agent: &Agent, beside: &str) {
 
 #[test]
 fn silent_handler_neither_answers_nor_blocks_others() {
-    let logger = ["--event-handler", "*=cat > /dev/null"];
-    let answerer = ["--event-handler", "query:load=sleep 0.2; echo real"];
-    let agent = Agent::start("n1", &[logger, answerer].concat());
+    let (_, to) = fresh("handler-silent");
+    let logger = format!("*=cat > /dev/null; echo $$ > {to}");
+    let logger_has_ended = format!("[ -s {to} ] && ! kill -0 $(cat {to}) 2> /dev/null");
+    let answerer = format!("query:load={}; echo real", shell_until(&logger_has_ended));
+    let agent = Agent::start("n1", &["--event-handler", &logger, "--event-handler", &answerer]);
     let said = agent.ok(&["query", "load", "--timeout", "60s"]);
     assert!(said.contains("real") && said.contains("1 answer"), "{said}");
     let started = Instant::now();
@@ -168,10 +170,12 @@ fn background_process_delays_no_answer() {
 #[test]
 fn background_process_may_write_after_the_answer() {
     let (file, to) = fresh("handler-background-output");
+    let wait = shell_until(&format!("[ -e {to} ]"));
     let handler =
-        format!("query:hello=(sleep 0.2; echo more; echo more; echo written > {to}) & echo yes");
+        format!("query:hello=({wait}; echo more; echo more; echo written > {to}) & echo yes");
     let agent = Agent::start("n1", &["--event-handler", &handler]);
-    assert!(agent.ok(&["query", "hello"]).contains("yes"));
+    assert!(agent.ok(&["query", "hello", "--timeout", "60s"]).contains("yes"));
+    fs::write(&file, "").unwrap();
     until("a closed pipe has not ended it", || read(&file) == "written\n");
 }
 
@@ -192,15 +196,9 @@ fn stuck_handler_blocks_nothing_and_drops_are_counted() {
     let mut other = Agent::join("n2", &agent);
     agent.until_states("n1:alive n2:alive");
     let client = client();
-    let started = Instant::now();
-    let mut sent = 0;
-    while sent < 1_000 {
-        match send_event(&client, &agent) {
-            true => sent += 1,
-            false => std::thread::sleep(Duration::from_millis(50)),
-        }
+    for _ in 0..1_000 {
+        until("the event is accepted", || send_event(&client, &agent));
     }
-    println!("1,000 events after {:?}", started.elapsed());
     let counters = || agent.json(&["info"])["counters"].clone();
     until("drops are counted", || counters()["handler_events_dropped"].as_u64() > Some(700));
     let named = "event handler sleep 600: too slow, it missed ";
@@ -224,10 +222,8 @@ fn eight_fast_handlers_block_nothing_during_a_flood() {
             let (client, started) = (client(), Instant::now());
             // The thread must also end if the test fails.
             while !over.load(Relaxed) && started.elapsed() < 2 * TIMEOUT {
-                send_event(&client, &other);
+                until("the event is accepted", || send_event(&client, &other));
                 sent.fetch_add(1, Relaxed);
-                // This rate still keeps all handlers busy.
-                std::thread::sleep(Duration::from_millis(2));
             }
         });
         until("the flood is on", || sent.load(Relaxed) > 500);

@@ -58,9 +58,11 @@ fn agent_remembers_suspicions_about_itself() {
     let b = Agent::join("b", &a);
     a.until_states("a:alive b:alive");
     b.process.signal(rustix::process::Signal::STOP);
-    until("b is dead", || a.states() == "a:alive b:dead");
-    // Long enough to count as a standstill, however soon the agent was declared dead.
-    std::thread::sleep(std::time::Duration::from_secs(2));
+    // A shorter pause does not count as a standstill.
+    until("b has been dead for two seconds", || {
+        let member = &a.members()["b"];
+        member["state"] == "dead" && member["age_ms"].as_u64() >= Some(2_000)
+    });
     b.process.signal(rustix::process::Signal::CONT);
     until("b is back", || a.states() == "a:alive b:alive");
     until("b knows its accuser", || {

@@ -497,6 +497,7 @@ fn busy_connections_do_not_block_other_clients() {
         stream
     };
     let (end, served) = (Instant::now() + Duration::from_secs(60), AtomicBool::new(false));
+    let are_busy = AtomicBool::new(false);
     thread::scope(|scope| {
         scope.spawn(|| {
             let mut all: Vec<_> = (0..128).map(connect).collect();
@@ -509,9 +510,10 @@ fn busy_connections_do_not_block_other_clients() {
                         *stream = connect(0);
                     }
                 }
+                are_busy.store(true, Relaxed);
             }
         });
-        thread::sleep(Duration::from_secs(1));
+        until("each connection has sent a request", || are_busy.load(Relaxed));
         for _ in 0..3 {
             assert_eq!(get(&agent, "/healthz").0, 200);
         }

@@ -35,7 +35,7 @@ fn process_1_reaps_orphans_only() {
         return;
     }
     // Each command leaves an orphan that ends later. The agent needs the command's exit status.
-    let handler = "user=sleep 0.2 & exit 3";
+    let handler = "user=while kill -0 $$ 2> /dev/null; do sleep 0.05; done & exit 3";
     let mut command = container(env!("CARGO_BIN_EXE_swim"));
     command.args(["agent", "--name", "n1", "--bind", "127.0.0.1:0", "--http-addr", "127.0.0.1:0"]);
     command.args(["--event-handler", handler]);

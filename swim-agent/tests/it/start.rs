@@ -7,8 +7,6 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::os::unix::net::UnixListener;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::thread;
-use std::time::Duration;
 
 use crate::common::dns::Dns;
 use crate::common::{Agent, Process, TIMEOUT, assert_fails, eventually, run, swim, until};
@@ -173,15 +171,17 @@ fn late_leave_request_gets_no_error() {
     watching.until_states("a:alive b:alive");
     let mut late = TcpStream::connect(agent.http).unwrap();
     late.set_read_timeout(Some(TIMEOUT)).unwrap();
-    let head = "POST /v1/leave HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Length: 2\r\n\r\n{";
-    late.write_all(head.as_bytes()).unwrap();
-    // The agent must have received the first part of the request.
-    thread::sleep(Duration::from_millis(200));
+    let head = "POST /v1/leave HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Length: 2";
+    write!(late, "{head}\r\nExpect: 100-continue\r\n\r\n").unwrap();
+    // This answer shows that the agent waits for the body.
+    let mut interim = [0; 25];
+    late.read_exact(&mut interim).unwrap();
+    assert_eq!(&interim, b"HTTP/1.1 100 Continue\r\n\r\n");
     agent.process.signal(Signal::TERM);
     watching.until_states("a:left b:alive");
     // The agent has sent its leave message and answers for one more second. On a slow machine it
     // may have ended already.
-    let _ = late.write_all(b"}");
+    let _ = late.write_all(b"{}");
     let mut answer = String::new();
     let _ = late.read_to_string(&mut answer);
     println!("answered {answer:?}");

@@ -8,15 +8,13 @@ use std::os::fd::OwnedFd;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
 use std::process::{Child, Command, ExitStatus};
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::thread;
-use std::time::Duration;
 
 use crate::common::{Agent, assert_fails, eventually, free_port, until};
 use rustix::process::{Pid, Signal};
 use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
-use rustix::termios::{LocalModes, Termios, Winsize, tcgetattr, tcsetwinsize};
+use rustix::termios::{Action, LocalModes, Termios, Winsize, tcflow, tcgetattr, tcsetwinsize};
 use serde_json::json;
 
 /// Command in a terminal, and the contents of the screen.
@@ -27,8 +25,6 @@ struct Screen {
     line: OwnedFd,
     before: Termios,
     shown: Arc<Mutex<vt100::Parser>>,
-    /// Set while the terminal accepts no output.
-    stuck: Arc<AtomicBool>,
 }
 
 impl Screen {
@@ -51,25 +47,14 @@ impl Screen {
         let shown = Arc::new(Mutex::new(vt100::Parser::new(some(height), some(width), 0)));
         let keys = File::from(ours);
         let mut output = keys.try_clone().expect("its descriptor can be copied");
-        let (parser, stuck) = (Arc::clone(&shown), Arc::<AtomicBool>::default());
-        let is_stuck = Arc::clone(&stuck);
+        let parser = Arc::clone(&shown);
         thread::spawn(move || {
             let mut bytes = [0; 4096];
             while let Ok(read @ 1..) = output.read(&mut bytes) {
                 parser.lock().expect("no reader has panicked").process(&bytes[..read]);
-                while is_stuck.load(Relaxed) {
-                    thread::sleep(Duration::from_millis(10));
-                }
             }
         });
-        Self {
-            child: child.expect("the command starts"),
-            keys,
-            line: line.into(),
-            before,
-            shown,
-            stuck,
-        }
+        Self { child: child.expect("the command starts"), keys, line: line.into(), before, shown }
     }
 
     fn top(agent: &Agent, size: (u16, u16)) -> Self {
@@ -81,11 +66,7 @@ impl Screen {
     }
 
     fn until(&self, shows: &str) {
-        let start = std::time::Instant::now();
-        while !self.text().contains(shows) {
-            assert!(start.elapsed() < crate::common::TIMEOUT, "no {shows:?} on\n{}", self.text());
-            thread::sleep(Duration::from_millis(50));
-        }
+        until(&format!("the screen shows {shows:?}"), || self.text().contains(shows));
     }
 
     fn has_colors(&self) -> bool {
@@ -102,7 +83,6 @@ impl Screen {
     fn until_events_are_shown(&self, agent: &Agent) {
         until("events are shown", || {
             agent.ok(&["event", "noted"]);
-            thread::sleep(Duration::from_millis(200));
             self.text().contains("user       noted")
         });
     }
@@ -135,6 +115,9 @@ impl Drop for Screen {
         // The command may have ended already.
         let _ = self.child.kill();
         let _ = self.child.wait();
+        if thread::panicking() {
+            eprintln!("--- screen of {}:\n{}", self.child.id(), self.text());
+        }
     }
 }
 
@@ -207,12 +190,9 @@ fn stuck_terminal_does_not_prevent_exit() {
     let agent = Agent::start("n1", &[]);
     let mut screen = Screen::top(&agent, (250, 100));
     screen.until("1 alive");
-    screen.stuck.store(true, Relaxed);
-    // Each key redraws the screen, which soon fills the terminal's buffer.
-    for _ in 0..200 {
-        screen.press("?");
-        thread::sleep(Duration::from_millis(40));
-    }
+    // From here on, each write to the terminal blocks.
+    tcflow(&screen.line, Action::OOff).expect("its output can be suspended");
+    screen.press(&"?".repeat(200));
     screen.signal(Signal::TERM);
     let status = eventually("it ends", || screen.child.try_wait().expect("its state is known"));
     assert!(status.success(), "{status}");

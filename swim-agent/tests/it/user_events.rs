@@ -5,7 +5,8 @@ use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use crate::common::{
-    Agent, Process, assert_fails, eventually, file, stderr, stdout, swim, text, until,
+    Agent, LONG_SUSPICIONS, Process, assert_fails, eventually, file, stderr, stdout, swim, text,
+    until,
 };
 use serde_json::{Value, json};
 
@@ -57,7 +58,6 @@ fn event_reaches_every_monitor_once() {
             monitor
         })
         .collect();
-    let started = Instant::now();
     let sent = agents[2].json(&["event", "de ploy\n", "payl\u{f6}ad"]);
     assert_eq!(sent, serde_json::json!({"sent": true, "name": "de ploy\n", "bytes": 8}));
     let output = run_with_input(&agents[0], &["event", "bytes", "-"], b"\xff\x00\xfe");
@@ -67,13 +67,16 @@ fn event_reaches_every_monitor_once() {
         all.filter(|line| line["type"] == "user").collect::<Vec<_>>()
     };
     for monitor in &monitors {
-        until("both are shown", || users(monitor).len() == 2);
+        until("both are shown", || users(monitor).len() >= 2);
     }
-    println!("two events at 4 monitors after {:?}", started.elapsed());
-    std::thread::sleep(Duration::from_secs(1));
+    for agent in &agents {
+        until("all copies are sent", || agent.json(&["info"])["events_waiting"] == 0);
+    }
+    agents[0].ok(&["event", "last"]);
     for monitor in &monitors {
+        until("the last event is shown", || monitor.stdout().contains(r#""name":"last""#));
         let printed = users(monitor);
-        assert_eq!(printed.len(), 2, "no event arrives twice");
+        assert_eq!(printed.len(), 3, "no event arrives twice");
         let deploy = printed.iter().find(|event| event["name"] == "de ploy\n").unwrap();
         assert_eq!(
             (text(&deploy["origin"]), text(&deploy["payload"])),
@@ -100,10 +103,14 @@ fn monitor_prints_one_line_per_event_or_query() {
 #[test]
 fn unanswered_query_lists_acks_and_times_out() {
     let agents = cluster_with(&["--event-handler", "query:load=sleep 600"]);
-    let started = Instant::now();
     let args = ["query", "load", "--meta", "role=^d", "--timeout", "1s", "--format", "json"];
-    let said = lines(&agents[1].ok(&args));
-    assert!(started.elapsed() >= Duration::from_secs(1));
+    // On a busy machine, an ack may miss the timeout.
+    let said = eventually("both acks arrive in time", || {
+        let started = Instant::now();
+        let said = lines(&agents[1].ok(&args));
+        assert!(started.elapsed() >= Duration::from_secs(1));
+        (said.last()?["acks"] == 2).then_some(said)
+    });
     assert_eq!(said[0]["expected"], serde_json::json!(["n1", "n3"]));
     let mut acks: Vec<_> =
         said.iter().filter(|line| line["type"] == "ack").map(|line| text(&line["from"])).collect();
@@ -177,16 +184,18 @@ fn query_does_not_wait_for_killed_members() {
 
 #[test]
 fn reachability_names_members_that_do_not_answer() {
-    let mut agents = cluster();
+    // Only live members are asked.
+    let mut agents = cluster_with(&["--config", &file("reachability.toml", LONG_SUSPICIONS)]);
     let started = Instant::now();
     let report = agents[0].json(&["reachability", "--timeout", "10m"]);
     println!("4 signs after {} ms, command {:?}", report["after_ms"], started.elapsed());
     assert_eq!((&report["expected"], &report["acks"]), (&4.into(), &4.into()));
     assert!(started.elapsed() < crate::common::TIMEOUT, "it ends with the last ack: {report}");
     agents[3].process.kill();
-    let output = eventually("the killed agent is detected", || {
+    // On a busy machine, other members may miss the timeout too.
+    let output = eventually("only the killed agent is named", || {
         let output = agents[0].run(&["reachability", "--timeout", "500ms"]);
-        (!output.status.success()).then_some(output)
+        stderr(&output).contains("no answer from n4").then_some(output)
     });
     assert_fails(&output, 1, "no answer from n4");
     assert!(stdout(&output).contains("possible causes:"));
