@@ -84,7 +84,8 @@ async fn only_a_valid_response_makes_a_member() {
         };
         // The right name with another sequence number does not count.
         raw.send(1, &[GossipMessage::Ack { seq: seq ^ 1, from: name.into() }]);
-        assert!(agents[0].members().get(name).is_none());
+        tokio::time::sleep(Duration::from_millis(10)).await;
+        assert!(agents[0].members().get(name).is_none(), "{name}");
         raw.send(1, &[GossipMessage::Ack { seq, from: answers.into() }]);
         tokio::time::sleep(Duration::from_millis(10)).await;
         assert_eq!(agents[0].members().get(name).is_some(), name == answers, "{name}");

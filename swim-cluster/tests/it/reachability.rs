@@ -100,7 +100,7 @@ impl Transport for Outbound {
     }
 }
 
-/// Codec of an older release, which skips questions about reachability.
+/// Codec of release 0.1.0, with the lines of `docs/upgrading.md`. It skips the later kinds.
 struct Older(ProtobufCodec);
 
 impl Codec for Older {
@@ -109,11 +109,17 @@ impl Codec for Older {
     }
 
     fn encoded_len(&self, message: &GossipMessage) -> usize {
-        self.0.encoded_len(message)
+        match message {
+            GossipMessage::Reachability { .. } | GossipMessage::Signatures { .. } => 0,
+            _ => self.0.encoded_len(message),
+        }
     }
 
     fn append(&self, message: &GossipMessage, packet: &mut BytesMut) {
-        self.0.append(message, packet);
+        match message {
+            GossipMessage::Reachability { .. } | GossipMessage::Signatures { .. } => {}
+            _ => self.0.append(message, packet),
+        }
     }
 
     fn decode(
@@ -255,6 +261,22 @@ async fn older_member_completes_the_join() {
     let agent = builder(&network, 2).advertise(addr(66)).spawn().await.unwrap();
     assert_eq!(ready(&agent).await.unreached, None);
     assert!(start.elapsed() < Duration::from_millis(100), "{:?}", start.elapsed());
+}
+
+#[tokio::test(start_paused = true)]
+async fn members_with_an_older_codec_become_ready() {
+    let network = Network::new();
+    let mut agents = Vec::new();
+    for number in 1..=3 {
+        let older = Older(ProtobufCodec::new("swim").unwrap());
+        agents.push(builder(&network, number).codec(older).spawn().await.unwrap());
+    }
+    let start = Instant::now();
+    for agent in &agents {
+        assert_eq!(ready(agent).await.unreached, None);
+        alive(agent, 3).await;
+    }
+    assert!(start.elapsed() < Duration::from_secs(1), "{:?}", start.elapsed());
 }
 
 #[tokio::test(start_paused = true)]

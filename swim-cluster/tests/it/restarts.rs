@@ -33,7 +33,8 @@ async fn quickly_restarted_seed_knows_all_within_seconds() {
     for count in [2, 10] {
         let network = Network::new();
         let mut agents = cluster(&network, count).await;
-        sleep(Duration::from_secs(600)).await;
+        // Until all joins have ended and no gossip is left.
+        sleep(Duration::from_secs(120)).await;
         agents.remove(0).abort().await;
         let seed = again(&network).await;
         sleep(Duration::from_secs(10)).await;

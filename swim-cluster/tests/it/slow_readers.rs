@@ -107,12 +107,14 @@ async fn borrowed_watch_blocks_nothing_else() {
     let agent = spawn(&network, 1).await;
     let (held, other) = (agent.watch(), agent.watch());
     let (done, wait) = std::sync::mpsc::channel::<()>();
+    let (borrowed, is_borrowed) = tokio::sync::oneshot::channel();
     let holder = std::thread::spawn(move || {
         let members = held.borrow();
+        borrowed.send(()).unwrap();
         wait.recv().ok();
         members.len()
     });
-    std::thread::sleep(Duration::from_millis(20));
+    is_borrowed.await.unwrap();
     for round in 0..20 {
         agent.update_metadata("round", round.to_string()).await.unwrap();
     }

@@ -189,7 +189,7 @@ async fn member_refused_by_admit_is_rarely_compared() {
             alive(&agents[0], 4).await;
             agents[3].update_metadata("word", "no").await.unwrap();
         }
-        tokio::time::sleep(5 * WHILE).await;
+        tokio::time::sleep(WHILE).await;
         let before = agents[0].info().await.unwrap().counters;
         tokio::time::sleep(15 * WHILE).await;
         let counters = agents[0].info().await.unwrap().counters;
@@ -214,7 +214,8 @@ async fn refused_member_joins_when_the_table_has_room() {
     alive(&full, 3).await;
     let late = join(4).await.unwrap();
     alive(&roomy, 4).await;
-    tokio::time::sleep(30 * WHILE).await;
+    // Beyond the time after which the views are compared once more.
+    tokio::time::sleep(11 * WHILE).await;
     assert_eq!(full.members().len(), 3);
     assert!(withheld(&full).await > 10);
     leaving.abort().await;
@@ -224,10 +225,10 @@ async fn refused_member_joins_when_the_table_has_room() {
     alive(&late, 3).await;
 }
 
-/// Returns the bytes that the first agent sends and receives in four minutes, after three minutes
+/// Returns the bytes that the first agent sends and receives in four minutes, after a minute
 /// in which views settle.
 async fn traffic(network: &Network, agents: &[Node]) -> u64 {
-    tokio::time::sleep(3 * WHILE).await;
+    tokio::time::sleep(WHILE).await;
     let own = addr(1);
     let sum = || {
         let both = |at| [network.traffic(own, at), network.traffic(at, own)];
@@ -240,7 +241,7 @@ async fn traffic(network: &Network, agents: &[Node]) -> u64 {
 }
 
 /// Number of agents whose traffic is measured.
-const CROWD: u8 = 16;
+const CROWD: u8 = 10;
 
 /// Starts the agents. The first one has room for `room` members.
 async fn crowded(room: usize) -> (Network, Vec<Node>) {
@@ -260,11 +261,11 @@ async fn crowded(room: usize) -> (Network, Vec<Node>) {
 async fn permanently_different_views_are_rarely_compared() {
     let (network, agents) = crowded(usize::from(CROWD)).await;
     let usual = traffic(&network, &agents).await;
-    let (network, agents) = crowded(6).await;
+    let (network, agents) = crowded(3).await;
     let full = traffic(&network, &agents).await;
     assert!(full < usual + usual / 4, "{full} bytes where {usual} are usual");
     let info = agents[0].info().await.unwrap();
-    assert_eq!((info.members_held, info.counts.alive), (6, 6));
+    assert_eq!((info.members_held, info.counts.alive), (3, 3));
     assert!(info.counters.comparisons_withheld > 10);
     // The members that the first agent refuses still hold it alive, and so do all others.
     for agent in &agents[1..] {

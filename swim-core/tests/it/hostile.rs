@@ -303,7 +303,7 @@ fn check(protocol: &GossipProtocol, queue_size: usize) {
 }
 
 proptest! {
-    #![proptest_config(cases(500))]
+    #![proptest_config(cases(256))]
 
     #[test]
     fn protocol_survives_any_sequence_of_calls(

@@ -70,7 +70,7 @@ pub(crate) fn hosts(numbers: &[u8]) -> Vec<Subnet> {
     numbers.iter().map(|&number| addr(number).ip().to_string().parse().unwrap()).collect()
 }
 
-/// Starts four agents, the first of which allows only these hosts. Returns after 20 minutes, when
+/// Starts four agents, the first of which allows only these hosts. Returns after five minutes, when
 /// the views no longer change.
 pub(crate) async fn four_with_restricted_first(network: &Network, numbers: &[u8]) -> Vec<Node> {
     let first = builder(network, 1).allow(hosts(numbers)).spawn().await;
@@ -82,7 +82,7 @@ pub(crate) async fn four_with_restricted_first(network: &Network, numbers: &[u8]
     for agent in &agents[1..] {
         alive(agent, 4).await;
     }
-    tokio::time::sleep(Duration::from_secs(1_200)).await;
+    tokio::time::sleep(Duration::from_secs(300)).await;
     agents
 }
 
