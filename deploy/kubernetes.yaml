@@ -92,7 +92,7 @@ spec:
       containers:
         - name: swim
           # Built by deploy/Containerfile.
-          image: registry.example/swim:0.2.0
+          image: registry.example/swim:0.3.0
           args:
             - agent
             - --cluster=swim

@@ -1,15 +1,15 @@
 //! Prints all figures of one run as a Markdown table: `swim`, foca and al8n's memberlist, the
 //! goals, the growth by cluster size, and the limits of the machine.
 //!
-//! Run it with `cargo run --release -p swim-benches --example table [-- --quick]`. It takes two
+//! Run it with `cargo bench -p swim-benches --bench table [-- --quick]`. It takes two
 //! minutes, or a few seconds with `--quick`. Progress goes to stderr.
 #![forbid(unsafe_code)]
 
-#[path = "../../benches/common/foca.rs"]
+#[path = "../common/foca.rs"]
 mod foca;
 mod goals;
 mod measure;
-#[path = "../../benches/common/memberlist.rs"]
+#[path = "../common/memberlist.rs"]
 mod memberlist;
 mod render;
 
@@ -27,7 +27,8 @@ const QUICK: Effort =
     Effort { sizes: SIZES.first_chunk::<2>().unwrap(), each: Duration::from_millis(40) };
 
 fn main() -> ExitCode {
-    let arguments: Vec<String> = std::env::args().skip(1).collect();
+    // `cargo bench` adds this flag.
+    let arguments: Vec<String> = std::env::args().skip(1).filter(|it| it != "--bench").collect();
     let effort = match arguments.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         [] => FULL,
         ["--quick"] => QUICK,
