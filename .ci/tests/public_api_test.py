@@ -1,93 +1,99 @@
-"""`.ci/public-api` on an item that moved to another crate and got a new name there."""
+"""`.ci/public-api` on two small crates, whose items move, grow and break."""
 
 from __future__ import annotations
 
-import sys
+import tempfile
 import unittest
-from importlib.machinery import SourceFileLoader
-from importlib.util import module_from_spec, spec_from_loader
 from pathlib import Path
 
-LOADER = SourceFileLoader("public_api", str(Path(__file__).resolve().parent.parent / "public-api"))
-SPEC = spec_from_loader("public_api", LOADER)
-assert SPEC
-public_api = sys.modules["public_api"] = module_from_spec(SPEC)
-LOADER.exec_module(public_api)
+from lib import rustdoc, semver_checks, signatures
+from lib.cargo import Json, write_manifest
 
-RELEASED = {
-    "swim-core": ["pub enum swim_core::State", "pub swim_core::State::Alive"],
-    "swim-agent": [
-        "pub use swim_agent::State",
-        "pub struct swim_agent::Handle",
-        "impl swim_agent::Handle",
-        "pub fn swim_agent::Handle::state(&self) -> core::option::Option<swim_core::member::State>",
-        "pub fn swim_agent::Handle::again(self) -> Self",
-        "impl core::clone::Clone for swim_agent::Handle",
-        "pub fn swim_agent::Handle::clone(&self) -> swim_agent::Handle",
-    ],
+RELEASED = """
+pub enum Closed { A }
+#[non_exhaustive] pub enum Open { A }
+pub struct Settings { pub size: u32 }
+pub struct Handle(());
+impl Handle {
+    pub fn state(&self) -> Option<Closed> { None }
+    pub fn again(self) -> Self { self }
+    pub fn name(&self, _: &impl AsRef<str>) {}
 }
-TODAY = [
-    "pub enum swim_core::State",
-    "pub swim_core::State::Alive",
-    "pub swim_core::State::New",
-    "pub struct swim_cluster::Node",
-    "impl swim_cluster::Node",
-    "pub fn swim_cluster::Node::state(&self) -> core::option::Option<swim_core::table::State>",
-    "pub fn swim_cluster::Node::again(self) -> swim_cluster::Node",
-    "impl core::clone::Clone for swim_cluster::Node",
-    "pub fn swim_cluster::Node::clone(&self) -> Self",
-]
-PLACES = {
-    "swim_core::State": "swim_core::table::State",
-    "swim_cluster::Node": "swim_cluster::node::Node",
-    "swim_agent::Handle": "swim_cluster::node::Node",
-    "swim_agent::State": "swim_core::table::State",
-}
+impl From<u8> for Handle { fn from(_: u8) -> Self { Self(()) } }
+pub trait Codec { fn start(&self); }
+pub fn removed() {}
+"""
+# All items have moved to the lower crate, and `Handle` has another name there.
+UPPER = "pub use lower::{Closed, Codec, Node as Handle, Open, Settings, removed};"
+LOWER = RELEASED.replace("Handle", "Node")
 
 
-def missing(today: list[str] = TODAY, places: dict[str, str] = PLACES) -> list[str]:
-    """What it reports."""
-    surface = public_api.Surface()
-    surface.places = places
-    return list(public_api.missing(RELEASED, today, surface))
+def api(upper: str, lower: str = "") -> Json:
+    """Returns the API of a workspace with these two crates."""
+    with tempfile.TemporaryDirectory() as name:
+        folder = Path(name)
+        write_manifest(folder, {"workspace": {"members": ["upper", "lower"], "resolver": "3"}})
+        for crate, code in (("upper", upper), ("lower", lower)):
+            below = {"lower": {"path": "../lower"}} if crate == "upper" else {}
+            package = {"name": crate, "edition": "2024"}
+            manifest = {"package": package, "lib": {"path": "lib.rs"}, "dependencies": below}
+            write_manifest(folder / crate, manifest)
+            (folder / crate / "lib.rs").write_text(code)
+        return rustdoc.read(folder, ["upper", "lower"])
+
+
+def edited(code: str, *edits: tuple[str, str]) -> str:
+    """Returns the code with each edit, which must apply."""
+    for old, new in edits:
+        assert old in code, old
+        code = code.replace(old, new)
+    return code
 
 
 class PublicApi(unittest.TestCase):
-    """Old paths lead to renamed items, or are reported."""
+    """Changes that keep old programs working pass, and the others are named."""
 
-    def test_renamed_item_with_reexport_is_present(self) -> None:
-        self.assertEqual(missing(), [])
-
-    def test_removed_item_is_reported_with_its_crate(self) -> None:
-        self.assertEqual(
-            missing([line for line in TODAY if "Alive" not in line and "Clone" not in line]),
-            [
-                "swim-core: pub swim_core::State::Alive",
-                "swim-agent: impl core::clone::Clone for swim_agent::Handle",
-            ],
+    def test_moved_and_extended_items_pass(self) -> None:
+        lower = edited(
+            LOWER,
+            ("Open { A }", "Open { A, B }"),
+            ("fn start(&self);", "fn start(&self); fn end(&self) {}"),
+            ("-> Self { self }", "-> Node { self }"),
+            ("pub fn removed", "#[doc(hidden)] pub fn removed"),
+            ("&impl AsRef<str>", "&(impl AsRef<str> + ?Sized)"),
         )
+        released, today = api(RELEASED), api(UPPER, lower)
+        passed, report = semver_checks.compare(released, today)
+        self.assertTrue(passed, report)
+        self.assertEqual(signatures.changes(released, today), [])
 
-    def test_changed_signature_is_reported_with_the_new_one(self) -> None:
-        changed = [line.replace("again(self)", "again(&self)") for line in TODAY]
-        self.assertEqual(
-            missing(changed),
-            [
-                "swim-agent: pub fn swim_agent::Handle::again(self) -> Self\n"
-                "    is now: pub fn swim_cluster::Node::again(&self) -> swim_cluster::Node"
-            ],
+    def test_new_variants_fields_and_required_methods_fail(self) -> None:
+        lower = edited(
+            LOWER,
+            ("Closed { A }", "Closed { A, Variant }"),
+            ("pub size: u32", "pub size: u32, pub field: u32"),
+            ("fn start(&self);", "fn start(&self); fn method(&self);"),
         )
+        today = api(edited(UPPER, (", removed", "")), lower)
+        passed, report = semver_checks.compare(api(RELEASED), today)
+        self.assertFalse(passed)
+        for name in ("Closed:Variant", "Settings.field", "Codec::method", "upper::removed"):
+            self.assertIn(name, report)
 
-    def test_missing_reexport_is_reported(self) -> None:
-        places = {path: place for path, place in PLACES.items() if path != "swim_agent::State"}
-        self.assertEqual(missing(places=places), ["swim-agent: pub use swim_agent::State"])
-
-    def test_function_named_like_its_module_is_present(self) -> None:
-        places = PLACES | {"swim_core::lead": "swim_core::lead::lead"}
-        self.assertEqual(missing([*TODAY, "pub fn swim_core::lead(swim_core::lead)"], places), [])
-
-    def test_reexport_of_another_item_is_reported(self) -> None:
-        places = PLACES | {"swim_agent::State": "swim_cluster::node::State"}
-        self.assertEqual(missing(places=places), ["swim-agent: pub use swim_agent::State"])
+    def test_other_types_and_stricter_bounds_are_named(self) -> None:
+        lower = edited(
+            LOWER,
+            ("size: u32", "size: u64"),
+            ("Option<Closed>", "Option<Open>"),
+            ("again(self) -> Self { self }", "again(&self) -> Self { Self(()) }"),
+            ("&impl AsRef<str>", "&(impl AsRef<str> + Send)"),
+            ("u8", "u16"),
+        )
+        methods = [f"upper::Handle::{name}" for name in ("again", "name", "state")]
+        self.assertEqual(
+            signatures.changes(api(RELEASED), api(UPPER, lower)),
+            ["upper::Handle: impl From", *methods, "upper::Settings::size"],
+        )
 
 
 if __name__ == "__main__":

@@ -1,0 +1,1 @@
+"""Code that the scripts of CI share."""

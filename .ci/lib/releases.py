@@ -1,0 +1,55 @@
+"""The releases whose programs, data and agents must keep working, and their sources."""
+
+from __future__ import annotations
+
+import shutil
+import subprocess
+from dataclasses import dataclass
+from pathlib import Path
+
+from lib.cargo import ROOT, TARGET, write_workspace
+
+FIRST_CRATES = ("swim-core", "swim-wire", "swim-transport", "swim-agent")
+
+
+@dataclass(frozen=True)
+class Release:
+    """A commit that was released, and its libraries."""
+
+    version: str
+    commit: str
+    crates: tuple[str, ...]
+    # Variants of `GossipMessage` that a later release added (docs/upgrading.md). These are the only
+    # accepted breaks.
+    later_variants: tuple[str, ...] = ()
+
+    @property
+    def folder(self) -> Path:
+        """The place of everything that is made from this release."""
+        return TARGET / "released" / self.version
+
+    def unpack(self, name: str) -> Path:
+        """Writes the files of the release to a new folder, as a workspace of its libraries."""
+        source = self.folder / name
+        shutil.rmtree(source, ignore_errors=True)
+        source.mkdir(parents=True)
+        archive = subprocess.check_output(["git", "archive", self.commit], cwd=ROOT)
+        subprocess.run(["tar", "-x", "-C", source], input=archive, check=True)
+        write_workspace(source, self.crates)
+        print(f"release {self.version}: built with today's lock file and profile", flush=True)
+        return source
+
+
+RELEASES = (
+    Release(
+        "0.1.0",
+        "6e0e9b35f8138c263d837b14d6e462a57b9503aa",
+        FIRST_CRATES,
+        later_variants=("Reachability", "Signatures"),
+    ),
+    Release(
+        "0.2.0",
+        "b25c57971cb3f9208cdb2cf1156672a6662fc262",
+        (*FIRST_CRATES, "swim-quic", "swim-cluster"),
+    ),
+)

@@ -1,0 +1,56 @@
+"""Runs cargo-semver-checks. It is built at the first use, and kept in the user's cache folder."""
+
+from __future__ import annotations
+
+import copy
+import json
+import os
+import subprocess
+import tempfile
+from pathlib import Path
+
+from lib.cargo import Json
+
+VERSION = "0.51.0"
+CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "swim-ci"
+
+
+def program() -> Path:
+    """Returns the program, and builds it if it is missing."""
+    root = CACHE / f"cargo-semver-checks-{VERSION}"
+    program = root / "bin/cargo-semver-checks"
+    if not program.exists():
+        print(f"building cargo-semver-checks {VERSION} in {root}", flush=True)
+        command = ["cargo", "install", "--quiet", "--locked", "--debug", "--root", str(root)]
+        # Its own profile optimizes all dependencies, which takes three times as long.
+        for setting in ("debug=false", "incremental=false", 'package."*".opt-level=0'):
+            command += ["--config", f"profile.dev.{setting}"]
+        subprocess.run([*command, f"cargo-semver-checks@{VERSION}"], check=True)
+    return program
+
+
+def prepared(api: Json) -> Json:
+    """Returns an API without what makes the program report changes that break nothing."""
+    api = copy.deepcopy(api)
+    for item in api["index"].values():
+        # Old names stay as hidden aliases. They must be compared, and not count as removed.
+        item["attrs"] = [it for it in item["attrs"] if it != {"other": "#[doc(hidden)]"}]
+        ids = item["inner"].get("enum", {}).get("variants", [])
+        variants = [api["index"][str(id)]["inner"]["variant"] for id in ids]
+        # An enum with fields cannot be cast to a number, so the order of its variants is free.
+        if any(variant["kind"] != "plain" for variant in variants):
+            for variant in variants:
+                variant["discriminant"] = {"expr": "0", "value": "0"}
+    return api
+
+
+def compare(released: Json, today: Json) -> tuple[bool, str]:
+    """Returns whether today's API needs no new major version, and the report."""
+    with tempfile.TemporaryDirectory() as folder:
+        command: list[str | Path] = [program(), "semver-checks", "--release-type", "minor"]
+        for name, api in (("baseline", released), ("current", today)):
+            file = Path(folder, f"{name}.json")
+            file.write_text(json.dumps(prepared(api)), "utf-8")
+            command += [f"--{name}-rustdoc", file]
+        done = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+    return done.returncode == 0, done.stdout
