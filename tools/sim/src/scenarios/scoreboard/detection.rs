@@ -12,9 +12,9 @@ use crate::statistics::Sample;
 pub(super) fn rows(board: &mut Board<'_>) {
     grid(board);
     held(board);
-    crash(board, board.nodes(100), ["9.7 s foca", "10.2 s foca"], [4.0, 4.5]);
+    crash(board, board.nodes(100), [4.0, 4.5]);
     if let Some(nodes) = board.more_nodes(1_000, 100) {
-        crash(board, nodes, ["13.6 s foca", "14.3 s foca"], [5.5, 6.5]);
+        crash(board, nodes, [5.5, 6.5]);
     }
 }
 
@@ -47,8 +47,9 @@ fn grid(board: &mut Board<'_>) {
         ("first detection, 99 %, s", "17.90 Lifeguard", 9.0, 2, latency(99.0)),
         ("bytes, % of SWIM", "98 Lifeguard", 60.0, 1, share(bytes)),
     ];
-    for (figure, known, most, decimals, ours) in figures {
-        board.add_samples((&what, figure, known), (Goal::AtMost(most), decimals), ours);
+    for (figure, published, most, decimals, ours) in figures {
+        board.add_samples((&what, figure), (Goal::AtMost(most), decimals), ours);
+        board.cite(published);
     }
 }
 
@@ -65,22 +66,22 @@ fn held(board: &mut Board<'_>) {
     let runs = board.run("scoreboard: held", nodes, &experiment);
     let seconds = board.settings.length.as_secs();
     let what = format!("{} of {nodes} pausing 16 s of 32 s, {seconds} s", experiment.slow);
-    let dead = (&*what, "healthy declared dead", "458 to 671 al8n");
+    let dead = (&*what, "healthy declared dead");
     board.add(dead, (Goal::AtMost(60.0), 1), &runs, |it| it.false_deaths as f64);
-    let by_healthy = (&*what, "by healthy members", "407 to 611 al8n");
+    let by_healthy = (&*what, "by healthy members");
     board.add(by_healthy, (Goal::AtMost(0.0), 1), &runs, |it| it.false_deaths_by_healthy as f64);
-    let sent = (&*what, "sent, B/s/node", "809 foca");
+    let sent = (&*what, "sent, B/s/node");
     board.add(sent, (Goal::AtMost(600.0), 0), &runs, |it| it.bytes);
 }
 
-fn crash(board: &mut Board<'_>, nodes: u32, known: [&'static str; 2], most: [f64; 2]) {
+fn crash(board: &mut Board<'_>, nodes: u32, most: [f64; 2]) {
     let limit = Duration::from_secs(120);
     let experiment = Crash { nodes, network: board.network(), crashed: 1, limit };
     let runs = board.run_often("scoreboard: crash", nodes, &experiment);
     let what = format!("a crash, n = {nodes}");
     let only = |times: &[f64]| or_never(times.first().copied());
-    let first = (&*what, "dead at first, s", known[0]);
+    let first = (&*what, "dead at first, s");
     board.add(first, (Goal::AtMost(most[0]), 2), &runs, |it| only(&it.first));
-    let all = (&*what, "dead at all, s", known[1]);
+    let all = (&*what, "dead at all, s");
     board.add(all, (Goal::AtMost(most[1]), 2), &runs, |it| only(&it.everywhere));
 }

@@ -13,9 +13,12 @@ use crate::statistics::Sample;
 pub(super) fn rows(board: &mut Board<'_>) {
     join(board);
     let nodes = board.nodes(1_000);
-    boot(board, nodes, ("19.7 s al8n", 8.0), Some(("424 al8n", 250.0)));
+    boot(board, nodes, 8.0, Some(250.0));
     if let Some(nodes) = board.more_nodes(2_000, nodes) {
-        boot(board, nodes, ("53 s Rapid, 97 s memberlist", 15.0), None);
+        boot(board, nodes, 15.0, None);
+        if nodes == 2_000 {
+            board.cite("53 Rapid, 97 memberlist (in Rapid)");
+        }
     }
     rapid(board);
     partition(board);
@@ -27,28 +30,23 @@ fn join(board: &mut Board<'_>) {
     let experiment = Join { nodes, network: board.network(), limit: Duration::from_secs(120) };
     let runs = board.run_often("scoreboard: join", nodes, &experiment);
     let what = format!("a join, n = {nodes}");
-    let most = (&*what, "known to 99 %, s", "0.76 al8n");
+    let most = (&*what, "known to 99 %, s");
     board.add(most, (Goal::AtMost(0.6), 2), &runs, |it| or_never(it.most));
-    let all = (&*what, "known to all, s", "0.95 al8n");
+    let all = (&*what, "known to all, s");
     board.add(all, (Goal::AtMost(0.8), 2), &runs, |it| or_never(it.all));
-    let joiner = (&*what, "it knows all, s", "0.01 al8n");
+    let joiner = (&*what, "it knows all, s");
     board.add(joiner, (Goal::AtMost(0.02), 3), &runs, |it| or_never(it.joiner_all));
 }
 
-fn boot(
-    board: &mut Board<'_>,
-    nodes: u32,
-    (known, most): (&'static str, f64),
-    bytes: Option<(&'static str, f64)>,
-) {
+fn boot(board: &mut Board<'_>, nodes: u32, most_seconds: f64, most_kilobytes: Option<f64>) {
     let (within, limit) = (Duration::from_secs(1), Duration::from_secs(300));
     let experiment = Boot { nodes, network: board.network(), within, seed_cpu: None, limit };
     let runs = board.run("scoreboard: boot", nodes, &experiment);
     let what = format!("{nodes} join through one seed");
-    let all = (&*what, "all know all, s", known);
-    board.add(all, (Goal::AtMost(most), 1), &runs, |it| or_never(it.all));
-    if let Some((known, most)) = bytes {
-        let sent = (&*what, "sent, kB/node", known);
+    let all = (&*what, "all know all, s");
+    board.add(all, (Goal::AtMost(most_seconds), 1), &runs, |it| or_never(it.all));
+    if let Some(most) = most_kilobytes {
+        let sent = (&*what, "sent, kB/node");
         board.add(sent, (Goal::AtMost(most), 0), &runs, |it| it.bytes / 1e3);
     }
 }
@@ -77,9 +75,10 @@ fn rapid(board: &mut Board<'_>) {
         ("healthy marked", "0 Rapid", 0.0, |it| it.healthy_marked as f64),
         ("healthy declared dead", "0 Rapid", 0.0, |it| it.false_deaths as f64),
     ];
-    for (figure, known, most, value) in figures {
+    for (figure, published, most, value) in figures {
         let ours = worst(&runs, value);
-        board.add_samples((&what, figure, known), (Goal::AtMost(most), 0), ours);
+        board.add_samples((&what, figure), (Goal::AtMost(most), 0), ours);
+        board.cite(published);
     }
 }
 
@@ -104,7 +103,7 @@ fn partition(board: &mut Board<'_>) {
     let experiment = Partition { nodes, network: board.network(), length, limit };
     let runs = board.run("scoreboard: partition", nodes, &experiment);
     let what = format!("halves of {nodes} apart for {} s, healed", length.as_secs());
-    let healed = (&*what, "one view, s", "never, memberlist");
+    let healed = (&*what, "one view, s");
     board.add(healed, (Goal::AtMost(10.0), 2), &runs, |it| or_never(it.healed));
 }
 
@@ -113,7 +112,7 @@ fn anti_entropy(board: &mut Board<'_>) {
     let experiment = AntiEntropy { nodes, differences: 0, difference: Difference::Restarts };
     let runs = board.run("scoreboard: anti-entropy", nodes, &experiment);
     let what = format!("an exchange of views in sync, n = {nodes}");
-    let bytes = (&*what, "payload of both directions, B", "240,000 memberlist");
+    let bytes = (&*what, "payload of both directions, B");
     board
         .add(bytes, (Goal::AtMost(64.0), 0), &runs, |it| it.bytes.map_or(f64::NAN, |it| it as f64));
 }

@@ -1,5 +1,7 @@
-//! Scenario `scoreboard`: every figure that the simulator is there to improve, next to the best
-//! known figure of other implementations and the goal.
+//! Scenario `scoreboard`: every figure that the simulator is there to improve, next to its goal.
+//!
+//! Figures of other implementations are measured in the same run (`--against`), or cited from a
+//! paper.
 
 mod detection;
 mod membership;
@@ -14,7 +16,7 @@ use crate::statistics::Sample;
 
 pub(super) static SCOREBOARD: Scenario = Scenario {
     name: "scoreboard",
-    about: "every figure next to the best known one and the goal; --nodes limits the cluster size",
+    about: "every figure next to its goal and the papers; --nodes limits the cluster size",
     min_nodes: 16,
     defaults: Defaults { nodes: &[10_000], seeds: 3, against: &[], seconds: 600 },
     quick: Defaults { nodes: &[1_000], seeds: 1, against: &[], seconds: 60 },
@@ -53,14 +55,18 @@ impl Goal {
     }
 }
 
+/// The papers that rows cite.
+const PAPERS: &str = "Lifeguard: Dadgar, Phillips and Currey 2018, tables IV to VI. Rapid: Suresh et \
+                      al. 2018, read from the figures of section 7. Both measured real processes.";
+
 /// One figure of the scoreboard.
 struct Row {
     /// Experiment that gives the figure.
     experiment: String,
     /// Name of the figure, with its unit.
     figure: &'static str,
-    /// Best known figure, with the implementation that has it.
-    known: &'static str,
+    /// The figure of a paper, with the name of the paper; empty if none has it.
+    published: &'static str,
     goal: Goal,
     decimals: usize,
     /// Results by contender; empty where the contender was not run.
@@ -92,7 +98,7 @@ impl Board<'_> {
         self.settings.nodes.iter().copied().max().unwrap_or(u32::MAX)
     }
 
-    /// Network of the measurements of other implementations: 1 ms one way, no loss.
+    /// Returns the network of all rows: by default 1 ms one way, no loss.
     fn network(&self) -> Network {
         self.settings.network()
     }
@@ -132,23 +138,28 @@ impl Board<'_> {
     /// Adds a figure, with its value in every run of every contender.
     fn add<O>(
         &mut self,
-        (experiment, figure, known): (&str, &'static str, &'static str),
+        (experiment, figure): (&str, &'static str),
         (goal, decimals): (Goal, usize),
         outcomes: &[Vec<O>],
         value: impl Fn(&O) -> f64,
     ) {
         let ours = outcomes.iter().map(|runs| super::trial::sample(runs, &value)).collect();
-        self.add_samples((experiment, figure, known), (goal, decimals), ours);
+        self.add_samples((experiment, figure), (goal, decimals), ours);
     }
 
     fn add_samples(
         &mut self,
-        (experiment, figure, known): (&str, &'static str, &'static str),
+        (experiment, figure): (&str, &'static str),
         (goal, decimals): (Goal, usize),
         ours: Vec<Sample>,
     ) {
         let experiment = experiment.to_owned();
-        self.rows.push(Row { experiment, figure, known, goal, decimals, ours });
+        self.rows.push(Row { experiment, figure, published: "", goal, decimals, ours });
+    }
+
+    /// Adds the figure of a paper to the last row.
+    fn cite(&mut self, published: &'static str) {
+        self.rows.last_mut().expect("a row was added before").published = published;
     }
 }
 
@@ -158,7 +169,7 @@ fn scoreboard(settings: &Settings) -> Report {
     traffic::rows(&mut board);
     membership::rows(&mut board);
     traffic::speed_rows(&mut board);
-    let first = ["experiment", "figure", "best known", "goal"].map(str::to_owned);
+    let first = ["experiment", "figure", "in a paper", "goal"].map(str::to_owned);
     let columns = first.into_iter().chain(settings.contenders.iter().cloned());
     let columns = columns.chain(["goal met".to_owned()]).map(|heading| (heading, ""));
     let mut table = Table::new("Scoreboard", columns);
@@ -169,7 +180,7 @@ fn scoreboard(settings: &Settings) -> Report {
         let first = [
             row.experiment.clone().into(),
             row.figure.into(),
-            row.known.into(),
+            row.published.into(),
             row.goal.text(row.decimals).into(),
         ];
         let ours = row.ours.iter().map(|ours| figure(ours, row.decimals));
@@ -182,6 +193,7 @@ fn scoreboard(settings: &Settings) -> Report {
         settings.runs(),
         board.rows.len()
     ));
+    table.note(PAPERS);
     Report { tables: vec![table], ..Report::new("scoreboard") }
 }
 

@@ -9,13 +9,11 @@ use crate::network::{Network, Streams};
 use crate::statistics::Sample;
 
 pub(super) fn rows(board: &mut Board<'_>) {
-    for (loss, known) in [(0.05, "0 al8n"), (0.1, "0 al8n"), (0.2, "0 al8n")] {
-        let bytes = (loss > 0.1).then_some(("3,080 foca, 3,650 al8n", 500.0));
-        under_loss(board, board.nodes(100), loss, known, bytes);
+    for (loss, most_bytes) in [(0.05, None), (0.1, None), (0.2, Some(500.0))] {
+        under_loss(board, board.nodes(100), loss, most_bytes);
     }
     if let Some(nodes) = board.more_nodes(1_000, 100) {
-        let bytes = Some(("1,227 al8n, 27,673 foca", 1_200.0));
-        under_loss(board, nodes, 0.2, "0 al8n in 60 s", bytes);
+        under_loss(board, nodes, 0.2, Some(1_200.0));
     }
     steady(board);
 }
@@ -28,21 +26,15 @@ fn lossy(board: &Board<'_>, loss: f64) -> Network {
     network
 }
 
-fn under_loss(
-    board: &mut Board<'_>,
-    nodes: u32,
-    loss: f64,
-    known: &'static str,
-    bytes: Option<(&'static str, f64)>,
-) {
+fn under_loss(board: &mut Board<'_>, nodes: u32, loss: f64, most_bytes: Option<f64>) {
     let experiment = Loss { nodes, network: lossy(board, loss), length: board.settings.length };
     let runs = board.run("scoreboard: loss", nodes, &experiment);
     let seconds = experiment.length.as_secs();
     let what = format!("{} % loss, n = {nodes}, {seconds} s", 100.0 * loss);
-    let dead = (&*what, "live members declared dead", known);
+    let dead = (&*what, "live members declared dead");
     board.add(dead, (Goal::AtMost(0.0), 1), &runs, |it| it.false_deaths as f64);
-    if let Some((known, most)) = bytes {
-        let sent = (&*what, "sent, B/s/node", known);
+    if let Some(most) = most_bytes {
+        let sent = (&*what, "sent, B/s/node");
         board.add(sent, (Goal::AtMost(most), 0), &runs, |it| it.bytes());
     }
 }
@@ -68,9 +60,9 @@ fn steady(board: &mut Board<'_>) {
     }
     let (Some(least), Some(most)) = (sizes.first(), sizes.last()) else { return };
     let what = format!("idle, n = {least} to {most}, at most");
-    let figure = (&*what, "datagrams, 1/s/node", "2.00 al8n");
+    let figure = (&*what, "datagrams, 1/s/node");
     board.add_samples(figure, (Goal::AtMost(2.1), 2), greatest(datagrams));
-    let figure = (&*what, "sent, B/s/node", "195 foca");
+    let figure = (&*what, "sent, B/s/node");
     board.add_samples(figure, (Goal::AtMost(150.0), 0), greatest(bytes));
 }
 
@@ -87,20 +79,20 @@ fn greatest(by_size: Vec<Vec<Sample>>) -> Vec<Sample> {
 
 /// Measures speed. These rows come last, so that no other run disturbs them.
 pub(super) fn speed_rows(board: &mut Board<'_>) {
-    speed(board, board.nodes(100), "215,000 foca", 200_000.0);
+    speed(board, board.nodes(100), 200_000.0);
     if let Some(nodes) = board.more_nodes(1_000, 100) {
-        speed(board, nodes, "84,000 foca", 150_000.0);
+        speed(board, nodes, 150_000.0);
     }
     if board.most() >= 10_000 {
         largest(board);
     }
 }
 
-fn speed(board: &mut Board<'_>, nodes: u32, known: &'static str, least: f64) {
+fn speed(board: &mut Board<'_>, nodes: u32, least: f64) {
     let experiment = Loss { nodes, network: board.network(), length: Duration::from_secs(60) };
     let runs = board.run("scoreboard: speed", nodes, &experiment);
     let what = format!("simulating n = {nodes}");
-    let figure = (&*what, "node-seconds per second and core", known);
+    let figure = (&*what, "node-seconds per second and core");
     board.add(figure, (Goal::AtLeast(least), 0), &runs, |it| it.node_seconds / it.wall);
 }
 
@@ -110,10 +102,10 @@ fn largest(board: &mut Board<'_>) {
     network.loss = 0.01;
     let runs = board.run("scoreboard: n = 10,000", nodes, &Loss { nodes, network, length });
     let what = "simulating 60 s of n = 10,000 at 1 % loss";
-    let figure = (what, "wall time, s", "none");
+    let figure = (what, "wall time, s");
     board.add(figure, (Goal::AtMost(60.0), 0), &runs, |it| it.wall);
     // Largest run of all, so its memory is the maximum of the process.
-    let figure = (what, "greatest memory, GB", "none");
+    let figure = (what, "greatest memory, GB");
     let memory: Sample = greatest_memory().into_iter().collect();
     board.add_samples(figure, (Goal::AtMost(4.0), 1), vec![memory]);
 }
