@@ -16,7 +16,9 @@ use crate::user_event::{Decline, UserNotice};
 ///
 /// The feature `serde` implements `Serialize` and `Deserialize` for wire formats other than
 /// protobuf. Names of wrong length, more than 64 KiB of metadata for one member, and queries with
-/// too many filters are errors. The form changes when a release adds kinds or fields.
+/// too many filters are errors.
+///
+/// The enum gets no further variants or fields, so a codec may match it without a `_` arm.
 #[derive(Debug, Clone)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum GossipMessage {
