@@ -7,7 +7,7 @@ use rustix::process::Signal;
 use serde_json::Value;
 
 use crate::common::{
-    Agent, LONG_SUSPICIONS, Process, TIMEOUT, assert_fails, eventually, file, free_port, run, swim,
+    Agent, Process, TIMEOUT, assert_fails, eventually, file, free_port, long_suspicions, run, swim,
     text, until,
 };
 use crate::metrics::get;
@@ -122,9 +122,8 @@ fn agents_stopped_together_exit_cleanly() {
 #[test]
 fn agents_stopped_together_are_marked_left() {
     // A lost leave would show as a suspicion that does not end.
-    let config = file("stopped-together.toml", LONG_SUSPICIONS);
     let names = ["a", "b", "c", "v", "w", "x", "y", "z"];
-    let mut agents = cluster_with(&names, &["--config", &config]);
+    let mut agents = cluster_with(&names, &long_suspicions());
     let leavers = agents.split_off(3);
     leavers.iter().for_each(|agent| agent.process.signal(Signal::TERM));
     for mut agent in leavers {

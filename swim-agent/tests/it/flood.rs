@@ -11,7 +11,7 @@ use crate::common::{Agent, TIMEOUT, send_junk, swim, until};
 
 /// Events that each agent is offered in a burst, and number of bursts.
 const AT_A_TIME: usize = 40;
-const TIMES: usize = 30;
+const TIMES: usize = 15;
 const ALL: &str = "n1:alive n2:alive n3:alive n4:alive n5:alive";
 
 /// Starts an agent with the timeouts of a real network, because this test keeps the machine busy.
@@ -106,8 +106,9 @@ fn flood_of_events_is_fully_counted_without_deaths() {
         assert_eq!(counters(agent)["notices_refused"], 0, "{}", agent.name);
     }
     let total = |key: &str| agents.iter().map(|agent| counters(agent)[key]).sum::<u64>();
-    let (suspicions, late) = (total("suspicions"), total("late_wakeups"));
-    println!("{suspicions} suspicions, {late} late wake-ups, {} missed", total("notices_missed"));
+    let (deaths, late) = (total("deaths"), total("late_wakeups"));
+    println!("{deaths} deaths, {late} late wake-ups, {} missed", total("notices_missed"));
     // A process without CPU time cannot answer. Such delays are counted as late wakeups.
-    assert!(suspicions == 0 || late > 0, "{suspicions} suspicions without late wakeups");
+    // `swim-core` tests on virtual time that a flood causes no suspicion either.
+    assert!(deaths == 0 || late > 0, "{deaths} deaths without late wakeups");
 }

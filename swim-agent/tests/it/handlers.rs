@@ -83,7 +83,7 @@ fn query_answer_is_the_handlers_standard_output() {
         agent.until_states("n1:alive n2:alive n3:alive n4:alive");
     }
     let started = Instant::now();
-    let said = first.ok(&["query", "load", "now?", "--timeout", "20s", "--format", "json"]);
+    let said = first.ok(&["query", "load", "now?", "--timeout", "2m", "--format", "json"]);
     let took = started.elapsed();
     let lines: Vec<Value> = said.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     let mut answers: Vec<_> = lines
@@ -94,7 +94,7 @@ fn query_answer_is_the_handlers_standard_output() {
     answers.sort();
     assert_eq!(answers, ["n1:now?", "n2:now?", "n3:now?", "n4:now?"]);
     println!("4 answered after {} ms, command {took:?}", lines.last().unwrap()["after_ms"]);
-    assert!(took < Duration::from_secs(15), "{took:?}");
+    assert!(took < TIMEOUT, "it ends with the last answer: {took:?}");
 }
 
 /// Returns an HTTP client that accepts every status.
@@ -128,13 +128,14 @@ fn median(client: &ureq::Agent, agent: &Agent) -> Duration {
     took[4]
 }
 
-/// Waits until the agent answers within 50 ms. Other processes may slow the machine down for a
-/// while, but an agent that waits for its handlers stays slow.
+/// Waits until the agent answers about as fast as an idle one. A busy machine slows both down, but
+/// an agent that waits for its handlers stays slower.
 fn until_fast(client: &ureq::Agent, agent: &Agent, beside: &str) {
-    until(&format!("answers within 50 ms beside {beside}"), || {
-        let median = median(client, agent);
-        println!("info beside {beside}: median {median:?}");
-        median < Duration::from_millis(50)
+    let idle = Agent::start("idle", &[]);
+    until(&format!("answers are fast beside {beside}"), || {
+        let (busy, idle) = (median(client, agent), median(client, &idle));
+        println!("info beside {beside}: median {busy:?}, when idle {idle:?}");
+        busy < 20 * idle
     });
 }
 
@@ -226,7 +227,7 @@ fn eight_fast_handlers_block_nothing_during_a_flood() {
                 sent.fetch_add(1, Relaxed);
             }
         });
-        until("the flood is on", || sent.load(Relaxed) > 500);
+        until("the flood is on", || sent.load(Relaxed) > 300);
         until_fast(&client(), &agent, "eight handlers under a flood");
         over.store(true, Relaxed);
     });

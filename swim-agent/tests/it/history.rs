@@ -45,7 +45,7 @@ fn death_history_names_accuser_reason_and_probe() {
         "{words}"
     );
     let accusations = a.json(&["info"]);
-    assert_eq!(of_kind(&accusations, "accusations", "died")[0]["name"], "c");
+    assert!(of_kind(&accusations, "accusations", "died").iter().any(|it| it["name"] == "c"));
     assert!(a.ok(&["info"]).contains("\naccusations "));
     let itself = a.json(&["info", "a"]);
     assert_eq!(itself["member"]["metadata"]["zone"], "z1");

@@ -5,18 +5,18 @@ use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use crate::common::{
-    Agent, LONG_SUSPICIONS, Process, assert_fails, eventually, file, stderr, stdout, swim, text,
+    Agent, Process, assert_fails, eventually, file, long_suspicions, stderr, stdout, swim, text,
     until,
 };
 use serde_json::{Value, json};
 
-/// Starts four agents that know each other. Two of them have `role=db`.
-fn cluster() -> Vec<Agent> {
-    cluster_with(&[])
+/// Starts four agents that know each other, and report nobody dead. Two of them have `role=db`.
+fn cluster(args: &[&str]) -> Vec<Agent> {
+    cluster_with_deaths(&[args, &long_suspicions()].concat())
 }
 
-/// Starts the same agents with more arguments.
-fn cluster_with(args: &[&str]) -> Vec<Agent> {
+/// Starts the same agents with the usual suspicions.
+fn cluster_with_deaths(args: &[&str]) -> Vec<Agent> {
     let first = Agent::start("n1", &[args, &["--meta", "role=db"]].concat());
     let seed = first.gossip.to_string();
     let mut agents = vec![first];
@@ -49,7 +49,7 @@ fn run_with_input(agent: &Agent, args: &[&str], input: &[u8]) -> std::process::O
 
 #[test]
 fn event_reaches_every_monitor_once() {
-    let agents = cluster();
+    let agents = cluster(&[]);
     let monitors: Vec<_> = agents
         .iter()
         .map(|agent| {
@@ -102,7 +102,7 @@ fn monitor_prints_one_line_per_event_or_query() {
 
 #[test]
 fn unanswered_query_lists_acks_and_times_out() {
-    let agents = cluster_with(&["--event-handler", "query:load=sleep 600"]);
+    let agents = cluster(&["--event-handler", "query:load=sleep 600"]);
     let args = ["query", "load", "--meta", "role=^d", "--timeout", "1s", "--format", "json"];
     // On a busy machine, an ack may miss the timeout.
     let said = eventually("both acks arrive in time", || {
@@ -125,7 +125,7 @@ fn unanswered_query_lists_acks_and_times_out() {
 
 #[test]
 fn declined_query_ends_early_with_the_reason() {
-    let agents = cluster_with(&["--event-handler", "query:fails=exit 3"]);
+    let agents = cluster(&["--event-handler", "query:fails=exit 3"]);
     let started = Instant::now();
     for (name, reason, words) in
         [("fails", "failed", "its handler failed"), ("other", "none", "no handler")]
@@ -150,7 +150,8 @@ fn unmatched_query_fails_and_names_unknown_members() {
     let agent = Agent::start("n1", &["--event-handler", "query:q=echo yes"]);
     assert_fails(&agent.run(&["query", "q", "--meta", "nokey=."]), 1, "no live member matches");
     assert_fails(&agent.run(&["query", "q", "--node", "nobody"]), 1, "matches: \"nobody\"");
-    let partly = agent.run(&["query", "q", "--node", "n1", "--node", "no\u{1b}body"]);
+    let partly =
+        agent.run(&["query", "q", "--node", "n1", "--node", "no\u{1b}body", "--timeout", "60s"]);
     assert!(partly.status.success() && stdout(&partly).contains("1 ack, 1 answer in"));
     let said = stderr(&partly);
     assert!(said.contains("not queried") && said.contains(r"no\u{1b}body"), "{said}");
@@ -169,7 +170,7 @@ fn monitor_shortens_long_payloads() {
 
 #[test]
 fn query_does_not_wait_for_killed_members() {
-    let mut agents = cluster_with(&["--event-handler", "query:slow=sleep 600"]);
+    let mut agents = cluster_with_deaths(&["--event-handler", "query:slow=sleep 600"]);
     let args = ["query", "slow", "--node", "n4", "--node", "n3", "--timeout", "10m"];
     let mut query = Process::start(agents[0].command(&args));
     until("both members have sent an ack", || query.stdout().lines().count() == 2);
@@ -184,8 +185,7 @@ fn query_does_not_wait_for_killed_members() {
 
 #[test]
 fn reachability_names_members_that_do_not_answer() {
-    // Only live members are asked.
-    let mut agents = cluster_with(&["--config", &file("reachability.toml", LONG_SUSPICIONS)]);
+    let mut agents = cluster(&[]);
     let started = Instant::now();
     let report = agents[0].json(&["reachability", "--timeout", "10m"]);
     println!("4 signs after {} ms, command {:?}", report["after_ms"], started.elapsed());

@@ -23,6 +23,20 @@ async fn alive(agent: &Node, count: usize) {
     tokio::time::timeout(TIMEOUT, wanted).await.expect("all members in time").expect("running");
 }
 
+/// Repeats some work until it takes less time than two queries without an answer. On a busy
+/// machine, one attempt may be slow.
+async fn until_quick(work: impl AsyncFn()) {
+    let first = Instant::now();
+    loop {
+        let started = Instant::now();
+        work().await;
+        if started.elapsed() < Duration::from_millis(3_900) {
+            return;
+        }
+        assert!(first.elapsed() < TIMEOUT, "it takes {:?}", started.elapsed());
+    }
+}
+
 fn ips(text: &[&str]) -> Vec<IpAddr> {
     text.iter().map(|ip| ip.parse().expect("a literal address")).collect()
 }
@@ -62,10 +76,10 @@ async fn silent_fallback_target_delays_no_join() {
     let port = first.local_addr().port();
     dns.services("swim.test.", vec![(2, "silent.test.", port), (1, "a.test.", port)]);
     let other = agent("b", &dns).spawn().await.unwrap();
-    let started = Instant::now();
-    assert_eq!(other.join(vec!["srv:swim.test".to_owned()]).await.unwrap(), 1);
-    // Two queries without an answer take four seconds.
-    assert!(started.elapsed() < Duration::from_millis(3_900), "{:?}", started.elapsed());
+    until_quick(async || {
+        assert_eq!(other.join(vec!["srv:swim.test".to_owned()]).await.unwrap(), 1);
+    })
+    .await;
 }
 
 #[tokio::test]
@@ -172,9 +186,7 @@ async fn dns_server_precedes_hosts_file() {
         check_host("both.test", Some(&dns)).await;
         check_host("listed.test", Some(&dns)).await;
         dns.silence();
-        let started = Instant::now();
-        check_host("listed.test", Some(&dns)).await;
-        assert!(started.elapsed() < Duration::from_millis(3_900), "{:?}", started.elapsed());
+        until_quick(async || check_host("listed.test", Some(&dns)).await).await;
     }
 }
 

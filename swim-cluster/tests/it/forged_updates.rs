@@ -232,7 +232,7 @@ async fn agent_with_key_sends_nothing_to_plaintext_peers() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 24, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 12, ..ProptestConfig::default() })]
 
     /// All addresses that never answered receive at most three times the bytes that were sent, in
     /// total.

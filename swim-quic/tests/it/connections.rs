@@ -373,11 +373,15 @@ async fn peer_behind_nat_is_heard_from_its_new_address() {
 async fn wrong_clock_is_named_on_both_sides() {
     let (network, authority) = (Network::new().with_mtu(PATH_MTU), Authority::new());
     let a = quic(&network, 1, authority.identity("a"));
-    // Certificates are valid for whole seconds.
-    let end = SystemTime::now() + Duration::from_secs(1);
-    let [certificate, key] = authority.issue("b", |it| it.not_after = end.into());
-    let b = Identity::from_pem(authority.pem(), certificate.as_bytes(), key.as_bytes());
-    let b = quic(&network, 2, b.expect("a certificate that is still valid"));
+    // Certificates are valid for whole seconds. On a busy machine, one may expire before it is read.
+    let short_lived = |_| {
+        let end = SystemTime::now() + Duration::from_secs(1);
+        let [certificate, key] = authority.issue("b", |it| it.not_after = end.into());
+        let identity = Identity::from_pem(authority.pem(), certificate.as_bytes(), key.as_bytes());
+        Some((identity.ok()?, end))
+    };
+    let (b, end) = (0..100).find_map(short_lived).expect("a certificate that is still valid");
+    let b = quic(&network, 2, b);
     while SystemTime::now() <= end + Duration::from_secs(1) {
         std::thread::sleep(Duration::from_millis(50));
     }

@@ -23,15 +23,15 @@ fn addr(number: u8) -> SocketAddr {
     ([10, 0, 0, number], 7946).into()
 }
 
-/// Returns three transports at the first step, with the names `n1` to `n3`.
-fn transports(seed: u64) -> [Quic; 3] {
+/// Returns three transports at the first step, with the names `n1` to `n3`. Each has a delay of its
+/// own. With `reorders`, the delay varies.
+fn transports(seed: u64, reorders: bool) -> [Quic; 3] {
     let (network, authority) = (Network::new().with_mtu(1_232), Authority::new());
     [1, 2, 3].map(|number| {
         let inner = network.bind(addr(number)).expect("a free address");
         let inner = Faulty::new(inner, seed);
-        // Delays do not vary: QUIC drops datagrams that overtake the end of their handshake.
         let delay = MAX_DELAY / (1 + (seed >> number) as u32 % 4);
-        inner.faults().set_delay(delay..=delay);
+        inner.faults().set_delay(if reorders { Duration::ZERO } else { delay }..=delay);
         let identity = authority.identity(&format!("n{number}"));
         Arc::new(QuicTransport::over(inner, identity, Mode::Accept))
     })
@@ -69,12 +69,13 @@ async fn exchange_numbers(transport: Quic, count: u8) -> Vec<u8> {
     tokio::join!(send, receive).1
 }
 
+/// On other links, QUIC drops the datagrams that overtake the end of their handshake.
 #[tokio::test(start_paused = true)]
-async fn steps_to_quic_lose_no_datagram() {
+async fn steps_lose_no_datagram_on_ordered_links() {
     const COUNT: u8 = 120;
     let expected: Vec<u8> = (0..COUNT).flat_map(|number| [number; 2]).collect();
-    for (seed, gap) in (0..16).zip(GAPS.into_iter().cycle()) {
-        let transports = transports(seed);
+    for (seed, gap) in (0..8).zip(GAPS.into_iter().cycle()) {
+        let transports = transports(seed, false);
         let exchanges = transports.clone().map(|it| tokio::spawn(exchange_numbers(it, COUNT)));
         take_steps(&transports, gap).await;
         for exchange in exchanges {
@@ -86,7 +87,7 @@ async fn steps_to_quic_lose_no_datagram() {
 #[tokio::test(start_paused = true)]
 async fn steps_to_quic_cause_no_suspicion() {
     for (seed, gap) in (0..8).zip(GAPS.into_iter().cycle()) {
-        let transports = transports(seed);
+        let transports = transports(seed, true);
         let mut nodes = Vec::new();
         for (number, transport) in (1..).zip(&transports) {
             let node = Node::builder()

@@ -10,7 +10,7 @@ use std::net::{SocketAddr, UdpSocket};
 use std::path::PathBuf;
 use std::process::{Child, Command, ExitStatus, Output, Stdio};
 use std::sync::atomic::{AtomicU16, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, LazyLock, Mutex};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
@@ -23,6 +23,12 @@ pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 /// Configuration in which a suspicion outlasts [`TIMEOUT`]. On a busy machine, any agent may be
 /// suspected. Tests in which no member may die meanwhile use this.
 pub(crate) const LONG_SUSPICIONS: &str = "[protocol]\nsuspicion_multiplier = 1000\n";
+
+/// Returns the flags of a configuration file with [`LONG_SUSPICIONS`].
+pub(crate) fn long_suspicions() -> [&'static str; 2] {
+    static PATH: LazyLock<String> = LazyLock::new(|| file("long-suspicions.toml", LONG_SUSPICIONS));
+    ["--config", &PATH]
+}
 
 /// Returns the command under test without environment variables that would change its behaviour.
 pub(crate) fn swim(args: &[&str]) -> Command {
