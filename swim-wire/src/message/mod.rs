@@ -9,13 +9,6 @@
 //! | `reachability`, `signatures` | the kinds of the same names |
 //! | `events/` | `Notices`, `Fetch`, `Recent`, `Held`, `QueryAnswer` |
 //!
-//! To add a kind:
-//!
-//! 1. Append the kind to `swim.proto`.
-//! 2. Run `GENERATE=1 cargo test -p swim-wire --test it generated` while the crate still compiles.
-//! 3. Append the kind to `GossipMessage` and build. The compiler reports each place that must
-//!    handle the kind, encoder and decoder included.
-//!
 //! Each file has `put`, `decode`, and `len`: the number of bytes that `put` writes.
 
 mod delta;

@@ -2,12 +2,10 @@
 //!
 //! Some filters that look for single kinds are elsewhere: `is_key_query` in `packet.rs`,
 //! `check_relay` in `address_validation/pending_updates.rs`, `take_relayed_acks` in
-//! `relayed_acks.rs`, and `remove_unsigned` in `signature_checks.rs`. Look at them when a new kind
-//! contains queries, asks this node to send something to a third node, or passes on what another
-//! member states.
+//! `relayed_acks.rs`, and `remove_unsigned` in `signature_checks.rs`.
 //!
-//! Each function is an exhaustive `match`, so a new kind does not compile until every decision
-//! about it is made. Do not write `_ =>` here.
+//! Each function is an exhaustive `match`, so that it shows the decision about every kind. Do not
+//! write `_ =>` here.
 
 use swim_core::{Digest, Member, MemberState, MessageRef, UpdateRef};
 use swim_wire::Messages;
