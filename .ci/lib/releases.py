@@ -34,7 +34,8 @@ class Release:
         shutil.rmtree(source, ignore_errors=True)
         source.mkdir(parents=True)
         archive = subprocess.check_output(["git", "archive", self.commit], cwd=ROOT)
-        subprocess.run(["tar", "-x", "-C", source], input=archive, check=True)
+        # With the times of the commit, Cargo could take other builds of these paths for current.
+        subprocess.run(["tar", "-xm", "-C", source], input=archive, check=True)
         write_workspace(source, self.crates)
         print(f"release {self.version}: built with today's lock file and profile", flush=True)
         return source

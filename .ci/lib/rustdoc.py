@@ -18,10 +18,8 @@ from lib.cargo import TARGET, Json, cargo
 
 # Keys whose numbers are the IDs of items.
 ID_KEYS = {"id", "parent", "items", "impls", "variants", "fields", "implementations", "tuple"}
-OPTIONS = (
-    "-Z unstable-options --output-format json --cap-lints allow "
-    "--document-hidden-items --document-private-items"
-)
+# Private items are left out, because rustdoc takes several times as long with them.
+OPTIONS = "-Z unstable-options --output-format json --cap-lints allow --document-hidden-items"
 
 
 def write_wrapper() -> Path:

@@ -29,10 +29,25 @@ def program() -> Path:
     return program
 
 
+def add_private_field(api: Json, struct: Json) -> None:
+    """Gives a struct one private field if rustdoc has left some out."""
+    kind = struct["inner"]["struct"]["kind"]
+    if kind == "unit":
+        return
+    fields = kind["tuple"] if "tuple" in kind else kind["plain"]["fields"]
+    if None in fields or kind.get("plain", {}).get("has_stripped_fields"):
+        number = max(map(int, api["index"].keys() | api["paths"].keys())) + 1
+        field = {"id": number, "name": "private", "visibility": "crate", "attrs": []}
+        api["index"][str(number)] = struct | field | {"inner": {"struct_field": "infer"}}
+        fields.append(number)
+
+
 def prepared(api: Json) -> Json:
     """Returns an API without what makes the program report changes that break nothing."""
     api = copy.deepcopy(api)
-    for item in api["index"].values():
+    for item in list(api["index"].values()):
+        if "struct" in item["inner"]:
+            add_private_field(api, item)
         # Old names stay as hidden aliases. They must be compared, and not count as removed.
         item["attrs"] = [it for it in item["attrs"] if it != {"other": "#[doc(hidden)]"}]
         ids = item["inner"].get("enum", {}).get("variants", [])

@@ -1,6 +1,7 @@
 """Compares what cargo-semver-checks does not: types, bounds and implementations of traits.
 
-The types are those of parameters, results, fields, constants and aliases.
+The types are those of parameters, results, fields, constants and aliases, and the defaults of type
+parameters.
 """
 
 from __future__ import annotations
@@ -76,9 +77,14 @@ class Reader:
         elif kind == "function":
             # Each `impl Trait` among the parameters is among the generics too.
             inputs = [without_impl_bounds(type) for _, type in inner["sig"]["inputs"]]
-            types, generics = [inputs, inner["sig"]["output"]], inner["generics"]
+            types = [inputs, inner["sig"]["output"], inner["header"]["is_async"]]
+            generics = inner["generics"]
         elif kind != "struct_field":
-            types, generics = [inner.get("type"), inner.get("bounds")], inner.get("generics", {})
+            generics = inner.get("generics", {})
+            defaults = [
+                it["kind"].get("type", {}).get("default") for it in generics.get("params", [])
+            ]
+            types = [inner.get("type"), inner.get("bounds"), list(filter(None, defaults))]
         bounds = {*self._bounds(generics, owner), *self._bounds(block.get("generics", {}), owner)}
         yield Promise(path, self._text([types, owner], owner), frozenset(bounds))
         if kind in ("struct", "enum", "trait", "variant"):

@@ -14,6 +14,8 @@ pub enum Closed { A }
 #[non_exhaustive] pub enum Open { A }
 pub struct Settings { pub size: u32 }
 pub struct Handle(());
+pub struct Limits { pub low: u32 }
+pub struct Opaque { inner: () }
 impl Handle {
     pub fn state(&self) -> Option<Closed> { None }
     pub fn again(self) -> Self { self }
@@ -22,9 +24,11 @@ impl Handle {
 impl From<u8> for Handle { fn from(_: u8) -> Self { Self(()) } }
 pub trait Codec { fn start(&self); }
 pub fn removed() {}
+pub async fn wait() {}
+pub struct Builder<T = u32>(T);
 """
 # All items have moved to the lower crate, and `Handle` has another name there.
-UPPER = "pub use lower::{Closed, Codec, Node as Handle, Open, Settings, removed};"
+UPPER = "pub use lower::{*, Node as Handle};"
 LOWER = RELEASED.replace("Handle", "Node")
 
 
@@ -38,7 +42,7 @@ def api(upper: str, lower: str = "") -> Json:
             package = {"name": crate, "edition": "2024"}
             manifest = {"package": package, "lib": {"path": "lib.rs"}, "dependencies": below}
             write_manifest(folder / crate, manifest)
-            (folder / crate / "lib.rs").write_text(code)
+            (folder / crate / "lib.rs").write_text(f"#![allow(dead_code)]\n{code}")
         return rustdoc.read(folder, ["upper", "lower"])
 
 
@@ -57,6 +61,7 @@ class PublicApi(unittest.TestCase):
         lower = edited(
             LOWER,
             ("Open { A }", "Open { A, B }"),
+            ("inner: ()", "inner: (), pub outer: ()"),
             ("fn start(&self);", "fn start(&self); fn end(&self) {}"),
             ("-> Self { self }", "-> Node { self }"),
             ("pub fn removed", "#[doc(hidden)] pub fn removed"),
@@ -72,12 +77,14 @@ class PublicApi(unittest.TestCase):
             LOWER,
             ("Closed { A }", "Closed { A, Variant }"),
             ("pub size: u32", "pub size: u32, pub field: u32"),
+            ("pub low: u32", "pub low: u32, high: u32"),
             ("fn start(&self);", "fn start(&self); fn method(&self);"),
+            ("pub fn removed", "fn removed"),
         )
-        today = api(edited(UPPER, (", removed", "")), lower)
-        passed, report = semver_checks.compare(api(RELEASED), today)
+        passed, report = semver_checks.compare(api(RELEASED), api(UPPER, lower))
         self.assertFalse(passed)
-        for name in ("Closed:Variant", "Settings.field", "Codec::method", "upper::removed"):
+        added = ("Closed:Variant", "Settings.field", "Limits.private", "Codec::method")
+        for name in (*added, "upper::removed"):
             self.assertIn(name, report)
 
     def test_other_types_and_stricter_bounds_are_named(self) -> None:
@@ -88,12 +95,13 @@ class PublicApi(unittest.TestCase):
             ("again(self) -> Self { self }", "again(&self) -> Self { Self(()) }"),
             ("&impl AsRef<str>", "&(impl AsRef<str> + Send)"),
             ("u8", "u16"),
+            ("async fn", "fn"),
+            ("T = u32", "T = u64"),
         )
-        methods = [f"upper::Handle::{name}" for name in ("again", "name", "state")]
-        self.assertEqual(
-            signatures.changes(api(RELEASED), api(UPPER, lower)),
-            ["upper::Handle: impl From", *methods, "upper::Settings::size"],
-        )
+        methods = ("Handle::again", "Handle::name", "Handle::state")
+        items = ("Builder", "Handle: impl From", *methods, "Settings::size", "wait")
+        changes = signatures.changes(api(RELEASED), api(UPPER, lower))
+        self.assertEqual(changes, [f"upper::{item}" for item in items])
 
 
 if __name__ == "__main__":
