@@ -73,6 +73,7 @@
 //! `docs/security.md` says which attacks that prevents.
 #![forbid(unsafe_code)]
 
+#[path = "../../swim-node/src/access.rs"]
 pub mod access;
 mod builder;
 pub mod diagnostics;
@@ -88,6 +89,7 @@ mod keys {
     //! Without the feature `seal` there are no keys.
     pub(crate) type Keyholder = std::convert::Infallible;
 }
+#[path = "../../swim-node/src/view/members.rs"]
 mod members;
 mod node;
 mod panics;

@@ -1,11 +1,16 @@
 //! The state of a node, its counters, and the incidents that it remembers.
 
+#[path = "../../../swim-node/src/diagnostics/contact.rs"]
 pub(crate) mod contact;
+#[path = "../../../swim-node/src/diagnostics/counters.rs"]
 pub(crate) mod counters;
+#[path = "../../../swim-node/src/diagnostics/history.rs"]
 pub(crate) mod history;
 pub(crate) mod info;
 pub(crate) mod metrics;
+#[path = "../../../swim-node/src/diagnostics/round_trip.rs"]
 pub(crate) mod round_trip;
+#[path = "../../../swim-node/src/diagnostics/unreached.rs"]
 pub(crate) mod unreached;
 
 pub use contact::{Contact, StreamContact};

@@ -7,6 +7,7 @@ pub(crate) mod advertised_address;
 mod dns;
 #[cfg(feature = "mdns")]
 pub(crate) mod mdns;
+#[path = "../../../swim-node/src/join/own_address.rs"]
 pub(crate) mod own_address;
 pub(crate) mod scoped_address;
 

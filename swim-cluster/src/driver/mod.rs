@@ -4,21 +4,32 @@
 //! the end without waiting: [`send`] queues what goes to other nodes, and [`publish`] what users
 //! see.
 
+#[path = "../../../swim-node/src/node/actions.rs"]
 mod actions;
 mod catch_up;
 pub(crate) mod command;
 pub(crate) mod dyn_transport;
+#[path = "../../../swim-node/src/encryption/mod.rs"]
 pub(crate) mod encryption;
 mod handle_command;
+#[path = "../../../swim-node/src/guard/mod.rs"]
 pub(crate) mod ingress;
+#[path = "../../../swim-node/src/join/mod.rs"]
 pub(crate) mod join;
+#[path = "../../../swim-node/src/metadata.rs"]
 pub(crate) mod local_metadata;
+#[path = "../../../swim-node/src/outbox/open_packet.rs"]
 mod open_packet;
+#[path = "../../../swim-node/src/guard/decoder.rs"]
 pub(crate) mod packet;
 pub(crate) mod publish;
+#[path = "../../../swim-node/src/node/receive.rs"]
 mod receive;
+#[path = "../../../swim-node/src/outbox/mod.rs"]
 pub(crate) mod send;
+#[path = "../../../swim-node/src/leave.rs"]
 mod shutdown;
+#[path = "../../../swim-node/src/signatures/mod.rs"]
 mod signatures;
 pub(crate) mod streams;
 pub(crate) mod user_events;

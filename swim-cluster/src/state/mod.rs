@@ -42,8 +42,10 @@
 mod error;
 mod frame;
 mod keeper;
+#[path = "../../../swim-node/src/stored.rs"]
 mod member;
 mod model;
+#[path = "../../../swim-node/src/overlay.rs"]
 mod overlay;
 mod record;
 mod store;

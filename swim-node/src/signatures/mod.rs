@@ -3,7 +3,9 @@
 //! Only nodes whose transport authenticates names sign. Received signatures are checked in
 //! `ingress/signature_checks.rs`, and kept here as long as this node may pass the statement on.
 
+#[path = "leaves.rs"]
 mod leaves;
+#[path = "statement.rs"]
 pub(crate) mod statement;
 
 use std::collections::{HashMap, VecDeque};

@@ -9,7 +9,9 @@
 //! no updates from members. The host of the new address is an exception: its updates have the same
 //! priority as those of members, so that it can correct reports about itself.
 
+#[path = "new_addresses.rs"]
 pub(crate) mod pending_updates;
+#[path = "unreached_members.rs"]
 pub(crate) mod unreached;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};

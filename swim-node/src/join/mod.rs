@@ -4,14 +4,23 @@
 //! The protocol has one join under way at a time, so each request goes to the addresses of all
 //! three kinds.
 
+#[path = "../../../swim-cluster/src/driver/join/event_queue.rs"]
 pub(crate) mod event_queue;
+#[path = "expected_members.rs"]
 pub(crate) mod expected_members;
+#[path = "../guard/former_members.rs"]
 pub(crate) mod former_members;
+#[path = "pending_calls.rs"]
 pub(crate) mod pending_calls;
+#[path = "reachability.rs"]
 pub(crate) mod reachability;
+#[path = "rejoin.rs"]
 pub(crate) mod rejoin;
+#[path = "seed_addresses.rs"]
 mod seed_addresses;
+#[path = "seeds.rs"]
 pub(crate) mod seeds;
+#[path = "view_check.rs"]
 mod view_check;
 
 use std::collections::BTreeSet;

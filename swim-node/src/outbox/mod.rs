@@ -447,4 +447,5 @@ impl MessageSender {
 }
 
 #[cfg(test)]
+#[path = "tests.rs"]
 mod tests;

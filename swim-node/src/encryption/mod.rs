@@ -1,9 +1,12 @@
 //! Encrypts and decrypts packets, if the node has keys.
 
 #[cfg(not(feature = "seal"))]
+#[path = "disabled.rs"]
 mod disabled;
 #[cfg(feature = "seal")]
+#[path = "enabled.rs"]
 mod enabled;
+#[path = "session_renewal.rs"]
 mod session_renewal;
 
 #[cfg(not(feature = "seal"))]

@@ -1,21 +1,38 @@
 //! Checks that a packet passes before the protocol sees it.
 
+#[path = "address_validation.rs"]
 pub(crate) mod address_validation;
+#[path = "admission.rs"]
 pub(crate) mod admission;
+#[path = "admission_questions.rs"]
 mod admission_questions;
+#[path = "amplification.rs"]
 pub(crate) mod amplification;
+#[path = "identification.rs"]
 pub(crate) mod identification;
+#[path = "member_hosts.rs"]
 pub(crate) mod member_hosts;
+#[path = "member_sources.rs"]
 pub(crate) mod member_sources;
+#[path = "rules.rs"]
 pub(crate) mod message_rules;
+#[path = "peer_log.rs"]
 pub(crate) mod peer_log;
+#[path = "rate_limit.rs"]
 pub(crate) mod rate_limit;
+#[path = "reachability_checks.rs"]
 pub(crate) mod reachability_checks;
+#[path = "relayed_acks.rs"]
 pub(crate) mod relayed_acks;
+#[path = "repeated_exchanges.rs"]
 pub(crate) mod repeated_exchanges;
+#[path = "request_cost.rs"]
 pub(crate) mod request_cost;
+#[path = "../../../swim-cluster/src/driver/ingress/room.rs"]
 mod room;
+#[path = "sender_names.rs"]
 pub(crate) mod sender_names;
+#[path = "signature_checks.rs"]
 pub(crate) mod signature_checks;
 
 use std::sync::Arc;

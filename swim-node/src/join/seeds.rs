@@ -491,4 +491,5 @@ impl SeedJoin {
 }
 
 #[cfg(test)]
+#[path = "seeds/tests.rs"]
 mod tests;
