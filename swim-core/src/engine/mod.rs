@@ -6,12 +6,16 @@
 //! [`Engine::handle_notices`], and timers fire in [`Engine::handle_timeout`]. Every received update
 //! about a member goes through `apply` in `membership/merge.rs`.
 //!
+//! A handler borrows the state that one mechanism needs, for one call: [`Prober`], [`Suspector`],
+//! [`Gossiper`] and [`Records`]. None of them can reach user events or queries.
+//!
 //! [`Engine`] is generic, so its methods are compiled in the crate that calls them. Small functions
 //! of concrete types are `#[inline]` on hot paths, because the compiler rarely inlines them into
 //! another crate otherwise.
 
 mod anti_entropy;
 mod budget;
+mod context;
 mod detection;
 mod dissemination;
 mod membership;
@@ -21,6 +25,7 @@ mod min_max_heap;
 mod model_check;
 mod output;
 mod period;
+mod ping;
 mod timers;
 mod user_events;
 mod vec_growth;
@@ -39,12 +44,11 @@ pub use output::{Cause, Change, FailedProbe, Output, Profile, Reason};
 pub use timers::Timer;
 
 use anti_entropy::digest_exchange::AntiEntropy;
-use budget::Budget;
-use detection::Detection;
-use dissemination::Dissemination;
-use membership::Membership;
+use context::Context;
+use detection::{Detection, Prober, Suspector};
+use dissemination::{Dissemination, Gossiper};
 use membership::table::Table;
-use timers::{Deadlines, TimerKey};
+use membership::{Membership, Records};
 use user_events::UserEvents;
 use user_events::query::Queries;
 use vivaldi::Coordinates;
@@ -59,8 +63,6 @@ use crate::time::Time;
 /// Upper limit of the first sequence number. At least 100,000 probes follow before a sequence
 /// number takes more than three bytes on the wire.
 const FIRST_SEQ: usize = 1 << 20;
-/// Minimum delay of a timer.
-const LEAST_DELAY: Duration = Duration::from_millis(1);
 
 /// SWIM with Lifeguard and the other [`Mechanisms`](crate::Mechanisms), for one node.
 ///
@@ -78,11 +80,7 @@ const LEAST_DELAY: Duration = Duration::from_millis(1);
 #[derive(Debug)]
 #[cfg_attr(feature = "model", derive(Clone))]
 pub struct Engine<P: Profile> {
-    config: Config,
-    rng: SwimRng,
-    table: Table<P>,
-    deadlines: Deadlines,
-    budget: Budget,
+    cx: Context<P>,
     detection: Detection<P::Address>,
     membership: Membership<P::Address>,
     dissemination: Dissemination,
@@ -94,7 +92,6 @@ pub struct Engine<P: Profile> {
     /// Part of each event ID. It differs after a restart, even if the random numbers repeat.
     run: u64,
     started: bool,
-    stats: Stats,
 }
 
 impl<P: Profile> Engine<P> {
@@ -107,9 +104,6 @@ impl<P: Profile> Engine<P> {
         let membership = Membership::new(config.boot_epoch);
         let event_clock_limit = membership.incarnation_limit.notice_clock(config.event_clock);
         Self {
-            table: Table::new(me, profile, incarnation),
-            deadlines: Deadlines::new(),
-            budget: Budget::new(),
             detection,
             membership,
             dissemination: Dissemination::new(),
@@ -119,9 +113,7 @@ impl<P: Profile> Engine<P> {
             coordinates: config.coordinates.then(|| Coordinates::new(seed)),
             run: mix(incarnation ^ mix(config.event_clock)),
             started: false,
-            stats: Stats::default(),
-            rng,
-            config,
+            cx: Context::new(config, rng, Table::new(me, profile, incarnation)),
         }
     }
 
@@ -134,19 +126,19 @@ impl<P: Profile> Engine<P> {
         out: &mut O,
     ) {
         self.start(now, out);
-        self.stats.messages_received += 1;
-        if source.member != Some(self.table.me) {
-            self.detection.receive_clock.record_message(now, self.config.probe_interval);
+        self.cx.stats.messages_received += 1;
+        if source.member != Some(self.cx.table.me) {
+            self.detection.receive_clock.record_message(now, self.cx.config.probe_interval);
         }
         match message {
             Message::Ping { seq } => self.handle_ping(&source, seq, out),
             Message::Ack { seq, member, coordinate } => {
-                self.handle_ack(now, &source, seq, member, coordinate, out);
+                self.prober(out).handle_ack(now, &source, seq, member, coordinate);
             }
             Message::PingReq { seq, target } => {
-                self.handle_ping_req(now, &source, seq, target, out);
+                self.prober(out).handle_ping_req(now, &source, seq, target);
             }
-            Message::Nack { seq, relay } => self.handle_nack(now, &source, seq, relay),
+            Message::Nack { seq, relay } => self.prober(out).handle_nack(now, &source, seq, relay),
             Message::Gossip(updates) => self.handle_gossip(now, &source, updates, out),
             Message::Sync(updates) => self.handle_sync(now, &source, updates, out),
             Message::SyncRequest => self.handle_sync_request(&source, out),
@@ -169,12 +161,12 @@ impl<P: Profile> Engine<P> {
     ) {
         self.start(now, out);
         for (member, age) in ages {
-            self.handle_age(member, age.saturating_add(1));
+            self.gossiper(out).handle_age(member, age.saturating_add(1));
         }
         for (member, incarnation, accusers) in accusations {
-            let Some(record) = self.table.get(member) else { continue };
+            let Some(record) = self.cx.table.get(member) else { continue };
             if incarnation >= record.incarnation {
-                self.handle_accusers(now, source.member, member, &accusers, out);
+                self.suspector(out).handle_accusers(now, source.member, member, &accusers);
             }
         }
     }
@@ -183,8 +175,8 @@ impl<P: Profile> Engine<P> {
     pub fn handle_timeout<O: Output<P>>(&mut self, now: Time, out: &mut O) {
         self.start(now, out);
         // Timers that are armed meanwhile wait for the next call, so that this loop ends.
-        let armed = self.deadlines.armed();
-        while let Some(timer) = self.deadlines.pop_due(now, armed) {
+        let armed = self.cx.deadlines.armed();
+        while let Some(timer) = self.cx.deadlines.pop_due(now, armed) {
             self.fire(now, timer, out);
         }
     }
@@ -197,25 +189,25 @@ impl<P: Profile> Engine<P> {
 
     /// Returns when to call [`handle_timeout`](Self::handle_timeout) next.
     pub fn next_timeout(&self) -> Option<Time> {
-        self.deadlines.next()
+        self.cx.deadlines.next()
     }
 
     fn fire<O: Output<P>>(&mut self, now: Time, timer: Timer, out: &mut O) {
         match timer {
             Timer::Period => {
-                if self.deadlines.disarm(timer) {
+                if self.cx.deadlines.disarm(timer) {
                     self.start_period(now, out);
                     let delay = self.probe_interval();
-                    self.arm(Timer::Period, now, delay, out);
+                    self.cx.arm(Timer::Period, now, delay, out);
                 }
             }
             Timer::Gossip => {
-                if self.deadlines.disarm(timer) {
+                if self.cx.deadlines.disarm(timer) {
                     self.gossip_round(now, out);
                 }
             }
             Timer::Sync => {
-                if self.deadlines.disarm(timer) {
+                if self.cx.deadlines.disarm(timer) {
                     self.start_sync(now, out);
                     self.arm_sync(now, out);
                 }
@@ -224,21 +216,32 @@ impl<P: Profile> Engine<P> {
             Timer::Fetch => self.fetch_timed_out(now, out),
             Timer::HeldBack => self.held_timed_out(now, out),
             Timer::Healing => {
-                if self.deadlines.disarm(timer) {
+                if self.cx.deadlines.disarm(timer) {
                     self.reconnect_round(now, out);
                 }
             }
             Timer::Join => self.join_timed_out(now, out),
             Timer::Leave => self.leave_timed_out(now, out),
-            Timer::Probe(member) => self.probe_timed_out(now, member, out),
-            Timer::PingAgain(member) => self.ping_again(now, member, out),
-            Timer::Suspicion(member) => self.suspicion_timed_out(now, member, out),
-            Timer::Verify(member) => self.reprobe(now, member, out),
+            Timer::Probe(member) => {
+                let room = self.room_beside(0, true);
+                self.prober(out).probe_timed_out(now, member, room);
+            }
+            Timer::PingAgain(member) => self.prober(out).ping_again(now, member),
+            Timer::Suspicion(member) => {
+                if self.suspector(out).suspicion_timed_out(now, member) {
+                    self.probe(now, member, out);
+                }
+            }
+            Timer::Verify(member) => {
+                if self.suspector(out).reprobe_timed_out(member) {
+                    self.probe(now, member, out);
+                }
+            }
             Timer::Vouch(member) => {
-                self.detection.suspicions.end_vouch(member, &mut self.deadlines);
+                self.detection.suspicions.end_confirmed_alive(member, &mut self.cx.deadlines);
             }
             Timer::Cleanup(member) => self.reap(member, out),
-            Timer::Relay(seq) => self.relay_timed_out(now, seq, out),
+            Timer::Relay(seq) => self.prober(out).relay_timed_out(now, seq),
         }
     }
 
@@ -252,60 +255,62 @@ impl<P: Profile> Engine<P> {
     #[cold]
     fn arm_periodic_timers<O: Output<P>>(&mut self, now: Time, out: &mut O) {
         self.started = true;
-        if self.config.timers == Timers::Owned {
-            let delay = self.config.probe_interval.mul_f64(self.rng.unit());
-            self.arm(Timer::Period, now, delay, out);
+        if self.cx.config.timers == Timers::Owned {
+            let delay = self.cx.config.probe_interval.mul_f64(self.cx.rng.unit());
+            self.cx.arm(Timer::Period, now, delay, out);
         }
         self.arm_sync(now, out);
     }
 
-    fn arm<O: Output<P>>(
-        &mut self,
-        timer: Timer,
-        now: Time,
-        delay: Duration,
-        out: &mut O,
-    ) -> TimerKey {
-        let at = now + delay.max(LEAST_DELAY);
-        out.timer_set(&self.table.profiles, timer, at);
-        self.deadlines.arm(timer, at)
+    fn prober<'a, O>(&'a mut self, out: &'a mut O) -> Prober<'a, P, O> {
+        let Self { cx, detection, membership, dissemination, coordinates, .. } = self;
+        Prober { cx, detection, membership, dissemination, coordinates, out }
     }
 
-    #[inline(always)]
-    fn transmit<O: Output<P>>(&mut self, to: Dest<P::Address>, message: Outgoing<'_>, out: &mut O) {
-        self.stats.messages_sent += 1;
-        out.send(&self.table.profiles, to, message);
+    fn suspector<'a, O>(&'a mut self, out: &'a mut O) -> Suspector<'a, P, O> {
+        let Self { cx, detection, membership, dissemination, .. } = self;
+        Suspector { cx, detection, membership, dissemination, out }
+    }
+
+    fn gossiper<'a, O>(&'a mut self, out: &'a mut O) -> Gossiper<'a, P, O> {
+        let Self { cx, detection, membership, dissemination, .. } = self;
+        let Detection { suspicions, stream_fallback, .. } = detection;
+        Gossiper { cx, dissemination, suspicions, stream_fallback, membership, out }
+    }
+
+    fn records<'a, O>(&'a mut self, out: &'a mut O) -> Records<'a, P, O> {
+        Records { cx: &mut self.cx, membership: &mut self.membership, out }
     }
 
     /// The state of a member; `None` if it is unknown.
     pub fn state(&self, member: MemberIdx) -> Option<MemberState> {
-        self.table.state(member)
+        self.cx.table.state(member)
     }
 
     /// The incarnation of a member; `None` if it is unknown.
     pub fn incarnation_of(&self, member: MemberIdx) -> Option<Incarnation> {
-        self.table.get(member).map(|record| record.incarnation)
+        self.cx.table.get(member).map(|record| record.incarnation)
     }
 
     /// The profile of each member, by index. Vacant indices have the default.
     pub fn profiles(&self) -> &[P] {
-        &self.table.profiles
+        &self.cx.table.profiles
     }
 
     /// Number of Alive members, this node included unless it has left. O(1).
     pub fn alive_count(&self) -> usize {
-        self.table.alive()
+        self.cx.table.alive()
     }
 
     /// Number of members that are Alive or Suspect: the `n` of the formulas. O(1).
     pub fn live_count(&self) -> usize {
-        self.table.n()
+        self.cx.table.n()
     }
 
     /// Length of a suspicion without confirmations at a healthy node:
     /// `probe_timeout * suspicion_multiplier * max(1, log10 n)`.
     pub fn suspicion_timeout(&self) -> Duration {
-        self.suspicion_max()
+        self.cx.suspicion_max()
     }
 
     /// When the last message of another node arrived.
@@ -316,6 +321,11 @@ impl<P: Profile> Engine<P> {
     /// Local health (Lifeguard, section 4.1): 0 is healthy, 8 the worst.
     pub fn local_health(&self) -> u8 {
         self.detection.local_health.score()
+    }
+
+    /// Returns true if a member reports that its own network paths are bad.
+    pub fn is_degraded(&self, member: MemberIdx) -> bool {
+        self.cx.table.is_degraded(member)
     }
 
     /// Number of updates in the broadcast queue.
@@ -330,8 +340,8 @@ impl<P: Profile> Engine<P> {
 
     /// Smoothed round trip to a member, if one was measured.
     pub fn round_trip(&mut self, member: MemberIdx) -> Option<Duration> {
-        self.table.get(member)?;
-        self.table.rtt(member).smoothed()
+        self.cx.table.get(member)?;
+        self.cx.table.rtt(member).smoothed()
     }
 
     /// True if this node and a member at `incarnation` accept each other.
@@ -341,11 +351,11 @@ impl<P: Profile> Engine<P> {
 
     /// Hash of the view of live members: equal views have equal hashes.
     pub fn view_hash(&self) -> u64 {
-        self.table.view.whole()
+        self.cx.table.view.whole()
     }
 
     /// Counters.
     pub fn stats(&self) -> &Stats {
-        &self.stats
+        &self.cx.stats
     }
 }

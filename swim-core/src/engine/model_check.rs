@@ -31,7 +31,7 @@ fn hash_text<H: Hasher>(value: &impl Debug, to: &mut H) {
 impl<P: Profile> Engine<P> {
     /// Replaces the source of randomness, so that the caller chooses the next draws.
     pub fn reseed(&mut self, seed: u64) {
-        self.rng = SwimRng::new(seed);
+        self.cx.rng = SwimRng::new(seed);
     }
 
     /// Hashes the state that decides what this node will do. Network coordinates are left out. Of
@@ -46,32 +46,32 @@ impl<P: Profile> Engine<P> {
         hash_text(&(detection.local_health, &detection.auto_tune, &detection.stream_fallback), to);
         hash_text(&(&membership.reconnect, &membership.join, &membership.leave), to);
         hash_text(&(&membership.forced_leaves, &membership.name_conflicts), to);
-        hash_text(&(&self.budget, &self.anti_entropy, self.started), to);
+        hash_text(&(&self.cx.budget, &self.anti_entropy, self.started), to);
         detection.path_health.fingerprint(now).hash(to);
         // Silence counts up to one period.
-        detection.receive_clock.gap(now, self.config.probe_interval).hash(to);
+        detection.receive_clock.gap(now, self.cx.config.probe_interval).hash(to);
         self.user_events.fingerprint(to);
     }
 
     /// Returns true if measured round trips affect what this node does.
     fn measures(&self) -> bool {
-        self.config.mechanisms.learned_timeout || self.config.mechanisms.early_suspicion
+        self.cx.config.mechanisms.learned_timeout || self.cx.config.mechanisms.early_suspicion
     }
 
     fn hash_members<H: Hasher>(&self, to: &mut H) {
-        for (member, record) in self.table.known() {
+        for (member, record) in self.cx.table.known() {
             (member, record.incarnation, record.probed).hash(to);
             hash_text(&record.state(), to);
-            self.table.profile(member).content().hash(to);
+            self.cx.table.profile(member).content().hash(to);
             if self.measures() {
-                hash_text(&self.table.measured(member), to);
+                hash_text(&self.cx.table.measured(member), to);
             }
         }
-        hash_text(&self.table.ring, to);
+        hash_text(&self.cx.table.ring, to);
     }
 
     fn hash_timers<H: Hasher>(&self, now: Time, to: &mut H) {
-        let mut timers: Vec<_> = self.deadlines.entries().collect();
+        let mut timers: Vec<_> = self.cx.deadlines.entries().collect();
         timers.sort_unstable();
         timers.iter().for_each(|((at, _), timer)| (at.since(now), timer).hash(to));
     }
@@ -104,16 +104,23 @@ impl<P: Profile> Engine<P> {
 
     fn hash_suspicions<H: Hasher>(&self, now: Time, to: &mut H) {
         let messages = self.detection.receive_clock.messages();
-        for (member, held) in &self.detection.suspicions.suspects {
-            (member, now.since(held.started), held.gossiped, held.extension).hash(to);
-            (held.own_probe_failed, held.own_probes, held.messages_before == messages).hash(to);
-            self.receive_time(now).saturating_sub(held.received_at_start).hash(to);
-            let last_presumed = held.last_presumed.as_ref();
+        let received = self.detection.receive_clock.passed_at(now, self.cx.config.probe_interval);
+        for (member, suspicion) in &self.detection.suspicions.suspects {
+            (member, now.since(suspicion.started), suspicion.gossiped, suspicion.extension)
+                .hash(to);
+            (
+                suspicion.own_probe_failed,
+                suspicion.own_probes,
+                suspicion.messages_before == messages,
+            )
+                .hash(to);
+            received.saturating_sub(suspicion.received_at_start).hash(to);
+            let last_presumed = suspicion.last_presumed.as_ref();
             let last_presumed = last_presumed.map(|(sender, before)| (sender, before.is_some()));
-            hash_text(&(held.accusers, held.presumed, last_presumed), to);
+            hash_text(&(suspicion.accusers, suspicion.presumed, last_presumed), to);
         }
-        for (member, vouch) in &self.detection.suspicions.vouched {
-            (member, vouch.incarnation).hash(to);
+        for (member, alive) in &self.detection.suspicions.confirmed_alive {
+            (member, alive.incarnation).hash(to);
         }
     }
 
@@ -133,7 +140,7 @@ impl<P: Profile> Engine<P> {
         }
         // A time above one gossip interval has no further effect. The interval is longest if only
         // streams pass.
-        let longest_interval = self.config.gossip_interval.max(self.config.probe_interval);
+        let longest_interval = self.cx.config.gossip_interval.max(self.cx.config.probe_interval);
         let since_last_round = now.since(queue.last_round).min(longest_interval);
         let since_hurried = queue.hurried.map(|at| now.since(at).min(longest_interval));
         (since_last_round, since_hurried).hash(to);

@@ -5,7 +5,6 @@ use std::time::Duration;
 use super::Engine;
 use super::budget::Budget;
 use super::output::{Output, Profile};
-use crate::formulas;
 use crate::time::Time;
 
 impl<P: Profile> Engine<P> {
@@ -13,25 +12,25 @@ impl<P: Profile> Engine<P> {
     /// [`probe_interval`](Self::probe_interval). O(1).
     pub fn start_period<O: Output<P>>(&mut self, now: Time, out: &mut O) {
         self.start(now, out);
-        self.budget = Budget::new();
+        self.cx.budget = Budget::new();
         let is_leaving = self.membership.leave.is_some();
         self.membership.incarnation_limit.start_period(now);
         if !is_leaving && self.membership.incarnation_limit.was_recently_above(self.incarnation()) {
-            self.enqueue(now, self.table.me, Some(0), true, out);
+            self.gossiper(out).enqueue_own(now);
         }
         let joins = self.membership.join.attempts().is_some();
-        self.user_events.start_period(now, joins, self.table.others() > 0);
+        self.user_events.start_period(now, joins, self.cx.table.others() > 0);
         self.check_join_buffer(now, out);
         self.queries.start_period();
-        if self.config.dynamic_tuning {
+        if self.cx.config.dynamic_tuning {
             self.auto_tune();
         }
-        self.update_degraded_mark(now, out);
+        self.prober(out).update_degraded_mark(now);
         self.detection.stream_fallback.start_period();
         if is_leaving {
             return;
         }
-        let Some(member) = self.table.next_target(&mut self.rng) else { return };
+        let Some(member) = self.cx.table.next_target(&mut self.cx.rng) else { return };
         let carried_updates = self.probe(now, member, out);
         if !carried_updates {
             self.check_view(member, out);
@@ -41,8 +40,19 @@ impl<P: Profile> Engine<P> {
 
     /// The length of a protocol period, scaled by local health and automatic tuning.
     pub fn probe_interval(&self) -> Duration {
-        let interval = self.config.probe_interval;
-        let interval = formulas::scaled(interval, self.detection.local_health.score());
-        self.detection.auto_tune.scaled(interval)
+        self.detection.probe_interval(&self.cx.config)
+    }
+
+    /// Slows probes down by a quarter if more than 5 % of the latest accusations were refuted, to a
+    /// fourth of the configured rate at most. Otherwise the rate returns to the configured one.
+    pub fn auto_tune(&mut self) {
+        let accused = self.cx.stats.suspicions + self.cx.stats.deaths;
+        self.detection.auto_tune.update(accused, self.cx.stats.refuted);
+    }
+
+    /// The time between two gossip rounds. It is longer where only streams pass, because each round
+    /// opens connections.
+    pub fn gossip_interval(&self) -> Duration {
+        self.detection.stream_fallback.gossip_interval(&self.cx.config)
     }
 }

@@ -8,6 +8,7 @@
 use std::time::Duration;
 
 use super::Engine;
+use super::context::Context;
 use super::message::{MemberIdx, Source};
 use super::output::Profile;
 use super::vec_growth::make_room;
@@ -68,6 +69,48 @@ impl Coordinates {
             rng: SwimRng::new(mix(seed)),
             of: Vec::new(),
         }
+    }
+
+    /// Counts an ack and returns this node's coordinate if the ack must carry it. One in
+    /// [`ACKS_PER_COORDINATE`] does, and only to a live member at its own address. To other
+    /// addresses it would amplify forged pings.
+    pub(crate) fn for_ack<P: Profile>(
+        &mut self,
+        cx: &Context<P>,
+        source: &Source<P::Address>,
+    ) -> Option<Coordinate> {
+        self.acks = self.acks.saturating_add(1);
+        if self.acks < ACKS_PER_COORDINATE {
+            return None;
+        }
+        let member = source.member.filter(|&member| cx.table.is_live(member))?;
+        if source.address != cx.table.address(member) {
+            return None;
+        }
+        self.acks = 0;
+        Some(self.own())
+    }
+
+    /// Updates this node's coordinate from a measured round trip and the coordinate in the ack. If
+    /// the ack has none, the member's latest coordinate is used.
+    pub(crate) fn locate<P: Profile>(
+        &mut self,
+        cx: &mut Context<P>,
+        member: MemberIdx,
+        round_trip: Duration,
+        received: Option<Coordinate>,
+    ) {
+        if received.is_some_and(|received| !received.is_sane()) {
+            cx.stats.coordinates_refused += 1;
+            return;
+        }
+        if let Some(received) = received {
+            self.keep(member, received, cx.table.profiles.len());
+        }
+        let Some(there) = self.of(member).filter(|_| round_trip <= Coordinate::MAX) else {
+            return;
+        };
+        self.sample(round_trip, there);
     }
 
     fn own(&self) -> Coordinate {
@@ -149,45 +192,6 @@ fn direction(rng: &mut SwimRng) -> [f64; 3] {
 }
 
 impl<P: Profile> Engine<P> {
-    /// Counts an ack and returns this node's coordinate if the ack must carry it. One in
-    /// [`ACKS_PER_COORDINATE`] does, and only to a live member at its own address. To other
-    /// addresses it would amplify forged pings.
-    pub(crate) fn coordinate_for_ack(&mut self, source: &Source<P::Address>) -> Option<Coordinate> {
-        let coordinates = self.coordinates.as_mut()?;
-        coordinates.acks = coordinates.acks.saturating_add(1);
-        if coordinates.acks < ACKS_PER_COORDINATE {
-            return None;
-        }
-        let member = source.member.filter(|&member| self.table.is_live(member))?;
-        if source.address != self.table.address(member) {
-            return None;
-        }
-        coordinates.acks = 0;
-        Some(coordinates.own())
-    }
-
-    /// Updates this node's coordinate from a measured round trip and the coordinate in the ack. If
-    /// the ack has none, the member's latest coordinate is used.
-    pub(crate) fn locate(
-        &mut self,
-        member: MemberIdx,
-        round_trip: Duration,
-        received: Option<Coordinate>,
-    ) {
-        let Some(coordinates) = &mut self.coordinates else { return };
-        if received.is_some_and(|received| !received.is_sane()) {
-            self.stats.coordinates_refused += 1;
-            return;
-        }
-        if let Some(received) = received {
-            coordinates.keep(member, received, self.table.profiles.len());
-        }
-        let Some(there) = coordinates.of(member).filter(|_| round_trip <= Coordinate::MAX) else {
-            return;
-        };
-        coordinates.sample(round_trip, there);
-    }
-
     /// This node's own coordinate; `None` if coordinates are switched off.
     pub fn coordinate(&self) -> Option<Coordinate> {
         self.coordinates.as_ref().map(Coordinates::own)
@@ -195,8 +199,8 @@ impl<P: Profile> Engine<P> {
 
     /// The latest known coordinate of a member or of this node; `None` if there is none. O(1).
     pub fn coordinate_of(&self, member: MemberIdx) -> Option<Coordinate> {
-        self.table.get(member)?;
-        if member == self.table.me {
+        self.cx.table.get(member)?;
+        if member == self.cx.table.me {
             return self.coordinate();
         }
         self.coordinates.as_ref()?.of(member)

@@ -55,47 +55,42 @@ impl<P: Profile> Engine<P> {
     /// Compares views with a random live member.
     pub fn start_sync<O: Output<P>>(&mut self, now: Time, out: &mut O) {
         self.start(now, out);
-        let target = self.sample(1, |_, _| true).first().copied();
+        let target = self.cx.sample(1, |_| true).first().copied();
         if let Some(target) = target {
-            self.stats.syncs_started += 1;
-            self.send_view_hash(Dest::Member(target), out);
+            self.cx.stats.syncs_started += 1;
+            self.cx.send_view_hash(Dest::Member(target), out);
             self.send_forced_leaves(Dest::Member(target), out);
             self.compare_recent_events(now, Dest::Member(target), out);
         }
-    }
-
-    pub(crate) fn send_view_hash<O: Output<P>>(&mut self, to: Dest<P::Address>, out: &mut O) {
-        let hash = self.table.view.whole();
-        self.transmit(to, Message::Digest(DigestRef::View(hash)), out);
     }
 
     /// Sends a view hash after a ping that carried no updates, if the broadcast queue is empty.
     /// After a ping with updates, the hash would exceed the `fanout` messages of a period.
     pub(crate) fn check_view<O: Output<P>>(&mut self, member: MemberIdx, out: &mut O) {
         let due = self.anti_entropy.checks > 0 && self.dissemination.queue.len() == 0;
-        if due && self.config.mechanisms.checks && self.config.fanout > 1 {
+        if due && self.cx.config.mechanisms.checks && self.cx.config.fanout > 1 {
             self.anti_entropy.checks -= 1;
-            self.send_view_hash(Dest::Member(member), out);
+            self.cx.send_view_hash(Dest::Member(member), out);
         }
     }
 
     /// Arms the next exchange, with jitter so that members do not start theirs at the same time.
     pub(crate) fn arm_sync<O: Output<P>>(&mut self, now: Time, out: &mut O) {
-        let Some(interval) = self.config.sync_interval else { return };
-        if !self.config.mechanisms.anti_entropy {
+        let Some(interval) = self.cx.config.sync_interval else { return };
+        if !self.cx.config.mechanisms.anti_entropy {
             return;
         }
-        let jitter = 0.75 + self.rng.unit() / 2.0;
+        let jitter = 0.75 + self.cx.rng.unit() / 2.0;
         let delay = self.anti_entropy.take_delay(interval).mul_f64(jitter);
-        self.arm(Timer::Sync, now, delay, out);
+        self.cx.arm(Timer::Sync, now, delay, out);
     }
 
     /// Starts the next exchange soon. The view of a new member has gaps, such as members that
     /// joined at the same time.
     pub(crate) fn sync_soon<O: Output<P>>(&mut self, now: Time, out: &mut O) {
-        let Some(interval) = self.config.sync_interval else { return };
+        let Some(interval) = self.cx.config.sync_interval else { return };
         self.anti_entropy.next_delay = interval / FIRST_SYNC;
-        self.deadlines.disarm(Timer::Sync);
+        self.cx.deadlines.disarm(Timer::Sync);
         self.arm_sync(now, out);
     }
 
@@ -107,11 +102,11 @@ impl<P: Profile> Engine<P> {
     ) {
         let back = Dest::Address(source.address);
         match digest {
-            DigestRef::View(hash) if hash != self.table.view.whole() => {
-                self.stats.syncs_differing += 1;
-                let of = buckets_for(self.table.n());
-                let hashes: Vec<u64> = self.table.view.buckets(of).collect();
-                self.transmit(back, Message::Digest(DigestRef::Buckets(&hashes)), out);
+            DigestRef::View(hash) if hash != self.cx.table.view.whole() => {
+                self.cx.stats.syncs_differing += 1;
+                let of = buckets_for(self.cx.table.n());
+                let hashes: Vec<u64> = self.cx.table.view.buckets(of).collect();
+                self.cx.transmit(back, Message::Digest(DigestRef::Buckets(&hashes)), out);
             }
             DigestRef::View(_) => {}
             DigestRef::Buckets(hashes) => self.handle_buckets(back, hashes, out),
@@ -133,7 +128,7 @@ impl<P: Profile> Engine<P> {
             return;
         }
         let mut differing: Vec<u32> = Vec::new();
-        for (bucket, own_hash) in self.table.view.buckets(of).enumerate() {
+        for (bucket, own_hash) in self.cx.table.view.buckets(of).enumerate() {
             if own_hash != hashes[bucket] {
                 differing.push(bucket as u32);
             }
@@ -145,7 +140,7 @@ impl<P: Profile> Engine<P> {
         let versions: Vec<u32> = members.map(|member| self.short_version(member)).collect();
         let digest =
             DigestRef::Versions { of: of as u32, buckets: &differing, versions: &versions };
-        self.transmit(back, Message::Digest(digest), out);
+        self.cx.transmit(back, Message::Digest(digest), out);
     }
 
     /// Handles the members of some buckets: sends those that the other side lacks, and asks for
@@ -185,7 +180,7 @@ impl<P: Profile> Engine<P> {
         out: &mut O,
     ) {
         if !updates.is_empty() || !wanted.is_empty() {
-            self.answer_comparison(source, Message::Delta { updates, wanted }, out);
+            self.prober(out).answer_comparison(source, Message::Delta { updates, wanted });
         }
     }
 
@@ -204,7 +199,7 @@ impl<P: Profile> Engine<P> {
         let origin = UpdateOrigin { source: *source, reason: Reason::AntiEntropy, spread: true };
         let limit = self.membership.incarnation_limit.alive;
         let mut answer = Vec::new();
-        for update in own_last(self.table.me, limit, updates) {
+        for update in own_last(self.cx.table.me, limit, updates) {
             let rumor = update.rumor;
             if self.is_reported_failure(&rumor) {
                 self.probe_reported(now, rumor.member, out);
@@ -214,8 +209,8 @@ impl<P: Profile> Engine<P> {
                 continue;
             }
             answer.push(self.full_rumor(rumor.member));
-            if !self.table.is_live(rumor.member) && self.take_correction() {
-                self.send_rumor(self.rumor(rumor.member, 0), Dest::Member(rumor.member), out);
+            if !self.cx.table.is_live(rumor.member) && self.cx.take_correction() {
+                self.gossiper(out).send_record(rumor.member, Dest::Member(rumor.member));
             }
         }
         self.add_wanted(wanted, &mut answer);
@@ -229,17 +224,17 @@ impl<P: Profile> Engine<P> {
     /// may have been cut off, so this node probes the member instead of merging the update.
     fn is_reported_failure(&self, rumor: &Rumor) -> bool {
         let failed = matches!(rumor.state, MemberState::Suspect | MemberState::Dead);
-        failed && rumor.member != self.table.me && self.table.is_live(rumor.member)
+        failed && rumor.member != self.cx.table.me && self.cx.table.is_live(rumor.member)
     }
 
     /// Probes a reported member at once. Half a cluster may be reported at once, so the number of
     /// such probes in a period is limited. Beyond the limit, the member moves to the front of the
     /// probe order.
     fn probe_reported<O: Output<P>>(&mut self, now: Time, member: MemberIdx, out: &mut O) {
-        if self.budget.take_reported_probe() {
+        if self.cx.budget.take_reported_probe() {
             self.probe(now, member, out);
         } else {
-            self.table.probe_soon(member);
+            self.cx.table.probe_soon(member);
         }
     }
 
@@ -269,15 +264,15 @@ impl<P: Profile> Engine<P> {
                 *included = true;
             }
         }
-        let live = self.table.known().filter(|(_, record)| record.is_live());
+        let live = self.cx.table.known().filter(|(_, record)| record.is_live());
         live.map(|(member, _)| member).filter(move |&member| {
-            let identity = self.table.profile(member).identity(member);
+            let identity = self.cx.table.profile(member).identity(member);
             included[bucket_of(identity, of)]
         })
     }
 
     fn short_version(&self, member: MemberIdx) -> u32 {
-        (self.table.version(member) >> 32) as u32
+        (self.cx.table.version(member) >> 32) as u32
     }
 }
 

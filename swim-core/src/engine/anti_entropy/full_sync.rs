@@ -1,6 +1,7 @@
 //! Full sync: a joining node requests all members, and sends back those that the answer lacked.
 
 use crate::engine::Engine;
+use crate::engine::dissemination::piggyback::rumor_about;
 use crate::engine::membership::merge::{MergeOutcome, UpdateOrigin};
 use crate::engine::membership::refutation::own_last;
 use crate::engine::message::{Dest, MemberIdx, Message, Rumor, Source, Update};
@@ -18,8 +19,8 @@ impl<P: Profile> Engine<P> {
         let back = Dest::Address(source.address);
         self.send_event_clock(back, out);
         let all: Vec<Rumor> =
-            self.table.known().map(|(member, _)| self.full_rumor(member)).collect();
-        self.transmit(back, Message::Sync(&all), out);
+            self.cx.table.known().map(|(member, _)| self.full_rumor(member)).collect();
+        self.cx.transmit(back, Message::Sync(&all), out);
     }
 
     /// Merges a full view. If the view answers this node's request, this node sends back the
@@ -33,13 +34,13 @@ impl<P: Profile> Engine<P> {
     ) {
         let is_answer = self.membership.join.take_answer(source.address);
         // A joining node need not gossip a view to the cluster that sent it.
-        let spread = !is_answer || self.table.others() > 0;
+        let spread = !is_answer || self.cx.table.others() > 0;
         let origin = UpdateOrigin { source: *source, reason: Reason::AntiEntropy, spread };
         let limit = self.membership.incarnation_limit.alive;
         let mut up_to_date: Vec<MemberIdx> = Vec::with_capacity(updates.len());
         // The view may lack this node.
-        self.table.reserve(updates.len() + 1);
-        for update in own_last(self.table.me, limit, updates) {
+        self.cx.table.reserve(updates.len() + 1);
+        for update in own_last(self.cx.table.me, limit, updates) {
             if self.apply_record(now, &origin, update, out) != MergeOutcome::Outdated {
                 up_to_date.push(update.rumor.member);
             }
@@ -64,23 +65,24 @@ impl<P: Profile> Engine<P> {
         up_to_date.sort_unstable();
         let mut up_to_date = up_to_date.into_iter().peekable();
         let mut missing: Vec<Rumor> = Vec::new();
-        for (member, record) in self.table.known() {
+        for (member, record) in self.cx.table.known() {
             while up_to_date.next_if(|earlier| *earlier < member).is_some() {}
             if record.is_live() && up_to_date.peek() != Some(&member) {
                 missing.push(self.full_rumor(member));
             }
         }
         if !missing.is_empty() {
-            self.transmit(Dest::Address(source.address), Message::Sync(&missing), out);
+            self.cx.transmit(Dest::Address(source.address), Message::Sync(&missing), out);
         }
     }
 
     /// The record of a member with its profile. This function reports a gossiped suspicion without
-    /// accusers as Suspect, but [`rumor`](Self::rumor) reports it as Alive.
+    /// accusers as Suspect, but [`rumor_about`] reports it as Alive.
     pub(crate) fn full_rumor(&self, member: MemberIdx) -> Rumor {
-        let mut rumor = self.rumor(member, 0);
-        rumor.with_profile = true;
         let suspicions = &self.detection.suspicions;
+        let mut rumor =
+            rumor_about(member, &self.cx.table, suspicions, &self.membership.forced_leaves);
+        rumor.with_profile = true;
         if suspicions.has_no_accuser(member) && !suspicions.is_local(member) {
             rumor.state = MemberState::Suspect;
         }

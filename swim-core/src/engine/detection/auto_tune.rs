@@ -2,9 +2,6 @@
 
 use std::time::Duration;
 
-use crate::engine::Engine;
-use crate::engine::output::Profile;
-
 /// The factor that scales the probe interval.
 #[derive(Debug, Clone)]
 pub(crate) struct AutoTune {
@@ -34,7 +31,7 @@ impl AutoTune {
 
     /// Adapts the factor to the accusations since the last tuning. Takes the totals of accusations
     /// and of refutations.
-    fn update(&mut self, accused: u64, refuted: u64) {
+    pub(crate) fn update(&mut self, accused: u64, refuted: u64) {
         let recent = accused - self.accused;
         if recent >= ENOUGH {
             let wrong = refuted - self.refuted;
@@ -48,15 +45,6 @@ impl AutoTune {
             }
         }
         self.factor = (self.factor * 0.99).max(1.0);
-    }
-}
-
-impl<P: Profile> Engine<P> {
-    /// Slows probes down by a quarter if more than 5 % of the latest accusations were refuted, to a
-    /// fourth of the configured rate at most. Otherwise the rate returns to the configured one.
-    pub fn auto_tune(&mut self) {
-        let accused = self.stats.suspicions + self.stats.deaths;
-        self.detection.auto_tune.update(accused, self.stats.refuted);
     }
 }
 

@@ -4,25 +4,18 @@
 //! Only distinct accusers count. A gossiped suspicion names its accusers. If it names none, its
 //! sender counts as a presumed accuser, until evidence shows that it only passed the suspicion on.
 
+use super::Suspector;
 use crate::config::Timers;
-use crate::engine::Engine;
-use crate::engine::message::{Accusers, MemberIdx, Rumor};
+use crate::engine::message::{Accusers, MemberIdx};
 use crate::engine::output::{Output, Profile};
-use crate::member::MemberState;
 use crate::time::Time;
 
-impl<P: Profile> Engine<P> {
+impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
     /// Adds accusers to a gossiped suspicion. New accusers are gossiped and shorten the suspicion.
     /// Returns true if there was a new one.
-    pub(crate) fn confirm<O: Output<P>>(
-        &mut self,
-        now: Time,
-        member: MemberIdx,
-        accusers: &Accusers,
-        out: &mut O,
-    ) -> bool {
+    pub(crate) fn confirm(&mut self, now: Time, member: MemberIdx, accusers: &Accusers) -> bool {
         let Some(suspicion) = self.detection.suspicions.get_mut(member) else { return false };
-        if !self.config.mechanisms.confirmations {
+        if !self.cx.config.mechanisms.confirmations {
             // The first accuser is enough to report a cause.
             if suspicion.accusers.is_empty() {
                 suspicion.accusers = *accusers;
@@ -34,37 +27,25 @@ impl<P: Profile> Engine<P> {
             confirmed |= suspicion.accusers.insert(accuser, health);
         }
         if !suspicion.gossiped && !accusers.is_empty() {
-            self.gossip_suspicion(now, member, None, out);
+            self.gossip_suspicion(now, member, None);
         } else if confirmed {
-            self.rearm_suspicion(now, member, out);
-            self.gossip_accusers(now, member, out);
+            self.rearm_suspicion(now, member);
+            self.gossiper().gossip_accusers(now, member);
         }
         confirmed
     }
 
     /// Confirms a suspicion after this node's own probe has failed too.
-    pub(crate) fn confirm_by_probe<O: Output<P>>(
-        &mut self,
-        now: Time,
-        member: MemberIdx,
-        accusers: &Accusers,
-        out: &mut O,
-    ) {
-        if self.confirm(now, member, accusers, out) {
-            self.inform_suspect(member, out);
+    pub(crate) fn confirm_by_probe(&mut self, now: Time, member: MemberIdx, accusers: &Accusers) {
+        if self.confirm(now, member, accusers) {
+            self.inform_suspect(member);
         }
     }
 
     /// Confirms a suspicion that names no accuser. Its sender is presumed to be one.
-    pub(crate) fn confirm_by_sender<O: Output<P>>(
-        &mut self,
-        now: Time,
-        member: MemberIdx,
-        sender: MemberIdx,
-        out: &mut O,
-    ) {
-        let queued = self.queued_update(member);
-        if self.confirm(now, member, &Accusers::one(sender, 0), out)
+    pub(crate) fn confirm_by_sender(&mut self, now: Time, member: MemberIdx, sender: MemberIdx) {
+        let queued = self.gossiper().queued_update(member);
+        if self.confirm(now, member, &Accusers::one(sender, 0))
             && let Some(suspicion) = self.detection.suspicions.get_mut(member)
         {
             suspicion.presumed.insert(sender, 0);
@@ -74,13 +55,12 @@ impl<P: Profile> Engine<P> {
 
     /// Handles the accusers that `sender` names for a suspicion. A presumed accuser that does not
     /// name itself is removed again.
-    pub(crate) fn handle_accusers<O: Output<P>>(
+    pub(crate) fn handle_accusers(
         &mut self,
         now: Time,
         sender: Option<MemberIdx>,
         member: MemberIdx,
         accusers: &Accusers,
-        out: &mut O,
     ) {
         let mut accusers = *accusers;
         // No member accuses itself.
@@ -96,12 +76,12 @@ impl<P: Profile> Engine<P> {
                 wrongly_presumed = suspicion.last_presumed.take_if(|(by, _)| *by == sender);
             }
         }
-        if self.confirm(now, member, &accusers, out) {
+        if self.confirm(now, member, &accusers) {
             return;
         }
         if let Some((_, queued)) = wrongly_presumed {
-            self.rearm_suspicion(now, member, out);
-            self.restore_queued_update(member, queued);
+            self.rearm_suspicion(now, member);
+            self.gossiper().restore_queued_update(member, queued);
         }
     }
 
@@ -109,24 +89,16 @@ impl<P: Profile> Engine<P> {
     /// accusers.
     pub(crate) fn is_accuser_of(&self, member: MemberIdx) -> bool {
         let suspicions = &self.detection.suspicions;
-        self.config.timers == Timers::Owned
+        self.cx.config.timers == Timers::Owned
             && !suspicions.is_local(member)
-            && suspicions.accusers_of(member).contains(self.table.me)
-    }
-
-    /// The record to send to a member that is not Alive here, so that the member can refute it
-    /// (Lifeguard, section 4.3).
-    pub(crate) fn accusation_of(&self, member: MemberIdx) -> Option<Rumor> {
-        let rumor = self.rumor(member, 0);
-        let accused = rumor.state != MemberState::Alive;
-        (accused && self.config.mechanisms.buddy).then_some(rumor)
+            && suspicions.accusers_of(member).contains(self.cx.table.me)
     }
 
     /// Sends a suspect its suspicion, if this node is one of the first accusers.
-    pub(crate) fn inform_suspect<O: Output<P>>(&mut self, member: MemberIdx, out: &mut O) {
-        let accuses = self.detection.suspicions.accusers_of(member).contains(self.table.me);
-        if accuses && self.config.mechanisms.buddy {
-            self.send_rumor_by_both_paths(self.rumor(member, 0), member, out);
+    pub(crate) fn inform_suspect(&mut self, member: MemberIdx) {
+        let accuses = self.detection.suspicions.accusers_of(member).contains(self.cx.table.me);
+        if accuses && self.cx.config.mechanisms.buddy {
+            self.gossiper().send_record_by_both_paths(member);
         }
     }
 }

@@ -1,4 +1,8 @@
 //! Failure detection: probes, relays, suspicion, and checks of the node's own health.
+//!
+//! [`Detection`] is the state. The handlers [`Prober`] and [`Suspector`] change it, and reach only
+//! the state that they borrow. Calls go one way: from `Prober` to `Suspector`, and from both to
+//! [`Gossiper`] and [`Records`]. `Suspector` starts no probe: it returns true if one is due.
 
 pub(crate) mod auto_tune;
 pub(crate) mod confirmations;
@@ -14,6 +18,8 @@ pub(crate) mod rtt;
 pub(crate) mod stream_fallback;
 pub(crate) mod suspicion;
 
+use std::time::Duration;
+
 use auto_tune::AutoTune;
 use local_health::LocalHealth;
 use open_probes::Probes;
@@ -22,6 +28,16 @@ use receive_clock::ReceiveClock;
 use relay::Relays;
 use stream_fallback::StreamFallback;
 use suspicion::Suspicions;
+
+use super::context::Context;
+use super::dissemination::{Dissemination, Gossiper};
+use super::membership::{Membership, Records};
+use super::message::MemberIdx;
+use super::output::Profile;
+use super::timers::Deadlines;
+use super::vivaldi::Coordinates;
+use crate::config::Config;
+use crate::formulas;
 
 /// The state of failure detection at one node.
 #[derive(Debug, Clone)]
@@ -49,5 +65,106 @@ impl<A: Copy + PartialEq> Detection<A> {
             auto_tune: AutoTune::new(),
             stream_fallback: StreamFallback::new(),
         }
+    }
+
+    /// The length of a protocol period, scaled by local health and automatic tuning.
+    pub(crate) fn probe_interval(&self, config: &Config) -> Duration {
+        self.auto_tune.scaled(formulas::scaled(config.probe_interval, self.local_health.score()))
+    }
+
+    /// Closes the probe of a member that is gone, and the pings that this node sent to it for
+    /// others.
+    pub(crate) fn close_probes_of(&mut self, member: MemberIdx, deadlines: &mut Deadlines) {
+        self.probes.close_of(member, deadlines);
+        self.relays.close_to(member, deadlines);
+    }
+}
+
+/// The handler that sends and answers pings, for this node and as a relay.
+pub(crate) struct Prober<'a, P: Profile, O> {
+    pub(crate) cx: &'a mut Context<P>,
+    pub(crate) detection: &'a mut Detection<P::Address>,
+    pub(crate) membership: &'a mut Membership<P::Address>,
+    pub(crate) dissemination: &'a mut Dissemination,
+    pub(crate) coordinates: &'a mut Option<Coordinates>,
+    pub(crate) out: &'a mut O,
+}
+
+impl<P: Profile, O> Prober<'_, P, O> {
+    fn suspector(&mut self) -> Suspector<'_, P, O> {
+        let Self { cx, detection, membership, dissemination, out, .. } = self;
+        Suspector { cx, detection, membership, dissemination, out }
+    }
+
+    fn gossiper(&mut self) -> Gossiper<'_, P, O> {
+        let Self { cx, detection, membership, dissemination, out, .. } = self;
+        let Detection { suspicions, stream_fallback, .. } = detection;
+        Gossiper { cx, dissemination, suspicions, stream_fallback, membership, out }
+    }
+
+    fn records(&mut self) -> Records<'_, P, O> {
+        Records { cx: self.cx, membership: self.membership, out: self.out }
+    }
+}
+
+/// The handler that decides whether a member is alive, suspect or dead, from failed probes and from
+/// accusations of other members.
+pub(crate) struct Suspector<'a, P: Profile, O> {
+    pub(crate) cx: &'a mut Context<P>,
+    pub(crate) detection: &'a mut Detection<P::Address>,
+    pub(crate) membership: &'a mut Membership<P::Address>,
+    pub(crate) dissemination: &'a mut Dissemination,
+    pub(crate) out: &'a mut O,
+}
+
+impl<P: Profile, O> Suspector<'_, P, O> {
+    fn gossiper(&mut self) -> Gossiper<'_, P, O> {
+        let Self { cx, detection, membership, dissemination, out } = self;
+        let Detection { suspicions, stream_fallback, .. } = detection;
+        Gossiper { cx, dissemination, suspicions, stream_fallback, membership, out }
+    }
+
+    fn records(&mut self) -> Records<'_, P, O> {
+        Records { cx: self.cx, membership: self.membership, out: self.out }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::Options;
+    use crate::engine::membership::table::Table;
+    use crate::engine::{Accusers, Cause, Change, Dest, Outgoing, Output, Reason};
+    use crate::member::MemberState;
+    use crate::rng::SwimRng;
+    use crate::time::Time;
+
+    /// The reported changes.
+    impl Output<()> for Vec<Option<MemberState>> {
+        fn send(&mut self, _: &[()], _: Dest<MemberIdx>, _: Outgoing<'_>) {}
+        fn changed(&mut self, _: &mut [()], change: Change, _: Option<()>) {
+            self.push(change.new);
+        }
+    }
+
+    #[test]
+    fn gossiped_suspicion_needs_an_own_probe() {
+        let mut table = Table::new(MemberIdx(0), (), 0);
+        (1..5).for_each(|member| table.insert(MemberIdx(member), &mut (), 0));
+        let mut suspector = Suspector {
+            cx: &mut Context::new(Config::from(Options::default()), SwimRng::new(1), table),
+            detection: &mut Detection::new(0),
+            membership: &mut Membership::new(0),
+            dissemination: &mut Dissemination::new(),
+            out: &mut Vec::new(),
+        };
+        let (now, suspect) = (Time::ZERO, MemberIdx(1));
+        let accusers = (Accusers::one(MemberIdx(2), 0), Accusers::default());
+        let cause = Cause { by: None, reason: Reason::Rumor };
+        suspector.start_suspicion(now, suspect, accusers, true, cause);
+        assert!(suspector.reprobe_timed_out(suspect));
+        assert!(suspector.suspicion_timed_out(now, suspect));
+        suspector.confirm_alive(now, suspect);
+        assert_eq!(*suspector.out, [MemberState::Suspect, MemberState::Alive].map(Some));
     }
 }

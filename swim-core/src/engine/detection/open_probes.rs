@@ -101,8 +101,8 @@ impl Probe {
 
     /// Number of relays that sent nothing at all.
     pub(crate) fn silent_relays(&self) -> u8 {
-        let heard_from = (self.nacked | self.reached).count_ones();
-        (self.asked as u32 - heard_from) as u8
+        let answered = (self.nacked | self.reached).count_ones();
+        (self.asked as u32 - answered) as u8
     }
 
     /// The relays that pinged the member without success. They confirm its failure.
@@ -167,7 +167,7 @@ impl Probes {
     pub(crate) fn open(&mut self, probe: Probe) -> usize {
         debug_assert!(!self.is_open(probe.member), "a member has one open probe");
         if let Some(&Probe { member, seq, .. }) = self.open.back() {
-            self.members.insert_unique(hash(member), (member, seq), |(held, _)| hash(*held));
+            self.members.insert_unique(hash(member), (member, seq), |(listed, _)| hash(*listed));
         }
         self.open.push_back(probe);
         self.open.len() - 1
@@ -191,7 +191,7 @@ impl Probes {
         if self.open.back()?.member == member {
             return Some(self.open.len() - 1);
         }
-        let (_, seq) = self.members.find(hash(member), |(held, _)| *held == member)?;
+        let (_, seq) = self.members.find(hash(member), |(listed, _)| *listed == member)?;
         self.open.binary_search_by_key(seq, |probe| probe.seq).ok()
     }
 
@@ -201,7 +201,8 @@ impl Probes {
         // `members` omits the newest probe. If that was closed, the one before it is removed.
         let unlisted = if place == self.open.len() { self.open.back() } else { Some(&probe) };
         if let Some(&Probe { member, .. }) = unlisted
-            && let Ok(entry) = self.members.find_entry(hash(member), |(held, _)| *held == member)
+            && let Ok(entry) =
+                self.members.find_entry(hash(member), |(listed, _)| *listed == member)
         {
             entry.remove();
         }

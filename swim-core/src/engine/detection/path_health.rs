@@ -8,8 +8,7 @@
 
 use std::time::Duration;
 
-use crate::engine::Engine;
-use crate::engine::message::MemberIdx;
+use super::Prober;
 use crate::engine::output::{Output, Profile};
 use crate::time::Time;
 
@@ -75,29 +74,24 @@ impl PathHealth {
     }
 }
 
-impl<P: Profile> Engine<P> {
+impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
     /// Adds or removes this node's mark as degraded. Runs once a period.
-    pub(crate) fn update_degraded_mark<O: Output<P>>(&mut self, now: Time, out: &mut O) {
+    pub(crate) fn update_degraded_mark(&mut self, now: Time) {
         if self.membership.leave.is_some() || self.detection.path_health.isolated {
             return;
         }
-        let enabled = self.config.mechanisms.degraded && self.detects_isolation();
-        let hold = self.config.probe_interval * HOLD;
+        let enabled = self.cx.config.mechanisms.degraded && self.cx.detects_isolation();
+        let hold = self.cx.config.probe_interval * HOLD;
         let degraded = enabled && self.detection.path_health.is_bad(now, hold);
-        let own = self.table.profile(self.table.me);
+        let own = self.cx.table.profile(self.cx.table.me);
         if degraded == own.is_degraded() {
             return;
         }
         if let Some(profile) = own.marked(degraded) {
-            self.stats.degradations += u64::from(degraded);
-            self.change_profile(profile, out);
-            self.enqueue(now, self.table.me, Some(0), true, out);
+            self.cx.stats.degradations += u64::from(degraded);
+            self.records().change_profile(profile);
+            self.gossiper().enqueue_own(now);
         }
-    }
-
-    /// Returns true if a member reports that its own network paths are bad.
-    pub fn is_degraded(&self, member: MemberIdx) -> bool {
-        self.table.get(member).is_some() && self.table.profile(member).is_degraded()
     }
 }
 

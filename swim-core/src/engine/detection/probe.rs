@@ -3,67 +3,90 @@
 
 use std::time::Duration;
 
+use super::Prober;
 use super::open_probes::{DIRECT_PINGS, PINGS, Probe, ProbeStage, SEQS};
 use super::reprobe::ProbeFailure;
 use crate::config::MAX_RELAYS;
 use crate::coordinate::Coordinate;
+use crate::engine::context::LEAST_DELAY;
+use crate::engine::dissemination::piggyback::Room;
+use crate::engine::membership::sample::Sample;
 use crate::engine::membership::table::Probed;
 use crate::engine::message::{Accusers, Dest, MemberIdx, Message, Source};
 use crate::engine::output::{FailedProbe, Output, Profile};
 use crate::engine::timers::{Timer, TimerKey};
-use crate::engine::{Engine, LEAST_DELAY};
+use crate::formulas;
 use crate::member::MemberState;
 use crate::time::Time;
-use crate::{formulas, wire_size};
 
-impl<P: Profile> Engine<P> {
-    /// Opens a probe of a live member, or repeats the ping of the open one. Returns whether the
-    /// ping carried updates.
-    pub(crate) fn probe<O: Output<P>>(
-        &mut self,
-        now: Time,
-        member: MemberIdx,
-        out: &mut O,
-    ) -> bool {
+/// The ping that starts a probe. The caller adds gossip to its datagram, and then passes it to
+/// [`Prober::finish_ping`].
+#[must_use]
+pub(crate) struct SentPing {
+    place: usize,
+    is_repeated: bool,
+}
+
+impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
+    /// Opens a probe of a live member, or repeats the first ping of the open one. Returns `None` if
+    /// this node has left.
+    #[inline]
+    pub(crate) fn start_probe(&mut self, now: Time, member: MemberIdx) -> Option<SentPing> {
         if self.membership.leave.is_some() {
-            return false;
+            return None;
         }
-        if let Some(place) = self.detection.probes.of(member) {
-            return self.repeat_ping(place, out);
+        let open = self.detection.probes.of(member);
+        let place = match open {
+            Some(place) => {
+                // The deadline does not move. Otherwise the probe of a dead member would never end.
+                self.detection.probes[place].measurable = false;
+                place
+            }
+            None => self.open_timed_probe(now, member),
+        };
+        let seq = self.detection.probes[place].seq;
+        self.cx.transmit(Dest::Member(member), Message::Ping { seq }, self.out);
+        Some(SentPing { place, is_repeated: open.is_some() })
+    }
+
+    /// Completes the start of a probe, after the datagram of its ping was filled.
+    #[inline]
+    pub(crate) fn finish_ping(&mut self, ping: SentPing) {
+        let Probe { member, seq, ends, .. } = self.detection.probes[ping.place];
+        if ping.is_repeated {
+            self.out.timer_set(&self.cx.table.profiles, Timer::Probe(member), ends);
+        } else if self.needs_both_paths(member) {
+            self.detection.probes[ping.place].by_stream = true;
+            self.cx.send_by_stream(
+                Dest::Member(member),
+                Message::Ping { seq: seq + SEQS - 1 },
+                self.out,
+            );
         }
+    }
+
+    /// Opens a probe with the timer of its direct stage, and returns its place.
+    fn open_timed_probe(&mut self, now: Time, member: MemberIdx) -> usize {
         let ping_timeout = self.ping_timeout(member);
         let direct_timeout = self.direct_timeout(ping_timeout);
         let ends = now + direct_timeout.max(LEAST_DELAY);
-        out.timer_set(&self.table.profiles, Timer::Probe(member), ends);
+        self.out.timer_set(&self.cx.table.profiles, Timer::Probe(member), ends);
         // Most members answer before the first timer is due, so only that one is armed.
         let timer = match ping_timeout < direct_timeout {
-            true => self.arm(Timer::PingAgain(member), now, ping_timeout, out),
-            false => self.deadlines.arm(Timer::Probe(member), ends),
+            true => self.cx.arm(Timer::PingAgain(member), now, ping_timeout, self.out),
+            false => self.cx.deadlines.arm(Timer::Probe(member), ends),
         };
-        let place = self.open_probe(member, now, ends, timer);
-        let seq = self.detection.probes[place].seq;
-        let carried_updates = self.ping(member, seq, out);
-        if self.needs_both_paths(member) {
-            self.detection.probes[place].by_stream = true;
-            self.send_by_stream(Dest::Member(member), Message::Ping { seq: seq + SEQS - 1 }, out);
-        }
-        carried_updates
+        self.open_probe(member, now, ends, timer)
     }
 
-    fn arm_next_ping<O: Output<P>>(
-        &mut self,
-        now: Time,
-        place: usize,
-        delay: Duration,
-        out: &mut O,
-    ) {
+    fn arm_next_ping(&mut self, now: Time, place: usize, delay: Duration) {
         let member = self.detection.probes[place].member;
-        let timer = self.arm(Timer::PingAgain(member), now, delay, out);
+        let timer = self.cx.arm(Timer::PingAgain(member), now, delay, self.out);
         self.detection.probes[place].ping_timer = Some(timer);
     }
 
     /// Sends the next ping of an open probe, because a single datagram may be lost.
-    pub(crate) fn ping_again<O: Output<P>>(&mut self, now: Time, member: MemberIdx, out: &mut O) {
+    pub(crate) fn ping_again(&mut self, now: Time, member: MemberIdx) {
         let Some(place) = self.detection.probes.of(member) else { return };
         let probe = &mut self.detection.probes[place];
         let is_direct = probe.stage == ProbeStage::Direct;
@@ -75,23 +98,23 @@ impl<P: Profile> Engine<P> {
         probe.sent[probe.pings] = now;
         probe.pings += 1;
         if let Some(timer) = fired {
-            self.deadlines.cancel(timer);
+            self.cx.deadlines.cancel(timer);
         }
-        self.transmit(Dest::Member(member), Message::Ping { seq }, out);
+        self.cx.transmit(Dest::Member(member), Message::Ping { seq }, self.out);
         if is_direct {
             // One in the past would keep other timers from firing in the same call.
-            let timer = self.deadlines.arm(Timer::Probe(member), ends.max(now + LEAST_DELAY));
+            let timer = self.cx.deadlines.arm(Timer::Probe(member), ends.max(now + LEAST_DELAY));
             self.detection.probes[place].timer = timer;
         } else {
-            self.ping_again_by_stream(place, out);
-            self.arm_next_ping(now, place, delay, out);
+            self.ping_again_by_stream(place);
+            self.arm_next_ping(now, place, delay);
         }
     }
 
     /// Opens a probe and returns its place.
     fn open_probe(&mut self, member: MemberIdx, now: Time, ends: Time, timer: TimerKey) -> usize {
-        self.stats.probes += 1;
-        if let Some(record) = self.table.get_mut(member) {
+        self.cx.stats.probes += 1;
+        if let Some(record) = self.cx.table.get_mut(member) {
             record.probed = record.probed.max(Probed::Yes);
         }
         let seq = self.detection.probes.next_seqs();
@@ -118,100 +141,47 @@ impl<P: Profile> Engine<P> {
         })
     }
 
-    /// Repeats the first ping of an open probe when the probe order returns to its member. The
-    /// deadline does not move. Otherwise the probe of a dead member would never end.
-    fn repeat_ping<O: Output<P>>(&mut self, place: usize, out: &mut O) -> bool {
-        let probe = &mut self.detection.probes[place];
-        probe.measurable = false;
-        let member = probe.member;
-        let (seq, ends) = (probe.seq, probe.ends);
-        let carried_updates = self.ping(member, seq, out);
-        out.timer_set(&self.table.profiles, Timer::Probe(member), ends);
-        carried_updates
-    }
-
-    /// Sends a ping together with waiting updates. If this node does not hold the member as Alive,
-    /// the first update is the member's own record, so that the member can refute it (Lifeguard,
-    /// section 4.3). Returns true if updates were sent.
-    fn ping<O: Output<P>>(&mut self, member: MemberIdx, seq: u64, out: &mut O) -> bool {
-        let to = Dest::Member(member);
-        self.transmit(to, Message::Ping { seq }, out);
-        // A period sends at most `fanout` messages.
-        let beside = self.config.fanout.saturating_sub(1);
-        if beside == 0 {
-            return false;
-        }
-        self.user_events.clear_batch();
-        if !self.has_gossip() && self.table.state(member) == Some(MemberState::Alive) {
-            return false;
-        }
-        let notices = usize::from(self.user_events.has_waiting());
-        let evidence = beside > 1 + notices;
-        let mut accusation = self.accusation_of(member);
-        if let Some(rumor) = &mut accusation
-            && !evidence
-        {
-            // The suspect can refute it without the names of its accusers.
-            rumor.accusers = Accusers::default();
-        }
-        let filled = self.piggyback(accusation, 0, to, evidence, out);
-        if beside > 1 || filled.updates == 0 {
-            self.gossip_events(to, filled.bytes_left, out);
-        }
-        filled.updates > 0
-    }
-
-    /// Handles the timeout of a probe's stage.
-    pub(crate) fn probe_timed_out<O: Output<P>>(
-        &mut self,
-        now: Time,
-        member: MemberIdx,
-        out: &mut O,
-    ) {
+    /// Handles the timeout of a probe's stage. `room` is for updates beside a ping by stream.
+    pub(crate) fn probe_timed_out(&mut self, now: Time, member: MemberIdx, room: Room) {
         let place = match self.detection.probes.of(member) {
             Some(place) => place,
             None => {
                 // A caller with named timers may report the timeout of a probe that it sent itself.
                 let unprobed = self
+                    .cx
                     .table
                     .get(member)
                     .is_some_and(|record| record.is_live() && record.probed == Probed::No);
-                if !unprobed || member == self.table.me || self.membership.leave.is_some() {
+                if !unprobed || member == self.cx.table.me || self.membership.leave.is_some() {
                     return;
                 }
                 // Armed without `Output::timer_set`, because it is due now.
-                let timer = self.deadlines.arm(Timer::Probe(member), now);
+                let timer = self.cx.deadlines.arm(Timer::Probe(member), now);
                 self.open_probe(member, now, now, timer)
             }
         };
-        self.deadlines.cancel(self.detection.probes[place].timer);
+        self.cx.deadlines.cancel(self.detection.probes[place].timer);
         match self.detection.probes[place].stage {
-            ProbeStage::Direct => self.probe_indirectly(now, place, out),
-            ProbeStage::Indirect => self.probe_failed(now, place, out),
+            ProbeStage::Direct => self.probe_indirectly(now, place, room),
+            ProbeStage::Indirect => self.probe_failed(now, place),
         }
     }
 
     /// Asks relays to ping a member that did not answer, and pings it by stream.
-    fn probe_indirectly<O: Output<P>>(&mut self, now: Time, place: usize, out: &mut O) {
+    fn probe_indirectly(&mut self, now: Time, place: usize, room: Room) {
         let member = self.detection.probes[place].member;
         let seq = self.detection.probes[place].seq;
-        let is_alive = |engine: &Self, candidate| {
-            candidate != member && engine.table.state(candidate) == Some(MemberState::Alive)
-        };
-        let is_healthy = |engine: &Self, candidate| {
-            is_alive(engine, candidate) && !engine.is_degraded(candidate)
-        };
-        let wanted = self.config.indirect_probes;
-        let mut relays = self.sample(wanted, is_healthy);
-        if relays.len() < wanted {
-            self.add_to_sample(wanted, &mut relays, is_alive);
-        }
+        let relays = self.pick_relays(member);
         for &relay in relays.iter() {
-            self.transmit(Dest::Member(relay), Message::PingReq { seq, target: Some(member) }, out);
+            self.cx.transmit(
+                Dest::Member(relay),
+                Message::PingReq { seq, target: Some(member) },
+                self.out,
+            );
         }
-        let by_stream = self.config.mechanisms.stream_ping;
+        let by_stream = self.cx.config.mechanisms.stream_ping;
         if by_stream {
-            self.ping_by_stream(member, seq, out);
+            self.ping_by_stream(member, seq, room);
         }
         let probe = &mut self.detection.probes[place];
         probe.stage = ProbeStage::Indirect;
@@ -220,24 +190,39 @@ impl<P: Profile> Engine<P> {
         probe.asked = relays.len();
         probe.relays[..relays.len()].copy_from_slice(&relays);
         if relays.is_empty() && !by_stream {
-            self.probe_failed(now, place, out);
+            self.probe_failed(now, place);
             return;
         }
         let timeout = self.indirect_wait(member);
-        let timer = self.arm(Timer::Probe(member), now, timeout, out);
+        let timer = self.cx.arm(Timer::Probe(member), now, timeout, self.out);
         let probe = &mut self.detection.probes[place];
         (probe.ends, probe.timer) = (now + timeout, timer);
-        if self.config.mechanisms.repeated_pings {
+        if self.cx.config.mechanisms.repeated_pings {
             let (first, later) = self.delays_beside_relays(member, timeout);
             self.detection.probes[place].ping_delay = later;
-            self.arm_next_ping(now, place, first, out);
+            self.arm_next_ping(now, place, first);
         }
     }
 
+    /// Picks random Alive members as relays. Degraded ones are the last choice.
+    fn pick_relays(&mut self, target: MemberIdx) -> Sample {
+        let (table, rng) = (&self.cx.table, &mut self.cx.rng);
+        let (wanted, live) = (self.cx.config.indirect_probes, table.ring.members());
+        let is_alive = |relay| relay != target && table.state(relay) == Some(MemberState::Alive);
+        let mut relays = Sample::new();
+        relays.fill(wanted, live, rng, |relay| is_alive(relay) && !table.is_degraded(relay));
+        if relays.len() < wanted {
+            relays.fill(wanted, live, rng, is_alive);
+        }
+        relays
+    }
+
     /// Closes a probe that got no ack, neither directly nor through a relay.
-    fn probe_failed<O: Output<P>>(&mut self, now: Time, place: usize, out: &mut O) {
-        let Some(probe) = self.detection.probes.close(place, &mut self.deadlines) else { return };
-        self.stats.probes_failed += 1;
+    fn probe_failed(&mut self, now: Time, place: usize) {
+        let Some(probe) = self.detection.probes.close(place, &mut self.cx.deadlines) else {
+            return;
+        };
+        self.cx.stats.probes_failed += 1;
         let silence = probe.messages_before == self.detection.receive_clock.messages();
         let report = FailedProbe {
             member: probe.member,
@@ -245,13 +230,14 @@ impl<P: Profile> Engine<P> {
             asked_at: probe.asked_at,
             relays: probe.asked_relays(),
             nacked: probe.nacked,
-            by_stream: self.config.mechanisms.stream_ping,
+            by_stream: self.cx.config.mechanisms.stream_ping,
             silence,
         };
-        out.probe_failed(&self.table.profiles, &report);
-        let mechanisms = self.config.mechanisms;
+        self.out.probe_failed(&self.cx.table.profiles, &report);
+        let mechanisms = self.cx.config.mechanisms;
         // Only the first failed probe of a member counts against this node.
-        if mechanisms.local_health && self.table.state(probe.member) == Some(MemberState::Alive) {
+        if mechanisms.local_health && self.cx.table.state(probe.member) == Some(MemberState::Alive)
+        {
             let silent_relays = if mechanisms.nack { probe.silent_relays() } else { 0 };
             let own_part = u8::from(!mechanisms.absolve);
             self.detection.local_health.worsen(silent_relays + own_part);
@@ -269,59 +255,57 @@ impl<P: Profile> Engine<P> {
             silence,
             confirming,
         };
-        self.handle_probe_failure(now, &failure, out);
+        self.suspector().handle_probe_failure(now, &failure);
     }
 
     /// Answers a ping. The sender also receives its own record if it is dead here, if this node
     /// accuses it, or if it pings from a former address. A reaped member receives a view hash.
-    pub(crate) fn handle_ping<O: Output<P>>(
+    ///
+    /// Returns the sender if it is a member and gossip may follow the ack.
+    #[inline]
+    pub(crate) fn answer_ping(
         &mut self,
         source: &Source<P::Address>,
         seq: u64,
-        out: &mut O,
-    ) {
-        let me = self.table.me;
+        coordinate: Option<Coordinate>,
+    ) -> Option<MemberIdx> {
+        let me = self.cx.table.me;
         let back = Dest::Address(source.address);
-        let coordinate = self.coordinate_for_ack(source);
-        self.transmit(back, Message::Ack { seq, member: Some(me), coordinate }, out);
-        let Some(member) = source.member.filter(|&member| self.table.get(member).is_some()) else {
-            if self.membership.reconnect.is_lost(source.address) && self.take_correction() {
-                self.send_view_hash(back, out);
+        self.cx.transmit(back, Message::Ack { seq, member: Some(me), coordinate }, self.out);
+        let Some(member) = source.member.filter(|&member| self.cx.table.get(member).is_some())
+        else {
+            if self.membership.reconnect.is_lost(source.address) && self.cx.take_correction() {
+                self.cx.send_view_hash(back, self.out);
             }
-            return;
+            return None;
         };
         // Address changes are checked first, because they are few, and reading an address costs a
         // cache miss.
         let moved_away =
             self.membership.name_conflicts.moved_away(member, source.address).is_some()
-                && source.address != self.table.address(member);
-        let accused = self.table.state(member) != Some(MemberState::Alive)
-            && (!self.table.is_live(member) || self.is_accuser_of(member));
+                && source.address != self.cx.table.address(member);
+        let accused = self.cx.table.state(member) != Some(MemberState::Alive)
+            && (!self.cx.table.is_live(member) || self.suspector().is_accuser_of(member));
         if (moved_away || accused) && self.membership.leave.is_none() {
-            self.send_correction(member, back, out);
-        } else if self.has_gossip() && source.address == self.table.address(member) {
-            // Another host could use the member's name to divert updates, so they go only to the
-            // member's own address.
-            let carried = coordinate.map_or(0, |_| wire_size::COORDINATE);
-            let filled = self.piggyback(None, carried, back, true, out);
-            self.gossip_events(back, filled.bytes_left, out);
+            self.gossiper().send_correction(member, back);
+            return None;
         }
+        Some(member)
     }
 
     /// Handles an ack. It counts only if it belongs to an open probe and names the probed member.
-    pub(crate) fn handle_ack<O: Output<P>>(
+    pub(crate) fn handle_ack(
         &mut self,
         now: Time,
         source: &Source<P::Address>,
         seq: u64,
         member: Option<MemberIdx>,
         coordinate: Option<Coordinate>,
-        out: &mut O,
     ) {
         let Some(member) = member else { return };
         let Some(place) = self.detection.probes.by_seq(seq) else {
-            if !self.handle_late_ack(now, source, member, seq, out) {
-                self.relay_ack(now, source, seq, member, coordinate, out);
+            if !self.suspector().handle_late_ack(now, source, member, seq) {
+                self.relay_ack(now, source, seq, member, coordinate);
             }
             return;
         };
@@ -329,10 +313,12 @@ impl<P: Profile> Engine<P> {
             self.handle_relay_by_stream(source, place, seq, member);
             return;
         }
-        let Some(probe) = self.detection.probes.close(place, &mut self.deadlines) else { return };
+        let Some(probe) = self.detection.probes.close(place, &mut self.cx.deadlines) else {
+            return;
+        };
         let by_stream = seq == probe.stream_seq();
         self.record_answer(source, &probe, by_stream);
-        if self.config.mechanisms.local_health {
+        if self.cx.config.mechanisms.local_health {
             self.detection.local_health.improve();
         }
         let directly = probe.stage == ProbeStage::Direct && !by_stream;
@@ -341,7 +327,7 @@ impl<P: Profile> Engine<P> {
         if ping < probe.pings && (ping > 0 || probe.measurable) {
             self.measure(source, member, now.since(probe.sent[ping]), coordinate);
         }
-        self.vouch(now, member, out);
+        self.suspector().confirm_alive(now, member);
     }
 
     /// Records a round trip and the coordinate that came with the ack. Both count only if the ack
@@ -353,16 +339,18 @@ impl<P: Profile> Engine<P> {
         round_trip: Duration,
         coordinate: Option<Coordinate>,
     ) {
-        if !self.table.lives_at(member, source.address) {
+        if !self.cx.table.lives_at(member, source.address) {
             return;
         }
-        self.stats.round_trips += 1;
-        let rtt = self.table.rtt(member);
+        self.cx.stats.round_trips += 1;
+        let rtt = self.cx.table.rtt(member);
         // A delayed packet must not move the coordinates.
         let usual = rtt.usual().map_or(round_trip, |usual| round_trip.min(usual));
         rtt.sample(round_trip);
         self.detection.probes.typical.sample(round_trip);
-        self.locate(member, usual, coordinate);
+        if let Some(coordinates) = self.coordinates {
+            coordinates.locate(self.cx, member, usual, coordinate);
+        }
     }
 
     /// Handles the nack of a relay. It shows that this node receives messages. If the relay had
@@ -381,7 +369,7 @@ impl<P: Profile> Engine<P> {
         let Some(bit) = probe.relay_bit(relay) else { return };
         probe.nacked |= bit;
         let had_time = now.since(probe.asked_at) >= time_to_try;
-        if had_time && self.table.lives_at(relay, source.address) {
+        if had_time && self.cx.table.lives_at(relay, source.address) {
             probe.tried |= bit;
         }
         self.detection.stream_fallback.record_answer(false);

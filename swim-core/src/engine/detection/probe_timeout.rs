@@ -2,30 +2,30 @@
 
 use std::time::Duration;
 
+use super::Prober;
 use crate::config::Timers;
-use crate::engine::Engine;
 use crate::engine::message::MemberIdx;
-use crate::engine::output::Profile;
+use crate::engine::output::{Output, Profile};
 use crate::formulas;
 
 /// Number of pings that this node spreads over the time in which relays ping the member.
 const PINGS_BESIDE_RELAYS: u32 = 5;
 
-impl<P: Profile> Engine<P> {
+impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
     /// Timeout of one ping. It is learned from round trips, limited to the configured timeout, and
     /// then scaled by local health.
     pub(crate) fn ping_timeout(&mut self, member: MemberIdx) -> Duration {
-        let cap = self.config.probe_timeout;
+        let cap = self.cx.config.probe_timeout;
         let mut timeout = cap;
-        if self.config.mechanisms.learned_timeout {
-            if let Some(learned) = self.table.rtt(member).timeout(cap) {
+        if self.cx.config.mechanisms.learned_timeout {
+            if let Some(learned) = self.cx.table.rtt(member).timeout(cap) {
                 timeout = learned;
             } else if let Some(typical) = self.detection.probes.typical.timeout(cap / 2) {
                 // Without a round trip to this member, twice the usual timeout.
                 timeout = 2 * typical;
             }
         }
-        match self.config.mechanisms.scaled_timeout {
+        match self.cx.config.mechanisms.scaled_timeout {
             true => formulas::scaled(timeout, self.detection.local_health.score()),
             false => timeout,
         }
@@ -34,31 +34,31 @@ impl<P: Profile> Engine<P> {
     /// Time that a member has to answer before relays are asked. It is enough for a second ping,
     /// which costs less than relays.
     pub(crate) fn direct_timeout(&self, ping_timeout: Duration) -> Duration {
-        if !self.config.mechanisms.repeated_pings {
+        if !self.cx.config.mechanisms.repeated_pings {
             return ping_timeout;
         }
         let health = self.detection.local_health.score();
-        let cap = formulas::scaled(self.config.probe_timeout, health);
+        let cap = formulas::scaled(self.cx.config.probe_timeout, health);
         (2 * ping_timeout).min(cap).max(ping_timeout)
     }
 
     /// Time that relays have to reach the member. All members compute the same time.
     pub(crate) fn indirect_timeout(&self) -> Duration {
-        let timeout = self.config.probe_timeout;
-        match self.config.mechanisms.early_suspicion {
+        let timeout = self.cx.config.probe_timeout;
+        match self.cx.config.mechanisms.early_suspicion {
             true => timeout / 2,
-            false => (self.config.probe_interval - timeout).max(timeout / 2),
+            false => (self.cx.config.probe_interval - timeout).max(timeout / 2),
         }
     }
 
     /// Time that this node waits for the relays of a probe.
     pub(crate) fn indirect_wait(&mut self, member: MemberIdx) -> Duration {
         let health = self.detection.local_health.score();
-        if self.config.mechanisms.early_suspicion {
+        if self.cx.config.mechanisms.early_suspicion {
             let relays = formulas::scaled(self.indirect_timeout(), health);
             return relays + self.nack_travel_time() + self.extra_time_for_streams(member);
         }
-        let period = formulas::scaled(self.config.probe_interval, health);
+        let period = formulas::scaled(self.cx.config.probe_interval, health);
         period.saturating_sub(self.ping_timeout(member)).max(self.indirect_timeout())
     }
 
@@ -80,8 +80,8 @@ impl<P: Profile> Engine<P> {
     /// Extra time for nacks to arrive, because relays send them shortly before their own timeout.
     /// It is zero for callers with named timers.
     fn nack_travel_time(&self) -> Duration {
-        let cap = self.config.probe_timeout;
-        match self.config.timers {
+        let cap = self.cx.config.probe_timeout;
+        match self.cx.config.timers {
             Timers::Owned => self.detection.probes.typical.timeout(cap).unwrap_or_default(),
             Timers::Named => Duration::ZERO,
         }

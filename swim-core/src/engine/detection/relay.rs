@@ -1,8 +1,8 @@
 //! Relays (SWIM, section 3.1): ping a target for another member and pass the ack on. If no ack
 //! arrives in time, the relay sends a nack (Lifeguard, section 4.1).
 
+use super::Prober;
 use crate::coordinate::Coordinate;
-use crate::engine::Engine;
 use crate::engine::message::{Dest, MemberIdx, Message, Removal, Source};
 use crate::engine::output::{Output, Profile};
 use crate::engine::timers::{Deadlines, Timer, TimerKey};
@@ -58,41 +58,44 @@ impl<A> Relays<A> {
     }
 }
 
-impl<P: Profile> Engine<P> {
+impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
     /// Handles a request to ping `target`.
-    pub(crate) fn handle_ping_req<O: Output<P>>(
+    pub(crate) fn handle_ping_req(
         &mut self,
         now: Time,
         source: &Source<P::Address>,
         seq: u64,
         target: Option<MemberIdx>,
-        out: &mut O,
     ) {
         let back = Dest::Address(source.address);
-        let me = self.table.me;
-        let Some(target) = target.filter(|&target| self.table.get(target).is_some()) else {
-            self.send_nack(seq, back, out);
+        let me = self.cx.table.me;
+        let Some(target) = target.filter(|&target| self.cx.table.get(target).is_some()) else {
+            self.send_nack(seq, back);
             return;
         };
         if target == me {
-            self.transmit(back, Message::Ack { seq, member: Some(me), coordinate: None }, out);
+            self.cx.transmit(
+                back,
+                Message::Ack { seq, member: Some(me), coordinate: None },
+                self.out,
+            );
             return;
         }
         if self.detection.relays.open.len() >= MAX_OPEN {
-            self.stats.relays_dropped += 1;
-            self.send_nack(seq, back, out);
+            self.cx.stats.relays_dropped += 1;
+            self.send_nack(seq, back);
             return;
         }
-        if self.table.state(target) == Some(MemberState::Left) {
+        if self.cx.table.state(target) == Some(MemberState::Left) {
             // The asker missed the leave, and would report a failure.
             if self.membership.forced_leaves.of(target) == Removal::No {
-                self.send_correction(target, back, out);
+                self.gossiper().send_correction(target, back);
             } else if let Some(asker) = source.member
-                && self.table.lives_at(asker, source.address)
-                && self.take_correction()
+                && self.cx.table.lives_at(asker, source.address)
+                && self.cx.take_correction()
             {
                 // `send_correction` would remove the mark of the forced leave.
-                self.send_rumor(self.rumor(target, 0), back, out);
+                self.gossiper().send_record(target, back);
             }
         }
         let own_seq = self.detection.probes.next_seq();
@@ -101,7 +104,7 @@ impl<P: Profile> Engine<P> {
         let nack_now = self.only_streams_reach(target);
         let timeout = self.indirect_timeout();
         let delay = if nack_now { timeout } else { formulas::nack_delay(timeout) };
-        let timer = self.arm(Timer::Relay(own_seq), now, delay, out);
+        let timer = self.cx.arm(Timer::Relay(own_seq), now, delay, self.out);
         self.detection.relays.open.push(Relay {
             seq: own_seq,
             target,
@@ -111,62 +114,61 @@ impl<P: Profile> Engine<P> {
             nacked: nack_now,
             timer,
         });
-        self.transmit(Dest::Member(target), Message::Ping { seq: own_seq }, out);
-        if let Some(rumor) = self.accusation_of(target) {
+        self.cx.transmit(Dest::Member(target), Message::Ping { seq: own_seq }, self.out);
+        if let Some(rumor) = self.gossiper().accusation_of(target) {
             // By datagram, because a request must not make this node open streams.
-            self.transmit(Dest::Member(target), Message::Gossip(&[rumor]), out);
+            self.cx.transmit(Dest::Member(target), Message::Gossip(&[rumor]), self.out);
         }
         if nack_now {
-            self.send_nack(seq, back, out);
+            self.send_nack(seq, back);
         }
     }
 
-    fn send_nack<O: Output<P>>(&mut self, seq: u64, to: Dest<P::Address>, out: &mut O) {
-        if self.config.mechanisms.nack {
-            let relay = Some(self.table.me);
-            self.transmit(to, Message::Nack { seq, relay }, out);
+    fn send_nack(&mut self, seq: u64, to: Dest<P::Address>) {
+        if self.cx.config.mechanisms.nack {
+            let relay = Some(self.cx.table.me);
+            self.cx.transmit(to, Message::Nack { seq, relay }, self.out);
         }
     }
 
     /// Passes an ack of the target on, under the sequence number of the request.
-    pub(crate) fn relay_ack<O: Output<P>>(
+    pub(crate) fn relay_ack(
         &mut self,
         now: Time,
         source: &Source<P::Address>,
         seq: u64,
         member: MemberIdx,
         coordinate: Option<Coordinate>,
-        out: &mut O,
     ) {
         let Some(place) = self.detection.relays.by_seq(seq) else { return };
         if self.detection.relays.open[place].target != member {
             return;
         }
-        let relay = self.detection.relays.close(place, &mut self.deadlines);
+        let relay = self.detection.relays.close(place, &mut self.cx.deadlines);
         self.measure(source, member, now.since(relay.sent), coordinate);
         // The requesting member measures the way through this node, so the target's coordinate
         // would mislead it.
         let ack = Message::Ack { seq: relay.asker_seq, member: Some(member), coordinate: None };
-        self.transmit(Dest::Address(relay.asker), ack, out);
+        self.cx.transmit(Dest::Address(relay.asker), ack, self.out);
     }
 
     /// Sends the nack when the timer of a relayed ping fires for the first time. The second time,
     /// the ping is closed, because the requesting member has stopped waiting.
-    pub(crate) fn relay_timed_out<O: Output<P>>(&mut self, now: Time, seq: u64, out: &mut O) {
+    pub(crate) fn relay_timed_out(&mut self, now: Time, seq: u64) {
         let Some(place) = self.detection.relays.by_seq(seq) else { return };
         if self.detection.relays.open[place].nacked {
-            self.detection.relays.close(place, &mut self.deadlines);
+            self.detection.relays.close(place, &mut self.cx.deadlines);
             return;
         }
-        self.deadlines.cancel(self.detection.relays.open[place].timer);
+        self.cx.deadlines.cancel(self.detection.relays.open[place].timer);
         let timeout = self.indirect_timeout();
         let rest = timeout.saturating_sub(formulas::nack_delay(timeout));
-        let timer = self.arm(Timer::Relay(seq), now, rest, out);
+        let timer = self.cx.arm(Timer::Relay(seq), now, rest, self.out);
         let relay = &mut self.detection.relays.open[place];
         relay.nacked = true;
         relay.timer = timer;
         let asker_seq = relay.asker_seq;
         let asker = relay.asker;
-        self.send_nack(asker_seq, Dest::Address(asker), out);
+        self.send_nack(asker_seq, Dest::Address(asker));
     }
 }

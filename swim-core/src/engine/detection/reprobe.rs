@@ -6,8 +6,8 @@
 
 use std::time::Duration;
 
+use super::Suspector;
 use super::open_probes::{SEQS, is_of_probe};
-use crate::engine::Engine;
 use crate::engine::message::{Accusers, MemberIdx, Source};
 use crate::engine::output::{Cause, Output, Profile, Reason};
 use crate::engine::timers::{Timer, TimerKey};
@@ -38,39 +38,34 @@ const SECOND_PROBE: f64 = 0.5;
 /// Minimum time that a suspect has to refute, as a fraction of the shortest suspicion.
 const TIME_TO_REFUTE: f64 = 0.35;
 
-impl<P: Profile> Engine<P> {
+impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
     /// Suspects a member that neither this node nor a relay reached, or confirms its suspicion.
-    pub(crate) fn handle_probe_failure<O: Output<P>>(
-        &mut self,
-        now: Time,
-        failure: &ProbeFailure,
-        out: &mut O,
-    ) {
+    pub(crate) fn handle_probe_failure(&mut self, now: Time, failure: &ProbeFailure) {
         let member = failure.member;
-        let mechanisms = self.config.mechanisms;
+        let mechanisms = self.cx.config.mechanisms;
         // Relays owe a nack. If none came, this node is probably isolated and accuses no one.
-        let relays_silent = self.config.indirect_probes > 0 && !failure.relay_answered;
-        let isolated = relays_silent && mechanisms.nack && self.detects_isolation();
+        let relays_silent = self.cx.config.indirect_probes > 0 && !failure.relay_answered;
+        let isolated = relays_silent && mechanisms.nack && self.cx.detects_isolation();
         if isolated && failure.silence {
             self.detection.path_health.record_isolation(now);
         }
-        let stays_local = isolated || (mechanisms.quiet && self.detects_isolation());
+        let stays_local = isolated || (mechanisms.quiet && self.cx.detects_isolation());
         let mut accusers = Accusers::default();
         if !isolated {
-            accusers.insert(self.table.me, self.detection.local_health.score());
+            accusers.insert(self.cx.table.me, self.detection.local_health.score());
         }
         if stays_local {
             for (relay, _) in failure.confirming.iter() {
                 accusers.insert(relay, 0);
             }
         }
-        match self.table.state(member) {
-            Some(MemberState::Alive) => self.suspect(now, member, accusers, stays_local, out),
+        match self.cx.table.state(member) {
+            Some(MemberState::Alive) => self.suspect(now, member, accusers, stays_local),
             Some(MemberState::Suspect) if self.detection.suspicions.is_local(member) => {
-                self.handle_second_failure(now, member, &accusers, out);
+                self.handle_second_failure(now, member, &accusers);
             }
             Some(MemberState::Suspect) if !isolated => {
-                self.confirm_by_probe(now, member, &accusers, out);
+                self.confirm_by_probe(now, member, &accusers);
             }
             _ => {}
         }
@@ -85,33 +80,20 @@ impl<P: Profile> Engine<P> {
 
     /// Starts a suspicion after this node's own probe failed. It has no accusers if this node may
     /// be isolated.
-    fn suspect<O: Output<P>>(
-        &mut self,
-        now: Time,
-        member: MemberIdx,
-        accusers: Accusers,
-        stays_local: bool,
-        out: &mut O,
-    ) {
-        let cause = Cause { by: Some(self.table.me), reason: Reason::ProbeFailed };
+    fn suspect(&mut self, now: Time, member: MemberIdx, accusers: Accusers, stays_local: bool) {
+        let cause = Cause { by: Some(self.cx.table.me), reason: Reason::ProbeFailed };
         let presumed = Accusers::default();
-        self.start_suspicion(now, member, (accusers, presumed), !stays_local, cause, out);
+        self.start_suspicion(now, member, (accusers, presumed), !stays_local, cause);
         if stays_local {
-            self.reprobe_later(now, member, accusers.is_empty(), out);
+            self.reprobe_later(now, member, accusers.is_empty());
         } else {
-            self.inform_suspect(member, out);
-            self.enqueue(now, member, Some(0), false, out);
+            self.inform_suspect(member);
+            self.gossiper().enqueue(now, member, Some(0), false);
         }
     }
 
     /// Gossips a local suspicion after a second probe failed, unless this node may be isolated.
-    fn handle_second_failure<O: Output<P>>(
-        &mut self,
-        now: Time,
-        member: MemberIdx,
-        accusers: &Accusers,
-        out: &mut O,
-    ) {
+    fn handle_second_failure(&mut self, now: Time, member: MemberIdx, accusers: &Accusers) {
         let isolated = accusers.is_empty();
         let received = self.receive_time(now);
         let Some(suspicion) = self.detection.suspicions.get_mut(member) else { return };
@@ -120,8 +102,8 @@ impl<P: Profile> Engine<P> {
             suspicion.accusers.insert(accuser, health);
         }
         if !isolated && !first_evidence {
-            self.gossip_suspicion(now, member, Some(0), out);
-            self.inform_suspect(member, out);
+            self.gossip_suspicion(now, member, Some(0));
+            self.inform_suspect(member);
             return;
         }
         if !isolated {
@@ -130,38 +112,26 @@ impl<P: Profile> Engine<P> {
             suspicion.started = now;
             suspicion.received_at_start = received;
         }
-        self.reprobe_later(now, member, isolated, out);
+        self.reprobe_later(now, member, isolated);
     }
 
     /// Arms the next probe of a local suspect. If this node may be isolated, the next probe waits
     /// for a whole period.
-    fn reprobe_later<O: Output<P>>(
-        &mut self,
-        now: Time,
-        member: MemberIdx,
-        isolated: bool,
-        out: &mut O,
-    ) {
+    fn reprobe_later(&mut self, now: Time, member: MemberIdx, isolated: bool) {
         let delay = match isolated {
-            true => self.probe_interval(),
+            true => self.detection.probe_interval(&self.cx.config),
             false => self.suspicion_min().mul_f64(SECOND_PROBE),
         };
-        let timer = self.arm(Timer::Verify(member), now, delay, out);
+        let timer = self.cx.arm(Timer::Verify(member), now, delay, self.out);
         let Some(suspicion) = self.detection.suspicions.get_mut(member) else { return };
         if let Some(earlier) = suspicion.reprobe_timer.replace(timer) {
-            self.deadlines.cancel(earlier);
+            self.cx.deadlines.cancel(earlier);
         }
     }
 
     /// Gossips a suspicion that was local so far. It is extended, so that the suspect has time to
     /// refute it.
-    pub(crate) fn gossip_suspicion<O: Output<P>>(
-        &mut self,
-        now: Time,
-        member: MemberIdx,
-        age: Option<u8>,
-        out: &mut O,
-    ) {
+    pub(crate) fn gossip_suspicion(&mut self, now: Time, member: MemberIdx, age: Option<u8>) {
         let time_to_refute = self.suspicion_min().mul_f64(TIME_TO_REFUTE);
         let Some(suspicion) = self.detection.suspicions.get(member) else { return };
         let earliest_end = self.suspicion_age(now, suspicion) + time_to_refute;
@@ -170,8 +140,8 @@ impl<P: Profile> Engine<P> {
             suspicion.gossiped = true;
             suspicion.extension += extension;
         }
-        self.rearm_suspicion(now, member, out);
-        self.enqueue(now, member, age, false, out);
+        self.rearm_suspicion(now, member);
+        self.gossiper().enqueue(now, member, age, false);
     }
 
     /// Arms this node's own probe of a suspect that others accuse.
@@ -180,51 +150,44 @@ impl<P: Profile> Engine<P> {
     /// confirmations have arrived by then. This limits the load. The number of members that have
     /// probed grows exponentially with time, like feedback timers in multicast (Nonnenmacher and
     /// Biersack 1999).
-    pub(crate) fn arm_reprobe<O: Output<P>>(
-        &mut self,
-        now: Time,
-        member: MemberIdx,
-        out: &mut O,
-    ) -> Option<TimerKey> {
-        if !self.config.mechanisms.verify {
+    pub(crate) fn arm_reprobe(&mut self, now: Time, member: MemberIdx) -> Option<TimerKey> {
+        if !self.cx.config.mechanisms.verify {
             return None;
         }
-        let share = formulas::feedback_share(self.rng.unit(), self.table.n());
+        let share = formulas::feedback_share(self.cx.rng.unit(), self.cx.table.n());
         let shortest = self.suspicion_min() - self.time_before_gossip();
         let delay = shortest.mul_f64(LAST_REPROBE * share);
-        Some(self.arm(Timer::Verify(member), now, delay, out))
+        Some(self.cx.arm(Timer::Verify(member), now, delay, self.out))
     }
 
     /// The age of a suspicion when it is first gossiped. Other members subtract this age from the
     /// length of the suspicion.
     pub(crate) fn time_before_gossip(&self) -> Duration {
-        match self.config.mechanisms.quiet && self.detects_isolation() {
+        match self.cx.config.mechanisms.quiet && self.cx.detects_isolation() {
             true => self.suspicion_min().mul_f64(SECOND_PROBE),
             false => Duration::ZERO,
         }
     }
 
-    /// Probes a suspect again, unless enough other members have confirmed the suspicion.
-    pub(crate) fn reprobe<O: Output<P>>(&mut self, now: Time, member: MemberIdx, out: &mut O) {
-        let Some(suspicion) = self.detection.suspicions.get_mut(member) else { return };
-        let Some(timer) = suspicion.reprobe_timer.take() else { return };
-        self.deadlines.cancel(timer);
-        let enough = self.config.confirmations as usize;
-        let confirmed = suspicion.gossiped && suspicion.accusers.len() > enough;
-        if !confirmed {
-            self.probe(now, member, out);
-        }
+    /// Handles the timer of a re-probe. Returns true if the caller must probe the suspect, because
+    /// too few other members have confirmed the suspicion.
+    #[must_use]
+    pub(crate) fn reprobe_timed_out(&mut self, member: MemberIdx) -> bool {
+        let Some(suspicion) = self.detection.suspicions.get_mut(member) else { return false };
+        let Some(timer) = suspicion.reprobe_timer.take() else { return false };
+        self.cx.deadlines.cancel(timer);
+        let enough = self.cx.config.confirmations as usize;
+        !suspicion.gossiped || suspicion.accusers.len() <= enough
     }
 
     /// Handles an ack to a probe that has already failed. It still shows that the member is alive.
     /// Returns whether the ack belongs to such a probe.
-    pub(crate) fn handle_late_ack<O: Output<P>>(
+    pub(crate) fn handle_late_ack(
         &mut self,
         now: Time,
         source: &Source<P::Address>,
         member: MemberIdx,
         seq: u64,
-        out: &mut O,
     ) -> bool {
         let Some(suspicion) = self.detection.suspicions.get(member) else { return false };
         let mut probes = suspicion.own_probes.iter().flatten();
@@ -232,11 +195,11 @@ impl<P: Profile> Engine<P> {
         else {
             return false;
         };
-        if self.table.lives_at(member, source.address) {
+        if self.cx.table.lives_at(member, source.address) {
             let by_stream = seq.wrapping_sub(first) == SEQS - 1;
-            self.record_path(member, by_stream);
+            self.cx.table.record_path(member, by_stream);
         }
-        self.vouch(now, member, out);
+        self.confirm_alive(now, member);
         true
     }
 }

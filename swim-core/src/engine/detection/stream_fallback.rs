@@ -6,15 +6,15 @@
 
 use std::time::Duration;
 
+use super::Prober;
 use super::open_probes::{Probe, SEQS};
-use crate::engine::Engine;
+use crate::config::Config;
 use crate::engine::anti_entropy::view_hash::buckets_for;
+use crate::engine::context::Context;
+use crate::engine::dissemination::piggyback::Room;
 use crate::engine::membership::table::Probed;
-use crate::engine::message::{
-    Dest, DigestRef, MemberIdx, Message, Outgoing, Removal, Rumor, Source,
-};
+use crate::engine::message::{Dest, DigestRef, MemberIdx, Message, Outgoing, Source};
 use crate::engine::output::{Output, Profile};
-use crate::member::MemberState;
 
 /// Evidence that only streams get through.
 #[derive(Debug, Clone)]
@@ -56,6 +56,34 @@ impl<A: PartialEq> StreamFallback<A> {
         self.row = if by_stream { self.row.saturating_add(1).min(ROW) } else { 0 };
     }
 
+    /// Returns true if this node's latest answers came by stream only.
+    pub(crate) fn only_streams_pass(&self, config: &Config) -> bool {
+        self.row >= ROW && config.mechanisms.by_stream
+    }
+
+    /// Returns true if only streams reach this member, or if this node reaches all members only by
+    /// stream.
+    pub(crate) fn only_streams_reach<P: Profile>(
+        &self,
+        cx: &Context<P>,
+        member: MemberIdx,
+    ) -> bool {
+        if self.only_streams_pass(&cx.config) {
+            return true;
+        }
+        let record = cx.table.get(member);
+        cx.config.mechanisms.by_stream
+            && record.is_some_and(|record| record.probed == Probed::ByStream)
+    }
+
+    /// The time between two gossip rounds.
+    pub(crate) fn gossip_interval(&self, config: &Config) -> Duration {
+        match self.only_streams_pass(config) {
+            true => config.gossip_interval.max(config.probe_interval),
+            false => config.gossip_interval,
+        }
+    }
+
     /// Drops old comparisons at the start of a protocol period.
     pub(crate) fn start_period(&mut self) {
         self.comparisons.retain_mut(|comparison| {
@@ -87,7 +115,7 @@ impl<A: PartialEq> StreamFallback<A> {
     }
 }
 
-impl<P: Profile> Engine<P> {
+impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
     /// Records how an answer to a probe came. An answer by stream counts only if it comes from the
     /// member's own address. An answer that a relay passed on does not show how this node reaches
     /// the member.
@@ -97,130 +125,33 @@ impl<P: Profile> Engine<P> {
         probe: &Probe,
         by_stream: bool,
     ) {
-        let from_member = self.table.lives_at(probe.member, source.address);
+        let from_member = self.cx.table.lives_at(probe.member, source.address);
         let by_stream = by_stream && from_member;
-        self.stats.answers_by_stream += u64::from(by_stream);
+        self.cx.stats.answers_by_stream += u64::from(by_stream);
         self.detection.stream_fallback.record_answer(by_stream);
         let mut relays = probe.asked_relays().iter();
-        if from_member || !relays.any(|&relay| self.table.lives_at(relay, source.address)) {
-            self.record_path(probe.member, by_stream);
+        if from_member || !relays.any(|&relay| self.cx.table.lives_at(relay, source.address)) {
+            self.cx.table.record_path(probe.member, by_stream);
         }
     }
 
-    /// Records whether a member answers by stream or by datagram.
-    pub(crate) fn record_path(&mut self, member: MemberIdx, by_stream: bool) {
-        if let Some(record) = self.table.get_mut(member) {
-            record.probed = if by_stream { Probed::ByStream } else { Probed::Yes };
-        }
-    }
-
-    /// Returns true if this node tries streams where datagrams get no answer.
-    fn tries_streams(&self) -> bool {
-        self.config.mechanisms.by_stream && self.config.mechanisms.stream_ping
-    }
-
-    /// Returns true if this node's latest answers came by stream only.
-    pub(crate) fn only_streams_pass(&self) -> bool {
-        self.detection.stream_fallback.row >= ROW && self.config.mechanisms.by_stream
-    }
-
-    /// Returns true if only streams reach this member, or if this node reaches all members only by
-    /// stream.
-    pub(crate) fn only_streams_reach(&self, member: MemberIdx) -> bool {
-        if self.only_streams_pass() {
-            return true;
-        }
-        let record = self.table.get(member);
-        self.config.mechanisms.by_stream
-            && record.is_some_and(|record| record.probed == Probed::ByStream)
-    }
-
-    /// Sends a message by stream if only streams reach the member, else by datagram. No stream is
-    /// opened to a dead member, because it would be held up for seconds, and many may die at once.
-    pub(crate) fn send_by_working_path<O: Output<P>>(
-        &mut self,
-        to: Dest<P::Address>,
-        message: Outgoing<'_>,
-        out: &mut O,
-    ) {
-        if let Dest::Member(member) = to
-            && self.only_streams_reach(member)
-            && self.table.is_live(member)
-        {
-            self.send_by_stream(to, message, out);
-        } else {
-            self.transmit(to, message, out);
-        }
-    }
-
-    pub(crate) fn send_by_stream<O: Output<P>>(
-        &mut self,
-        to: Dest<P::Address>,
-        message: Outgoing<'_>,
-        out: &mut O,
-    ) {
-        self.stats.messages_sent += 1;
-        out.send_by_stream(&self.table.profiles, to, message);
-    }
-
-    /// Sends one update back to the source of a message, by stream if only streams reach it.
-    pub(crate) fn send_rumor_back<O: Output<P>>(
-        &mut self,
-        rumor: Rumor,
-        source: &Source<P::Address>,
-        out: &mut O,
-    ) {
-        let back = Dest::Address(source.address);
-        if let Some(member) = source.member
-            && self.only_streams_reach(member)
-            && self.table.lives_at(member, source.address)
-        {
-            self.send_by_stream(back, Message::Gossip(&[rumor]), out);
-        } else {
-            self.send_rumor(rumor, back, out);
-        }
-    }
-
-    /// Sends one update to a member that answered neither by datagram nor by stream. One of the
-    /// paths may be blocked, and a packet may be lost on the other.
-    pub(crate) fn send_rumor_by_both_paths<O: Output<P>>(
-        &mut self,
-        rumor: Rumor,
-        member: MemberIdx,
-        out: &mut O,
-    ) {
-        self.transmit(Dest::Member(member), Message::Gossip(&[rumor]), out);
-        if self.tries_streams() {
-            self.send_by_stream(Dest::Member(member), Message::Gossip(&[rumor]), out);
-        }
-    }
-
-    /// Returns true if an update may be the leave message of a member that only streams reach. The
-    /// source address of a stream does not identify the member.
-    pub(crate) fn is_leave_by_stream(&self, source: &Source<P::Address>, leave: &Rumor) -> bool {
-        source.member.is_none()
-            && leave.removed() == Removal::No
-            && self.table.state(leave.member) == Some(MemberState::Left)
-            && self.only_streams_reach(leave.member)
+    pub(super) fn only_streams_reach(&self, member: MemberIdx) -> bool {
+        self.detection.stream_fallback.only_streams_reach(self.cx, member)
     }
 
     /// Pings a member by stream after it did not answer by datagram. If only streams reach it, the
-    /// stream also carries updates and starts a comparison of views.
-    pub(crate) fn ping_by_stream<O: Output<P>>(
-        &mut self,
-        member: MemberIdx,
-        seq: u64,
-        out: &mut O,
-    ) {
+    /// stream also carries the updates that fit into `room`, and starts a comparison of views.
+    pub(crate) fn ping_by_stream(&mut self, member: MemberIdx, seq: u64, room: Room) {
         let to = Dest::Member(member);
-        self.send_by_stream(to, Message::Ping { seq: seq + SEQS - 1 }, out);
+        self.cx.send_by_stream(to, Message::Ping { seq: seq + SEQS - 1 }, self.out);
         if !self.only_streams_reach(member) {
             return;
         }
-        let accusation = self.accusation_of(member);
-        self.fill(accusation, self.config.max_piggyback, self.room_beside(0, true));
-        self.send_rumors(to, out);
-        self.compare_by_stream(to, self.table.address(member), out);
+        let accusation = self.gossiper().accusation_of(member);
+        let max = self.cx.config.max_piggyback;
+        self.gossiper().fill(accusation, max, room);
+        self.gossiper().send_rumors(to);
+        self.compare_by_stream(to, self.cx.table.address(member));
     }
 
     /// Returns true if a probe of this member must use datagrams and streams from the start. This
@@ -228,37 +159,33 @@ impl<P: Profile> Engine<P> {
     /// member is marked dead.
     pub(crate) fn needs_both_paths(&self, member: MemberIdx) -> bool {
         self.detection.suspicions.get(member).is_some()
-            && self.tries_streams()
-            && self.detects_isolation()
+            && self.cx.tries_streams()
+            && self.cx.detects_isolation()
     }
 
     /// Starts a comparison of views by stream.
-    fn compare_by_stream<O: Output<P>>(
-        &mut self,
-        to: Dest<P::Address>,
-        address: P::Address,
-        out: &mut O,
-    ) {
-        let hashes: Vec<u64> = self.table.view.buckets(buckets_for(self.table.n())).collect();
+    fn compare_by_stream(&mut self, to: Dest<P::Address>, address: P::Address) {
+        let hashes: Vec<u64> = self.cx.table.view.buckets(buckets_for(self.cx.table.n())).collect();
         self.detection.stream_fallback.start_comparison(address);
-        self.send_by_stream(to, Message::Digest(DigestRef::Buckets(&hashes)), out);
+        self.cx.send_by_stream(to, Message::Digest(DigestRef::Buckets(&hashes)), self.out);
     }
 
     /// Tries to reconnect to a failed member by stream. The update identifies this node, so that
     /// the other side can answer the ping with its record of this node.
-    pub(crate) fn reconnect_by_stream<O: Output<P>>(&mut self, address: P::Address, out: &mut O) {
+    pub(crate) fn reconnect_by_stream(&mut self, address: P::Address) {
         let to = Dest::Address(address);
-        let own = self.rumor(self.table.me, 0);
+        let me = self.cx.table.me;
+        let own = self.gossiper().rumor(me, 0);
         let seq = self.detection.probes.next_seq();
-        self.send_by_stream(to, Message::Gossip(&[own]), out);
-        self.send_by_stream(to, Message::Ping { seq }, out);
-        self.compare_by_stream(to, address, out);
+        self.cx.send_by_stream(to, Message::Gossip(&[own]), self.out);
+        self.cx.send_by_stream(to, Message::Ping { seq }, self.out);
+        self.compare_by_stream(to, address);
     }
 
     /// Repeats the ping by stream while relays try, because a segment may have been lost. If only
     /// streams pass at all, the first repetition also pings the relays by stream. Their answers
     /// show that this node is not isolated.
-    pub(crate) fn ping_again_by_stream<O: Output<P>>(&mut self, place: usize, out: &mut O) {
+    pub(crate) fn ping_again_by_stream(&mut self, place: usize) {
         let probe = &mut self.detection.probes[place];
         probe.stream_pings += 1;
         let member = probe.member;
@@ -274,10 +201,10 @@ impl<P: Profile> Engine<P> {
         if !by_stream_only && !self.needs_both_paths(member) {
             return;
         }
-        self.send_by_stream(Dest::Member(member), Message::Ping { seq }, out);
-        if nth == 1 && self.only_streams_pass() {
+        self.cx.send_by_stream(Dest::Member(member), Message::Ping { seq }, self.out);
+        if nth == 1 && self.detection.stream_fallback.only_streams_pass(&self.cx.config) {
             for &relay in &relays[..asked] {
-                self.send_by_stream(Dest::Member(relay), Message::Ping { seq }, out);
+                self.cx.send_by_stream(Dest::Member(relay), Message::Ping { seq }, self.out);
             }
         }
     }
@@ -295,7 +222,7 @@ impl<P: Profile> Engine<P> {
         let by_stream = seq == probe.stream_seq();
         if let Some(bit) = probe.relay_bit(relay)
             && by_stream
-            && self.table.lives_at(relay, source.address)
+            && self.cx.table.lives_at(relay, source.address)
         {
             probe.reached |= bit;
         }
@@ -305,30 +232,18 @@ impl<P: Profile> Engine<P> {
     /// connection after a second.
     pub(crate) fn extra_time_for_streams(&self, member: MemberIdx) -> Duration {
         match self.only_streams_reach(member) {
-            true => self.config.probe_interval,
+            true => self.cx.config.probe_interval,
             false => Duration::ZERO,
         }
     }
 
-    /// The time between two gossip rounds. It is longer where only streams pass, because each round
-    /// opens connections.
-    pub fn gossip_interval(&self) -> Duration {
-        let interval = self.config.gossip_interval;
-        if self.only_streams_pass() { interval.max(self.config.probe_interval) } else { interval }
-    }
-
     /// Answers in a comparison of views, by stream if the comparison began by stream.
-    pub(crate) fn answer_comparison<O: Output<P>>(
-        &mut self,
-        source: &Source<P::Address>,
-        message: Outgoing<'_>,
-        out: &mut O,
-    ) {
+    pub(crate) fn answer_comparison(&mut self, source: &Source<P::Address>, message: Outgoing<'_>) {
         let back = Dest::Address(source.address);
         if self.detection.stream_fallback.take_stream(source.address) {
-            self.send_by_stream(back, message, out);
+            self.cx.send_by_stream(back, message, self.out);
         } else {
-            self.transmit(back, message, out);
+            self.cx.transmit(back, message, self.out);
         }
     }
 }

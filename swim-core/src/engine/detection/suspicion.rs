@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use super::Suspector;
 use crate::config::Timers;
-use crate::engine::Engine;
 use crate::engine::dissemination::broadcast_queue::QueuedUpdate;
 use crate::engine::message::{Accusers, Dest, MemberIdx};
 use crate::engine::output::{Cause, Output, Profile, Reason};
@@ -48,7 +48,7 @@ pub(crate) struct Suspicion {
 
 /// A member that answered this node itself while other members suspected it.
 #[derive(Debug, Clone)]
-pub(crate) struct Vouch {
+pub(crate) struct ConfirmedAlive {
     pub(crate) incarnation: Incarnation,
     timer: TimerKey,
 }
@@ -58,7 +58,7 @@ pub(crate) struct Vouch {
 #[derive(Debug, Default, Clone)]
 pub(crate) struct Suspicions {
     pub(crate) suspects: BTreeMap<MemberIdx, Suspicion>,
-    pub(crate) vouched: BTreeMap<MemberIdx, Vouch>,
+    pub(crate) confirmed_alive: BTreeMap<MemberIdx, ConfirmedAlive>,
 }
 
 impl Suspicions {
@@ -104,59 +104,49 @@ impl Suspicions {
     }
 
     /// Returns true if this node ignores gossiped suspicions of a member at this incarnation.
-    pub(crate) fn is_vouched(&self, member: MemberIdx, incarnation: Incarnation) -> bool {
-        self.vouched.get(&member).is_some_and(|vouch| vouch.incarnation == incarnation)
+    pub(crate) fn is_confirmed_alive(&self, member: MemberIdx, incarnation: Incarnation) -> bool {
+        self.confirmed_alive.get(&member).is_some_and(|alive| alive.incarnation == incarnation)
     }
 
     /// Accepts gossiped suspicions of a member again.
-    pub(crate) fn end_vouch(&mut self, member: MemberIdx, deadlines: &mut Deadlines) {
-        if let Some(vouch) = self.vouched.remove(&member) {
-            deadlines.cancel(vouch.timer);
+    pub(crate) fn end_confirmed_alive(&mut self, member: MemberIdx, deadlines: &mut Deadlines) {
+        if let Some(alive) = self.confirmed_alive.remove(&member) {
+            deadlines.cancel(alive.timer);
         }
     }
 }
 
-/// Minimum number of other live members, the suspect included, at which silence means isolation.
-const MIN_OTHERS: usize = 3;
-
-impl<P: Profile> Engine<P> {
-    /// Length of a suspicion without confirmations.
-    pub(crate) fn suspicion_max(&self) -> Duration {
-        let config = &self.config;
-        formulas::suspicion_max(config.probe_timeout, config.suspicion_multiplier, self.table.n())
-    }
-
+impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
     /// Length of a suspicion with all confirmations.
     pub(crate) fn suspicion_min(&self) -> Duration {
-        self.suspicion_max() / self.config.suspicion_ratio
+        self.cx.suspicion_max() / self.cx.config.suspicion_ratio
     }
 
     /// Marks an Alive member as Suspect. `presumed` are those `accusers` that sent the suspicion
     /// without naming an accuser. `gossiped` is false while the suspicion is local.
-    pub(crate) fn start_suspicion<O: Output<P>>(
+    pub(crate) fn start_suspicion(
         &mut self,
         now: Time,
         member: MemberIdx,
         (accusers, presumed): (Accusers, Accusers),
         gossiped: bool,
         cause: Cause,
-        out: &mut O,
     ) {
-        let Some(incarnation) = self.table.get(member).map(|record| record.incarnation) else {
+        let Some(incarnation) = self.cx.table.get(member).map(|record| record.incarnation) else {
             return;
         };
-        self.detection.suspicions.end_vouch(member, &mut self.deadlines);
-        self.stats.suspicions += 1;
+        self.detection.suspicions.end_confirmed_alive(member, &mut self.cx.deadlines);
+        self.cx.stats.suspicions += 1;
         let mut reprobe_timer = None;
         let mut earlier = Duration::ZERO;
-        if gossiped && !accusers.contains(self.table.me) {
-            reprobe_timer = self.arm_reprobe(now, member, out);
+        if gossiped && !accusers.contains(self.cx.table.me) {
+            reprobe_timer = self.arm_reprobe(now, member);
             earlier = self.time_before_gossip();
         }
         let received = self.receive_time(now);
         let received_at_start = received.saturating_sub(earlier);
         let length = self.length_with(&accusers).saturating_sub(received - received_at_start);
-        let timer = self.arm(Timer::Suspicion(member), now, length, out);
+        let timer = self.cx.arm(Timer::Suspicion(member), now, length, self.out);
         let suspicion = Suspicion {
             started: now,
             received_at_start,
@@ -172,7 +162,7 @@ impl<P: Profile> Engine<P> {
             reprobe_timer,
         };
         self.detection.suspicions.suspects.insert(member, suspicion);
-        self.record(member, MemberState::Suspect, incarnation, cause, out);
+        self.records().record(member, MemberState::Suspect, incarnation, cause);
     }
 
     /// Length of a suspicion with its present accusers.
@@ -181,14 +171,15 @@ impl<P: Profile> Engine<P> {
     }
 
     fn length_with(&self, accusers: &Accusers) -> Duration {
-        let max = self.suspicion_max();
-        let min = max / self.config.suspicion_ratio;
-        let possible = formulas::confirmations_possible(self.table.n(), self.config.confirmations);
+        let max = self.cx.suspicion_max();
+        let min = max / self.cx.config.suspicion_ratio;
+        let possible =
+            formulas::confirmations_possible(self.cx.table.n(), self.cx.config.confirmations);
         let mut confirmed = 0;
-        if self.config.mechanisms.confirmations {
+        if self.cx.config.mechanisms.confirmations {
             // A member with bad network paths confirms nothing.
             let healthy =
-                accusers.iter().filter(|&(accuser, _)| !self.is_degraded(accuser)).count();
+                accusers.iter().filter(|&(accuser, _)| !self.cx.table.is_degraded(accuser)).count();
             confirmed = (healthy as u32).saturating_sub(1);
         }
         formulas::suspicion_timeout(max, min, confirmed, possible)
@@ -200,29 +191,18 @@ impl<P: Profile> Engine<P> {
     }
 
     /// Moves the end of a suspicion after its accusers or its length changed.
-    pub(crate) fn rearm_suspicion<O: Output<P>>(
-        &mut self,
-        now: Time,
-        member: MemberIdx,
-        out: &mut O,
-    ) {
+    pub(crate) fn rearm_suspicion(&mut self, now: Time, member: MemberIdx) {
         let Some(suspicion) = self.detection.suspicions.get(member) else { return };
         let rest = self.suspicion_rest(now, suspicion);
-        if self.deadlines.at(suspicion.timer) == Some(now + rest) {
+        if self.cx.deadlines.at(suspicion.timer) == Some(now + rest) {
             return;
         }
-        self.deadlines.cancel(suspicion.timer);
-        self.arm_suspicion(now, member, rest, out);
+        self.cx.deadlines.cancel(suspicion.timer);
+        self.arm_suspicion(now, member, rest);
     }
 
-    fn arm_suspicion<O: Output<P>>(
-        &mut self,
-        now: Time,
-        member: MemberIdx,
-        delay: Duration,
-        out: &mut O,
-    ) {
-        let timer = self.arm(Timer::Suspicion(member), now, delay, out);
+    fn arm_suspicion(&mut self, now: Time, member: MemberIdx, delay: Duration) {
+        let timer = self.cx.arm(Timer::Suspicion(member), now, delay, self.out);
         if let Some(suspicion) = self.detection.suspicions.get_mut(member) {
             suspicion.timer = timer;
         }
@@ -232,68 +212,74 @@ impl<P: Profile> Engine<P> {
     /// may have missed a refutation at other times. With named timers, the caller decides how much
     /// time has passed.
     pub(crate) fn suspicion_age(&self, now: Time, suspicion: &Suspicion) -> Duration {
-        match self.detects_isolation() {
+        match self.cx.detects_isolation() {
             true => self.receive_time(now).saturating_sub(suspicion.received_at_start),
             false => now.since(suspicion.started),
         }
     }
 
-    /// Returns true if this node takes silence as a sign that it is isolated.
-    pub(crate) fn detects_isolation(&self) -> bool {
-        self.config.timers == Timers::Owned && self.guards_against_isolation()
-    }
-
-    fn guards_against_isolation(&self) -> bool {
-        self.config.mechanisms.deaf_guard && self.table.others() >= MIN_OTHERS
-    }
-
     /// Marks a suspect as dead when its suspicion expires, unless this node must probe it first or
-    /// was isolated meanwhile.
-    pub(crate) fn suspicion_timed_out<O: Output<P>>(
-        &mut self,
-        now: Time,
-        member: MemberIdx,
-        out: &mut O,
-    ) {
-        let Some(suspicion) = self.detection.suspicions.get(member) else { return };
-        self.deadlines.cancel(suspicion.timer);
+    /// was isolated meanwhile. Returns true if the caller must probe the suspect now.
+    #[must_use]
+    pub(crate) fn suspicion_timed_out(&mut self, now: Time, member: MemberIdx) -> bool {
+        let Some(suspicion) = self.detection.suspicions.get(member) else { return false };
+        self.cx.deadlines.cancel(suspicion.timer);
         if let Some(delay) = self.time_for_own_probe(suspicion) {
             let reprobe_armed = suspicion.reprobe_timer.is_some();
-            self.stats.deaf += u64::from(suspicion.accusers.is_empty());
-            self.arm_suspicion(now, member, delay, out);
-            if !reprobe_armed && !self.detection.probes.is_open(member) {
-                self.probe(now, member, out);
-            }
-            return;
+            self.cx.stats.deaf += u64::from(suspicion.accusers.is_empty());
+            self.arm_suspicion(now, member, delay);
+            return !reprobe_armed && !self.detection.probes.is_open(member);
         }
         if let Some(rest) = self.time_after_isolation(now, suspicion) {
-            self.stats.deaf += 1;
-            self.arm_suspicion(now, member, rest, out);
-            if self.config.timers == Timers::Named
+            self.cx.stats.deaf += 1;
+            self.arm_suspicion(now, member, rest);
+            if self.cx.config.timers == Timers::Named
                 && let Some(suspicion) = self.detection.suspicions.get_mut(member)
             {
                 // The suspicion starts again in full, because no refutation could arrive.
                 suspicion.started = now;
             }
-            return;
+            return false;
         }
-        let Some(incarnation) = self.table.get(member).map(|record| record.incarnation) else {
-            return;
+        let Some(incarnation) = self.cx.table.get(member).map(|record| record.incarnation) else {
+            return false;
         };
         let accusers = suspicion.accusers;
         let by = accusers.iter().next().map(|(accuser, _)| accuser);
         let cause = Cause { by, reason: Reason::SuspicionExpired };
-        self.end(now, member, MemberState::Dead, incarnation, cause, out);
-        self.enqueue(now, member, Some(0), false, out);
-        if accusers.contains(self.table.me) && self.config.mechanisms.buddy {
-            self.send_rumor(self.rumor(member, 0), Dest::Member(member), out);
+        self.mark_gone(now, member, MemberState::Dead, incarnation, cause);
+        self.gossiper().enqueue(now, member, Some(0), false);
+        if accusers.contains(self.cx.table.me) && self.cx.config.mechanisms.buddy {
+            self.gossiper().send_record(member, Dest::Member(member));
+        }
+        false
+    }
+
+    /// Marks a member as Dead or Left, and ends its suspicion. The caller decides whether to gossip
+    /// the change.
+    pub(crate) fn mark_gone(
+        &mut self,
+        now: Time,
+        member: MemberIdx,
+        state: MemberState,
+        incarnation: Incarnation,
+        cause: Cause,
+    ) {
+        self.detection.suspicions.end(member, &mut self.cx.deadlines);
+        self.detection.suspicions.end_confirmed_alive(member, &mut self.cx.deadlines);
+        self.records().keep_tombstone(now, member, state, incarnation, cause);
+        if state == MemberState::Dead {
+            let by_stream = self.detection.stream_fallback.only_streams_reach(self.cx, member);
+            self.records().start_reconnecting(now, member, by_stream);
+        } else {
+            self.detection.close_probes_of(member, &mut self.cx.deadlines);
         }
     }
 
     /// Extra time for a suspicion that this node has not gossiped, or that no failed probe of its
     /// own supports; `None` if neither applies.
     fn time_for_own_probe(&self, suspicion: &Suspicion) -> Option<Duration> {
-        if !self.config.mechanisms.quiet || !self.detects_isolation() {
+        if !self.cx.config.mechanisms.quiet || !self.cx.detects_isolation() {
             return None;
         }
         if !suspicion.gossiped {
@@ -303,17 +289,17 @@ impl<P: Profile> Engine<P> {
             return None;
         }
         let health = u32::from(self.detection.local_health.score());
-        Some(self.config.probe_timeout * (1 + health))
+        Some(self.cx.config.probe_timeout * (1 + health))
     }
 
     /// Extra time for a suspicion because this node was isolated and may have missed a refutation;
     /// `None` if it was not isolated.
     fn time_after_isolation(&self, now: Time, suspicion: &Suspicion) -> Option<Duration> {
-        if !self.guards_against_isolation() {
+        if !self.cx.guards_against_isolation() {
             return None;
         }
         let received_nothing = self.detection.receive_clock.messages() == suspicion.messages_before;
-        let rest = match self.config.timers {
+        let rest = match self.cx.config.timers {
             Timers::Owned => self.suspicion_rest(now, suspicion),
             Timers::Named if received_nothing => self.suspicion_length(suspicion),
             Timers::Named => Duration::ZERO,
@@ -324,26 +310,26 @@ impl<P: Profile> Engine<P> {
     /// The time on the receive clock. Silence of one configured period is normal, because other
     /// members ping this node about once a period.
     pub(crate) fn receive_time(&self, now: Time) -> Duration {
-        self.detection.receive_clock.passed_at(now, self.config.probe_interval)
+        self.detection.receive_clock.passed_at(now, self.cx.config.probe_interval)
     }
 
     /// Marks a suspect as Alive again, because it answered this node's probe. Only this node's view
     /// changes. For some time, it ignores gossiped suspicions of the member.
-    pub(crate) fn vouch<O: Output<P>>(&mut self, now: Time, member: MemberIdx, out: &mut O) {
-        let Some(record) = self.table.get(member).copied() else { return };
-        if record.state() != MemberState::Suspect || !self.config.mechanisms.first_hand {
+    pub(crate) fn confirm_alive(&mut self, now: Time, member: MemberIdx) {
+        let Some(record) = self.cx.table.get(member).copied() else { return };
+        if record.state() != MemberState::Suspect || !self.cx.config.mechanisms.first_hand {
             return;
         }
-        self.stats.refuted += 1;
+        self.cx.stats.refuted += 1;
         if !self.detection.suspicions.is_local(member) {
-            self.dequeue(member);
+            self.gossiper().dequeue(member);
         }
-        self.detection.suspicions.end(member, &mut self.deadlines);
-        let cause = Cause { by: Some(self.table.me), reason: Reason::FirstHand };
-        self.record(member, MemberState::Alive, record.incarnation, cause, out);
-        let timer = self.arm(Timer::Vouch(member), now, self.suspicion_max(), out);
-        self.detection.suspicions.end_vouch(member, &mut self.deadlines);
-        let vouch = Vouch { incarnation: record.incarnation, timer };
-        self.detection.suspicions.vouched.insert(member, vouch);
+        self.detection.suspicions.end(member, &mut self.cx.deadlines);
+        let cause = Cause { by: Some(self.cx.table.me), reason: Reason::FirstHand };
+        self.records().record(member, MemberState::Alive, record.incarnation, cause);
+        let timer = self.cx.arm(Timer::Vouch(member), now, self.cx.suspicion_max(), self.out);
+        self.detection.suspicions.end_confirmed_alive(member, &mut self.cx.deadlines);
+        let alive = ConfirmedAlive { incarnation: record.incarnation, timer };
+        self.detection.suspicions.confirmed_alive.insert(member, alive);
     }
 }

@@ -1,12 +1,11 @@
 //! The broadcast queue: updates that wait to be gossiped, in the order in which they are sent.
 
+use super::Gossiper;
 use crate::config::Timers;
-use crate::engine::Engine;
 use crate::engine::membership::table::NOT_QUEUED;
 use crate::engine::message::{MemberIdx, Rumor};
 use crate::engine::min_max_heap::Heap;
 use crate::engine::output::{Output, Profile};
-use crate::formulas;
 use crate::member::MemberState;
 use crate::time::Time;
 
@@ -126,28 +125,25 @@ impl BroadcastQueue {
     }
 }
 
-impl<P: Profile> Engine<P> {
+impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
     /// Queues the update of `member`, in place of an older one.
-    pub(crate) fn enqueue<O: Output<P>>(
-        &mut self,
-        now: Time,
-        member: MemberIdx,
-        age: Option<u8>,
-        urgent: bool,
-        out: &mut O,
-    ) {
-        self.enqueue_sent(now, member, age, urgent, 0, out);
+    pub(crate) fn enqueue(&mut self, now: Time, member: MemberIdx, age: Option<u8>, urgent: bool) {
+        self.enqueue_sent(now, member, age, urgent, 0);
+    }
+
+    /// Queues this node's own update before all that can wait.
+    pub(crate) fn enqueue_own(&mut self, now: Time) {
+        self.enqueue(now, self.cx.table.me, Some(0), true);
     }
 
     /// Queues an update that was already sent to `sent` members.
-    pub(crate) fn enqueue_sent<O: Output<P>>(
+    pub(crate) fn enqueue_sent(
         &mut self,
         now: Time,
         member: MemberIdx,
         age: Option<u8>,
         urgent: bool,
         sent: u32,
-        out: &mut O,
     ) {
         self.dequeue(member);
         self.make_room_in_queue();
@@ -156,33 +152,32 @@ impl<P: Profile> Engine<P> {
         let since = self.dissemination.queue.round;
         self.requeue(priority, UpdateEntry { member, age, since, repeated_in: 0 });
         if self.dissemination.queue.len() <= FEW {
-            self.hurry_gossip(now, out);
+            self.hurry_gossip(now);
         }
-        self.arm_gossip(now, out);
+        self.arm_round(now);
     }
 
     /// Counts an update that another member gossips while it is in this node's queue. It has spread
     /// already, so this node sends it less often (feedback with a counter: Demers et al. 1987,
-    /// section 1.4).
-    pub(crate) fn count_repetition(&mut self, rumor: &Rumor) {
+    /// section 1.4). `message` is the number of the received message, which counts once.
+    pub(crate) fn count_repetition(&mut self, rumor: &Rumor, message: u64) {
         let member = rumor.member;
         // Members must receive this node's own update whatever others gossip.
-        if !self.config.mechanisms.feedback || member == self.table.me {
+        if !self.cx.config.mechanisms.feedback || member == self.cx.table.me {
             return;
         }
-        let Some(record) = self.table.get(member) else { return };
+        let Some(record) = self.cx.table.get(member) else { return };
         let same = record.incarnation == rumor.incarnation
             && record.state() == rumor.state
             && self.membership.forced_leaves.of(member) == rumor.removed();
         let Some((priority, mut entry)) = self.queued_update(member) else { return };
-        let message = self.detection.receive_clock.messages();
         if !same || !priority.is_calm() || entry.repeated_in == message {
             return;
         }
         entry.repeated_in = message;
         let priority = priority.after(RECEIVED);
         self.dequeue(member);
-        if priority.sent() < self.limit_of(member, self.retransmit_weight()) {
+        if priority.sent() < self.limit_of(member, self.cx.retransmit_weight()) {
             self.requeue(priority, entry);
         }
     }
@@ -193,7 +188,7 @@ impl<P: Profile> Engine<P> {
         let Some((priority, entry)) = self.queued_update(member) else { return false };
         self.dequeue(member);
         let priority = priority.after(SENT);
-        if priority.sent() < self.limit_of(member, self.retransmit_weight()) {
+        if priority.sent() < self.limit_of(member, self.cx.retransmit_weight()) {
             self.requeue(priority, entry);
         }
         true
@@ -201,24 +196,13 @@ impl<P: Profile> Engine<P> {
 
     /// Gossips new accusers of a suspect: with the suspicion if that is in the queue, else to a few
     /// members.
-    pub(crate) fn gossip_accusers<O: Output<P>>(
-        &mut self,
-        now: Time,
-        member: MemberIdx,
-        out: &mut O,
-    ) {
-        let limit = self.limit_of(member, self.retransmit_weight());
+    pub(crate) fn gossip_accusers(&mut self, now: Time, member: MemberIdx) {
+        let limit = self.limit_of(member, self.cx.retransmit_weight());
         let mut sent = (limit / SENT).saturating_sub(ACCUSER_UPDATES);
         if let Some((priority, _)) = self.queued_update(member) {
             sent = sent.min(priority.sent() / SENT);
         }
-        self.enqueue_sent(now, member, None, false, sent, out);
-    }
-
-    /// Total weight of transmissions after which an update leaves the queue. One transmission
-    /// weighs [`SENT`].
-    pub(crate) fn retransmit_weight(&self) -> u32 {
-        SENT * formulas::retransmit_limit(self.config.retransmit_mult, self.table.n())
+        self.enqueue_sent(now, member, None, false, sent);
     }
 
     /// The part of the retransmit limit that a member's update uses. A gossiped suspicion needs
@@ -228,13 +212,13 @@ impl<P: Profile> Engine<P> {
     /// ignore it, and may add this node just afterwards. With named timers, the limit always
     /// applies, because the caller may not fire the timer that completes the leave.
     pub(crate) fn limit_of(&self, member: MemberIdx, limit: u32) -> u32 {
-        let has_own_timers = self.config.timers == Timers::Owned;
-        if member == self.table.me && has_own_timers && self.is_leaving() {
+        let has_own_timers = self.cx.config.timers == Timers::Owned;
+        if member == self.cx.table.me && has_own_timers && self.membership.is_leaving() {
             return u32::MAX;
         }
-        let gossiped_suspicion = self.table.state(member) == Some(MemberState::Suspect)
-            && !self.detection.suspicions.is_local(member);
-        match gossiped_suspicion && self.config.mechanisms.verify {
+        let gossiped_suspicion = self.cx.table.state(member) == Some(MemberState::Suspect)
+            && !self.suspicions.is_local(member);
+        match gossiped_suspicion && self.cx.config.mechanisms.verify {
             true => SENT * (limit / SENT).div_ceil(4),
             false => limit,
         }
@@ -242,7 +226,7 @@ impl<P: Profile> Engine<P> {
 
     /// The update of `member` in the queue, if there is one.
     pub(crate) fn queued_update(&self, member: MemberIdx) -> Option<QueuedUpdate> {
-        self.dissemination.queue.get(self.table.get(member)?.queued)
+        self.dissemination.queue.get(self.cx.table.get(member)?.queued)
     }
 
     /// Puts an update back as it was queued before, because the newer one turned out to be wrong.
@@ -259,13 +243,13 @@ impl<P: Profile> Engine<P> {
     }
 
     pub(crate) fn dequeue(&mut self, member: MemberIdx) {
-        let Some(record) = self.table.get_mut(member) else { return };
+        let Some(record) = self.cx.table.get_mut(member) else { return };
         self.dissemination.queue.remove(std::mem::replace(&mut record.queued, NOT_QUEUED));
     }
 
     /// Sets the age of an update that has just arrived. Ages follow the updates as evidence.
     pub(crate) fn handle_age(&mut self, member: MemberIdx, age: u8) {
-        let Some(slot) = self.table.get(member).map(|record| record.queued) else { return };
+        let Some(slot) = self.cx.table.get(member).map(|record| record.queued) else { return };
         let round = self.dissemination.queue.round;
         let Some(entry) = self.dissemination.queue.entry_mut(slot) else { return };
         if entry.age.is_none() && entry.since == round {
@@ -275,23 +259,23 @@ impl<P: Profile> Engine<P> {
     }
 
     pub(crate) fn count_age(&mut self, age: u8) {
-        self.stats.ages_known += 1;
-        self.stats.ages_sum += u64::from(age);
+        self.cx.stats.ages_known += 1;
+        self.cx.stats.ages_sum += u64::from(age);
     }
 
     /// Drops the update that was sent most often if the queue is full.
     fn make_room_in_queue(&mut self) {
-        if self.dissemination.queue.len() < self.config.queue_size {
+        if self.dissemination.queue.len() < self.cx.config.queue_size {
             return;
         }
         let Some((_, entry)) = self.dissemination.queue.heap.greatest() else { return };
         self.dequeue(entry.member);
-        self.stats.broadcasts_dropped += 1;
+        self.cx.stats.broadcasts_dropped += 1;
     }
 
     pub(crate) fn requeue(&mut self, priority: Priority, entry: UpdateEntry) {
         let handle = self.dissemination.queue.heap.push(priority, entry);
-        if let Some(record) = self.table.get_mut(entry.member) {
+        if let Some(record) = self.cx.table.get_mut(entry.member) {
             // At most `queue_size` entries, which is below 2^16 - 1.
             record.queued = handle.slot() as u16;
         }

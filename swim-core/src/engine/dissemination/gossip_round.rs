@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use super::piggyback::Filled;
-use crate::config::Timers;
+use super::Gossiper;
+use super::piggyback::{Filled, Room};
 use crate::engine::Engine;
 use crate::engine::membership::merge::{MergeOutcome, UpdateOrigin};
 use crate::engine::membership::refutation::own_last;
@@ -25,20 +25,40 @@ const MOST_DATAGRAMS: usize = 4;
 /// shorter queue keeps its memory, so that gossip does not allocate.
 const RARE_QUEUE: usize = 512;
 
-impl<P: Profile> Engine<P> {
+impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
     /// Brings the next gossip round forward, at most once in an interval.
-    pub(crate) fn hurry_gossip<O: Output<P>>(&mut self, now: Time, out: &mut O) {
-        let interval = self.gossip_interval();
+    pub(crate) fn hurry_gossip(&mut self, now: Time) {
+        let interval = self.stream_fallback.gossip_interval(&self.cx.config);
         if self.dissemination.queue.hurried.is_some_and(|last| now.since(last) < interval) {
             return;
         }
-        let soon = now + self.config.gossip_interval / GATHER;
-        if self.deadlines.deadline(Timer::Gossip).is_some_and(|at| at > soon) {
+        let soon = now + self.cx.config.gossip_interval / GATHER;
+        if self.cx.deadlines.deadline(Timer::Gossip).is_some_and(|at| at > soon) {
             self.dissemination.queue.hurried = Some(now);
-            self.arm(Timer::Gossip, now, soon.since(now), out);
+            self.cx.arm(Timer::Gossip, now, soon.since(now), self.out);
         }
     }
 
+    /// Arms the next gossip round, if there is a member to send it to.
+    #[inline]
+    pub(crate) fn arm_round(&mut self, now: Time) {
+        if self.cx.table.others() > 0
+            && self.cx.config.mechanisms.gossip_rounds
+            && self.cx.deadlines.deadline(Timer::Gossip).is_none()
+        {
+            self.arm_next_round(now);
+        }
+    }
+
+    fn arm_next_round(&mut self, now: Time) {
+        let interval = self.stream_fallback.gossip_interval(&self.cx.config);
+        let passed = now.since(self.dissemination.queue.last_round);
+        let least = (interval / GATHER).max(Duration::from_millis(1));
+        self.cx.arm(Timer::Gossip, now, interval.saturating_sub(passed).max(least), self.out);
+    }
+}
+
+impl<P: Profile> Engine<P> {
     /// Sends the next updates of the queue to `fanout` random members.
     pub(crate) fn gossip_round<O: Output<P>>(&mut self, now: Time, out: &mut O) {
         self.dissemination.queue.round = self.dissemination.queue.round.wrapping_add(1);
@@ -46,30 +66,32 @@ impl<P: Profile> Engine<P> {
         let targets = if self.dissemination.queue.len() == 0 && self.user_events.has_waiting() {
             self.next_event_targets()
         } else {
-            self.sample(self.config.fanout, |_, _| true)
+            self.cx.sample(self.cx.config.fanout, |_| true)
         };
         // After a healed partition or a mass join, one datagram for each target would take too many
         // rounds.
         let datagrams = (self.dissemination.queue.len() / LONG_QUEUE).clamp(1, MOST_DATAGRAMS);
         let (mut bytes_left, mut repeats, mut last_by_datagram) = (0, 0, false);
         for &target in targets.iter() {
-            let by_datagram = !self.only_streams_reach(target);
+            let by_datagram = !self.detection.stream_fallback.only_streams_reach(&self.cx, target);
             for _ in 0..datagrams {
                 let is_repeated = repeats > 0;
                 if is_repeated {
                     repeats -= 1;
-                    self.count_whole_queue_as_sent(repeats);
+                    self.gossiper(out).count_whole_queue_as_sent(repeats);
                 } else {
                     let room = self.room_beside(0, true);
-                    Filled { bytes_left, repeats, .. } = self.fill(None, usize::MAX, room);
+                    Filled { bytes_left, repeats, .. } =
+                        self.gossiper(out).fill(None, usize::MAX, room);
                 }
-                let is_one_message = self.dissemination.rumors.len() <= self.config.max_piggyback;
+                let is_one_message =
+                    self.dissemination.rumors.len() <= self.cx.config.max_piggyback;
                 if is_repeated && is_one_message && by_datagram && last_by_datagram {
-                    self.stats.messages_sent += 1;
+                    self.cx.stats.messages_sent += 1;
                     let gossip = Message::Gossip(&self.dissemination.rumors[..]);
-                    out.send_again(&self.table.profiles, Dest::Member(target), gossip);
+                    out.send_again(&self.cx.table.profiles, Dest::Member(target), gossip);
                 } else {
-                    self.send_rumors(Dest::Member(target), out);
+                    self.gossiper(out).send_rumors(Dest::Member(target));
                 }
                 last_by_datagram = by_datagram;
             }
@@ -83,60 +105,22 @@ impl<P: Profile> Engine<P> {
         self.arm_gossip(now, out);
     }
 
-    /// Arms the next gossip round if there is something to send and a member to send it to.
+    /// Arms the next gossip round if there is something to send.
     #[inline]
     pub(crate) fn arm_gossip<O: Output<P>>(&mut self, now: Time, out: &mut O) {
-        let idle = !self.has_gossip() || self.table.others() == 0;
-        if !idle
-            && self.config.mechanisms.gossip_rounds
-            && self.deadlines.deadline(Timer::Gossip).is_none()
-        {
-            self.arm_next_round(now, out);
+        if self.has_gossip() {
+            self.gossiper(out).arm_round(now);
         }
     }
 
-    fn arm_next_round<O: Output<P>>(&mut self, now: Time, out: &mut O) {
-        let interval = self.gossip_interval();
-        let passed = now.since(self.dissemination.queue.last_round);
-        let least = (interval / GATHER).max(Duration::from_millis(1));
-        self.arm(Timer::Gossip, now, interval.saturating_sub(passed).max(least), out);
+    /// The room for updates beside `used` bytes of a datagram.
+    pub(crate) fn room_beside(&self, used: usize, evidence: bool) -> Room {
+        Room::new(&self.cx.config, used, evidence, self.user_events.has_waiting())
     }
 
     /// Returns true if updates or user events wait to be gossiped.
     pub(crate) fn has_gossip(&self) -> bool {
         self.dissemination.queue.len() > 0 || self.user_events.has_waiting()
-    }
-
-    /// Sends this node's own update to at most `fanout` random members at once, and queues it for
-    /// the others. A single-node cluster sends it to itself.
-    pub(crate) fn announce<O: Output<P>>(&mut self, now: Time, out: &mut O) {
-        let me = self.table.me;
-        let rumor = self.rumor(me, 0);
-        if self.table.others() == 0 {
-            self.send_rumor(rumor, Dest::Member(me), out);
-        }
-        let targets = self.sample(self.config.fanout, |_, _| true);
-        for &target in targets.iter() {
-            self.send_rumor(rumor, Dest::Member(target), out);
-        }
-        self.enqueue_sent(now, me, Some(0), true, targets.len() as u32, out);
-    }
-
-    /// Sends this node's own update back to the source of a message at once, and queues it for all
-    /// members.
-    pub(crate) fn answer_and_announce<O: Output<P>>(
-        &mut self,
-        now: Time,
-        to: &Source<P::Address>,
-        out: &mut O,
-    ) {
-        let me = self.table.me;
-        // Answers are limited, because a member could accuse this node without end. With named
-        // timers, the caller runs the periods, and answers are not limited.
-        if self.config.timers == Timers::Named || self.budget.take_correction() {
-            self.send_rumor_back(self.rumor(me, 0), to, out);
-        }
-        self.enqueue_sent(now, me, Some(0), true, 1, out);
     }
 
     /// Merges gossiped updates. A member that leaves receives a confirmation. The sender of an
@@ -152,7 +136,7 @@ impl<P: Profile> Engine<P> {
         let origin = UpdateOrigin { source: *source, reason: Reason::Rumor, spread: true };
         let back = Dest::Address(source.address);
         let limit = self.membership.incarnation_limit.alive;
-        for update in own_last(self.table.me, limit, updates) {
+        for update in own_last(self.cx.table.me, limit, updates) {
             let rumor = update.rumor;
             // A caller may pass a profile without the flag, or set the flag for a known profile.
             let outcome = match rumor.with_profile || update.profile.is_some() {
@@ -160,7 +144,8 @@ impl<P: Profile> Engine<P> {
                 false => self.apply(now, &origin, update, out),
             };
             if outcome == MergeOutcome::Ignored {
-                self.count_repetition(&rumor);
+                let message = self.detection.receive_clock.messages();
+                self.gossiper(out).count_repetition(&rumor, message);
             }
             // A node that leaves confirms no other leave, because it may stop before it has
             // gossiped it.
@@ -169,12 +154,12 @@ impl<P: Profile> Engine<P> {
             }
             let own = source.member == Some(rumor.member);
             let left = rumor.state == MemberState::Left;
-            if left && (own || self.is_leave_by_stream(source, &rumor)) {
-                self.send_rumor(self.rumor(rumor.member, 0), back, out);
+            if left && (own || self.gossiper(out).is_leave_by_stream(source, &rumor)) {
+                self.gossiper(out).send_record(rumor.member, back);
             } else if outcome == MergeOutcome::Outdated
                 && (own || self.missed_leave(source, &rumor))
             {
-                self.send_correction(rumor.member, back, out);
+                self.gossiper(out).send_correction(rumor.member, back);
             }
         }
     }
@@ -182,12 +167,12 @@ impl<P: Profile> Engine<P> {
     /// Returns true if a live member gossips a member that has left as Alive. The sender ignored
     /// the leave because it did not know that member yet, and would report it as failed.
     fn missed_leave(&self, source: &Source<P::Address>, rumor: &Rumor) -> bool {
-        let Some(record) = self.table.get(rumor.member) else { return false };
+        let Some(record) = self.cx.table.get(rumor.member) else { return false };
         let was_forced = self.membership.forced_leaves.of(rumor.member) != Removal::No;
         rumor.state == MemberState::Alive
             && record.state() == MemberState::Left
             && !was_forced
             && record.incarnation == rumor.incarnation
-            && source.member.is_some_and(|sender| self.table.is_live(sender))
+            && source.member.is_some_and(|sender| self.cx.table.is_live(sender))
     }
 }

@@ -1,12 +1,18 @@
 //! Dissemination: how updates about members spread.
 
 pub(crate) mod broadcast_queue;
+pub(crate) mod direct;
 pub(crate) mod gossip_round;
 pub(crate) mod piggyback;
 
 use broadcast_queue::BroadcastQueue;
 
-use crate::engine::message::Rumor;
+use super::context::Context;
+use super::detection::stream_fallback::StreamFallback;
+use super::detection::suspicion::Suspicions;
+use super::membership::Membership;
+use super::message::Rumor;
+use super::output::Profile;
 
 /// The state of gossip about members at one node.
 #[derive(Debug, Clone)]
@@ -20,4 +26,14 @@ impl Dissemination {
     pub(crate) fn new() -> Self {
         Self { queue: BroadcastQueue::new(), rumors: Vec::new() }
     }
+}
+
+/// The handler that queues and sends updates about members. It changes no member's state.
+pub(crate) struct Gossiper<'a, P: Profile, O> {
+    pub(crate) cx: &'a mut Context<P>,
+    pub(crate) dissemination: &'a mut Dissemination,
+    pub(crate) suspicions: &'a Suspicions,
+    pub(crate) stream_fallback: &'a StreamFallback<P::Address>,
+    pub(crate) membership: &'a Membership<P::Address>,
+    pub(crate) out: &'a mut O,
 }

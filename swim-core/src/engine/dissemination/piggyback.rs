@@ -1,9 +1,12 @@
 //! Piggyback (SWIM, section 4.1): fill the rest of a datagram with the updates that are next in the
 //! queue.
 
+use super::Gossiper;
 use super::broadcast_queue::{SENT, UpdateEntry};
-use crate::engine::Engine;
-use crate::engine::membership::table::NOT_QUEUED;
+use crate::config::Config;
+use crate::engine::detection::suspicion::Suspicions;
+use crate::engine::membership::force_leave::ForcedLeaves;
+use crate::engine::membership::table::{NOT_QUEUED, Table};
 use crate::engine::message::{Accusers, Dest, MemberIdx, Message, Removal, Rumor};
 use crate::engine::output::{Output, Profile};
 use crate::member::MemberState;
@@ -14,10 +17,29 @@ use crate::wire_size;
 pub(crate) struct Room {
     /// Bytes that are left.
     pub(crate) bytes: usize,
-    /// The part of `bytes` that is kept for user events. The first update may use it.
+    /// The part of `bytes` that is kept for other gossip. The first update may use it.
     reserved: usize,
     /// True if the message can carry accusers and ages. Suspicions of other members need them.
     pub(crate) evidence: bool,
+}
+
+/// Divisor of a datagram's size: updates leave a quarter of it to other gossip that waits.
+const SHARE: usize = 4;
+
+impl Room {
+    /// The room beside `used` bytes of a datagram. `is_shared` is true if other gossip waits.
+    #[inline]
+    pub(crate) fn new(config: &Config, used: usize, evidence: bool, is_shared: bool) -> Self {
+        let bytes = config.datagram_budget.saturating_sub(config.envelope + used);
+        Self { bytes, reserved: if is_shared { bytes / SHARE } else { 0 }, evidence }
+    }
+
+    /// The room that is left beside `used` more bytes.
+    #[inline]
+    fn without(self, used: usize) -> Self {
+        let bytes = self.bytes.saturating_sub(used);
+        Self { bytes, reserved: self.reserved.min(bytes / SHARE), ..self }
+    }
 }
 
 /// The result of filling a datagram.
@@ -36,30 +58,60 @@ pub(crate) const MISFITS: usize = 4;
 /// Maximum queued updates that are tried all at once.
 const SHORT_QUEUE: usize = 64;
 
-impl<P: Profile> Engine<P> {
-    /// Sends waiting updates together with a probe message, which has `carried` bytes more than
-    /// usual.
-    pub(crate) fn piggyback<O: Output<P>>(
+/// The update that other members receive about `member`. A suspicion that is local or has no
+/// accuser is sent as Alive.
+#[inline]
+pub(crate) fn rumor_about<P: Profile>(
+    member: MemberIdx,
+    table: &Table<P>,
+    suspicions: &Suspicions,
+    forced_leaves: &ForcedLeaves,
+) -> Rumor {
+    let (mut state, incarnation) = match table.get(member) {
+        Some(record) => (record.state(), record.incarnation),
+        None => (MemberState::Dead, 0),
+    };
+    if state == MemberState::Suspect
+        && (suspicions.is_local(member) || suspicions.has_no_accuser(member))
+    {
+        state = MemberState::Alive;
+    }
+    let (removal, accusers) = match state {
+        MemberState::Suspect => (Removal::No, suspicions.accusers_of(member)),
+        MemberState::Left => forced_leaves.removal_and_accusers(member),
+        MemberState::Alive | MemberState::Dead => (Removal::No, Accusers::default()),
+    };
+    Rumor {
+        member,
+        state,
+        incarnation,
+        age: Some(0),
+        with_profile: state == MemberState::Alive,
+        accusers,
+        removal,
+    }
+}
+
+impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
+    /// Sends waiting updates together with a probe message, which leaves `room` apart from this
+    /// node's name.
+    pub(crate) fn piggyback(
         &mut self,
         first: Option<Rumor>,
-        carried: usize,
+        room: Room,
         to: Dest<P::Address>,
-        evidence: bool,
-        out: &mut O,
     ) -> Filled {
         let unreachable = match to {
-            Dest::Member(member) => self.only_streams_reach(member),
-            Dest::Address(_) => self.only_streams_pass(),
+            Dest::Member(member) => self.stream_fallback.only_streams_reach(self.cx, member),
+            Dest::Address(_) => self.stream_fallback.only_streams_pass(&self.cx.config),
         };
         if unreachable {
             // The datagram would be lost, but its updates would count as sent.
-            let room = self.room_beside(wire_size::PROBE + carried, evidence);
             return Filled { updates: 0, bytes_left: room.bytes, repeats: 0 };
         }
-        let used = wire_size::PROBE + carried + self.table.profile(self.table.me).wire_len(false);
-        let room = self.room_beside(used, evidence);
-        let filled = self.fill(first, self.config.max_piggyback, room);
-        self.send_rumors(to, out);
+        let room = room.without(self.cx.table.profile(self.cx.table.me).wire_len(false));
+        let filled = self.fill(first, self.cx.config.max_piggyback, room);
+        self.send_rumors(to);
         filled
     }
 
@@ -70,7 +122,7 @@ impl<P: Profile> Engine<P> {
         if let Some(rumor) = first {
             self.put(&rumor, &mut room);
         }
-        let retransmit_limit = self.retransmit_weight();
+        let retransmit_limit = self.cx.retransmit_weight();
         if first.is_none()
             && let Some(filled) = self.fill_with_whole_queue(max, room, retransmit_limit)
         {
@@ -79,7 +131,7 @@ impl<P: Profile> Engine<P> {
         let mut misfits = 0;
         while self.dissemination.rumors.len() < max && misfits < MISFITS {
             let Some((mut priority, entry)) = self.dissemination.queue.heap.pop() else { break };
-            if let Some(record) = self.table.get_mut(entry.member) {
+            if let Some(record) = self.cx.table.get_mut(entry.member) {
                 record.queued = NOT_QUEUED;
             }
             let limit = self.limit_of(entry.member, retransmit_limit);
@@ -93,7 +145,7 @@ impl<P: Profile> Engine<P> {
             } else if is_first || self.fits_alone(&rumor) {
                 misfits += 1;
             } else {
-                self.stats.broadcasts_dropped += 1;
+                self.cx.stats.broadcasts_dropped += 1;
                 continue;
             }
             if priority.sent() < limit {
@@ -139,7 +191,7 @@ impl<P: Profile> Engine<P> {
         if repeats > 0 {
             return;
         }
-        let limit = self.retransmit_weight();
+        let limit = self.cx.retransmit_weight();
         for index in 0..self.dissemination.rumors.len() {
             let member = self.dissemination.rumors[index].member;
             if let Some((priority, _)) = self.queued_update(member)
@@ -154,7 +206,8 @@ impl<P: Profile> Engine<P> {
     /// does not fit, because it would stay at the front of the queue forever. Anti-entropy sends it
     /// by stream.
     fn fits_alone(&self, rumor: &Rumor) -> bool {
-        wire_size::GOSSIP + self.rumor_len(rumor) <= self.room_beside(0, true).bytes
+        wire_size::GOSSIP + self.rumor_len(rumor)
+            <= Room::new(&self.cx.config, 0, true, false).bytes
     }
 
     /// Adds an update to the buffer. Returns false if there is no room for it.
@@ -162,7 +215,7 @@ impl<P: Profile> Engine<P> {
     pub(crate) fn put(&mut self, rumor: &Rumor, room: &mut Room) -> bool {
         let rumors = &self.dissemination.rumors;
         let mut len = self.rumor_len(rumor);
-        if rumors.len().is_multiple_of(self.config.max_piggyback) {
+        if rumors.len().is_multiple_of(self.cx.config.max_piggyback) {
             len += wire_size::GOSSIP;
         }
         let reserved = if rumors.is_empty() { 0 } else { room.reserved };
@@ -181,33 +234,13 @@ impl<P: Profile> Engine<P> {
         entry.age.unwrap_or(0).saturating_add(u8::try_from(waited).unwrap_or(u8::MAX))
     }
 
-    /// The update that other members receive about `member`. A suspicion that is local or has no
-    /// accuser is sent as Alive.
+    /// The update about `member` at an age of `age` gossip rounds.
     #[inline]
     pub(crate) fn rumor(&self, member: MemberIdx, age: u8) -> Rumor {
-        let suspicions = &self.detection.suspicions;
-        let (mut state, incarnation) = match self.table.get(member) {
-            Some(record) => (record.state(), record.incarnation),
-            None => (MemberState::Dead, 0),
-        };
-        if state == MemberState::Suspect
-            && (suspicions.is_local(member) || suspicions.has_no_accuser(member))
-        {
-            state = MemberState::Alive;
-        }
-        let (removal, accusers) = match state {
-            MemberState::Suspect => (Removal::No, suspicions.accusers_of(member)),
-            MemberState::Left => self.membership.forced_leaves.removal_and_accusers(member),
-            MemberState::Alive | MemberState::Dead => (Removal::No, Accusers::default()),
-        };
+        let forced_leaves = &self.membership.forced_leaves;
         Rumor {
-            member,
-            state,
-            incarnation,
             age: Some(age),
-            with_profile: state == MemberState::Alive,
-            accusers,
-            removal,
+            ..rumor_about(member, &self.cx.table, self.suspicions, forced_leaves)
         }
     }
 
@@ -215,14 +248,14 @@ impl<P: Profile> Engine<P> {
     /// were left out, receivers would take this node for the accuser.
     fn needs_evidence(&self, rumor: &Rumor) -> bool {
         rumor.state == MemberState::Suspect
-            && rumor.accusers.iter().any(|(accuser, _)| accuser != self.table.me)
+            && rumor.accusers.iter().any(|(accuser, _)| accuser != self.cx.table.me)
     }
 
     /// The most bytes that an update takes on the wire, evidence included.
     #[inline]
     fn rumor_len(&self, rumor: &Rumor) -> usize {
-        let name_len = |member| self.table.profile(member).wire_len(false);
-        let subject = self.table.profile(rumor.member).wire_len(rumor.with_profile);
+        let name_len = |member| self.cx.table.profile(member).wire_len(false);
+        let subject = self.cx.table.profile(rumor.member).wire_len(rumor.with_profile);
         let mut evidence = 0;
         if rumor.removed() == Removal::No {
             for (accuser, health) in rumor.accusers.iter() {
@@ -236,27 +269,11 @@ impl<P: Profile> Engine<P> {
     }
 
     /// Sends the updates in the buffer, at most `max_piggyback` in one message.
-    pub(crate) fn send_rumors<O: Output<P>>(&mut self, to: Dest<P::Address>, out: &mut O) {
+    pub(crate) fn send_rumors(&mut self, to: Dest<P::Address>) {
         let rumors = std::mem::take(&mut self.dissemination.rumors);
-        for part in rumors.chunks(self.config.max_piggyback) {
-            self.send_by_working_path(to, Message::Gossip(part), out);
+        for part in rumors.chunks(self.cx.config.max_piggyback) {
+            self.send_by_working_path(to, Message::Gossip(part));
         }
         self.dissemination.rumors = rumors;
-    }
-
-    /// Sends one update at once.
-    pub(crate) fn send_rumor<O: Output<P>>(
-        &mut self,
-        rumor: Rumor,
-        to: Dest<P::Address>,
-        out: &mut O,
-    ) {
-        self.send_by_working_path(to, Message::Gossip(&[rumor]), out);
-    }
-
-    /// The room for updates beside `used` bytes of a datagram.
-    pub(crate) fn room_beside(&self, used: usize, evidence: bool) -> Room {
-        let bytes = self.config.datagram_budget.saturating_sub(self.config.envelope + used);
-        Room { bytes, reserved: self.user_events.share_of(bytes), evidence }
     }
 }

@@ -67,6 +67,10 @@ impl ForcedLeaves {
         }
     }
 
+    pub(crate) fn is_pruned(&self, member: MemberIdx) -> bool {
+        self.of(member) == Removal::Pruned
+    }
+
     fn pruned_count(&self) -> usize {
         self.removed.values().filter(|(removal, _)| *removal == Removal::Pruned).count()
     }
@@ -109,18 +113,18 @@ impl<P: Profile> Engine<P> {
         out: &mut O,
     ) {
         self.start(now, out);
-        let Some(record) = self.table.get(member).copied() else { return };
+        let Some(record) = self.cx.table.get(member).copied() else { return };
         let removal = if prune { Removal::Pruned } else { Removal::Removed };
         let done = record.state() == MemberState::Left
             && self.membership.forced_leaves.of(member) >= removal;
-        let me = self.table.me;
+        let me = self.cx.table.me;
         if done || member == me || self.membership.leave.is_some() {
             return;
         }
         self.remove(now, member, record.incarnation, (removal, Some(me)), out);
-        self.enqueue(now, member, Some(0), false, out);
+        self.gossiper(out).enqueue(now, member, Some(0), false);
         if record.is_live() {
-            self.send_rumor(self.rumor(member, 0), Dest::Member(member), out);
+            self.gossiper(out).send_record(member, Dest::Member(member));
         }
     }
 
@@ -134,9 +138,9 @@ impl<P: Profile> Engine<P> {
         (removal, by): (Removal, Option<MemberIdx>),
         out: &mut O,
     ) {
-        self.stats.removals += 1;
+        self.cx.stats.removals += 1;
         let cause = Cause { by, reason: reason(removal).unwrap_or(Reason::OwnWord) };
-        self.end(now, member, MemberState::Left, incarnation, cause, out);
+        self.suspector(out).mark_gone(now, member, MemberState::Left, incarnation, cause);
         self.membership.forced_leaves.removed.insert(member, (removal, by));
     }
 
@@ -147,9 +151,10 @@ impl<P: Profile> Engine<P> {
         let mut room = self.room_beside(0, false);
         self.dissemination.rumors.clear();
         for member in self.membership.forced_leaves.next_members(SENT_ALONG) {
-            self.put(&self.rumor(member, 0), &mut room);
+            let rumor = self.gossiper(out).rumor(member, 0);
+            self.gossiper(out).put(&rumor, &mut room);
         }
-        self.send_rumors(to, out);
+        self.gossiper(out).send_rumors(to);
     }
 
     /// Number of pruned members that are not reaped yet. O(removed members).
@@ -159,7 +164,7 @@ impl<P: Profile> Engine<P> {
 
     /// Returns true if a member was pruned. Only its tombstone is left, and it is not shown.
     pub fn is_pruned(&self, member: MemberIdx) -> bool {
-        self.membership.forced_leaves.of(member) == Removal::Pruned
+        self.membership.forced_leaves.is_pruned(member)
     }
 }
 

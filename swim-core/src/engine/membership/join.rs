@@ -86,7 +86,7 @@ impl<P: Profile> Engine<P> {
         if seeds.is_empty() {
             self.stop_join();
         }
-        let own = self.table.address(self.table.me);
+        let own = self.cx.table.address(self.cx.table.me);
         let mut distinct: Vec<P::Address> = Vec::new();
         for &seed in seeds {
             if seed != own && !distinct.contains(&seed) && distinct.len() < MAX_SEEDS {
@@ -97,7 +97,7 @@ impl<P: Profile> Engine<P> {
             return;
         }
         self.stop_join();
-        self.user_events.update_history(now, self.table.others() > 0);
+        self.user_events.update_history(now, self.cx.table.others() > 0);
         self.ask_seeds(now, distinct, 1, out);
     }
 
@@ -108,25 +108,26 @@ impl<P: Profile> Engine<P> {
         attempts: u32,
         out: &mut O,
     ) {
-        let own = self.rumor(self.table.me, 0);
+        let me = self.cx.table.me;
+        let own = self.gossiper(out).rumor(me, 0);
         let asked = &seeds[..seeds.len().min(SEEDS_PER_ATTEMPT)];
         for &seed in asked {
-            self.send_rumor(own, Dest::Address(seed), out);
-            self.transmit(Dest::Address(seed), Message::SyncRequest, out);
+            self.gossiper(out).send_rumor(own, Dest::Address(seed));
+            self.cx.transmit(Dest::Address(seed), Message::SyncRequest, out);
         }
         self.membership.join.expect_answers(asked);
         let intervals = (1 << (attempts - 1).min(16)).min(MAX_DELAY);
         // Nodes that were rejected at the same time must not return at the same time.
-        let jitter = if attempts > 1 { self.rng.unit() / 2.0 } else { 0.0 };
-        let delay = (self.config.probe_interval * intervals).mul_f64(1.0 + jitter);
-        self.arm(Timer::Join, now, delay, out);
+        let jitter = if attempts > 1 { self.cx.rng.unit() / 2.0 } else { 0.0 };
+        let delay = (self.cx.config.probe_interval * intervals).mul_f64(1.0 + jitter);
+        self.cx.arm(Timer::Join, now, delay, out);
         self.membership.join.pending = Some(PendingJoin { seeds, attempts });
     }
 
     /// Asks the seeds again, because none has answered in time.
     pub(crate) fn join_timed_out<O: Output<P>>(&mut self, now: Time, out: &mut O) {
         let Some(mut pending) = self.membership.join.pending.take() else { return };
-        self.deadlines.disarm(Timer::Join);
+        self.cx.deadlines.disarm(Timer::Join);
         // The first seeds may be silent, so each attempt starts at another.
         let next = match pending.seeds.len() {
             few @ ..=SEEDS_PER_ATTEMPT => few / 4,
@@ -141,7 +142,7 @@ impl<P: Profile> Engine<P> {
     /// Ends the join that is under way and returns its seeds.
     pub(crate) fn stop_join(&mut self) -> Option<Vec<P::Address>> {
         let pending = self.membership.join.pending.take()?;
-        self.deadlines.disarm(Timer::Join);
+        self.cx.deadlines.disarm(Timer::Join);
         Some(pending.seeds)
     }
 

@@ -14,7 +14,7 @@ use crate::time::Time;
 pub(crate) struct Leave<A> {
     confirmed_by: Vec<A>,
     needed: usize,
-    complete: bool,
+    pub(super) complete: bool,
 }
 
 /// Members that must confirm a leave.
@@ -46,11 +46,12 @@ impl<P: Profile> Engine<P> {
         }
         // Members accept events of this node after its leave, but not without end.
         self.send_buffered_events(now, out);
-        let me = self.table.me;
+        let me = self.cx.table.me;
         let cause = Cause { by: Some(me), reason: Reason::OwnWord };
-        self.record(me, MemberState::Left, self.incarnation(), cause, out);
-        self.detection.probes.close_all(&mut self.deadlines);
-        let mut needed = CONFIRMATIONS.min(self.table.others());
+        let incarnation = self.incarnation();
+        self.records(out).record(me, MemberState::Left, incarnation, cause);
+        self.detection.probes.close_all(&mut self.cx.deadlines);
+        let mut needed = CONFIRMATIONS.min(self.cx.table.others());
         let mut asked = Vec::new();
         if self.join_attempts().is_some() {
             // A seed may have added this node already, even if its answer has not arrived.
@@ -58,12 +59,12 @@ impl<P: Profile> Engine<P> {
             needed = needed.max(1);
         }
         if needed > 0 {
-            self.arm(Timer::Leave, now, TIMEOUT, out);
+            self.cx.arm(Timer::Leave, now, TIMEOUT, out);
         }
         self.membership.leave = Some(Leave::new(needed));
-        self.announce(now, out);
+        self.gossiper(out).announce(now);
         for seed in asked {
-            self.send_rumor(self.rumor(me, 0), Dest::Address(seed), out);
+            self.gossiper(out).send_record(me, Dest::Address(seed));
         }
     }
 
@@ -82,21 +83,21 @@ impl<P: Profile> Engine<P> {
         rumor: &Rumor,
         out: &mut O,
     ) {
-        let me = self.table.me;
+        let me = self.cx.table.me;
         if rumor.state == MemberState::Left {
             self.confirm_leave(now, source, out);
         } else if rumor.incarnation <= self.incarnation()
-            && self.budget.take_correction()
-            && self.take_transmission(me)
+            && self.cx.budget.take_correction()
+            && self.gossiper(out).take_transmission(me)
         {
-            self.send_rumor_back(self.rumor(me, 0), source, out);
+            self.gossiper(out).send_own_record_back(source);
         }
     }
 
     /// Counts a member that has received the leave.
     fn confirm_leave<O: Output<P>>(&mut self, now: Time, source: &Source<P::Address>, out: &mut O) {
         let Some(leave) = &mut self.membership.leave else { return };
-        if leave.complete || source.member == Some(self.table.me) {
+        if leave.complete || source.member == Some(self.cx.table.me) {
             return;
         }
         leave.confirm(source.address);
@@ -106,14 +107,9 @@ impl<P: Profile> Engine<P> {
     }
 
     pub(crate) fn leave_timed_out<O: Output<P>>(&mut self, now: Time, out: &mut O) {
-        if self.is_leaving() {
+        if self.membership.is_leaving() {
             self.complete_leave(now, out);
         }
-    }
-
-    /// Returns true from the leave until it is complete.
-    pub(crate) fn is_leaving(&self) -> bool {
-        self.membership.leave.as_ref().is_some_and(|leave| !leave.complete)
     }
 
     /// Ends the wait for confirmations. The retransmit limit of the leave begins here, so that the
@@ -122,8 +118,8 @@ impl<P: Profile> Engine<P> {
         if let Some(leave) = &mut self.membership.leave {
             leave.complete = true;
         }
-        self.deadlines.disarm(Timer::Leave);
-        self.enqueue(now, self.table.me, Some(0), true, out);
+        self.cx.deadlines.disarm(Timer::Leave);
+        self.gossiper(out).enqueue_own(now);
     }
 }
 

@@ -4,9 +4,9 @@
 use super::force_leave;
 use super::incarnation::has_restarted;
 use crate::engine::Engine;
-use crate::engine::message::{Accusers, Dest, MemberIdx, Removal, Rumor, Source, Update};
+use crate::engine::message::{Accusers, Dest, Removal, Rumor, Source, Update};
 use crate::engine::output::{Cause, Change, Output, Profile, Reason};
-use crate::member::{Incarnation, MemberState};
+use crate::member::MemberState;
 use crate::time::Time;
 
 /// Average number of members that send a leave back to its subject after they received it from
@@ -58,11 +58,11 @@ impl<P: Profile> Engine<P> {
     ) -> MergeOutcome {
         if update.rumor.removed() != Removal::No {
             // The index of an unknown member is valid for this message only.
-            update.rumor.accusers.retain(|by| self.table.get(by).is_some());
+            update.rumor.accusers.retain(|by| self.cx.table.get(by).is_some());
         }
         let Rumor { member, state, age, .. } = update.rumor;
         let notify = state != MemberState::Alive && self.decide_notification(origin, &update.rumor);
-        let outcome = if member == self.table.me {
+        let outcome = if member == self.cx.table.me {
             self.apply_own(now, origin, update, out)
         } else {
             match state {
@@ -74,15 +74,15 @@ impl<P: Profile> Engine<P> {
             }
         };
         if outcome != MergeOutcome::Changed {
-            self.stats.updates_ignored += 1;
+            self.cx.stats.updates_ignored += 1;
             return outcome;
         }
-        self.stats.updates_learned += 1;
+        self.cx.stats.updates_learned += 1;
         if let Some(age) = age {
-            self.count_age(age.saturating_add(1));
+            self.gossiper(out).count_age(age.saturating_add(1));
         }
         if notify {
-            self.send_correction(member, Dest::Member(member), out);
+            self.gossiper(out).send_correction(member, Dest::Member(member));
         }
         outcome
     }
@@ -100,9 +100,9 @@ impl<P: Profile> Engine<P> {
         let rumor = update.rumor;
         let mut shows_refutation = false;
         if rumor.state != MemberState::Alive
-            && rumor.member != self.table.me
+            && rumor.member != self.cx.table.me
             && rumor.incarnation < self.membership.incarnation_limit.accused
-            && let Some(record) = self.table.get(rumor.member)
+            && let Some(record) = self.cx.table.get(rumor.member)
         {
             let may_revive = record.is_live() || rumor.state == MemberState::Suspect;
             shows_refutation = rumor.incarnation > record.incarnation && may_revive;
@@ -123,10 +123,10 @@ impl<P: Profile> Engine<P> {
         out: &mut O,
     ) -> MergeOutcome {
         let Rumor { member, incarnation, .. } = update.rumor;
-        let held = self.table.get(member).copied();
+        let held = self.cx.table.get(member).copied();
         let newer = held.is_none_or(|record| incarnation > record.incarnation);
         if newer && !self.membership.incarnation_limit.is_mutual(incarnation) {
-            self.stats.incarnations_refused += 1;
+            self.cx.stats.incarnations_refused += 1;
             return MergeOutcome::Ignored;
         }
         let Some(record) = held else {
@@ -140,7 +140,7 @@ impl<P: Profile> Engine<P> {
             return MergeOutcome::Outdated;
         }
         match update.profile.take() {
-            Some(profile) if profile != *self.table.profile(member) => {
+            Some(profile) if profile != *self.cx.table.profile(member) => {
                 self.settle_conflict(now, origin, &update.rumor, profile, out)
             }
             _ => MergeOutcome::Ignored,
@@ -156,7 +156,7 @@ impl<P: Profile> Engine<P> {
     ) -> MergeOutcome {
         let Some(profile) = &mut update.profile else { return MergeOutcome::Ignored };
         let rumor = &update.rumor;
-        self.table.insert(rumor.member, profile, rumor.incarnation);
+        self.cx.table.insert(rumor.member, profile, rumor.incarnation);
         update.profile = None;
         let change = Change {
             member: rumor.member,
@@ -166,7 +166,7 @@ impl<P: Profile> Engine<P> {
             incarnation: rumor.incarnation,
             cause: origin.cause(rumor),
         };
-        out.changed(&mut self.table.profiles, change, None);
+        out.changed(&mut self.cx.table.profiles, change, None);
         self.stop_reconnecting(now, rumor.member, out);
         self.pass_on(now, origin, rumor, false, out);
         MergeOutcome::Changed
@@ -183,7 +183,7 @@ impl<P: Profile> Engine<P> {
     ) {
         let Update { rumor, profile } = update;
         let member = rumor.member;
-        let Some(record) = self.table.get(member).copied() else { return };
+        let Some(record) = self.cx.table.get(member).copied() else { return };
         let old = record.state();
         let removal = self.membership.forced_leaves.of(member);
         let forced_out = removal != Removal::No;
@@ -191,23 +191,23 @@ impl<P: Profile> Engine<P> {
         let restarted = has_restarted(record.incarnation, rumor.incarnation);
         // An operator orders a forced leave, so it is no mistake of failure detection.
         if accused && !forced_out && !restarted {
-            self.stats.refuted += 1;
+            self.cx.stats.refuted += 1;
         }
-        self.detection.suspicions.end(member, &mut self.deadlines);
-        self.detection.suspicions.end_vouch(member, &mut self.deadlines);
-        self.membership.tombstones.remove(member, &mut self.deadlines);
+        self.detection.suspicions.end(member, &mut self.cx.deadlines);
+        self.detection.suspicions.end_confirmed_alive(member, &mut self.cx.deadlines);
+        self.membership.tombstones.remove(member, &mut self.cx.deadlines);
         self.membership.forced_leaves.end(member);
         let mut former_address = None;
         let mut replaced = None;
         if let Some(profile) = profile.take()
-            && profile != *self.table.profile(member)
+            && profile != *self.cx.table.profile(member)
         {
-            let address = self.table.address(member);
+            let address = self.cx.table.address(member);
             self.membership.reconnect.drop_address(address);
             former_address = Some(address);
-            replaced = Some(self.table.set_profile(member, profile, record.incarnation));
+            replaced = Some(self.cx.table.set_profile(member, profile, record.incarnation));
         }
-        self.table.set(member, MemberState::Alive, rumor.incarnation);
+        self.cx.table.set(member, MemberState::Alive, rumor.incarnation);
         let mut cause = origin.cause(rumor);
         if restarted {
             cause.reason = Reason::Restarted;
@@ -222,7 +222,7 @@ impl<P: Profile> Engine<P> {
             incarnation: rumor.incarnation,
             cause,
         };
-        out.changed(&mut self.table.profiles, change, replaced);
+        out.changed(&mut self.cx.table.profiles, change, replaced);
         if let Some(address) = former_address
             && old.is_live()
         {
@@ -242,7 +242,7 @@ impl<P: Profile> Engine<P> {
         out: &mut O,
     ) -> MergeOutcome {
         let member = update.rumor.member;
-        if self.table.get(member).is_none() {
+        if self.cx.table.get(member).is_none() {
             // A suspect was Alive at this incarnation, unless the incarnation is too high to be
             // refuted.
             if update.rumor.incarnation >= self.membership.incarnation_limit.accused
@@ -252,18 +252,19 @@ impl<P: Profile> Engine<P> {
             }
         }
         let rumor = update.rumor;
-        let Some(record) = self.table.get(member).copied() else { return MergeOutcome::Ignored };
+        let Some(record) = self.cx.table.get(member).copied() else { return MergeOutcome::Ignored };
         if rumor.incarnation < record.incarnation {
             return MergeOutcome::Outdated;
         }
-        let vouched = self.detection.suspicions.is_vouched(member, rumor.incarnation);
-        if !record.is_live() || vouched {
+        let confirmed_alive =
+            self.detection.suspicions.is_confirmed_alive(member, rumor.incarnation);
+        if !record.is_live() || confirmed_alive {
             return MergeOutcome::Ignored;
         }
         let (accusers, presumed) = self.accusers_from(origin, &rumor);
         if record.state() == MemberState::Alive {
             let cause = origin.cause(&rumor);
-            self.start_suspicion(now, member, (accusers, presumed), true, cause, out);
+            self.suspector(out).start_suspicion(now, member, (accusers, presumed), true, cause);
             if !accusers.is_empty() {
                 self.pass_on(now, origin, &rumor, false, out);
             }
@@ -271,9 +272,9 @@ impl<P: Profile> Engine<P> {
         }
         let before = self.detection.suspicions.accusers_of(member).len();
         if let Some((sender, _)) = presumed.iter().next() {
-            self.confirm_by_sender(now, member, sender, out);
+            self.suspector(out).confirm_by_sender(now, member, sender);
         } else {
-            self.confirm(now, member, &accusers, out);
+            self.suspector(out).confirm(now, member, &accusers);
         }
         match self.detection.suspicions.accusers_of(member).len() > before {
             true => MergeOutcome::Changed,
@@ -290,7 +291,7 @@ impl<P: Profile> Engine<P> {
     ) -> (Accusers, Accusers) {
         let mut accusers = Accusers::default();
         for (accuser, health) in rumor.accusers.iter() {
-            if accuser != rumor.member && self.table.get(accuser).is_some() {
+            if accuser != rumor.member && self.cx.table.get(accuser).is_some() {
                 accusers.insert(accuser, health);
             }
         }
@@ -298,7 +299,7 @@ impl<P: Profile> Engine<P> {
         // In an exchange of views, the sender only passes on its records and is no accuser. Without
         // re-probes, the sender counts as an accuser, because the suspicion must be gossiped to its
         // subject.
-        let sender_counts = origin.reason == Reason::Rumor || !self.config.mechanisms.quiet;
+        let sender_counts = origin.reason == Reason::Rumor || !self.cx.config.mechanisms.quiet;
         if rumor.accusers.is_empty()
             && sender_counts
             && let Some(sender) = origin.source.member
@@ -321,7 +322,7 @@ impl<P: Profile> Engine<P> {
         out: &mut O,
     ) -> MergeOutcome {
         let member = rumor.member;
-        let Some(record) = self.table.get(member).copied() else { return MergeOutcome::Ignored };
+        let Some(record) = self.cx.table.get(member).copied() else { return MergeOutcome::Ignored };
         if rumor.incarnation < record.incarnation {
             return MergeOutcome::Outdated;
         }
@@ -337,7 +338,7 @@ impl<P: Profile> Engine<P> {
         match rumor.removed() {
             Removal::No => {
                 let cause = origin.cause(rumor);
-                self.end(now, member, rumor.state, incarnation, cause, out);
+                self.suspector(out).mark_gone(now, member, rumor.state, incarnation, cause);
             }
             removal => {
                 let by = rumor.accusers.iter().next().map(|(accuser, _)| accuser);
@@ -346,9 +347,9 @@ impl<P: Profile> Engine<P> {
         }
         if origin.spread {
             let age = rumor.age.map(|age| age.saturating_add(1));
-            self.enqueue(now, member, age, false, out);
+            self.gossiper(out).enqueue(now, member, age, false);
         } else {
-            self.dequeue(member);
+            self.gossiper(out).dequeue(member);
         }
         MergeOutcome::Changed
     }
@@ -360,8 +361,8 @@ impl<P: Profile> Engine<P> {
     /// unknown incarnation, and a death or forced leave without a suspicion before it. If a leave
     /// comes from others, a few random members notify the subject.
     fn decide_notification(&mut self, origin: &UpdateOrigin<P::Address>, rumor: &Rumor) -> bool {
-        let Some(record) = self.table.get(rumor.member) else { return false };
-        if rumor.member == self.table.me || !record.is_live() {
+        let Some(record) = self.cx.table.get(rumor.member) else { return false };
+        if rumor.member == self.cx.table.me || !record.is_live() {
             return false;
         }
         let forced_out = rumor.removed() != Removal::No;
@@ -376,23 +377,7 @@ impl<P: Profile> Engine<P> {
         // leaving must not confirm another leave.
         left && from_others
             && self.membership.leave.is_none()
-            && self.rng.below(self.table.n()) < LEAVE_NOTIFIERS
-    }
-
-    /// Changes state and incarnation of a known member and reports the change.
-    pub(crate) fn record<O: Output<P>>(
-        &mut self,
-        member: MemberIdx,
-        state: MemberState,
-        incarnation: Incarnation,
-        cause: Cause,
-        out: &mut O,
-    ) {
-        let old = self.table.state(member);
-        let hidden = self.is_pruned(member);
-        self.table.set(member, state, incarnation);
-        let change = Change { member, old, hidden, new: Some(state), incarnation, cause };
-        out.changed(&mut self.table.profiles, change, None);
+            && self.cx.rng.below(self.cx.table.n()) < LEAVE_NOTIFIERS
     }
 
     /// Gossips an update, unless its origin sends it to all members anyway.
@@ -406,7 +391,7 @@ impl<P: Profile> Engine<P> {
     ) {
         if origin.spread {
             let age = rumor.age.map(|age| age.saturating_add(1));
-            self.enqueue(now, rumor.member, age, urgent, out);
+            self.gossiper(out).enqueue(now, rumor.member, age, urgent);
         } else {
             self.arm_gossip(now, out);
         }

@@ -10,6 +10,7 @@ pub(crate) mod merge;
 pub(crate) mod name_conflict;
 pub(crate) mod probe_order;
 pub(crate) mod reconnect;
+pub(crate) mod records;
 pub(crate) mod refutation;
 pub(crate) mod sample;
 pub(crate) mod table;
@@ -22,6 +23,9 @@ use leave::Leave;
 use name_conflict::NameConflicts;
 use reconnect::Reconnect;
 use tombstones::Tombstones;
+
+use super::context::Context;
+use super::output::Profile;
 
 /// The state of membership at one node, apart from the member table.
 #[derive(Debug, Clone)]
@@ -48,4 +52,16 @@ impl<A: Copy + PartialEq> Membership<A> {
             incarnation_limit: IncarnationLimit::new(boot_epoch),
         }
     }
+
+    /// Returns true from this node's leave until the leave is complete.
+    pub(crate) fn is_leaving(&self) -> bool {
+        self.leave.as_ref().is_some_and(|leave| !leave.complete)
+    }
+}
+
+/// The handler that writes records and reports each change. Its callers decide what to write.
+pub(crate) struct Records<'a, P: Profile, O> {
+    pub(crate) cx: &'a mut Context<P>,
+    pub(crate) membership: &'a mut Membership<P::Address>,
+    pub(crate) out: &'a mut O,
 }

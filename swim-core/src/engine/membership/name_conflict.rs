@@ -87,12 +87,12 @@ impl<P: Profile> Engine<P> {
         out: &mut O,
     ) {
         let member = rumor.member;
-        let to = self.table.address(member);
+        let to = self.cx.table.address(member);
         if from == to {
             return;
         }
         let left = self.membership.name_conflicts.moved_away(member, to);
-        let returned = left.is_some_and(|left| now.since(left) <= self.config.dead_retention);
+        let returned = left.is_some_and(|left| now.since(left) <= self.cx.config.dead_retention);
         self.membership.name_conflicts.record_move(now, member, from, to);
         if returned && !restarted {
             out.claimed(from);
@@ -113,12 +113,12 @@ impl<P: Profile> Engine<P> {
         out: &mut O,
     ) -> MergeOutcome {
         let member = rumor.member;
-        let wins = profile.outranks(self.table.profile(member));
+        let wins = profile.outranks(self.cx.table.profile(member));
         if !wins && self.membership.name_conflicts.is_reported(member, rumor.incarnation) {
             return MergeOutcome::Ignored;
         }
         let by = origin.source.member;
-        let held = self.table.address(member);
+        let held = self.cx.table.address(member);
         let received = profile.address(member);
         let is_same_node = held == received;
         if !wins && is_same_node {
@@ -132,7 +132,7 @@ impl<P: Profile> Engine<P> {
         }
         self.membership.name_conflicts.record_move(now, member, held, received);
         self.pass_on(now, origin, rumor, false, out);
-        let replaced = self.table.set_profile(member, profile, rumor.incarnation);
+        let replaced = self.cx.table.set_profile(member, profile, rumor.incarnation);
         if is_same_node {
             self.report_profile(member, Some(replaced), origin.cause(rumor), out);
         } else {
@@ -149,7 +149,7 @@ impl<P: Profile> Engine<P> {
         by: Option<MemberIdx>,
         out: &mut O,
     ) {
-        self.stats.conflicts += 1;
+        self.cx.stats.conflicts += 1;
         self.membership.name_conflicts.reported = Some((member, incarnation));
         self.report_profile(member, replaced, Cause { by, reason: Reason::Conflict }, out);
     }
@@ -162,11 +162,11 @@ impl<P: Profile> Engine<P> {
         cause: Cause,
         out: &mut O,
     ) {
-        let state = self.table.state(member);
-        let held = self.table.get(member).map_or(0, |record| record.incarnation);
+        let state = self.cx.table.state(member);
+        let held = self.cx.table.get(member).map_or(0, |record| record.incarnation);
         let hidden = self.is_pruned(member);
         let change = Change { member, old: state, hidden, new: state, incarnation: held, cause };
-        out.changed(&mut self.table.profiles, change, replaced);
+        out.changed(&mut self.cx.table.profiles, change, replaced);
     }
 
     /// Handles an Alive update about this node at or above its own incarnation. It comes from an
@@ -178,16 +178,16 @@ impl<P: Profile> Engine<P> {
         update: &mut Update<P>,
         out: &mut O,
     ) -> MergeOutcome {
-        let me = self.table.me;
+        let me = self.cx.table.me;
         let own = self.incarnation();
         let incarnation = update.rumor.incarnation;
-        let other = update.profile.take().filter(|profile| *profile != *self.table.profile(me));
+        let other = update.profile.take().filter(|profile| *profile != *self.cx.table.profile(me));
         let ceiling = self.membership.incarnation_limit.alive;
         if incarnation >= ceiling || (incarnation == own && other.is_none()) {
             return MergeOutcome::Ignored;
         }
         let is_elsewhere =
-            other.as_ref().is_some_and(|other| other.address(me) != self.table.address(me));
+            other.as_ref().is_some_and(|other| other.address(me) != self.cx.table.address(me));
         if let Some(other) = other {
             // Compared by address, because an answer to an unvalidated address has no metadata.
             let address = other.address(me);
@@ -203,7 +203,7 @@ impl<P: Profile> Engine<P> {
                 self.report_conflict(me, incarnation, None, origin.source.member, out);
             }
             // One of the two nodes must stop refuting, and both must agree on which.
-            if answered && other.outranks(self.table.profile(me)) {
+            if answered && other.outranks(self.cx.table.profile(me)) {
                 return MergeOutcome::Ignored;
             }
             out.claimed(address);

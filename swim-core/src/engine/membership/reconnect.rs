@@ -4,6 +4,7 @@
 //! This merges a cluster again after a network partition. A member that answers receives this
 //! node's record of it, and refutes it.
 
+use super::Records;
 use crate::engine::Engine;
 use crate::engine::message::{Dest, MemberIdx};
 use crate::engine::output::{Output, Profile};
@@ -82,6 +83,32 @@ impl<A: Copy + PartialEq> Reconnect<A> {
     }
 }
 
+impl<P: Profile, O: Output<P>> Records<'_, P, O> {
+    /// Starts attempts at the address of a member that died. `by_stream` is true if only streams
+    /// reached it.
+    pub(crate) fn start_reconnecting(&mut self, now: Time, member: MemberIdx, by_stream: bool) {
+        self.membership.reconnect.add(self.cx.table.address(member), by_stream);
+        self.arm_reconnect(now);
+    }
+
+    fn arm_reconnect(&mut self, now: Time) {
+        if !self.cx.config.mechanisms.healing {
+            return;
+        }
+        let Some(due) = self.membership.reconnect.next_due() else { return };
+        let armed = self.cx.deadlines.deadline(Timer::Healing).is_some();
+        if armed && self.membership.reconnect.next_round <= due {
+            return;
+        }
+        let rounds = due - self.membership.reconnect.round;
+        self.membership.reconnect.next_round = due;
+        let jitter = 0.75 + self.cx.rng.unit() / 2.0;
+        let rounds = u32::try_from(rounds).unwrap_or(u32::MAX);
+        let delay = (self.cx.config.healing_interval * rounds).mul_f64(jitter);
+        self.cx.arm(Timer::Healing, now, delay, self.out);
+    }
+}
+
 impl<P: Profile> Engine<P> {
     /// Stops attempts at the address of a new or returned member.
     pub(crate) fn stop_reconnecting<O: Output<P>>(
@@ -91,21 +118,9 @@ impl<P: Profile> Engine<P> {
         out: &mut O,
     ) {
         if !self.membership.reconnect.lost.is_empty() {
-            self.membership.reconnect.drop_address(self.table.address(member));
+            self.membership.reconnect.drop_address(self.cx.table.address(member));
         }
         self.arm_gossip(now, out);
-    }
-
-    /// Starts attempts at the address of a member that died.
-    pub(crate) fn start_reconnecting<O: Output<P>>(
-        &mut self,
-        now: Time,
-        member: MemberIdx,
-        out: &mut O,
-    ) {
-        let by_stream = self.only_streams_reach(member);
-        self.membership.reconnect.add(self.table.address(member), by_stream);
-        self.arm_reconnect(now, out);
     }
 
     /// Starts attempts at the addresses of seeds that have no live member.
@@ -120,30 +135,13 @@ impl<P: Profile> Engine<P> {
         for seed in silent.into_iter().take(MAX_LOST_SEEDS) {
             self.membership.reconnect.add(seed, false);
         }
-        self.arm_reconnect(now, out);
+        self.records(out).arm_reconnect(now);
     }
 
     /// Returns true if a live member has this address. O(n).
     fn has_live_member_at(&self, address: P::Address) -> bool {
-        let mut live = self.table.known().filter(|(_, record)| record.is_live());
-        live.any(|(member, _)| self.table.address(member) == address)
-    }
-
-    fn arm_reconnect<O: Output<P>>(&mut self, now: Time, out: &mut O) {
-        if !self.config.mechanisms.healing {
-            return;
-        }
-        let Some(due) = self.membership.reconnect.next_due() else { return };
-        let armed = self.deadlines.deadline(Timer::Healing).is_some();
-        if armed && self.membership.reconnect.next_round <= due {
-            return;
-        }
-        let rounds = due - self.membership.reconnect.round;
-        self.membership.reconnect.next_round = due;
-        let jitter = 0.75 + self.rng.unit() / 2.0;
-        let rounds = u32::try_from(rounds).unwrap_or(u32::MAX);
-        let delay = (self.config.healing_interval * rounds).mul_f64(jitter);
-        self.arm(Timer::Healing, now, delay, out);
+        let mut live = self.cx.table.known().filter(|(_, record)| record.is_live());
+        live.any(|(member, _)| self.cx.table.address(member) == address)
     }
 
     /// Tries one address: sends this node's record and its view hash.
@@ -160,15 +158,16 @@ impl<P: Profile> Engine<P> {
                 self.try_address(address, by_stream, out);
             }
         }
-        self.arm_reconnect(now, out);
+        self.records(out).arm_reconnect(now);
     }
 
     fn try_address<O: Output<P>>(&mut self, address: P::Address, by_stream: bool, out: &mut O) {
-        self.stats.healing_attempts += 1;
-        self.send_rumor(self.rumor(self.table.me, 0), Dest::Address(address), out);
-        self.send_view_hash(Dest::Address(address), out);
-        if by_stream || self.only_streams_pass() {
-            self.reconnect_by_stream(address, out);
+        self.cx.stats.healing_attempts += 1;
+        let me = self.cx.table.me;
+        self.gossiper(out).send_record(me, Dest::Address(address));
+        self.cx.send_view_hash(Dest::Address(address), out);
+        if by_stream || self.detection.stream_fallback.only_streams_pass(&self.cx.config) {
+            self.prober(out).reconnect_by_stream(address);
         }
     }
 }

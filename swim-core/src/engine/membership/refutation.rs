@@ -5,7 +5,7 @@
 use super::force_leave;
 use super::merge::{MergeOutcome, UpdateOrigin};
 use crate::engine::Engine;
-use crate::engine::message::{Dest, MemberIdx, Removal, Rumor, Update};
+use crate::engine::message::{MemberIdx, Rumor, Update};
 use crate::engine::output::{Cause, Output, Profile, Reason};
 use crate::member::{Incarnation, MemberState};
 use crate::time::Time;
@@ -65,9 +65,9 @@ impl<P: Profile> Engine<P> {
             return MergeOutcome::Ignored;
         };
         let refuted = outbid.saturating_add(limit.refutation_step(own, outbid));
-        self.stats.own_refutations += 1;
+        self.cx.stats.own_refutations += 1;
         // A leave that others report says nothing about this node's health.
-        if self.config.mechanisms.local_health && rumor.state != MemberState::Left {
+        if self.cx.config.mechanisms.local_health && rumor.state != MemberState::Left {
             self.detection.local_health.worsen(1);
         }
         let forced_leave = force_leave::reason(rumor.removed());
@@ -87,33 +87,8 @@ impl<P: Profile> Engine<P> {
         cause: Cause,
         out: &mut O,
     ) {
-        let me = self.table.me;
-        self.record(me, MemberState::Alive, incarnation, cause, out);
-        self.answer_and_announce(now, &origin.source, out);
-    }
-
-    /// Sends a member this node's record of it, so that the member can refute it. An unvalidated
-    /// address gets a short update, without the member that ordered a forced leave.
-    pub(crate) fn send_correction<O: Output<P>>(
-        &mut self,
-        member: MemberIdx,
-        to: Dest<P::Address>,
-        out: &mut O,
-    ) {
-        if !self.take_correction() {
-            return;
-        }
-        let mut rumor = self.rumor(member, 0);
-        if matches!(to, Dest::Address(_)) && rumor.removed() != Removal::No {
-            rumor = rumor.without_removal();
-        }
-        self.send_rumor(rumor, to, out);
-    }
-
-    /// Takes a correction from the period's budget and counts it. Returns false when none is left.
-    pub(crate) fn take_correction(&mut self) -> bool {
-        let available = self.budget.take_correction();
-        self.stats.corrections += u64::from(available);
-        available
+        let me = self.cx.table.me;
+        self.records(out).record(me, MemberState::Alive, incarnation, cause);
+        self.gossiper(out).answer_and_announce(now, &origin.source);
     }
 }

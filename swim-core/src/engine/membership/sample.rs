@@ -3,9 +3,12 @@
 use std::ops::Deref;
 
 use crate::config::MAX_FANOUT;
-use crate::engine::Engine;
 use crate::engine::message::MemberIdx;
-use crate::engine::output::Profile;
+use crate::rng::SwimRng;
+
+/// Number of members that are checked in order when random picks did not complete a sample. This
+/// covers all of a small cluster, and a small part of a large one.
+const SCAN: usize = 64;
 
 /// Distinct members, at most [`MAX_FANOUT`]. They are stored in place, so that a sample does not
 /// allocate.
@@ -27,6 +30,41 @@ impl Sample {
             self.len += 1;
         }
     }
+
+    /// Adds random members of `live` that `fit`, until the sample has `k`.
+    pub(crate) fn fill(
+        &mut self,
+        k: usize,
+        live: &[MemberIdx],
+        rng: &mut SwimRng,
+        fits: impl Fn(MemberIdx) -> bool,
+    ) {
+        let n = live.len();
+        if n == 0 {
+            return;
+        }
+        let start = rng.below(n);
+        let steps = if n > k { 8 * k } else { 0 };
+        for _ in 0..steps {
+            if self.len() == k {
+                return;
+            }
+            let candidate = live[rng.below(n)];
+            if !self.contains(&candidate) && fits(candidate) {
+                self.push(candidate);
+            }
+        }
+        // Neighbours in the probe order are random.
+        for step in 0..n.min(SCAN) {
+            if self.len() >= k {
+                return;
+            }
+            let candidate = live[(start + step) % n];
+            if !self.contains(&candidate) && fits(candidate) {
+                self.push(candidate);
+            }
+        }
+    }
 }
 
 impl Deref for Sample {
@@ -35,52 +73,5 @@ impl Deref for Sample {
     #[inline]
     fn deref(&self) -> &[MemberIdx] {
         &self.members[..self.len]
-    }
-}
-
-/// Number of members that are checked in order when random picks did not complete a sample. This
-/// covers all of a small cluster, and a small part of a large one.
-const SCAN: usize = 64;
-
-impl<P: Profile> Engine<P> {
-    /// Picks at most `k` random live members that `fit`. O(k), unless most members do not fit.
-    pub(crate) fn sample(&mut self, k: usize, fits: impl Fn(&Self, MemberIdx) -> bool) -> Sample {
-        let mut chosen = Sample::new();
-        self.add_to_sample(k, &mut chosen, fits);
-        chosen
-    }
-
-    /// Adds random live members that `fit` to a sample, until it has `k`.
-    pub(crate) fn add_to_sample(
-        &mut self,
-        k: usize,
-        chosen: &mut Sample,
-        fits: impl Fn(&Self, MemberIdx) -> bool,
-    ) {
-        let n = self.table.ring.len();
-        if n == 0 {
-            return;
-        }
-        let start = self.rng.below(n);
-        let steps = if n > k { 8 * k } else { 0 };
-        for _ in 0..steps {
-            if chosen.len() == k {
-                return;
-            }
-            let candidate = self.table.ring.members()[self.rng.below(n)];
-            if !chosen.contains(&candidate) && fits(self, candidate) {
-                chosen.push(candidate);
-            }
-        }
-        // Neighbours in the probe order are random.
-        for step in 0..n.min(SCAN) {
-            if chosen.len() >= k {
-                return;
-            }
-            let candidate = self.table.ring.members()[(start + step) % n];
-            if !chosen.contains(&candidate) && fits(self, candidate) {
-                chosen.push(candidate);
-            }
-        }
     }
 }

@@ -104,6 +104,10 @@ impl<P: Profile> Table<P> {
         self.get(member).and_then(|record| record.state)
     }
 
+    pub(crate) fn own_incarnation(&self) -> Incarnation {
+        self.get(self.me).map_or(0, |record| record.incarnation)
+    }
+
     pub(crate) fn is_live(&self, member: MemberIdx) -> bool {
         self.get(member).is_some_and(Record::is_live)
     }
@@ -133,6 +137,18 @@ impl<P: Profile> Table<P> {
     /// Returns true if a member is known and has this address.
     pub(crate) fn lives_at(&self, member: MemberIdx, address: P::Address) -> bool {
         self.get(member).is_some() && self.address(member) == address
+    }
+
+    /// Returns true if a member reports that its own network paths are bad.
+    pub(crate) fn is_degraded(&self, member: MemberIdx) -> bool {
+        self.get(member).is_some() && self.profile(member).is_degraded()
+    }
+
+    /// Records whether a member answers by stream or by datagram.
+    pub(crate) fn record_path(&mut self, member: MemberIdx, by_stream: bool) {
+        if let Some(record) = self.get_mut(member) {
+            record.probed = if by_stream { Probed::ByStream } else { Probed::Yes };
+        }
     }
 
     pub(crate) fn rtt(&mut self, member: MemberIdx) -> &mut Rtt {

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use super::Records;
 use crate::engine::Engine;
 use crate::engine::message::MemberIdx;
 use crate::engine::output::{Cause, Change, Output, Profile, Reason};
@@ -25,46 +26,42 @@ impl Tombstones {
     }
 }
 
-impl<P: Profile> Engine<P> {
-    /// Marks a member as Dead or Left and keeps its tombstone. The caller decides whether to gossip
-    /// it.
-    pub(crate) fn end<O: Output<P>>(
+impl<P: Profile, O: Output<P>> Records<'_, P, O> {
+    /// Marks a member as Dead or Left and keeps its tombstone.
+    pub(crate) fn keep_tombstone(
         &mut self,
         now: Time,
         member: MemberIdx,
         state: MemberState,
         incarnation: Incarnation,
         cause: Cause,
-        out: &mut O,
     ) {
-        if self.table.is_live(member) && state == MemberState::Dead {
-            self.stats.deaths += 1;
+        if self.cx.table.is_live(member) && state == MemberState::Dead {
+            self.cx.stats.deaths += 1;
         }
-        self.detection.suspicions.end(member, &mut self.deadlines);
-        self.detection.suspicions.end_vouch(member, &mut self.deadlines);
-        self.record(member, state, incarnation, cause, out);
+        self.record(member, state, incarnation, cause);
         self.membership.forced_leaves.end(member);
-        self.membership.tombstones.remove(member, &mut self.deadlines);
-        let timer = self.arm(Timer::Cleanup(member), now, self.config.dead_retention, out);
+        self.membership.tombstones.remove(member, &mut self.cx.deadlines);
+        let timer =
+            self.cx.arm(Timer::Cleanup(member), now, self.cx.config.dead_retention, self.out);
         self.membership.tombstones.timers.insert(member, timer);
-        if state == MemberState::Dead {
-            self.start_reconnecting(now, member, out);
-        } else {
-            self.close_probes_of(member);
-            self.membership.reconnect.drop_address(self.table.address(member));
+        if state != MemberState::Dead {
+            self.membership.reconnect.drop_address(self.cx.table.address(member));
         }
     }
+}
 
+impl<P: Profile> Engine<P> {
     /// Reaps a member that died or left. Does nothing for this node and for live members.
     pub(crate) fn reap<O: Output<P>>(&mut self, member: MemberIdx, out: &mut O) {
-        let Some(record) = self.table.get(member).copied() else { return };
-        if member == self.table.me || record.is_live() {
+        let Some(record) = self.cx.table.get(member).copied() else { return };
+        if member == self.cx.table.me || record.is_live() {
             return;
         }
-        self.membership.tombstones.remove(member, &mut self.deadlines);
-        self.dequeue(member);
+        self.membership.tombstones.remove(member, &mut self.cx.deadlines);
+        self.gossiper(out).dequeue(member);
         self.detection.suspicions.forget_accuser(member);
-        self.close_probes_of(member);
+        self.detection.close_probes_of(member, &mut self.cx.deadlines);
         let hidden = self.is_pruned(member);
         self.membership.forced_leaves.forget(member);
         self.membership.name_conflicts.forget(member);
@@ -76,8 +73,8 @@ impl<P: Profile> Engine<P> {
             incarnation: record.incarnation,
             cause: Cause { by: None, reason: if hidden { Reason::Pruned } else { Reason::Reaped } },
         };
-        out.changed(&mut self.table.profiles, change, None);
-        self.table.remove(member);
+        out.changed(&mut self.cx.table.profiles, change, None);
+        self.cx.table.remove(member);
         if let Some(coordinates) = &mut self.coordinates {
             coordinates.forget(member);
         }
@@ -85,7 +82,7 @@ impl<P: Profile> Engine<P> {
 
     /// Number of members that [`reap_oldest`](Self::reap_oldest) can reap. O(forced leaves).
     pub fn reapable_count(&self) -> usize {
-        let own = usize::from(self.membership.tombstones.timers.contains_key(&self.table.me));
+        let own = usize::from(self.membership.tombstones.timers.contains_key(&self.cx.table.me));
         let kept = own + self.pruned_count();
         self.membership.tombstones.timers.len().saturating_sub(kept)
     }
@@ -95,7 +92,7 @@ impl<P: Profile> Engine<P> {
     pub fn reap_oldest<O: Output<P>>(&mut self, most: usize, out: &mut O) {
         let mut oldest = Vec::new();
         for (&member, &timer) in &self.membership.tombstones.timers {
-            if member != self.table.me && !self.is_pruned(member) {
+            if member != self.cx.table.me && !self.is_pruned(member) {
                 oldest.push((timer.at, member));
             }
         }
@@ -107,12 +104,5 @@ impl<P: Profile> Engine<P> {
         for (_, member) in oldest {
             self.reap(member, out);
         }
-    }
-
-    /// Closes the probe of a member that is gone, and the pings that this node sent to it for
-    /// others.
-    fn close_probes_of(&mut self, member: MemberIdx) {
-        self.detection.probes.close_of(member, &mut self.deadlines);
-        self.detection.relays.close_to(member, &mut self.deadlines);
     }
 }

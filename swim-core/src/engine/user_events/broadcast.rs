@@ -61,13 +61,13 @@ impl<P: Profile> Engine<P> {
             return Err(EventError::Left);
         }
         let len = body.wire_len();
-        if len > self.config.event_limit {
-            return Err(EventError::TooLarge { len, limit: self.config.event_limit });
+        if len > self.cx.config.event_limit {
+            return Err(EventError::TooLarge { len, limit: self.cx.config.event_limit });
         }
         self.check_room(now, len)?;
         self.make_join_buffer_room(now, len)?;
-        let stamp = Stamp { ltime: self.next_event_time(), id: self.rng.word() ^ self.run };
-        self.stats.notices_sent += 1;
+        let stamp = Stamp { ltime: self.next_event_time(), id: self.cx.rng.word() ^ self.run };
+        self.cx.stats.notices_sent += 1;
         if self.user_events.join_buffer.is_some() {
             self.buffer_event(stamp, body, until, out);
             return Ok(stamp);
@@ -75,7 +75,7 @@ impl<P: Profile> Engine<P> {
         self.pace(now, len);
         let after = self.user_events.order.predecessors_of(stamp);
         let notice = Notice { stamp, after, said: Said::Whole(body) };
-        self.accept_event(now, self.table.me, notice, out);
+        self.accept_event(now, self.cx.table.me, notice, out);
         Ok(stamp)
     }
 
@@ -94,9 +94,9 @@ impl<P: Profile> Engine<P> {
         out: &mut O,
     ) {
         self.start(now, out);
-        self.stats.messages_received += 1;
-        if source.member != Some(self.table.me) {
-            self.detection.receive_clock.record_message(now, self.config.probe_interval);
+        self.cx.stats.messages_received += 1;
+        if source.member != Some(self.cx.table.me) {
+            self.detection.receive_clock.record_message(now, self.cx.config.probe_interval);
         }
         match message {
             NoticeMessage::Tell(notices) => self.handle_events(now, &source, notices, out),
@@ -118,11 +118,11 @@ impl<P: Profile> Engine<P> {
         notices: &[Notice<P::Body>],
         out: &mut O,
     ) {
-        let state = source.member.and_then(|member| self.table.state(member));
+        let state = source.member.and_then(|member| self.cx.table.state(member));
         let (Some(from), Some(MemberState::Alive | MemberState::Suspect | MemberState::Left)) =
             (source.member, state)
         else {
-            self.stats.notices_refused += notices.len() as u64;
+            self.cx.stats.notices_refused += notices.len() as u64;
             return;
         };
         // Predecessors come first, so that events of one message need not wait for each other.
@@ -146,18 +146,18 @@ impl<P: Profile> Engine<P> {
             self.user_events.missing.remove(stamp);
         }
         if self.user_events.archive.get(stamp).is_some() {
-            self.stats.notices_known += 1;
+            self.cx.stats.notices_known += 1;
             self.handle_duplicate(stamp);
         } else if self.user_events.archive.is_past(stamp, self.user_events.clock) {
-            self.stats.notices_old += 1;
+            self.cx.stats.notices_old += 1;
         } else if stamp.ltime >= self.membership.incarnation_limit.notice()
             || !UserEvents::is_plausible(notice)
         {
-            self.stats.notices_refused += 1;
+            self.cx.stats.notices_refused += 1;
         } else if let Said::Announced(_) = notice.said {
             self.fetch_now(now, stamp, from, out);
         } else {
-            self.stats.notices_heard += 1;
+            self.cx.stats.notices_heard += 1;
             self.accept_event(now, from, notice.clone(), out);
         }
     }
@@ -181,7 +181,7 @@ impl<P: Profile> Engine<P> {
         out: &mut O,
     ) {
         let ltime = notice.stamp.ltime;
-        let own = from == self.table.me;
+        let own = from == self.cx.table.me;
         if own {
             self.user_events.clock = ltime;
         } else {
@@ -202,7 +202,7 @@ impl<P: Profile> Engine<P> {
     ) {
         let stamp = notice.stamp;
         let room = self.room_for(notice.body_len());
-        let delivered = self.user_events.make_room(room, &mut self.stats);
+        let delivered = self.user_events.make_room(room, &mut self.cx.stats);
         self.publish_events(&delivered, out);
         self.user_events.archive.insert(now, notice);
         self.queue_event(now, stamp, own, out);
@@ -214,8 +214,8 @@ impl<P: Profile> Engine<P> {
         message: NoticeMessage<'_, P::Body>,
         out: &mut O,
     ) {
-        self.stats.messages_sent += 1;
-        out.send_notices(&self.table.profiles, to, message);
+        self.cx.stats.messages_sent += 1;
+        out.send_notices(&self.cx.table.profiles, to, message);
     }
 
     /// Returns the Lamport clock of events. It is not below any event received, up to the limit for

@@ -203,14 +203,14 @@ impl<P: Profile> Engine<P> {
             self.publish_events(&delivered, out);
             return;
         }
-        let until = now + HOLD_BACK * self.config.probe_timeout;
+        let until = now + HOLD_BACK * self.cx.config.probe_timeout;
         self.user_events.hold_back(notice.stamp, &missing, until);
         for before in missing {
             if self.user_events.archive.get(before).is_none() {
                 self.fetch_later(now, before, from, out);
             }
         }
-        let released = self.user_events.release_surplus(&mut self.stats);
+        let released = self.user_events.release_surplus(&mut self.cx.stats);
         self.publish_events(&released, out);
         self.arm_held_back(now, out);
     }
@@ -218,23 +218,23 @@ impl<P: Profile> Engine<P> {
     /// Hands delivered events to this node's user.
     pub(super) fn publish_events<O: Output<P>>(&self, delivered: &[Notice<P::Body>], out: &mut O) {
         for notice in delivered {
-            out.notice(&self.table.profiles, notice);
+            out.notice(&self.cx.table.profiles, notice);
         }
     }
 
     fn arm_held_back<O: Output<P>>(&mut self, now: Time, out: &mut O) {
         let Some(&(until, _)) = self.user_events.order.held_back.front() else { return };
-        if self.deadlines.deadline(Timer::HeldBack).is_none() {
-            self.arm(Timer::HeldBack, now, until.since(now), out);
+        if self.cx.deadlines.deadline(Timer::HeldBack).is_none() {
+            self.cx.arm(Timer::HeldBack, now, until.since(now), out);
         }
     }
 
     /// Handles the timeout of the oldest event held back.
     pub(crate) fn held_timed_out<O: Output<P>>(&mut self, now: Time, out: &mut O) {
-        if !self.deadlines.disarm(Timer::HeldBack) {
+        if !self.cx.deadlines.disarm(Timer::HeldBack) {
             return;
         }
-        let released = self.user_events.release_expired(now, &mut self.stats);
+        let released = self.user_events.release_expired(now, &mut self.cx.stats);
         self.publish_events(&released, out);
         self.arm_held_back(now, out);
     }

@@ -123,7 +123,7 @@ impl<P: Profile> Engine<P> {
         from: MemberIdx,
         out: &mut O,
     ) {
-        self.fetch_at(now, now + self.config.gossip_interval / LATE, stamp, from, out);
+        self.fetch_at(now, now + self.cx.config.gossip_interval / LATE, stamp, from, out);
     }
 
     /// Fetches an event at once, because it does not arrive by gossip.
@@ -164,7 +164,7 @@ impl<P: Profile> Engine<P> {
         from: MemberIdx,
         out: &mut O,
     ) {
-        let had_left = self.table.state(from) == Some(MemberState::Left);
+        let had_left = self.cx.table.state(from) == Some(MemberState::Left);
         let missing = &mut self.user_events.missing;
         if let Some(event) = missing.by_stamp.get_mut(&stamp) {
             event.from = from;
@@ -172,7 +172,7 @@ impl<P: Profile> Engine<P> {
             return;
         }
         if missing.by_stamp.len() >= MAX_MISSING {
-            self.stats.notices_missed += 1;
+            self.cx.stats.notices_missed += 1;
             return;
         }
         let event = MissingEvent { from, had_left, next_request: due, requests: 0 };
@@ -182,18 +182,19 @@ impl<P: Profile> Engine<P> {
 
     /// Arms the timer for `due`, unless it fires before.
     fn arm_fetch<O: Output<P>>(&mut self, now: Time, due: Time, out: &mut O) {
-        if self.deadlines.deadline(Timer::Fetch).is_none_or(|at| at > due) {
-            self.arm(Timer::Fetch, now, due.since(now), out);
+        if self.cx.deadlines.deadline(Timer::Fetch).is_none_or(|at| at > due) {
+            self.cx.arm(Timer::Fetch, now, due.since(now), out);
         }
     }
 
     /// Requests the events that are due, with one message to each member.
     pub(crate) fn fetch_timed_out<O: Output<P>>(&mut self, now: Time, out: &mut O) {
-        if !self.deadlines.disarm(Timer::Fetch) {
+        if !self.cx.deadlines.disarm(Timer::Fetch) {
             return;
         }
-        let (due, given_up) = self.user_events.missing.take_due(now, self.config.gossip_interval);
-        self.stats.notices_missed += given_up;
+        let (due, given_up) =
+            self.user_events.missing.take_due(now, self.cx.config.gossip_interval);
+        self.cx.stats.notices_missed += given_up;
         let mut requests: Vec<(MemberIdx, Stamp)> = Vec::new();
         for stamp in due {
             if let Some(member) = self.member_to_ask(stamp) {
@@ -217,10 +218,10 @@ impl<P: Profile> Engine<P> {
     /// request goes to a random member, in case the first member does not answer.
     fn member_to_ask(&mut self, stamp: Stamp) -> Option<MemberIdx> {
         let event = self.user_events.missing.by_stamp.get(&stamp)?;
-        if event.requests % 2 == 1 && (event.had_left || self.table.is_live(event.from)) {
+        if event.requests % 2 == 1 && (event.had_left || self.cx.table.is_live(event.from)) {
             return Some(event.from);
         }
-        self.sample(1, |_, _| true).first().copied()
+        self.cx.sample(1, |_| true).first().copied()
     }
 
     pub(super) fn handle_fetch<O: Output<P>>(

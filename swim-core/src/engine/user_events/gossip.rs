@@ -17,8 +17,6 @@ use crate::rng::SwimRng;
 use crate::time::Time;
 use crate::wire_size;
 
-/// Divisor of a datagram's size: updates leave a quarter of it to events that wait.
-const SHARE: usize = 4;
 /// Maximum number of datagrams to one member in a round.
 const MAX_DATAGRAMS: usize = 8;
 /// About the number of events in a datagram. While more wait, the next round starts before the
@@ -216,11 +214,6 @@ impl<B: Body> UserEvents<B> {
         self.queue.len() > 0
     }
 
-    /// Returns the part of `bytes` that updates leave to events.
-    pub(crate) fn share_of(&self, bytes: usize) -> usize {
-        if self.has_waiting() { bytes / SHARE } else { 0 }
-    }
-
     /// Clears the list of events in the last message.
     pub(crate) fn clear_batch(&mut self) {
         self.queue.batch.clear();
@@ -241,14 +234,15 @@ impl<P: Profile> Engine<P> {
         own: bool,
         out: &mut O,
     ) {
-        if self.table.others() == 0 {
+        if self.cx.table.others() == 0 {
             return;
         }
         self.user_events.enqueue(stamp, own);
         if own {
             // Each round reaches `fanout` different members. In a small cluster, one round reaches
             // all members.
-            let rounds = (self.retransmit_weight() / SENT).div_ceil(self.config.fanout as u32);
+            let rounds =
+                (self.cx.retransmit_weight() / SENT).div_ceil(self.cx.config.fanout as u32);
             self.user_events.queue.early_rounds = rounds;
         }
         self.arm_spread(now, out);
@@ -256,22 +250,22 @@ impl<P: Profile> Engine<P> {
 
     /// Handles an event that this node has already received; see `count_repetition`.
     pub(super) fn handle_duplicate(&mut self, stamp: Stamp) {
-        if self.config.mechanisms.feedback {
-            let limit = self.retransmit_weight();
+        if self.cx.config.mechanisms.feedback {
+            let limit = self.cx.retransmit_weight();
             self.user_events.count_duplicate(stamp, self.detection.receive_clock.messages(), limit);
         }
     }
 
     /// Sends the next events that fit into `room` bytes. Returns false if there were none.
     fn send_batch<O: Output<P>>(&mut self, to: Dest<P::Address>, room: usize, out: &mut O) -> bool {
-        let limit = self.retransmit_weight();
+        let limit = self.cx.retransmit_weight();
         let max_len = self.max_gossiped_len();
         let batch = self.user_events.next_batch(room, max_len, limit);
         if batch.is_empty() {
             return false;
         }
-        self.stats.messages_sent += 1;
-        out.send_notices(&self.table.profiles, to, NoticeMessage::Tell(batch));
+        self.cx.stats.messages_sent += 1;
+        out.send_notices(&self.cx.table.profiles, to, NoticeMessage::Tell(batch));
         true
     }
 
@@ -303,9 +297,9 @@ impl<P: Profile> Engine<P> {
     /// Returns the next `fanout` members of the walk.
     pub(crate) fn next_event_targets(&mut self) -> Sample {
         let mut targets = Sample::new();
-        let ring = self.table.ring.members();
-        for _ in 0..self.config.fanout.min(ring.len()) {
-            let position = self.user_events.queue.walk.next(ring.len(), &mut self.rng);
+        let ring = self.cx.table.ring.members();
+        for _ in 0..self.cx.config.fanout.min(ring.len()) {
+            let position = self.user_events.queue.walk.next(ring.len(), &mut self.cx.rng);
             targets.push(ring[position]);
         }
         targets
@@ -342,17 +336,17 @@ impl<P: Profile> Engine<P> {
     /// Arms the next gossip round, and the next round of events if it is urgent.
     fn arm_spread<O: Output<P>>(&mut self, now: Time, out: &mut O) {
         self.arm_gossip(now, out);
-        let idle = !self.user_events.queue.is_urgent() || self.table.others() == 0;
-        let armed = self.deadlines.deadline(Timer::Spread).is_some();
-        if idle || armed || !self.config.mechanisms.gossip_rounds {
+        let idle = !self.user_events.queue.is_urgent() || self.cx.table.others() == 0;
+        let armed = self.cx.deadlines.deadline(Timer::Spread).is_some();
+        if idle || armed || !self.cx.config.mechanisms.gossip_rounds {
             return;
         }
-        let delay = self.config.gossip_interval / GATHER;
-        self.arm(Timer::Spread, now, delay, out);
+        let delay = self.cx.config.gossip_interval / GATHER;
+        self.cx.arm(Timer::Spread, now, delay, out);
     }
 
     pub(crate) fn spread_timed_out<O: Output<P>>(&mut self, now: Time, out: &mut O) {
-        if !self.deadlines.disarm(Timer::Spread) {
+        if !self.cx.deadlines.disarm(Timer::Spread) {
             return;
         }
         if self.join_attempts().is_none() {

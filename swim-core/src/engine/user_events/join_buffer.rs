@@ -131,7 +131,7 @@ impl<P: Profile> Engine<P> {
 
     /// Ends the wait for a clock that does not arrive. Call it at the start of each period.
     pub(crate) fn check_join_buffer<O: Output<P>>(&mut self, now: Time, out: &mut O) {
-        let has_others = self.table.others() > 0;
+        let has_others = self.cx.table.others() > 0;
         if !has_others && self.join_attempts().is_none() {
             // In a single-node cluster, no other member needs the events.
             self.user_events.join_buffer = None;
@@ -151,18 +151,18 @@ impl<P: Profile> Engine<P> {
     pub(crate) fn handle_join_answer<O: Output<P>>(&mut self, now: Time, out: &mut O) {
         if self.user_events.history != History::AwaitsClock {
             self.send_buffered_events(now, out);
-        } else if self.config.mechanisms.gossip_rounds {
-            let interval = self.config.gossip_interval;
+        } else if self.cx.config.mechanisms.gossip_rounds {
+            let interval = self.cx.config.gossip_interval;
             let awaits_answers = self.membership.join.awaits_answers();
             let delay = if awaits_answers { interval } else { interval / GATHER };
-            self.arm(Timer::Spread, now, delay, out);
+            self.cx.arm(Timer::Spread, now, delay, out);
         }
     }
 
     /// Sends the events in the join buffer, and ends the buffer. This node's user does not receive
     /// them again. All of them get new Lamport times, above this node's clock.
     pub(crate) fn send_buffered_events<O: Output<P>>(&mut self, now: Time, out: &mut O) {
-        if self.table.others() == 0 {
+        if self.cx.table.others() == 0 {
             return;
         }
         let Some(mut buffer) = self.user_events.join_buffer.take() else { return };

@@ -138,9 +138,9 @@ impl<P: Profile> Engine<P> {
         out: &mut O,
     ) {
         self.start(now, out);
-        let me = self.table.me;
+        let me = self.cx.table.me;
         let Some(origin) = self.live_member(to) else {
-            self.stats.answers_refused += 1;
+            self.cx.stats.answers_refused += 1;
             return;
         };
         let answer = Answer { query, from: Some(me), to, relay: false, response };
@@ -149,7 +149,7 @@ impl<P: Profile> Engine<P> {
             return;
         }
         self.transmit_notices(Dest::Member(origin), NoticeMessage::Answer(answer), out);
-        let targets = self.sample(relays.min(MAX_RELAYS), |_, member| member != origin);
+        let targets = self.cx.sample(relays.min(MAX_RELAYS), |member| member != origin);
         for &target in targets.iter() {
             let relayed = Answer { relay: true, ..answer };
             self.transmit_notices(Dest::Member(target), NoticeMessage::Answer(relayed), out);
@@ -164,7 +164,7 @@ impl<P: Profile> Engine<P> {
         answer: Answer<'_>,
         out: &mut O,
     ) {
-        if answer.to == Some(self.table.me) {
+        if answer.to == Some(self.cx.table.me) {
             self.accept_answer(now, &answer, out);
             return;
         }
@@ -175,25 +175,27 @@ impl<P: Profile> Engine<P> {
                 let answer = Answer { relay: false, ..answer };
                 self.transmit_notices(Dest::Member(origin), NoticeMessage::Answer(answer), out);
             }
-            _ => self.stats.answers_refused += 1,
+            _ => self.cx.stats.answers_refused += 1,
         }
     }
 
     fn live_member(&self, member: Option<MemberIdx>) -> Option<MemberIdx> {
-        member.filter(|&member| self.table.is_live(member))
+        member.filter(|&member| self.cx.table.is_live(member))
     }
 
     /// Hands an answer to this node's user if it is the member's first one to an open query.
     fn accept_answer<O: Output<P>>(&mut self, now: Time, answer: &Answer<'_>, out: &mut O) {
-        let known = answer.from.filter(|&from| self.table.get(from).is_some());
+        let known = answer.from.filter(|&from| self.cx.table.get(from).is_some());
         let Some(from) = known else {
-            self.stats.answers_refused += 1;
+            self.cx.stats.answers_refused += 1;
             return;
         };
         match self.queries.record(now, answer.query, from, answer.response) {
-            Some(true) => out.answered(&self.table.profiles, answer.query, from, answer.response),
+            Some(true) => {
+                out.answered(&self.cx.table.profiles, answer.query, from, answer.response);
+            }
             Some(false) => {}
-            None => self.stats.answers_refused += 1,
+            None => self.cx.stats.answers_refused += 1,
         }
     }
 }

@@ -64,7 +64,7 @@ impl<B: Body> UserEvents<B> {
 impl<P: Profile> Engine<P> {
     /// Returns the time until which events must have arrived to be compared.
     fn settled_time(&self, now: Time) -> Time {
-        Time(now.0.saturating_sub(micros(ON_THE_WAY * self.config.gossip_interval)))
+        Time(now.0.saturating_sub(micros(ON_THE_WAY * self.cx.config.gossip_interval)))
     }
 
     /// Sends this node's clock, with a hash over its recent events if there are any.
@@ -109,7 +109,9 @@ impl<P: Profile> Engine<P> {
         member: MemberIdx,
         out: &mut O,
     ) {
-        if !self.config.mechanisms.checks || self.config.fanout < 3 || self.user_events.checks == 0
+        if !self.cx.config.mechanisms.checks
+            || self.cx.config.fanout < 3
+            || self.user_events.checks == 0
         {
             return;
         }
@@ -126,7 +128,7 @@ impl<P: Profile> Engine<P> {
     }
 
     fn is_from_live_member(&self, source: &Source<P::Address>) -> bool {
-        source.member.is_some_and(|member| self.table.is_live(member))
+        source.member.is_some_and(|member| self.cx.table.is_live(member))
     }
 
     /// Compares a hash over another member's recent events. If it differs, sends this node's event
@@ -198,7 +200,7 @@ impl<P: Profile> Engine<P> {
         let oldest = archive.between(above, upto).rev().nth(2 * WINDOW);
         let above = oldest.map_or(above, |stamp| stamp.ltime);
         let stamps: Vec<Stamp> = archive.between(above, upto).collect();
-        self.stats.notice_syncs_differing += 1;
+        self.cx.stats.notice_syncs_differing += 1;
         let held = NoticeMessage::Held { above, upto, stamps: &stamps };
         self.transmit_notices(to, held, out);
     }

@@ -38,7 +38,7 @@ impl<P: Profile> Engine<P> {
     /// Returns the time for which other members may still need an event of `len` bytes.
     fn time_to_keep(&self, len: usize) -> Duration {
         let intervals = if self.is_long(len) { FETCHED } else { ON_THE_WAY };
-        intervals * self.config.gossip_interval
+        intervals * self.cx.config.gossip_interval
     }
 
     /// Returns the bytes that an event of `len` bytes needs in the archive.
@@ -49,12 +49,12 @@ impl<P: Profile> Engine<P> {
     /// Returns [`EventError::Busy`] if an event of `len` bytes would displace one that other
     /// members may still need.
     pub(super) fn check_room(&self, now: Time, len: usize) -> Result<(), EventError> {
-        let others = self.table.others() as u32;
+        let others = self.cx.table.others() as u32;
         if others == 0 {
             return Ok(());
         }
         let events = &self.user_events;
-        let burst = (BURST / (others + 1)).max(MIN_BURST) * self.config.gossip_interval;
+        let burst = (BURST / (others + 1)).max(MIN_BURST) * self.cx.config.gossip_interval;
         let ahead = events.paced_until.since(now);
         // A node that is within its rate may send an event of any length.
         let is_ahead =
@@ -64,7 +64,7 @@ impl<P: Profile> Engine<P> {
             event.queued.is_some() || now.since(arrived) < self.time_to_keep(len)
         };
         if is_ahead || events.archive.next_to_drop(self.room_for(len)).any(is_needed) {
-            let recent = events.archive.count_since(now, FETCHED * self.config.gossip_interval);
+            let recent = events.archive.count_since(now, FETCHED * self.cx.config.gossip_interval);
             return Err(EventError::Busy { waiting: recent.max(events.queue.len()) });
         }
         Ok(())
@@ -73,7 +73,7 @@ impl<P: Profile> Engine<P> {
     /// Counts a new event of this node. At their rate, long events fill an archive just when the
     /// first of them is no longer needed.
     pub(super) fn pace(&mut self, now: Time, len: usize) {
-        if self.is_long(len) && self.table.others() > 0 {
+        if self.is_long(len) && self.cx.table.others() > 0 {
             let time = self.time_at_rate(len);
             let paced_until = &mut self.user_events.paced_until;
             *paced_until = (*paced_until).max(now) + time;

@@ -1,0 +1,118 @@
+//! The state that all mechanisms share. State of a single mechanism does not belong here.
+
+use std::time::Duration;
+
+use super::budget::Budget;
+use super::dissemination::broadcast_queue::SENT;
+use super::membership::sample::Sample;
+use super::membership::table::Table;
+use super::message::{Dest, DigestRef, MemberIdx, Message, Outgoing};
+use super::output::{Output, Profile};
+use super::timers::{Deadlines, Timer, TimerKey};
+use crate::config::{Config, Timers};
+use crate::formulas;
+use crate::rng::SwimRng;
+use crate::stats::Stats;
+use crate::time::Time;
+
+/// Minimum delay of a timer.
+pub(crate) const LEAST_DELAY: Duration = Duration::from_millis(1);
+/// Minimum number of other live members, the suspect included, at which silence means isolation.
+const MIN_OTHERS: usize = 3;
+
+#[derive(Debug, Clone)]
+pub(crate) struct Context<P> {
+    pub(crate) config: Config,
+    pub(crate) rng: SwimRng,
+    pub(crate) table: Table<P>,
+    pub(crate) deadlines: Deadlines,
+    pub(crate) budget: Budget,
+    pub(crate) stats: Stats,
+}
+
+impl<P: Profile> Context<P> {
+    pub(crate) fn new(config: Config, rng: SwimRng, table: Table<P>) -> Self {
+        let deadlines = Deadlines::new();
+        Self { config, rng, table, deadlines, budget: Budget::new(), stats: Stats::default() }
+    }
+
+    /// Arms a timer and reports it.
+    pub(crate) fn arm<O: Output<P>>(
+        &mut self,
+        timer: Timer,
+        now: Time,
+        delay: Duration,
+        out: &mut O,
+    ) -> TimerKey {
+        let at = now + delay.max(LEAST_DELAY);
+        out.timer_set(&self.table.profiles, timer, at);
+        self.deadlines.arm(timer, at)
+    }
+
+    /// Sends a message by datagram.
+    #[inline(always)]
+    pub(crate) fn transmit<O: Output<P>>(
+        &mut self,
+        to: Dest<P::Address>,
+        message: Outgoing<'_>,
+        out: &mut O,
+    ) {
+        self.stats.messages_sent += 1;
+        out.send(&self.table.profiles, to, message);
+    }
+
+    pub(crate) fn send_by_stream<O: Output<P>>(
+        &mut self,
+        to: Dest<P::Address>,
+        message: Outgoing<'_>,
+        out: &mut O,
+    ) {
+        self.stats.messages_sent += 1;
+        out.send_by_stream(&self.table.profiles, to, message);
+    }
+
+    pub(crate) fn send_view_hash<O: Output<P>>(&mut self, to: Dest<P::Address>, out: &mut O) {
+        let hash = self.table.view.whole();
+        self.transmit(to, Message::Digest(DigestRef::View(hash)), out);
+    }
+
+    /// Takes a correction from the period's budget and counts it. Returns false when none is left.
+    pub(crate) fn take_correction(&mut self) -> bool {
+        let available = self.budget.take_correction();
+        self.stats.corrections += u64::from(available);
+        available
+    }
+
+    /// Picks at most `k` random live members that `fit`. O(k), unless most members do not fit.
+    pub(crate) fn sample(&mut self, k: usize, fits: impl Fn(MemberIdx) -> bool) -> Sample {
+        let mut chosen = Sample::new();
+        chosen.fill(k, self.table.ring.members(), &mut self.rng, fits);
+        chosen
+    }
+
+    /// Total weight of transmissions after which an update leaves the queue. One transmission
+    /// weighs [`SENT`].
+    pub(crate) fn retransmit_weight(&self) -> u32 {
+        SENT * formulas::retransmit_limit(self.config.retransmit_mult, self.table.n())
+    }
+
+    /// Length of a suspicion without confirmations.
+    pub(crate) fn suspicion_max(&self) -> Duration {
+        let config = &self.config;
+        formulas::suspicion_max(config.probe_timeout, config.suspicion_multiplier, self.table.n())
+    }
+
+    /// Returns true if this node takes silence as a sign that it is isolated.
+    pub(crate) fn detects_isolation(&self) -> bool {
+        self.config.timers == Timers::Owned && self.guards_against_isolation()
+    }
+
+    pub(crate) fn guards_against_isolation(&self) -> bool {
+        self.config.mechanisms.deaf_guard && self.table.others() >= MIN_OTHERS
+    }
+
+    /// Returns true if this node tries streams where datagrams get no answer.
+    pub(crate) fn tries_streams(&self) -> bool {
+        self.config.mechanisms.by_stream && self.config.mechanisms.stream_ping
+    }
+}

@@ -1,0 +1,114 @@
+//! Updates that are sent at once instead of through the queue, each by a path that works.
+
+use super::Gossiper;
+use crate::config::Timers;
+use crate::engine::message::{Dest, MemberIdx, Message, Outgoing, Removal, Rumor, Source};
+use crate::engine::output::{Output, Profile};
+use crate::member::MemberState;
+use crate::time::Time;
+
+impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
+    /// Sends this node's record of a member.
+    pub(crate) fn send_record(&mut self, member: MemberIdx, to: Dest<P::Address>) {
+        self.send_rumor(self.rumor(member, 0), to);
+    }
+
+    /// Sends one update.
+    pub(crate) fn send_rumor(&mut self, rumor: Rumor, to: Dest<P::Address>) {
+        self.send_by_working_path(to, Message::Gossip(&[rumor]));
+    }
+
+    /// Sends a member this node's record of it, so that the member can refute it. An unvalidated
+    /// address gets a short update, without the member that ordered a forced leave.
+    pub(crate) fn send_correction(&mut self, member: MemberIdx, to: Dest<P::Address>) {
+        if !self.cx.take_correction() {
+            return;
+        }
+        let mut rumor = self.rumor(member, 0);
+        if matches!(to, Dest::Address(_)) && rumor.removed() != Removal::No {
+            rumor = rumor.without_removal();
+        }
+        self.send_rumor(rumor, to);
+    }
+
+    /// The record to send to a member that is not Alive here, so that the member can refute it
+    /// (Lifeguard, section 4.3).
+    pub(crate) fn accusation_of(&self, member: MemberIdx) -> Option<Rumor> {
+        let rumor = self.rumor(member, 0);
+        let accused = rumor.state != MemberState::Alive;
+        (accused && self.cx.config.mechanisms.buddy).then_some(rumor)
+    }
+
+    /// Sends this node's own update to at most `fanout` random members at once, and queues it for
+    /// the others. A single-node cluster sends it to itself.
+    pub(crate) fn announce(&mut self, now: Time) {
+        let me = self.cx.table.me;
+        let rumor = self.rumor(me, 0);
+        if self.cx.table.others() == 0 {
+            self.send_rumor(rumor, Dest::Member(me));
+        }
+        let targets = self.cx.sample(self.cx.config.fanout, |_| true);
+        for &target in targets.iter() {
+            self.send_rumor(rumor, Dest::Member(target));
+        }
+        self.enqueue_sent(now, me, Some(0), true, targets.len() as u32);
+    }
+
+    /// Sends this node's own update back to the source of a message at once, and queues it for all
+    /// members.
+    pub(crate) fn answer_and_announce(&mut self, now: Time, to: &Source<P::Address>) {
+        let me = self.cx.table.me;
+        // Answers are limited, because a member could accuse this node without end. With named
+        // timers, the caller runs the periods, and answers are not limited.
+        if self.cx.config.timers == Timers::Named || self.cx.budget.take_correction() {
+            self.send_own_record_back(to);
+        }
+        self.enqueue_sent(now, me, Some(0), true, 1);
+    }
+
+    /// Sends a message by stream if only streams reach the member, else by datagram. No stream is
+    /// opened to a dead member, because it would block for seconds, and many may die at once.
+    pub(crate) fn send_by_working_path(&mut self, to: Dest<P::Address>, message: Outgoing<'_>) {
+        if let Dest::Member(member) = to
+            && self.stream_fallback.only_streams_reach(self.cx, member)
+            && self.cx.table.is_live(member)
+        {
+            self.cx.send_by_stream(to, message, self.out);
+        } else {
+            self.cx.transmit(to, message, self.out);
+        }
+    }
+
+    /// Sends this node's record to the source of a message, by stream if only streams reach it.
+    pub(crate) fn send_own_record_back(&mut self, source: &Source<P::Address>) {
+        let rumor = self.rumor(self.cx.table.me, 0);
+        let back = Dest::Address(source.address);
+        if let Some(member) = source.member
+            && self.stream_fallback.only_streams_reach(self.cx, member)
+            && self.cx.table.lives_at(member, source.address)
+        {
+            self.cx.send_by_stream(back, Message::Gossip(&[rumor]), self.out);
+        } else {
+            self.send_rumor(rumor, back);
+        }
+    }
+
+    /// Sends its own record to a member that answered neither by datagram nor by stream. One of
+    /// the paths may be blocked, and a packet may be lost on the other.
+    pub(crate) fn send_record_by_both_paths(&mut self, member: MemberIdx) {
+        let rumor = self.rumor(member, 0);
+        self.cx.transmit(Dest::Member(member), Message::Gossip(&[rumor]), self.out);
+        if self.cx.tries_streams() {
+            self.cx.send_by_stream(Dest::Member(member), Message::Gossip(&[rumor]), self.out);
+        }
+    }
+
+    /// Returns true if an update may be the leave message of a member that only streams reach. The
+    /// source address of a stream does not identify the member.
+    pub(crate) fn is_leave_by_stream(&self, source: &Source<P::Address>, leave: &Rumor) -> bool {
+        source.member.is_none()
+            && leave.removed() == Removal::No
+            && self.cx.table.state(leave.member) == Some(MemberState::Left)
+            && self.stream_fallback.only_streams_reach(self.cx, leave.member)
+    }
+}

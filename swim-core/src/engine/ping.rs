@@ -1,0 +1,73 @@
+//! Pings and acks with the gossip that shares their datagrams: first updates, then user events.
+
+use super::Engine;
+use super::message::{Accusers, Dest, MemberIdx, Source};
+use super::output::{Output, Profile};
+use crate::member::MemberState;
+use crate::time::Time;
+use crate::wire_size;
+
+impl<P: Profile> Engine<P> {
+    /// Probes a live member. Returns true if the ping carried updates.
+    pub(crate) fn probe<O: Output<P>>(
+        &mut self,
+        now: Time,
+        member: MemberIdx,
+        out: &mut O,
+    ) -> bool {
+        let Some(ping) = self.prober(out).start_probe(now, member) else { return false };
+        let carried_updates = self.gossip_with_ping(member, out);
+        self.prober(out).finish_ping(ping);
+        carried_updates
+    }
+
+    /// Adds waiting gossip to a ping. If the member is not Alive here, the first update is its own
+    /// record, so that it can refute it (Lifeguard, section 4.3). Returns true if it sent updates.
+    fn gossip_with_ping<O: Output<P>>(&mut self, member: MemberIdx, out: &mut O) -> bool {
+        // A period sends at most `fanout` messages.
+        let beside = self.cx.config.fanout.saturating_sub(1);
+        if beside == 0 {
+            return false;
+        }
+        self.user_events.clear_batch();
+        if !self.has_gossip() && self.cx.table.state(member) == Some(MemberState::Alive) {
+            return false;
+        }
+        let events = usize::from(self.user_events.has_waiting());
+        let evidence = beside > 1 + events;
+        let mut accusation = self.gossiper(out).accusation_of(member);
+        if let Some(rumor) = &mut accusation
+            && !evidence
+        {
+            // The suspect can refute it without the names of its accusers.
+            rumor.accusers = Accusers::default();
+        }
+        let to = Dest::Member(member);
+        let room = self.room_beside(wire_size::PROBE, evidence);
+        let filled = self.gossiper(out).piggyback(accusation, room, to);
+        if beside > 1 || filled.updates == 0 {
+            self.gossip_events(to, filled.bytes_left, out);
+        }
+        filled.updates > 0
+    }
+
+    /// Answers a ping, and adds waiting gossip to the ack.
+    pub(super) fn handle_ping<O: Output<P>>(
+        &mut self,
+        source: &Source<P::Address>,
+        seq: u64,
+        out: &mut O,
+    ) {
+        let coordinate = self.coordinates.as_mut().and_then(|own| own.for_ack(&self.cx, source));
+        let Some(member) = self.prober(out).answer_ping(source, seq, coordinate) else { return };
+        // Another host could use the member's name to divert updates, so they go only to the
+        // member's own address.
+        if self.has_gossip() && source.address == self.cx.table.address(member) {
+            let back = Dest::Address(source.address);
+            let used = wire_size::PROBE + coordinate.map_or(0, |_| wire_size::COORDINATE);
+            let room = self.room_beside(used, true);
+            let filled = self.gossiper(out).piggyback(None, room, back);
+            self.gossip_events(back, filled.bytes_left, out);
+        }
+    }
+}
