@@ -7,7 +7,7 @@
 //! about a member goes through `apply` in `membership/merge.rs`.
 //!
 //! A handler borrows the state that one mechanism needs, for one call: [`Prober`], [`Suspector`],
-//! [`Gossiper`] and [`Records`]. None of them can reach user events or queries.
+//! [`Merger`], [`Gossiper`] and [`Records`]. None of them can reach user events or queries.
 //!
 //! [`Engine`] is generic, so its methods are compiled in the crate that calls them. Small functions
 //! of concrete types are `#[inline]` on hot paths, because the compiler rarely inlines them into
@@ -94,6 +94,35 @@ pub struct Engine<P: Profile> {
     started: bool,
 }
 
+/// The handler that merges received updates, in `membership/`. It calls [`Suspector`], [`Gossiper`]
+/// and [`Records`].
+struct Merger<'a, P: Profile, O> {
+    cx: &'a mut Context<P>,
+    detection: &'a mut Detection<P::Address>,
+    membership: &'a mut Membership<P::Address>,
+    dissemination: &'a mut Dissemination,
+    /// True if gossip rounds have more to send than updates.
+    has_other_gossip: bool,
+    out: &'a mut O,
+}
+
+impl<P: Profile, O> Merger<'_, P, O> {
+    fn suspector(&mut self) -> Suspector<'_, P, O> {
+        let Self { cx, detection, membership, dissemination, out, .. } = self;
+        Suspector { cx, detection, membership, dissemination, out }
+    }
+
+    fn gossiper(&mut self) -> Gossiper<'_, P, O> {
+        let Self { cx, detection, membership, dissemination, out, .. } = self;
+        let Detection { suspicions, stream_fallback, .. } = detection;
+        Gossiper { cx, dissemination, suspicions, stream_fallback, membership, out }
+    }
+
+    fn records(&mut self) -> Records<'_, P, O> {
+        Records { cx: self.cx, membership: self.membership, out: self.out }
+    }
+}
+
 impl<P: Profile> Engine<P> {
     /// Creates a single-node cluster. `me` is the node's own index. All randomness comes from
     /// `seed`.
@@ -139,7 +168,7 @@ impl<P: Profile> Engine<P> {
                 self.prober(out).handle_ping_req(now, &source, seq, target);
             }
             Message::Nack { seq, relay } => self.prober(out).handle_nack(now, &source, seq, relay),
-            Message::Gossip(updates) => self.handle_gossip(now, &source, updates, out),
+            Message::Gossip(updates) => self.merger(out).handle_gossip(now, &source, updates),
             Message::Sync(updates) => self.handle_sync(now, &source, updates, out),
             Message::SyncRequest => self.handle_sync_request(&source, out),
             Message::Digest(digest) => self.handle_digest(&source, digest, out),
@@ -260,6 +289,12 @@ impl<P: Profile> Engine<P> {
             self.cx.arm(Timer::Period, now, delay, out);
         }
         self.arm_sync(now, out);
+    }
+
+    fn merger<'a, O>(&'a mut self, out: &'a mut O) -> Merger<'a, P, O> {
+        let has_other_gossip = self.user_events.has_waiting();
+        let Self { cx, detection, membership, dissemination, .. } = self;
+        Merger { cx, detection, membership, dissemination, has_other_gossip, out }
     }
 
     fn prober<'a, O>(&'a mut self, out: &'a mut O) -> Prober<'a, P, O> {

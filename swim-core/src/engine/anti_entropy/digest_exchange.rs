@@ -9,8 +9,7 @@ use std::time::Duration;
 
 use super::view_hash::{BUCKETS, bucket_of, buckets_for};
 use crate::engine::Engine;
-use crate::engine::membership::merge::{MergeOutcome, UpdateOrigin};
-use crate::engine::membership::refutation::own_last;
+use crate::engine::membership::merge::{MergeOutcome, UpdateOrigin, own_last};
 use crate::engine::message::{Dest, DigestRef, MemberIdx, Message, Rumor, Source, Update};
 use crate::engine::output::{Output, Profile, Reason};
 use crate::engine::timers::Timer;
@@ -205,7 +204,7 @@ impl<P: Profile> Engine<P> {
                 self.probe_reported(now, rumor.member, out);
                 continue;
             }
-            if self.apply(now, &origin, update, out) != MergeOutcome::Outdated {
+            if self.merger(out).apply(now, &origin, update) != MergeOutcome::Outdated {
                 continue;
             }
             answer.push(self.full_rumor(rumor.member));

@@ -2,8 +2,7 @@
 
 use crate::engine::Engine;
 use crate::engine::dissemination::piggyback::rumor_about;
-use crate::engine::membership::merge::{MergeOutcome, UpdateOrigin};
-use crate::engine::membership::refutation::own_last;
+use crate::engine::membership::merge::{MergeOutcome, UpdateOrigin, own_last};
 use crate::engine::message::{Dest, MemberIdx, Message, Rumor, Source, Update};
 use crate::engine::output::{Output, Profile, Reason};
 use crate::member::MemberState;
@@ -41,7 +40,7 @@ impl<P: Profile> Engine<P> {
         // The view may lack this node.
         self.cx.table.reserve(updates.len() + 1);
         for update in own_last(self.cx.table.me, limit, updates) {
-            if self.apply_record(now, &origin, update, out) != MergeOutcome::Outdated {
+            if self.merger(out).apply_record(now, &origin, update) != MergeOutcome::Outdated {
                 up_to_date.push(update.rumor.member);
             }
         }

@@ -6,12 +6,9 @@ use std::time::Duration;
 use super::Gossiper;
 use super::piggyback::{Filled, Room};
 use crate::engine::Engine;
-use crate::engine::membership::merge::{MergeOutcome, UpdateOrigin};
-use crate::engine::membership::refutation::own_last;
-use crate::engine::message::{Dest, Message, Removal, Rumor, Source, Update};
-use crate::engine::output::{Output, Profile, Reason};
+use crate::engine::message::{Dest, Message};
+use crate::engine::output::{Output, Profile};
 use crate::engine::timers::Timer;
-use crate::member::MemberState;
 use crate::time::Time;
 
 /// The first round after a quiet time waits for `1 / GATHER` of the interval, so that changes that
@@ -121,58 +118,5 @@ impl<P: Profile> Engine<P> {
     /// Returns true if updates or user events wait to be gossiped.
     pub(crate) fn has_gossip(&self) -> bool {
         self.dissemination.queue.len() > 0 || self.user_events.has_waiting()
-    }
-
-    /// Merges gossiped updates. A member that leaves receives a confirmation. The sender of an
-    /// outdated update receives this node's record in two cases: the update is about the sender, or
-    /// about a member that has left.
-    pub(crate) fn handle_gossip<O: Output<P>>(
-        &mut self,
-        now: Time,
-        source: &Source<P::Address>,
-        updates: &mut [Update<P>],
-        out: &mut O,
-    ) {
-        let origin = UpdateOrigin { source: *source, reason: Reason::Rumor, spread: true };
-        let back = Dest::Address(source.address);
-        let limit = self.membership.incarnation_limit.alive;
-        for update in own_last(self.cx.table.me, limit, updates) {
-            let rumor = update.rumor;
-            // A caller may pass a profile without the flag, or set the flag for a known profile.
-            let outcome = match rumor.with_profile || update.profile.is_some() {
-                true => self.apply_record(now, &origin, update, out),
-                false => self.apply(now, &origin, update, out),
-            };
-            if outcome == MergeOutcome::Ignored {
-                let message = self.detection.receive_clock.messages();
-                self.gossiper(out).count_repetition(&rumor, message);
-            }
-            // A node that leaves confirms no other leave, because it may stop before it has
-            // gossiped it.
-            if self.membership.leave.is_some() {
-                continue;
-            }
-            let own = source.member == Some(rumor.member);
-            let left = rumor.state == MemberState::Left;
-            if left && (own || self.gossiper(out).is_leave_by_stream(source, &rumor)) {
-                self.gossiper(out).send_record(rumor.member, back);
-            } else if outcome == MergeOutcome::Outdated
-                && (own || self.missed_leave(source, &rumor))
-            {
-                self.gossiper(out).send_correction(rumor.member, back);
-            }
-        }
-    }
-
-    /// Returns true if a live member gossips a member that has left as Alive. The sender ignored
-    /// the leave because it did not know that member yet, and would report it as failed.
-    fn missed_leave(&self, source: &Source<P::Address>, rumor: &Rumor) -> bool {
-        let Some(record) = self.cx.table.get(rumor.member) else { return false };
-        let was_forced = self.membership.forced_leaves.of(rumor.member) != Removal::No;
-        rumor.state == MemberState::Alive
-            && record.state() == MemberState::Left
-            && !was_forced
-            && record.incarnation == rumor.incarnation
-            && source.member.is_some_and(|sender| self.cx.table.is_live(sender))
     }
 }

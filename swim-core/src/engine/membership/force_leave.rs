@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 
 use crate::engine::Engine;
+use crate::engine::Merger;
 use crate::engine::message::{Accusers, Dest, MemberIdx, Removal, Rumor};
 use crate::engine::output::{Cause, Output, Profile, Reason};
 use crate::member::{Incarnation, MemberState};
@@ -98,6 +99,23 @@ pub(crate) fn reason(removal: Removal) -> Option<Reason> {
     }
 }
 
+impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
+    /// Marks a member as removed. Also records the member that ordered the removal, if it is known.
+    /// The caller decides whether to gossip the removal.
+    pub(crate) fn remove(
+        &mut self,
+        now: Time,
+        member: MemberIdx,
+        incarnation: Incarnation,
+        (removal, by): (Removal, Option<MemberIdx>),
+    ) {
+        self.cx.stats.removals += 1;
+        let cause = Cause { by, reason: reason(removal).unwrap_or(Reason::OwnWord) };
+        self.suspector().mark_gone(now, member, MemberState::Left, incarnation, cause);
+        self.membership.forced_leaves.removed.insert(member, (removal, by));
+    }
+}
+
 impl<P: Profile> Engine<P> {
     /// Forces another member to leave. All members mark it as `Left` and do not try to reconnect to
     /// it. With `prune`, they do not show it either.
@@ -121,27 +139,11 @@ impl<P: Profile> Engine<P> {
         if done || member == me || self.membership.leave.is_some() {
             return;
         }
-        self.remove(now, member, record.incarnation, (removal, Some(me)), out);
+        self.merger(out).remove(now, member, record.incarnation, (removal, Some(me)));
         self.gossiper(out).enqueue(now, member, Some(0), false);
         if record.is_live() {
             self.gossiper(out).send_record(member, Dest::Member(member));
         }
-    }
-
-    /// Marks a member as removed. Also records the member that ordered the removal, if it is known.
-    /// The caller decides whether to gossip the removal.
-    pub(crate) fn remove<O: Output<P>>(
-        &mut self,
-        now: Time,
-        member: MemberIdx,
-        incarnation: Incarnation,
-        (removal, by): (Removal, Option<MemberIdx>),
-        out: &mut O,
-    ) {
-        self.cx.stats.removals += 1;
-        let cause = Cause { by, reason: reason(removal).unwrap_or(Reason::OwnWord) };
-        self.suspector(out).mark_gone(now, member, MemberState::Left, incarnation, cause);
-        self.membership.forced_leaves.removed.insert(member, (removal, by));
     }
 
     /// Sends some forced leaves along with a comparison of views. The comparison covers live

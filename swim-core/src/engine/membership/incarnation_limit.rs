@@ -44,8 +44,8 @@ pub(crate) struct IncarnationLimit {
     /// Accusations at this incarnation or above do not raise the incarnation of a dead member,
     /// because its refutation needs room above it.
     pub(crate) accused: Incarnation,
-    /// The last accusation that this node did not outbid.
-    not_outbid: Option<Incarnation>,
+    /// The last accusation that this node did not override.
+    not_overridden: Option<Incarnation>,
     /// True once a refutation of this node has shown its restart.
     has_shown_restart: bool,
 }
@@ -58,7 +58,7 @@ impl IncarnationLimit {
             started: None,
             alive: 0,
             accused: 0,
-            not_outbid: None,
+            not_overridden: None,
             has_shown_restart: false,
         };
         limit.raise(0);
@@ -71,32 +71,37 @@ impl IncarnationLimit {
         self.raise(now.since(started).as_secs());
     }
 
-    /// The incarnation that a refutation must outbid, for a node at `own` that is accused at `at`.
+    /// The incarnation that a refutation must override, for a node at `own` that is accused at
+    /// `at`.
     ///
-    /// Near the limit, other members may reject a refutation that outbids a forged accusation. So
-    /// the first refutation outbids only `own`. Members that accepted the accusation repeat it, and
-    /// the second refutation outbids `at`. `None` if the accusation is above the limit and was
-    /// answered before.
-    pub(crate) fn outbid(&mut self, own: Incarnation, at: Incarnation) -> Option<Incarnation> {
+    /// Near the limit, other members may reject a refutation that overrides a forged accusation. So
+    /// the first refutation overrides only `own`. Members that accepted the accusation repeat it,
+    /// and the second refutation overrides `at`. `None` if the accusation is above the limit and
+    /// was answered before.
+    pub(crate) fn pick_overridden(
+        &mut self,
+        own: Incarnation,
+        at: Incarnation,
+    ) -> Option<Incarnation> {
         if at < self.accused {
             return Some(at);
         }
-        let repeated = self.not_outbid.replace(at) == Some(at) && self.boot > 0;
+        let repeated = self.not_overridden.replace(at) == Some(at) && self.boot > 0;
         if !repeated {
             return Some(own);
         }
         (at < self.alive).then_some(at)
     }
 
-    /// Returns by how much a refutation exceeds `outbid`, for a node at `own`.
+    /// Returns by how much a refutation exceeds `overridden`, for a node at `own`.
     ///
     /// An update above `own` comes from an earlier run of this node, when the clock was ahead.
     /// Other members do not know yet that this node has restarted, so the refutation shows it. That
     /// happens once, or forged updates could make them report restarts without end.
-    pub(crate) fn refutation_step(&mut self, own: Incarnation, outbid: Incarnation) -> u64 {
-        let is_from_earlier_run = self.boot > 0 && outbid > own;
+    pub(crate) fn refutation_step(&mut self, own: Incarnation, overridden: Incarnation) -> u64 {
+        let is_from_earlier_run = self.boot > 0 && overridden > own;
         // Other members reject a refutation at the limit.
-        let has_room = outbid < self.alive - RESTART;
+        let has_room = overridden < self.alive - RESTART;
         if !is_from_earlier_run || !has_room || self.has_shown_restart {
             return 1;
         }

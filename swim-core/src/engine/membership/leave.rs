@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use crate::engine::Engine;
+use crate::engine::Merger;
 use crate::engine::message::{Dest, Rumor, Source};
 use crate::engine::output::{Cause, Output, Profile, Reason};
 use crate::engine::timers::Timer;
@@ -33,6 +34,50 @@ impl<A: Copy + PartialEq> Leave<A> {
             self.confirmed_by.push(from);
             self.complete = self.confirmed_by.len() >= self.needed;
         }
+    }
+}
+
+impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
+    /// Handles an update about this node after it has left. If the sender holds this node as live,
+    /// it has not received the leave, or received a join request after it. So it receives the leave
+    /// again, unless its record has a higher incarnation and wins anyway.
+    pub(crate) fn handle_own_update_after_leave(
+        &mut self,
+        now: Time,
+        source: &Source<P::Address>,
+        rumor: &Rumor,
+    ) {
+        let me = self.cx.table.me;
+        if rumor.state == MemberState::Left {
+            self.confirm_leave(now, source);
+        } else if rumor.incarnation <= self.cx.table.own_incarnation()
+            && self.cx.budget.take_correction()
+            && self.gossiper().take_transmission(me)
+        {
+            self.gossiper().send_own_record_back(source);
+        }
+    }
+
+    /// Counts a member that has received the leave.
+    fn confirm_leave(&mut self, now: Time, source: &Source<P::Address>) {
+        let Some(leave) = &mut self.membership.leave else { return };
+        if leave.complete || source.member == Some(self.cx.table.me) {
+            return;
+        }
+        leave.confirm(source.address);
+        if leave.complete {
+            self.complete_leave(now);
+        }
+    }
+
+    /// Ends the wait for confirmations. The retransmit limit of the leave begins here, so that the
+    /// last gossip rounds before the program ends still send it.
+    fn complete_leave(&mut self, now: Time) {
+        if let Some(leave) = &mut self.membership.leave {
+            leave.complete = true;
+        }
+        self.cx.deadlines.disarm(Timer::Leave);
+        self.gossiper().enqueue_own(now);
     }
 }
 
@@ -73,53 +118,10 @@ impl<P: Profile> Engine<P> {
         self.membership.leave.as_ref().is_some_and(|leave| leave.complete)
     }
 
-    /// Handles an update about this node after it has left. If the sender holds this node as live,
-    /// it has not received the leave, or received a join request after it. So it receives the leave
-    /// again, unless its record has a higher incarnation and wins anyway.
-    pub(crate) fn handle_own_update_after_leave<O: Output<P>>(
-        &mut self,
-        now: Time,
-        source: &Source<P::Address>,
-        rumor: &Rumor,
-        out: &mut O,
-    ) {
-        let me = self.cx.table.me;
-        if rumor.state == MemberState::Left {
-            self.confirm_leave(now, source, out);
-        } else if rumor.incarnation <= self.incarnation()
-            && self.cx.budget.take_correction()
-            && self.gossiper(out).take_transmission(me)
-        {
-            self.gossiper(out).send_own_record_back(source);
-        }
-    }
-
-    /// Counts a member that has received the leave.
-    fn confirm_leave<O: Output<P>>(&mut self, now: Time, source: &Source<P::Address>, out: &mut O) {
-        let Some(leave) = &mut self.membership.leave else { return };
-        if leave.complete || source.member == Some(self.cx.table.me) {
-            return;
-        }
-        leave.confirm(source.address);
-        if leave.complete {
-            self.complete_leave(now, out);
-        }
-    }
-
     pub(crate) fn leave_timed_out<O: Output<P>>(&mut self, now: Time, out: &mut O) {
         if self.membership.is_leaving() {
-            self.complete_leave(now, out);
+            self.merger(out).complete_leave(now);
         }
-    }
-
-    /// Ends the wait for confirmations. The retransmit limit of the leave begins here, so that the
-    /// last gossip rounds before the program ends still send it.
-    fn complete_leave<O: Output<P>>(&mut self, now: Time, out: &mut O) {
-        if let Some(leave) = &mut self.membership.leave {
-            leave.complete = true;
-        }
-        self.cx.deadlines.disarm(Timer::Leave);
-        self.gossiper(out).enqueue_own(now);
     }
 }
 

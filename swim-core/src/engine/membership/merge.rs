@@ -3,10 +3,10 @@
 
 use super::force_leave;
 use super::incarnation::has_restarted;
-use crate::engine::Engine;
-use crate::engine::message::{Accusers, Dest, Removal, Rumor, Source, Update};
+use crate::engine::Merger;
+use crate::engine::message::{Accusers, Dest, MemberIdx, Removal, Rumor, Source, Update};
 use crate::engine::output::{Cause, Change, Output, Profile, Reason};
-use crate::member::MemberState;
+use crate::member::{Incarnation, MemberState};
 use crate::time::Time;
 
 /// Average number of members that send a leave back to its subject after they received it from
@@ -47,14 +47,94 @@ pub(crate) enum MergeOutcome {
     Outdated,
 }
 
-impl<P: Profile> Engine<P> {
+/// Yields the updates of one message, with those about this node last. Of these, only the highest
+/// Alive below `limit` and the highest accusation remain. One refutation overrides them all.
+/// Separate refutations would each cost an incarnation, an event and a packet.
+pub(crate) fn own_last<P>(
+    me: MemberIdx,
+    limit: Incarnation,
+    updates: &mut [Update<P>],
+) -> impl Iterator<Item = &mut Update<P>> {
+    let mut updates = updates.iter_mut();
+    let mut alive: Option<&mut Update<P>> = None;
+    let mut accused: Option<&mut Update<P>> = None;
+    std::iter::from_fn(move || {
+        for update in updates.by_ref() {
+            let Rumor { member, state, incarnation, .. } = update.rumor;
+            if member != me {
+                return Some(update);
+            }
+            if state == MemberState::Alive && incarnation >= limit {
+                continue;
+            }
+            let highest = if state == MemberState::Alive { &mut alive } else { &mut accused };
+            if highest.as_ref().is_none_or(|known| known.rumor.incarnation < incarnation) {
+                *highest = Some(update);
+            }
+        }
+        alive.take().or_else(|| accused.take())
+    })
+}
+
+impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
+    /// Merges gossiped updates. A member that leaves receives a confirmation. The sender of an
+    /// outdated update receives this node's record in two cases: the update is about the sender, or
+    /// about a member that has left.
+    pub(crate) fn handle_gossip(
+        &mut self,
+        now: Time,
+        source: &Source<P::Address>,
+        updates: &mut [Update<P>],
+    ) {
+        let origin = UpdateOrigin { source: *source, reason: Reason::Rumor, spread: true };
+        let back = Dest::Address(source.address);
+        let limit = self.membership.incarnation_limit.alive;
+        for update in own_last(self.cx.table.me, limit, updates) {
+            let rumor = update.rumor;
+            // A caller may pass a profile without the flag, or set the flag for a known profile.
+            let outcome = match rumor.with_profile || update.profile.is_some() {
+                true => self.apply_record(now, &origin, update),
+                false => self.apply(now, &origin, update),
+            };
+            if outcome == MergeOutcome::Ignored {
+                let message = self.detection.receive_clock.messages();
+                self.gossiper().count_repetition(&rumor, message);
+            }
+            // A node that leaves confirms no other leave, because it may stop before it has
+            // gossiped it.
+            if self.membership.leave.is_some() {
+                continue;
+            }
+            let own = source.member == Some(rumor.member);
+            let left = rumor.state == MemberState::Left;
+            if left && (own || self.gossiper().is_leave_by_stream(source, &rumor)) {
+                self.gossiper().send_record(rumor.member, back);
+            } else if outcome == MergeOutcome::Outdated
+                && (own || self.missed_leave(source, &rumor))
+            {
+                self.gossiper().send_correction(rumor.member, back);
+            }
+        }
+    }
+
+    /// Returns true if a live member gossips a member that has left as Alive. The sender ignored
+    /// the leave because it did not know that member yet, and would report it as failed.
+    fn missed_leave(&self, source: &Source<P::Address>, rumor: &Rumor) -> bool {
+        let Some(record) = self.cx.table.get(rumor.member) else { return false };
+        let was_forced = self.membership.forced_leaves.of(rumor.member) != Removal::No;
+        rumor.state == MemberState::Alive
+            && record.state() == MemberState::Left
+            && !was_forced
+            && record.incarnation == rumor.incarnation
+            && source.member.is_some_and(|sender| self.cx.table.is_live(sender))
+    }
+
     /// Merges one update. O(log n) if it changes a record, else O(1).
-    pub(crate) fn apply<O: Output<P>>(
+    pub(crate) fn apply(
         &mut self,
         now: Time,
         origin: &UpdateOrigin<P::Address>,
         update: &mut Update<P>,
-        out: &mut O,
     ) -> MergeOutcome {
         if update.rumor.removed() != Removal::No {
             // The index of an unknown member is valid for this message only.
@@ -63,14 +143,12 @@ impl<P: Profile> Engine<P> {
         let Rumor { member, state, age, .. } = update.rumor;
         let notify = state != MemberState::Alive && self.decide_notification(origin, &update.rumor);
         let outcome = if member == self.cx.table.me {
-            self.apply_own(now, origin, update, out)
+            self.apply_own(now, origin, update)
         } else {
             match state {
-                MemberState::Alive => self.apply_alive(now, origin, update, out),
-                MemberState::Suspect => self.apply_suspect(now, origin, update, out),
-                MemberState::Dead | MemberState::Left => {
-                    self.apply_end(now, origin, &update.rumor, out)
-                }
+                MemberState::Alive => self.apply_alive(now, origin, update),
+                MemberState::Suspect => self.apply_suspect(now, origin, update),
+                MemberState::Dead | MemberState::Left => self.apply_end(now, origin, &update.rumor),
             }
         };
         if outcome != MergeOutcome::Changed {
@@ -79,10 +157,10 @@ impl<P: Profile> Engine<P> {
         }
         self.cx.stats.updates_learned += 1;
         if let Some(age) = age {
-            self.gossiper(out).count_age(age.saturating_add(1));
+            self.gossiper().count_age(age.saturating_add(1));
         }
         if notify {
-            self.gossiper(out).send_correction(member, Dest::Member(member));
+            self.gossiper().send_correction(member, Dest::Member(member));
         }
         outcome
     }
@@ -90,12 +168,11 @@ impl<P: Profile> Engine<P> {
     /// Merges an update with a whole record. If the record is not Alive but has a higher
     /// incarnation, the member was Alive at that incarnation before. So Alive is merged first,
     /// unless the incarnation is too high to be refuted.
-    pub(crate) fn apply_record<O: Output<P>>(
+    pub(crate) fn apply_record(
         &mut self,
         now: Time,
         origin: &UpdateOrigin<P::Address>,
         update: &mut Update<P>,
-        out: &mut O,
     ) -> MergeOutcome {
         let rumor = update.rumor;
         let mut shows_refutation = false;
@@ -109,31 +186,30 @@ impl<P: Profile> Engine<P> {
         }
         if shows_refutation {
             update.rumor.state = MemberState::Alive;
-            self.apply(now, origin, update, out);
+            self.apply(now, origin, update);
             update.rumor = rumor;
         }
-        self.apply(now, origin, update, out)
+        self.apply(now, origin, update)
     }
 
-    fn apply_alive<O: Output<P>>(
+    fn apply_alive(
         &mut self,
         now: Time,
         origin: &UpdateOrigin<P::Address>,
         update: &mut Update<P>,
-        out: &mut O,
     ) -> MergeOutcome {
         let Rumor { member, incarnation, .. } = update.rumor;
-        let held = self.cx.table.get(member).copied();
-        let newer = held.is_none_or(|record| incarnation > record.incarnation);
+        let known = self.cx.table.get(member).copied();
+        let newer = known.is_none_or(|record| incarnation > record.incarnation);
         if newer && !self.membership.incarnation_limit.is_mutual(incarnation) {
             self.cx.stats.incarnations_refused += 1;
             return MergeOutcome::Ignored;
         }
-        let Some(record) = held else {
-            return self.add_member(now, origin, update, out);
+        let Some(record) = known else {
+            return self.add_member(now, origin, update);
         };
         if newer {
-            self.renew_member(now, origin, update, out);
+            self.renew_member(now, origin, update);
             return MergeOutcome::Changed;
         }
         if incarnation < record.incarnation || !record.is_live() {
@@ -141,18 +217,17 @@ impl<P: Profile> Engine<P> {
         }
         match update.profile.take() {
             Some(profile) if profile != *self.cx.table.profile(member) => {
-                self.settle_conflict(now, origin, &update.rumor, profile, out)
+                self.settle_conflict(now, origin, &update.rumor, profile)
             }
             _ => MergeOutcome::Ignored,
         }
     }
 
-    fn add_member<O: Output<P>>(
+    fn add_member(
         &mut self,
         now: Time,
         origin: &UpdateOrigin<P::Address>,
         update: &mut Update<P>,
-        out: &mut O,
     ) -> MergeOutcome {
         let Some(profile) = &mut update.profile else { return MergeOutcome::Ignored };
         let rumor = &update.rumor;
@@ -166,20 +241,19 @@ impl<P: Profile> Engine<P> {
             incarnation: rumor.incarnation,
             cause: origin.cause(rumor),
         };
-        out.changed(&mut self.cx.table.profiles, change, None);
-        self.stop_reconnecting(now, rumor.member, out);
-        self.pass_on(now, origin, rumor, false, out);
+        self.out.changed(&mut self.cx.table.profiles, change, None);
+        self.stop_reconnecting(now, rumor.member);
+        self.pass_on(now, origin, rumor, false);
         MergeOutcome::Changed
     }
 
     /// Merges an Alive update at a higher incarnation. The member refuted a report, restarted or
     /// changed its profile.
-    fn renew_member<O: Output<P>>(
+    fn renew_member(
         &mut self,
         now: Time,
         origin: &UpdateOrigin<P::Address>,
         update: &mut Update<P>,
-        out: &mut O,
     ) {
         let Update { rumor, profile } = update;
         let member = rumor.member;
@@ -222,31 +296,30 @@ impl<P: Profile> Engine<P> {
             incarnation: rumor.incarnation,
             cause,
         };
-        out.changed(&mut self.cx.table.profiles, change, replaced);
+        self.out.changed(&mut self.cx.table.profiles, change, replaced);
         if let Some(address) = former_address
             && old.is_live()
         {
-            self.handle_address_change(now, origin, (rumor, restarted), address, out);
+            self.handle_address_change(now, origin, (rumor, restarted), address);
         }
         if !old.is_live() || former_address.is_some() {
-            self.stop_reconnecting(now, member, out);
+            self.stop_reconnecting(now, member);
         }
-        self.pass_on(now, origin, rumor, accused, out);
+        self.pass_on(now, origin, rumor, accused);
     }
 
-    fn apply_suspect<O: Output<P>>(
+    fn apply_suspect(
         &mut self,
         now: Time,
         origin: &UpdateOrigin<P::Address>,
         update: &mut Update<P>,
-        out: &mut O,
     ) -> MergeOutcome {
         let member = update.rumor.member;
         if self.cx.table.get(member).is_none() {
             // A suspect was Alive at this incarnation, unless the incarnation is too high to be
             // refuted.
             if update.rumor.incarnation >= self.membership.incarnation_limit.accused
-                || self.apply_alive(now, origin, update, out) != MergeOutcome::Changed
+                || self.apply_alive(now, origin, update) != MergeOutcome::Changed
             {
                 return MergeOutcome::Ignored;
             }
@@ -264,17 +337,17 @@ impl<P: Profile> Engine<P> {
         let (accusers, presumed) = self.accusers_from(origin, &rumor);
         if record.state() == MemberState::Alive {
             let cause = origin.cause(&rumor);
-            self.suspector(out).start_suspicion(now, member, (accusers, presumed), true, cause);
+            self.suspector().start_suspicion(now, member, (accusers, presumed), true, cause);
             if !accusers.is_empty() {
-                self.pass_on(now, origin, &rumor, false, out);
+                self.pass_on(now, origin, &rumor, false);
             }
             return MergeOutcome::Changed;
         }
         let before = self.detection.suspicions.accusers_of(member).len();
         if let Some((sender, _)) = presumed.iter().next() {
-            self.suspector(out).confirm_by_sender(now, member, sender);
+            self.suspector().confirm_by_sender(now, member, sender);
         } else {
-            self.suspector(out).confirm(now, member, &accusers);
+            self.suspector().confirm(now, member, &accusers);
         }
         match self.detection.suspicions.accusers_of(member).len() > before {
             true => MergeOutcome::Changed,
@@ -314,12 +387,11 @@ impl<P: Profile> Engine<P> {
     /// Merges a Dead or Left update. It never raises the incarnation of a live member. The record
     /// of a dead member takes over a higher incarnation. Otherwise an Alive update between the two
     /// incarnations would revive the member.
-    fn apply_end<O: Output<P>>(
+    fn apply_end(
         &mut self,
         now: Time,
         origin: &UpdateOrigin<P::Address>,
         rumor: &Rumor,
-        out: &mut O,
     ) -> MergeOutcome {
         let member = rumor.member;
         let Some(record) = self.cx.table.get(member).copied() else { return MergeOutcome::Ignored };
@@ -331,25 +403,25 @@ impl<P: Profile> Engine<P> {
             incarnation = rumor.incarnation;
         }
         let rank = (rumor.state.rank(), rumor.removed());
-        let held_rank = (record.state().rank(), self.membership.forced_leaves.of(member));
-        if incarnation == record.incarnation && rank <= held_rank {
+        let known_rank = (record.state().rank(), self.membership.forced_leaves.of(member));
+        if incarnation == record.incarnation && rank <= known_rank {
             return MergeOutcome::Ignored;
         }
         match rumor.removed() {
             Removal::No => {
                 let cause = origin.cause(rumor);
-                self.suspector(out).mark_gone(now, member, rumor.state, incarnation, cause);
+                self.suspector().mark_gone(now, member, rumor.state, incarnation, cause);
             }
             removal => {
                 let by = rumor.accusers.iter().next().map(|(accuser, _)| accuser);
-                self.remove(now, member, incarnation, (removal, by), out);
+                self.remove(now, member, incarnation, (removal, by));
             }
         }
         if origin.spread {
             let age = rumor.age.map(|age| age.saturating_add(1));
-            self.gossiper(out).enqueue(now, member, age, false);
+            self.gossiper().enqueue(now, member, age, false);
         } else {
-            self.gossiper(out).dequeue(member);
+            self.gossiper().dequeue(member);
         }
         MergeOutcome::Changed
     }
@@ -381,19 +453,25 @@ impl<P: Profile> Engine<P> {
     }
 
     /// Gossips an update, unless its origin sends it to all members anyway.
-    pub(crate) fn pass_on<O: Output<P>>(
+    pub(crate) fn pass_on(
         &mut self,
         now: Time,
         origin: &UpdateOrigin<P::Address>,
         rumor: &Rumor,
         urgent: bool,
-        out: &mut O,
     ) {
         if origin.spread {
             let age = rumor.age.map(|age| age.saturating_add(1));
-            self.gossiper(out).enqueue(now, rumor.member, age, urgent);
+            self.gossiper().enqueue(now, rumor.member, age, urgent);
         } else {
-            self.arm_gossip(now, out);
+            self.resume_gossip(now);
+        }
+    }
+
+    /// Arms the next gossip round if there is something to send.
+    pub(super) fn resume_gossip(&mut self, now: Time) {
+        if self.dissemination.queue.len() > 0 || self.has_other_gossip {
+            self.gossiper().arm_round(now);
         }
     }
 }

@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 
 use super::incarnation::epoch;
 use super::merge::{MergeOutcome, UpdateOrigin};
-use crate::engine::Engine;
+use crate::engine::Merger;
 use crate::engine::message::{MemberIdx, Rumor, Update};
 use crate::engine::output::{Cause, Change, Output, Profile, Reason};
 use crate::member::Incarnation;
@@ -75,16 +75,15 @@ impl<A: Copy + PartialEq> NameConflicts<A> {
     }
 }
 
-impl<P: Profile> Engine<P> {
+impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
     /// Records that a live member changed its address. If the member was at the new address a short
     /// time ago, and has not restarted since, two nodes use its name.
-    pub(crate) fn handle_address_change<O: Output<P>>(
+    pub(crate) fn handle_address_change(
         &mut self,
         now: Time,
         origin: &UpdateOrigin<P::Address>,
         (rumor, restarted): (&Rumor, bool),
         from: P::Address,
-        out: &mut O,
     ) {
         let member = rumor.member;
         let to = self.cx.table.address(member);
@@ -95,22 +94,21 @@ impl<P: Profile> Engine<P> {
         let returned = left.is_some_and(|left| now.since(left) <= self.cx.config.dead_retention);
         self.membership.name_conflicts.record_move(now, member, from, to);
         if returned && !restarted {
-            out.claimed(from);
+            self.out.claimed(from);
             let by = origin.source.member;
-            self.report_conflict(member, rumor.incarnation, None, by, out);
+            self.report_conflict(member, rumor.incarnation, None, by);
         }
     }
 
     /// Settles a conflict of two different profiles at one incarnation. The greater profile wins,
     /// so that all members decide alike, in whatever order they receive the profiles. At an equal
     /// address, one node restarted without a boot epoch, so only its new metadata is reported.
-    pub(crate) fn settle_conflict<O: Output<P>>(
+    pub(crate) fn settle_conflict(
         &mut self,
         now: Time,
         origin: &UpdateOrigin<P::Address>,
         rumor: &Rumor,
         profile: P,
-        out: &mut O,
     ) -> MergeOutcome {
         let member = rumor.member;
         let wins = profile.outranks(self.cx.table.profile(member));
@@ -118,68 +116,60 @@ impl<P: Profile> Engine<P> {
             return MergeOutcome::Ignored;
         }
         let by = origin.source.member;
-        let held = self.cx.table.address(member);
+        let known = self.cx.table.address(member);
         let received = profile.address(member);
-        let is_same_node = held == received;
+        let is_same_node = known == received;
         if !wins && is_same_node {
             return MergeOutcome::Ignored;
         }
         if !wins {
-            self.membership.name_conflicts.record_move(now, member, received, held);
-            out.claimed(received);
-            self.report_conflict(member, rumor.incarnation, None, by, out);
+            self.membership.name_conflicts.record_move(now, member, received, known);
+            self.out.claimed(received);
+            self.report_conflict(member, rumor.incarnation, None, by);
             return MergeOutcome::Ignored;
         }
-        self.membership.name_conflicts.record_move(now, member, held, received);
-        self.pass_on(now, origin, rumor, false, out);
+        self.membership.name_conflicts.record_move(now, member, known, received);
+        self.pass_on(now, origin, rumor, false);
         let replaced = self.cx.table.set_profile(member, profile, rumor.incarnation);
         if is_same_node {
-            self.report_profile(member, Some(replaced), origin.cause(rumor), out);
+            self.report_profile(member, Some(replaced), origin.cause(rumor));
         } else {
-            self.report_conflict(member, rumor.incarnation, Some(replaced), by, out);
+            self.report_conflict(member, rumor.incarnation, Some(replaced), by);
         }
         MergeOutcome::Changed
     }
 
-    fn report_conflict<O: Output<P>>(
+    fn report_conflict(
         &mut self,
         member: MemberIdx,
         incarnation: Incarnation,
         replaced: Option<P>,
         by: Option<MemberIdx>,
-        out: &mut O,
     ) {
         self.cx.stats.conflicts += 1;
         self.membership.name_conflicts.reported = Some((member, incarnation));
-        self.report_profile(member, replaced, Cause { by, reason: Reason::Conflict }, out);
+        self.report_profile(member, replaced, Cause { by, reason: Reason::Conflict });
     }
 
     /// Reports a change that leaves state and incarnation of a member as they are.
-    fn report_profile<O: Output<P>>(
-        &mut self,
-        member: MemberIdx,
-        replaced: Option<P>,
-        cause: Cause,
-        out: &mut O,
-    ) {
+    fn report_profile(&mut self, member: MemberIdx, replaced: Option<P>, cause: Cause) {
         let state = self.cx.table.state(member);
-        let held = self.cx.table.get(member).map_or(0, |record| record.incarnation);
-        let hidden = self.is_pruned(member);
-        let change = Change { member, old: state, hidden, new: state, incarnation: held, cause };
-        out.changed(&mut self.cx.table.profiles, change, replaced);
+        let incarnation = self.cx.table.get(member).map_or(0, |record| record.incarnation);
+        let hidden = self.membership.forced_leaves.is_pruned(member);
+        let change = Change { member, old: state, hidden, new: state, incarnation, cause };
+        self.out.changed(&mut self.cx.table.profiles, change, replaced);
     }
 
     /// Handles an Alive update about this node at or above its own incarnation. It comes from an
     /// earlier run of this node, is forged, or comes from a second node of this name.
-    pub(crate) fn handle_alive_of_self<O: Output<P>>(
+    pub(crate) fn handle_alive_of_self(
         &mut self,
         now: Time,
         origin: &UpdateOrigin<P::Address>,
         update: &mut Update<P>,
-        out: &mut O,
     ) -> MergeOutcome {
         let me = self.cx.table.me;
-        let own = self.incarnation();
+        let own = self.cx.table.own_incarnation();
         let incarnation = update.rumor.incarnation;
         let other = update.profile.take().filter(|profile| *profile != *self.cx.table.profile(me));
         let ceiling = self.membership.incarnation_limit.alive;
@@ -192,32 +182,32 @@ impl<P: Profile> Engine<P> {
             // Compared by address, because an answer to an unvalidated address has no metadata.
             let address = other.address(me);
             let same_rival = self.membership.name_conflicts.record_rival(address);
-            // Only a running node outbids a refutation by one.
+            // Only a running node overrides a refutation by one.
             let answered = same_rival && incarnation == own.saturating_add(1);
             // An earlier run of this node has an earlier boot epoch.
             let runs_elsewhere = is_elsewhere && epoch(own) > 0 && epoch(incarnation) == epoch(own);
             if (answered || runs_elsewhere)
                 && !self.membership.name_conflicts.is_reported(me, incarnation)
             {
-                out.claimed(address);
-                self.report_conflict(me, incarnation, None, origin.source.member, out);
+                self.out.claimed(address);
+                self.report_conflict(me, incarnation, None, origin.source.member);
             }
             // One of the two nodes must stop refuting, and both must agree on which.
             if answered && other.outranks(self.cx.table.profile(me)) {
                 return MergeOutcome::Ignored;
             }
-            out.claimed(address);
+            self.out.claimed(address);
         }
         // Without boot epochs, all members have the same limit and accept this incarnation.
-        let outbid = match epoch(own) {
+        let overridden = match epoch(own) {
             0 => incarnation,
-            _ => self.membership.incarnation_limit.outbid(own, incarnation).unwrap_or(own),
+            _ => self.membership.incarnation_limit.pick_overridden(own, incarnation).unwrap_or(own),
         };
         let limit = &mut self.membership.incarnation_limit;
-        let step = if is_elsewhere { 1 } else { limit.refutation_step(own, outbid) };
-        let outbid = outbid.saturating_add(step).min(ceiling - 1);
+        let step = if is_elsewhere { 1 } else { limit.refutation_step(own, overridden) };
+        let raised = overridden.saturating_add(step).min(ceiling - 1);
         let cause = Cause { by: origin.source.member, reason: Reason::Refutation };
-        self.refute(now, outbid, origin, cause, out);
+        self.refute(now, raised, origin, cause);
         MergeOutcome::Changed
     }
 }

@@ -6,6 +6,7 @@
 
 use super::Records;
 use crate::engine::Engine;
+use crate::engine::Merger;
 use crate::engine::message::{Dest, MemberIdx};
 use crate::engine::output::{Output, Profile};
 use crate::engine::timers::Timer;
@@ -109,20 +110,17 @@ impl<P: Profile, O: Output<P>> Records<'_, P, O> {
     }
 }
 
-impl<P: Profile> Engine<P> {
+impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
     /// Stops attempts at the address of a new or returned member.
-    pub(crate) fn stop_reconnecting<O: Output<P>>(
-        &mut self,
-        now: Time,
-        member: MemberIdx,
-        out: &mut O,
-    ) {
+    pub(crate) fn stop_reconnecting(&mut self, now: Time, member: MemberIdx) {
         if !self.membership.reconnect.lost.is_empty() {
             self.membership.reconnect.drop_address(self.cx.table.address(member));
         }
-        self.arm_gossip(now, out);
+        self.resume_gossip(now);
     }
+}
 
+impl<P: Profile> Engine<P> {
     /// Starts attempts at the addresses of seeds that have no live member.
     pub(crate) fn remember_seeds<O: Output<P>>(
         &mut self,
