@@ -33,6 +33,30 @@ impl GossipProtocol {
         self.submit(UserNotice::Event(Arc::new(UserEvent { origin, name, payload })))
     }
 
+    /// Starts or ends a delay of this node's events, for a driver that knows of a join before the
+    /// protocol does. An event spreads only to the members that are known when it is sent.
+    ///
+    /// During the delay, [`send_event`](Self::send_event) delivers an event only to this node's
+    /// user. Up to 1,024 events or about 256 KiB wait, for any length of time. At this limit,
+    /// events older than ten seconds are dropped. If none is that old, `send_event` returns
+    /// [`EventError::Busy`]. Queries are not delayed.
+    ///
+    /// When the delay ends, the events are sent in their order, as if they were new. This node's
+    /// user does not receive them again. [`leave`](Self::leave) ends the delay too. A repeated call
+    /// does nothing.
+    pub fn delay_events(&mut self, is_joining: bool) -> Vec<GossipAction> {
+        self.drive(|engine, now, out| match is_joining {
+            true => engine.start_delay(now),
+            false => engine.end_delay(now, out),
+        })
+    }
+
+    /// Returns how many events wait because of [`delay_events`](Self::delay_events).
+    /// [`events_waiting`](Self::events_waiting) includes them.
+    pub fn delayed_events(&self) -> usize {
+        self.engine.delayed_events()
+    }
+
     /// Checks an event without sending it: its name, its size, and whether this node has left.
     ///
     /// # Errors

@@ -90,6 +90,7 @@ impl<P: Profile> Engine<P> {
             return;
         }
         // Members accept events of this node after its leave, but not without end.
+        self.end_delay(now, out);
         self.send_buffered_events(now, out);
         let me = self.cx.table.me;
         let cause = Cause { by: Some(me), reason: Reason::OwnWord };

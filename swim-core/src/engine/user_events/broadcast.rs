@@ -44,7 +44,13 @@ impl<P: Profile> Engine<P> {
         body: P::Body,
         out: &mut O,
     ) -> Result<Stamp, EventError> {
-        self.submit_event(now, body, now + MAX_WAIT, out)
+        let Some(mut delayed) = self.user_events.delayed.take() else {
+            return self.submit_event(now, body, now + MAX_WAIT, out);
+        };
+        self.start(now, out);
+        let result = self.delay_event(now, body, &mut delayed, out);
+        self.user_events.delayed = Some(delayed);
+        result
     }
 
     /// Sends an event like [`send_notice`](Self::send_notice). If it waits for a join, it is
@@ -57,16 +63,11 @@ impl<P: Profile> Engine<P> {
         out: &mut O,
     ) -> Result<Stamp, EventError> {
         self.start(now, out);
-        if self.membership.leave.is_some() {
-            return Err(EventError::Left);
-        }
+        self.check_event(&body)?;
         let len = body.wire_len();
-        if len > self.cx.config.event_limit {
-            return Err(EventError::TooLarge { len, limit: self.cx.config.event_limit });
-        }
         self.check_room(now, len)?;
         self.make_join_buffer_room(now, len)?;
-        let stamp = Stamp { ltime: self.next_event_time(), id: self.cx.rng.word() ^ self.run };
+        let stamp = Stamp { ltime: self.next_event_time(), id: self.new_event_id() };
         self.cx.stats.notices_sent += 1;
         if self.user_events.join_buffer.is_some() {
             self.buffer_event(stamp, body, until, out);
@@ -79,9 +80,30 @@ impl<P: Profile> Engine<P> {
         Ok(stamp)
     }
 
+    /// Returns an error if this node has left or the event is too large.
+    pub(super) fn check_event(&self, body: &P::Body) -> Result<(), EventError> {
+        if self.membership.leave.is_some() {
+            return Err(EventError::Left);
+        }
+        let len = body.wire_len();
+        if len > self.cx.config.event_limit {
+            return Err(EventError::TooLarge { len, limit: self.cx.config.event_limit });
+        }
+        Ok(())
+    }
+
+    pub(super) fn new_event_id(&mut self) -> u64 {
+        self.cx.rng.word() ^ self.run
+    }
+
     /// Returns the Lamport time of this node's next event.
     pub(super) fn next_event_time(&self) -> u64 {
-        (self.user_events.clock + 1).min(self.membership.incarnation_limit.notice() - 1)
+        self.event_time_after(0)
+    }
+
+    /// Returns the first Lamport time after the clock and after `latest`, up to the limit.
+    pub(super) fn event_time_after(&self, latest: u64) -> u64 {
+        (self.user_events.clock.max(latest) + 1).min(self.membership.incarnation_limit.notice() - 1)
     }
 
     /// Handles one message about user events. It never panics. Invalid messages are ignored and
@@ -227,7 +249,7 @@ impl<P: Profile> Engine<P> {
     /// Returns how many events wait to be gossiped.
     pub fn notices_waiting(&self) -> usize {
         let buffered = self.user_events.join_buffer.as_ref().map_or(0, JoinBuffer::count);
-        self.user_events.queue.len() + buffered
+        self.user_events.queue.len() + buffered + self.delayed_events()
     }
 }
 

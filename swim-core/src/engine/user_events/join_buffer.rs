@@ -3,6 +3,10 @@
 //! A joining node does not know the Lamport clock of the cluster. Members reject events below the
 //! clock at which they joined themselves. So the events of this node wait for the answer to the
 //! join, and are sent with later Lamport times.
+//!
+//! A caller may know of a join before the engine does, as while it resolves the names of seeds. It
+//! can delay events for that time. They wait apart from the others, because they do not expire and
+//! must leave room for queries.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -21,6 +25,8 @@ use crate::time::Time;
 const MAX_EVENTS: usize = 1_024;
 /// Maximum bytes of their bodies. All of them fit into the archives of other members at once.
 const MAX_BUFFERED_BYTES: usize = MAX_BYTES / 4;
+/// Bytes of delayed events at which no more are accepted.
+const MAX_DELAYED_BYTES: usize = 256 * 1_024;
 /// Time for which an event waits at most. A node whose seeds do not answer for longer is a
 /// single-node cluster. Members that join it later do not need its old events.
 pub(super) const MAX_WAIT: Duration = Duration::from_secs(10);
@@ -30,7 +36,7 @@ pub(super) const MAX_WAIT: Duration = Duration::from_secs(10);
 struct BufferedEvent<B> {
     stamp: Stamp,
     body: B,
-    /// When it is dropped.
+    /// When it is dropped. A delayed event is dropped only if its buffer is full.
     until: Time,
 }
 
@@ -58,6 +64,11 @@ impl<B: Body> JoinBuffer<B> {
     fn has_room(&self, len: usize) -> bool {
         let fits = self.bytes + len <= MAX_BUFFERED_BYTES || self.events.is_empty();
         fits && self.events.len() < MAX_EVENTS
+    }
+
+    /// Returns true if no further event can be delayed.
+    fn is_full_for_delay(&self) -> bool {
+        self.events.len() >= MAX_EVENTS || self.bytes >= MAX_DELAYED_BYTES
     }
 
     fn push(&mut self, event: BufferedEvent<B>) {
@@ -168,14 +179,82 @@ impl<P: Profile> Engine<P> {
         let Some(mut buffer) = self.user_events.join_buffer.take() else { return };
         buffer.remove_expired(now);
         for BufferedEvent { stamp, body, .. } in buffer.events {
-            self.pace(now, body.wire_len());
-            // A member that has just joined through this node takes earlier times for its past.
-            let stamp = Stamp { ltime: self.next_event_time(), ..stamp };
-            let after = self.user_events.order.predecessors_of(stamp);
-            self.user_events.clock = stamp.ltime;
-            self.store_event(now, Notice { stamp, after, said: Said::Whole(body) }, true, out);
-            self.user_events.deliver(stamp);
+            self.send_delivered_event(now, stamp, body, out);
         }
+    }
+
+    /// Sends an event that this node's user has received already. No send limit applies.
+    fn send_delivered_event<O: Output<P>>(
+        &mut self,
+        now: Time,
+        stamp: Stamp,
+        body: P::Body,
+        out: &mut O,
+    ) {
+        self.pace(now, body.wire_len());
+        // A member that has just joined through this node takes earlier times for its past.
+        let stamp = Stamp { ltime: self.next_event_time(), ..stamp };
+        let after = self.user_events.order.predecessors_of(stamp);
+        self.user_events.clock = stamp.ltime;
+        self.store_event(now, Notice { stamp, after, said: Said::Whole(body) }, true, out);
+        self.user_events.deliver(stamp);
+    }
+
+    /// Starts to delay this node's events, unless they are delayed already.
+    pub(crate) fn start_delay(&mut self, now: Time) {
+        self.user_events.delayed.get_or_insert_with(|| JoinBuffer::new(now));
+    }
+
+    /// Delivers an event to this node's user, and keeps it in `delayed`. The clock does not
+    /// advance, because other members must not learn of the event yet.
+    pub(super) fn delay_event<O: Output<P>>(
+        &mut self,
+        now: Time,
+        body: P::Body,
+        delayed: &mut JoinBuffer<P::Body>,
+        out: &mut O,
+    ) -> Result<Stamp, EventError> {
+        self.check_event(&body)?;
+        let latest = delayed.events.back().map_or(0, |event| event.stamp.ltime);
+        if delayed.is_full_for_delay() {
+            delayed.remove_expired(now);
+        }
+        if delayed.is_full_for_delay() {
+            return Err(EventError::Busy { waiting: delayed.count() });
+        }
+        let stamp = Stamp { ltime: self.event_time_after(latest), id: self.new_event_id() };
+        delayed.push(BufferedEvent { stamp, body: body.clone(), until: now + MAX_WAIT });
+        self.publish_events(&[Notice { stamp, after: [].into(), said: Said::Whole(body) }], out);
+        Ok(stamp)
+    }
+
+    /// Ends the delay. The delayed events are sent, or wait for the clock of the cluster like new
+    /// events. They were accepted already, so no limit applies.
+    pub(crate) fn end_delay<O: Output<P>>(&mut self, now: Time, out: &mut O) {
+        let Some(delayed) = self.user_events.delayed.take() else { return };
+        let Some(latest) = delayed.events.back() else { return };
+        // The times of dropped events are skipped, so that this node's user sees none twice.
+        let skipped = latest.stamp.ltime.saturating_sub(delayed.count() as u64);
+        self.user_events.clock = self.user_events.clock.max(skipped);
+        self.cx.stats.notices_sent += delayed.count() as u64;
+        for BufferedEvent { stamp, body, .. } in delayed.events {
+            let ltime = self.next_event_time();
+            let Some(buffer) = &mut self.user_events.join_buffer else {
+                self.send_delivered_event(now, stamp, body, out);
+                continue;
+            };
+            if self.cx.table.others() > 0 {
+                // The events are sent soon, so newer ones must not displace them.
+                buffer.since = now;
+            }
+            buffer.push(BufferedEvent { stamp, body, until: now + MAX_WAIT });
+            self.user_events.clock = ltime;
+        }
+    }
+
+    /// Returns how many events wait for the end of the delay.
+    pub(crate) fn delayed_events(&self) -> usize {
+        self.user_events.delayed.as_ref().map_or(0, JoinBuffer::count)
     }
 }
 

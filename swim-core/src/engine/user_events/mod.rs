@@ -52,6 +52,8 @@ pub(crate) struct UserEvents<B> {
     history: History,
     /// Set while this node joins and must not send events yet.
     join_buffer: Option<JoinBuffer<B>>,
+    /// Set while the caller delays this node's events. Queries are never in it.
+    delayed: Option<JoinBuffer<B>>,
 }
 
 /// The beginning of this node's history with other members. Earlier events are not delivered to
@@ -82,6 +84,7 @@ impl<B: Body> UserEvents<B> {
             answers: ANSWERS_PER_PERIOD,
             history: History::SingleNode,
             join_buffer: None,
+            delayed: None,
         }
     }
 

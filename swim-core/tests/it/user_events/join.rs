@@ -7,7 +7,7 @@ use crate::support::{Cluster, addr, id};
 use swim_core::{EventError, GossipProtocol, Options, UserEvent, UserQuery};
 
 /// Creates a cluster whose members joined it after 20 events, and reject earlier ones.
-fn cluster_with_history(seed: u64) -> Cluster {
+pub(super) fn cluster_with_history(seed: u64) -> Cluster {
     let mut cluster = Cluster::converged(seed, 1, Options::default());
     for number in 0..20 {
         cluster.send(0, &format!("old-{number}"), b"");

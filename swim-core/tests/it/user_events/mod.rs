@@ -1,6 +1,7 @@
 //! User events and queries.
 
 mod broadcast;
+mod delay;
 mod fetch;
 mod forged_times;
 mod gossip;
