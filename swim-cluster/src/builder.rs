@@ -1,17 +1,17 @@
 //! Settings of a node.
 
-use std::collections::BTreeMap;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use swim_core::Options;
+use swim_node::{Config, Extension};
 use swim_transport::{BindError, NetTransport, Transport};
 use swim_wire::{Codec, CodecError, ProtobufCodec};
 
-use crate::access::{Merge, Newcomer, RateLimits, Rules, Subnet};
+use crate::access::{Merge, Newcomer, RateLimits, Subnet};
 use crate::discovery::{Resolver, Seed};
 use crate::error::SpawnError;
 #[cfg(feature = "seal")]
@@ -20,8 +20,6 @@ use crate::queries::{Pattern, Patterns};
 
 /// Default port for datagrams and streams.
 pub(crate) const DEFAULT_PORT: u16 = 7946;
-/// How long dead members are listed by default.
-const FAILED_RETENTION: Duration = Duration::from_secs(24 * 3_600);
 
 /// Settings of a node. Everything has a default.
 ///
@@ -50,18 +48,13 @@ pub(crate) struct Settings {
     /// If none is given, the seeds decide.
     pub(crate) bind: Option<SocketAddr>,
     pub(crate) advertise: Option<String>,
-    pub(crate) seeds: Vec<String>,
     pub(crate) resolver: Resolver,
     pub(crate) discovery: Discovery,
-    pub(crate) metadata: BTreeMap<String, String>,
-    pub(crate) cluster: String,
     pub(crate) data_dir: Option<PathBuf>,
-    pub(crate) options: Options,
-    pub(crate) limits: RateLimits,
     pub(crate) patterns: Patterns,
     pub(crate) keys: Option<GivenKeys>,
-    pub(crate) rules: Rules,
-    pub(crate) failed_retention: Duration,
+    /// The settings of the core. The start adds the name, the addresses and the time.
+    pub(crate) core: Config,
 }
 
 /// Checks the form of the seeds. Their names are resolved later. At least one of them must work
@@ -126,18 +119,12 @@ impl Default for NodeBuilder {
             name: None,
             bind: None,
             advertise: None,
-            seeds: Vec::new(),
             resolver: Resolver::default(),
             discovery: Discovery::default(),
-            metadata: BTreeMap::new(),
-            cluster: "swim".to_owned(),
             data_dir: None,
-            options: Options::default(),
-            limits: RateLimits::default(),
             patterns: Patterns::Exact,
             keys: None,
-            rules: Rules::default(),
-            failed_retention: FAILED_RETENTION,
+            core: Config::new("", (Ipv4Addr::UNSPECIFIED, DEFAULT_PORT).into(), UNIX_EPOCH),
         };
         let codec = |cluster: &str| ProtobufCodec::new(cluster);
         let transport = |address| Box::pin(async move { NetTransport::bind(address) }) as _;
@@ -150,7 +137,7 @@ impl<T, C> std::fmt::Debug for NodeBuilder<T, C> {
         f.debug_struct("NodeBuilder")
             .field("name", &self.settings.name)
             .field("bind", &self.settings.bind)
-            .field("cluster", &self.settings.cluster)
+            .field("cluster", &self.settings.core.cluster)
             .finish_non_exhaustive()
     }
 }
@@ -196,7 +183,7 @@ impl<T: Transport, C: Codec> NodeBuilder<T, C> {
     /// an empty variable can be split and passed on.
     pub fn join<S: Into<String>>(mut self, addresses: impl IntoIterator<Item = S>) -> Self {
         let addresses = addresses.into_iter().map(Into::into);
-        self.settings.seeds.extend(addresses.filter(|seed: &String| !seed.trim().is_empty()));
+        self.settings.core.seeds.extend(addresses.filter(|seed: &String| !seed.trim().is_empty()));
         self
     }
 
@@ -233,14 +220,14 @@ impl<T: Transport, C: Codec> NodeBuilder<T, C> {
         metadata: impl IntoIterator<Item = (K, V)>,
     ) -> Self {
         let entries = metadata.into_iter().map(|(key, value)| (key.into(), value.into()));
-        self.settings.metadata = entries.collect();
+        self.settings.core.metadata = entries.collect();
         self
     }
 
     /// Sets the name of the cluster: 1 to 64 bytes, `swim` by default. It separates clusters that
     /// reach each other by mistake. It is no secret.
     pub fn cluster(mut self, name: impl Into<String>) -> Self {
-        self.settings.cluster = name.into();
+        self.settings.core.cluster = name.into();
         self
     }
 
@@ -256,14 +243,14 @@ impl<T: Transport, C: Codec> NodeBuilder<T, C> {
     /// `boot_epoch` of 0 stands for the Unix time in seconds. With a data directory, the epoch is
     /// always above that of the previous start.
     pub fn options(mut self, options: Options) -> Self {
-        self.settings.options = options;
+        self.settings.core.options = options;
         self
     }
 
     /// Sets the rate limits for members and unknown peers. Packets above a limit are dropped and
     /// counted.
     pub fn rate_limits(mut self, limits: RateLimits) -> Self {
-        self.settings.limits = limits;
+        self.settings.core.rate_limits = limits;
         self
     }
 
@@ -275,6 +262,7 @@ impl<T: Transport, C: Codec> NodeBuilder<T, C> {
         make: impl Fn(&str) -> Result<Pattern, String> + Send + Sync + 'static,
     ) -> Self {
         self.settings.patterns = Patterns::Custom(Arc::new(make));
+        self.settings.core.has_own_patterns = true;
         self
     }
 
@@ -316,13 +304,20 @@ impl<T: Transport, C: Codec> NodeBuilder<T, C> {
         NodeBuilder { settings: self.settings, transport: self.transport, codec }
     }
 
+    /// Adds an [extension](crate::extension): a protocol of your own that runs beside membership. A
+    /// node can have eight. A custom [`codec`](Self::codec) needs the methods for frames, or the node
+    /// does not start.
+    pub fn extension(mut self, extension: impl Extension) -> Self {
+        self.settings.core.extensions.push(Box::new(extension));
+        self
+    }
+
     /// Restricts the node to members in these networks. By default all are allowed. Packets from
     /// other addresses are dropped before they are decoded. Updates about members at other
     /// addresses are ignored. Give all nodes of a cluster the same networks. Otherwise a member
     /// whose packets are ignored reports this node as failed.
     pub fn allow(mut self, networks: impl IntoIterator<Item = Subnet>) -> Self {
-        let held = self.settings.rules.allowed.networks().to_vec();
-        self.settings.rules.allowed = held.into_iter().chain(networks).collect();
+        self.settings.core.allow.extend(networks);
         self
     }
 
@@ -330,7 +325,7 @@ impl<T: Transport, C: Codec> NodeBuilder<T, C> {
     /// 65,536 members, which take 40 MiB. When the table is full, a new member replaces the one
     /// that died or left first. If there is none, the new member is rejected.
     pub fn max_members(mut self, most: usize) -> Self {
-        self.settings.rules.max_members = most;
+        self.settings.core.max_members = most;
         self
     }
 
@@ -338,7 +333,7 @@ impl<T: Transport, C: Codec> NodeBuilder<T, C> {
     /// Default: 24 hours, counted from its death. Zero turns the list off. It does not affect the
     /// protocol.
     pub fn failed_retention(mut self, time: Duration) -> Self {
-        self.settings.failed_retention = time;
+        self.settings.core.failed_retention = time;
         self
     }
 
@@ -366,7 +361,7 @@ impl<T: Transport, C: Codec> NodeBuilder<T, C> {
         mut self,
         ask: impl FnMut(&Newcomer<'_>) -> Result<(), String> + Send + 'static,
     ) -> Self {
-        self.settings.rules.admit = Some(Box::new(ask));
+        self.settings.core.admit = Some(Box::new(ask));
         self
     }
 
@@ -393,7 +388,7 @@ impl<T: Transport, C: Codec> NodeBuilder<T, C> {
         mut self,
         ask: impl FnMut(&Merge<'_>) -> Result<(), String> + Send + 'static,
     ) -> Self {
-        self.settings.rules.admit_merge = Some(Box::new(ask));
+        self.settings.core.admit_merge = Some(Box::new(ask));
         self
     }
 }

@@ -39,6 +39,7 @@
 //! | publish data about this node | [`Node::update_metadata`] |
 //! | send a message to all members | [`Node::send_event`] |
 //! | ask members, and answer them | [`Node::query`], [`Node::on_query`] |
+//! | gossip data of your own | [`NodeBuilder::extension`], [`Node::with_extension`] |
 //!
 //! `examples/embed.rs` shows more of the events; `examples/admission.rs` rejects new members.
 //!
@@ -73,7 +74,6 @@
 //! `docs/security.md` says which attacks that prevents.
 #![forbid(unsafe_code)]
 
-#[path = "../../swim-node/src/access.rs"]
 pub mod access;
 mod builder;
 pub mod diagnostics;
@@ -89,8 +89,6 @@ mod keys {
     //! Without the feature `seal` there are no keys.
     pub(crate) type Keyholder = std::convert::Infallible;
 }
-#[path = "../../swim-node/src/view/members.rs"]
-mod members;
 mod node;
 mod panics;
 mod queries;
@@ -100,23 +98,23 @@ mod text;
 
 pub use builder::NodeBuilder;
 pub use discovery::Seed;
-/// Used by the program `swim`, which checks a configuration file before it starts a node.
-#[doc(hidden)]
-pub use discovery::{advertised_address::no_host, scoped_address::parse_socket_addr};
 pub use error::{
     BroadcastError, ForceLeaveError, JoinError, Joined, RespondError, SaveError, SpawnError,
     Stopped, Unanswered, UpdateMetadataError,
 };
 pub use events::{EventItem, EventStream, MemberEvent, UserEvent};
-pub use members::{MemberInfo, Members};
 pub use node::Node;
 pub use queries::received::{QueryItem, QueryStream, ReceivedQuery};
 pub use queries::{Answers, Pattern, Query, Reply};
 pub use swim_core::{Decline, EventKind, MemberState, Options, Reason, coordination};
+pub use swim_node::{Extension, MemberInfo, Members, extension};
 pub use swim_transport::{NetTransport, Transport};
 pub use swim_wire::{Codec, ProtobufCodec};
 /// Used by the program `swim`, which reads other files and requests by the same rules.
 #[doc(hidden)]
 pub use text::utf8_text;
+/// Used by the program `swim`, which checks a configuration file before it starts a node.
+#[doc(hidden)]
+pub use {discovery::scoped_address::parse_socket_addr, swim_node::no_host};
 /// The crates whose types the signatures above name.
-pub use {swim_core, swim_transport, swim_wire};
+pub use {swim_core, swim_node, swim_transport, swim_wire};

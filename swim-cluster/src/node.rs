@@ -7,17 +7,19 @@ mod queries;
 use std::fmt;
 use std::net::SocketAddr;
 use std::sync::{Arc, Weak};
+use std::time::Instant;
 
-use swim_core::MemberState;
+use swim_core::{MemberId, MemberState};
+use swim_node::extension::{Context, Extension};
+use swim_node::{Members, NodeCore};
 use tokio::sync::{broadcast, mpsc, oneshot, watch};
 
 use crate::builder::NodeBuilder;
 use crate::discovery::LOOKUP_TIMEOUT;
-use crate::driver::Command;
+use crate::driver::command::{Command, reply_with};
 use crate::error::{ForceLeaveError, JoinError, Joined, Stopped};
 use crate::events::EventStream;
 use crate::events::ring_buffer::EventLog;
-use crate::members::Members;
 use crate::queries::handlers::QueryHandlers;
 use crate::queries::received::SharedQuery;
 use crate::shared::NodeContext;
@@ -219,8 +221,8 @@ impl Node {
         name: impl Into<String>,
         prune: bool,
     ) -> Result<MemberState, ForceLeaveError> {
-        let name = name.into();
-        Ok(self.send_command(|reply| Command::ForceLeave { name, prune, reply }).await??)
+        let id = MemberId(name.into());
+        Ok(self.call(move |core, now| core.force_leave(now, &id, prune)).await??)
     }
 
     /// Removes a failed member from the cluster and from all lists. This is
@@ -264,6 +266,30 @@ impl Node {
         while members.changed().await.is_ok() {}
     }
 
+    /// Calls a function with the [extension](NodeBuilder::extension) of type `E`, in the node's task.
+    /// The function must not block. Returns `None` if the node has no such extension, or if the
+    /// extension or the function has panicked.
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub async fn with_extension<E: Extension, R: Send + 'static>(
+        &self,
+        call: impl FnOnce(&mut E, &mut Context<'_>) -> R + Send + 'static,
+    ) -> Result<Option<R>, Stopped> {
+        self.call(|core, now| core.with_extension(now, call)).await
+    }
+
+    /// Calls the core in the node's task, and waits until the outputs of the call are passed on.
+    pub(crate) async fn call<R: Send + 'static>(
+        &self,
+        call: impl FnOnce(&mut NodeCore, Instant) -> R + Send + 'static,
+    ) -> Result<R, Stopped> {
+        self.send_command(|reply| {
+            Command::Call(Box::new(|core, now| reply_with(reply, call(core, now))))
+        })
+        .await
+    }
+
     /// Sends a command to the node's task and waits for the reply.
     pub(crate) async fn send_command<R>(
         &self,
@@ -279,6 +305,7 @@ impl Node {
 async fn forward(mut source: watch::Receiver<Members>, sender: watch::Sender<Members>) {
     loop {
         tokio::select! {
+            biased;
             () = sender.closed() => return,
             changed = source.changed() => if changed.is_err() { return },
         }

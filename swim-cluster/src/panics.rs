@@ -1,22 +1,9 @@
 //! Calls code of the embedding program, whose panics must not end a task of the node.
 
 use std::future::poll_fn;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::task::Poll;
 
-/// Returns the result of a call, or `None` if it panics.
-pub(crate) fn catch<T>(call: impl FnOnce() -> T) -> Option<T> {
-    match catch_unwind(AssertUnwindSafe(call)) {
-        Ok(result) => Some(result),
-        Err(payload) => {
-            // The value that a panic carries may panic again when it is dropped.
-            if let Err(payload) = catch_unwind(AssertUnwindSafe(|| drop(payload))) {
-                std::mem::forget(payload);
-            }
-            None
-        }
-    }
-}
+pub(crate) use swim_node::catch;
 
 /// Returns the output of a future, or `None` if it panics, also while it is dropped.
 pub(crate) async fn catch_future<F: Future>(future: F) -> Option<F::Output> {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use tokio::time::Instant;
 
+use crate::access::Subnet;
 use crate::discovery::Resolver;
 use crate::keys::Keyholder;
 use crate::queries::Patterns;
@@ -16,6 +17,8 @@ pub(crate) struct NodeContext {
     pub(crate) cluster: String,
     pub(crate) local_addr: SocketAddr,
     pub(crate) advertise_addr: SocketAddr,
+    pub(crate) allow: Vec<Subnet>,
+    pub(crate) max_members: usize,
     pub(crate) started_at: Instant,
     pub(crate) runtime: tokio::runtime::Handle,
     /// Resolves the names of seeds.

@@ -1,13 +1,11 @@
 //! Starts a node: checks its settings, opens its state, binds its sockets and spawns its task.
 
-use std::collections::BTreeMap;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime};
 
-use bytes::BytesMut;
-use swim_core::{Clock, GossipProtocol, MemberId, Options, Timers};
+use swim_node::{Config, NodeCore};
 use swim_transport::Transport;
 use swim_wire::Codec;
 use tokio::time::{Instant, sleep};
@@ -16,19 +14,19 @@ use crate::builder::{
     DEFAULT_PORT, Discovery, GivenKeys, MakeCodec, MakeTransport, NodeBuilder, Settings,
     check_seeds, missing_feature,
 };
-use crate::diagnostics::counters::Meter;
+use crate::diagnostics::meter::Meter;
+use crate::discovery::host::{host_name, is_local};
 #[cfg(feature = "mdns")]
 use crate::discovery::mdns::Segment;
-use crate::discovery::own_address::{OwnAddress, host_name};
 use crate::discovery::{self, Announcement, Lookup, Resolver, advertised_address};
 use crate::driver::dyn_transport::{BoxFuture, DynTransport};
-use crate::driver::{self, BoundTransport, JoinState, LocalMetadata, Setup, dead_before_start};
+use crate::driver::{self, BoundTransport, Setup};
 use crate::error::SpawnError;
 use crate::keys::Keyholder;
 use crate::node::Node;
 use crate::panics::{catch, catch_future};
 use crate::shared::NodeContext;
-use crate::state::{Keeper, Owner, State, StateError, Store};
+use crate::state::{Owner, StateError, StateWriter, Store};
 
 /// Longest time that a start waits for the addresses of the seeds. Without them, the default route
 /// decides which address is advertised.
@@ -73,54 +71,27 @@ async fn start(
     let runtime = tokio::runtime::Handle::try_current().map_err(|_| SpawnError::NoRuntime)?;
     // A runtime without timers or I/O panics when they are used, and has no other way to ask.
     catch(|| drop(sleep(Duration::ZERO))).ok_or(SpawnError::NoRuntime)?;
+    let Settings { core: mut config, mut resolver, .. } = settings;
     let has_default_name = settings.name.is_none();
-    let mut name = match settings.name {
-        Some(name) => name,
-        None => host_name().ok_or(SpawnError::HostName)?,
-    };
-    let codec = make_codec(&settings.cluster)?;
-    check_seeds(&settings.seeds, missing_feature)?;
+    config.name = settings.name.or_else(host_name).ok_or(SpawnError::HostName)?;
+    config.codec = Some(make_codec(&config.cluster)?.into());
+    config.started = SystemTime::now();
+    check_seeds(&config.seeds, missing_feature)?;
     settings.discovery.check()?;
-    settings.rules.check(&settings.seeds)?;
-    let (keys, overhead) = keyholder(&settings.cluster, settings.keys)?;
-    let boot_time = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    // An epoch that the user has set has no smaller part.
-    let has_own_epoch = settings.options.boot_epoch != 0;
-    let boot_nanos = if has_own_epoch { 0 } else { boot_time.subsec_nanos() };
-    let mut options = complete_options(settings.options, &*codec, overhead, boot_time);
-    // The settings are checked before any resource is taken. The address is not known yet.
-    let any_address = (Ipv4Addr::UNSPECIFIED, DEFAULT_PORT).into();
-    protocol(&name, any_address, &settings.metadata, options.clone()).build()?;
-
-    let (store, state) = match settings.data_dir {
-        Some(path) => {
-            let owner = Owner { name: &name, has_default_name, cluster: &settings.cluster };
-            let store = open_store(&path, owner, options.boot_epoch).await?;
-            let state = store.state().clone();
-            (Some(store), state)
-        }
-        None => (None, State::default()),
-    };
-    if let Some((kept, _)) = &state.owner
-        && *kept != name
-    {
-        // A recreated container has its old volume and a new host name.
-        tracing::warn!(
-            "the data directory belongs to {kept:?}, so this agent has that name and not the \
-                 host name {name:?}; if the directory is a copy, set another name \
-                 (NodeBuilder::name) and use a new directory"
-        );
-        name.clone_from(kept);
+    for seed in config.seeds.iter().filter_map(|seed| seed.parse().ok()) {
+        check_allowed(&config, "join through", seed)?;
     }
-    options.boot_epoch = options.boot_epoch.max(state.epoch);
-    options.event_clock = options.event_clock.max(state.clock);
-    let local_metadata = LocalMetadata::new(settings.metadata, state.overlay.clone());
-    let metadata = local_metadata.merged();
-    protocol(&name, any_address, &metadata, options.clone()).build()?;
+    let keys = keyholder(&mut config, settings.keys)?;
+    // The settings are checked before any resource is taken. The address is not known yet.
+    config.check().map_err(SpawnError::from_start)?;
+    let store = match settings.data_dir {
+        Some(path) => Some(restore(&path, &mut config, has_default_name).await?),
+        None => None,
+    };
 
     let found_seeds = match settings.bind {
         Some(bind) if !bind.ip().is_unspecified() || settings.advertise.is_some() => Vec::new(),
-        _ => look_up_seeds(&settings.seeds, &settings.resolver).await,
+        _ => look_up_seeds(&config.seeds, &resolver).await,
     };
     let default_ip = || advertised_address::default_bind_ip(&found_seeds);
     let bind = settings.bind.unwrap_or_else(|| (default_ip(), DEFAULT_PORT).into());
@@ -128,58 +99,48 @@ async fn start(
     let bound = catch_future(async { make_transport(bind).await }).await;
     let bound = bound.ok_or(SpawnError::NoRuntime)??;
     let local_addr = bound.transport.local_addr();
-    check_own_name(&*bound.transport, &name)?;
-    let advertise_addr =
-        address_to_advertise(settings.advertise, local_addr, &settings.resolver, &found_seeds)
-            .await?;
-    settings.rules.allowed.check("advertise", advertise_addr)?;
-    let datagram_budget = options.datagram_budget;
-    let protocol = protocol(&name, advertise_addr, &metadata, options);
-    let protocol = protocol.boot_nanos(boot_nanos).build()?;
+    check_own_name(&*bound.transport, &config.name)?;
+    config.address =
+        address_to_advertise(settings.advertise, local_addr, &resolver, &found_seeds).await?;
+    check_allowed(&config, "advertise", config.address)?;
+    config.transport = Arc::clone(&bound.transport) as _;
+    config.bound = Some(local_addr);
+    config.host_name = host_name();
+    config.is_local = is_local;
+    config.monotonic_clock = Some(driver::now);
+    config.system_clock = Some(SystemTime::now);
 
-    let mut seeds = settings.seeds;
-    let mut resolver = settings.resolver;
-    let addresses = (local_addr, advertise_addr);
-    let announcement = settings.discovery.start(addresses, &mut resolver, &mut seeds)?;
+    let addresses = (local_addr, config.address);
+    let announcement = settings.discovery.start(addresses, &mut resolver, &mut config.seeds)?;
     let meter = Arc::new(Meter::default());
     // The last step that can fail. Until here, an error unlocks the data directory at once.
-    let keeper = match store {
+    let writer = match store {
         Some(mut store) => {
-            store.claim(&name, &settings.cluster)?;
-            Some(Keeper::start(store, Arc::clone(&meter))?)
+            store.claim(&config.name, &config.cluster)?;
+            Some(StateWriter::start(store, Arc::clone(&meter))?)
         }
         None => None,
     };
 
-    let is_allowed = |address: &SocketAddr| settings.rules.allowed.has(address);
-    let own_address =
-        OwnAddress { advertised: advertise_addr, bound: local_addr, host_name: host_name() };
-    let joins = JoinState::new(own_address, seeds, announcement, &state, is_allowed);
     let context = Arc::new(NodeContext {
-        name,
-        cluster: settings.cluster,
+        name: config.name.clone(),
+        cluster: config.cluster.clone(),
         local_addr,
-        advertise_addr,
+        advertise_addr: config.address,
+        allow: config.allow.clone(),
+        max_members: config.max_members,
         started_at: Instant::now(),
         runtime,
         resolver,
         patterns: settings.patterns,
         keys,
     });
-    let setup = Setup {
-        context: Arc::clone(&context),
-        protocol,
-        codec,
-        datagram_budget,
-        rules: settings.rules,
-        limits: settings.limits,
-        joins,
-        local_metadata,
-        meter,
-        keeper,
-        dead: dead_before_start(&state),
-        failed_retention: settings.failed_retention,
-    };
+    let core = context.span().in_scope(|| {
+        let (address, cluster) = (config.address, &config.cluster);
+        tracing::info!(%address, bound = %local_addr, cluster, "agent started");
+        NodeCore::new(config, driver::now()).map_err(SpawnError::from_start)
+    })?;
+    let setup = Setup { context: Arc::clone(&context), core, meter, writer, announcement };
     let started = driver::start(setup, bound);
     Ok(Node {
         context,
@@ -246,19 +207,30 @@ impl Discovery {
     }
 }
 
-/// Returns the keys, if there are any, and the number of bytes that encryption adds to a packet.
+/// Sets up encryption, if there are keys.
 #[cfg(feature = "seal")]
 fn keyholder(
-    cluster: &str,
+    config: &mut Config,
     keys: Option<GivenKeys>,
-) -> Result<(Option<Arc<Keyholder>>, usize), SpawnError> {
-    let Some((keys, mode)) = keys else { return Ok((None, 0)) };
-    Ok((Some(Arc::new(Keyholder::new(cluster, keys, mode)?)), swim_wire::seal::OVERHEAD))
+) -> Result<Option<Arc<Keyholder>>, SpawnError> {
+    let Some((keys, mode)) = keys else { return Ok(None) };
+    let keys = Keyholder::new(&config.cluster, keys, mode)?;
+    config.seal = Some(Arc::clone(keys.seal()));
+    Ok(Some(Arc::new(keys)))
 }
 
 #[cfg(not(feature = "seal"))]
-fn keyholder(_: &str, _: Option<GivenKeys>) -> Result<(Option<Arc<Keyholder>>, usize), SpawnError> {
-    Ok((None, 0))
+fn keyholder(_: &mut Config, _: Option<GivenKeys>) -> Result<Option<Arc<Keyholder>>, SpawnError> {
+    Ok(None)
+}
+
+/// Checks that a given address is allowed; `what` names the use of the address in the error.
+fn check_allowed(
+    config: &Config,
+    what: &'static str,
+    address: SocketAddr,
+) -> Result<(), SpawnError> {
+    config.check_allowed(address).map_err(|outside| SpawnError::Outside { what, address, outside })
 }
 
 /// Looks up the seeds to find out from which address they are reached. One on another host is
@@ -296,42 +268,26 @@ async fn open_store(path: &Path, owner: Owner<'_>, epoch: u32) -> Result<Store, 
     }
 }
 
-/// Sets the options that the driver depends on. `overhead` is the bytes that encryption adds.
-/// `boot_time` is the Unix time.
-fn complete_options(
-    mut options: Options,
-    codec: &dyn Codec,
-    overhead: usize,
-    boot_time: Duration,
-) -> Options {
-    options.timers = Timers::Owned;
-    options.events = true;
-    let mut packet = BytesMut::new();
-    codec.start(&mut packet);
-    options.envelope = packet.len() + overhead;
-    if options.boot_epoch == 0 {
-        options.boot_epoch = u32::try_from(boot_time.as_secs()).unwrap_or(u32::MAX);
+/// Opens the data directory, and adds its state to the settings.
+async fn restore(
+    path: &Path,
+    config: &mut Config,
+    has_default_name: bool,
+) -> Result<Store, SpawnError> {
+    let owner = Owner { name: &config.name, has_default_name, cluster: &config.cluster };
+    let store = open_store(path, owner, config.boot_epoch()).await?;
+    if let Some((kept, _)) = &store.state().owner
+        && *kept != config.name
+    {
+        // A recreated container has its old volume and a new host name.
+        let name = std::mem::replace(&mut config.name, kept.clone());
+        tracing::warn!(
+            "the data directory belongs to {kept:?}, so this agent has that name and not the host \
+             name {name:?}; if the directory is a copy, set another name (NodeBuilder::name) and \
+             use a new directory"
+        );
     }
-    options
-}
-
-fn protocol(
-    name: &str,
-    address: SocketAddr,
-    metadata: &BTreeMap<String, String>,
-    options: Options,
-) -> swim_core::Builder {
-    let metadata = metadata.iter().map(|(key, value)| (key.clone(), value.clone())).collect();
-    let builder = GossipProtocol::builder(MemberId::from(name), address);
-    builder.metadata(metadata).options(options).clock(RuntimeClock)
-}
-
-/// The runtime's clock. In tests with paused time, it pauses the protocol as well.
-#[derive(Debug)]
-struct RuntimeClock;
-
-impl Clock for RuntimeClock {
-    fn now(&self) -> std::time::Instant {
-        Instant::now().into_std()
-    }
+    config.stored = Some(store.state().to_stored());
+    config.check().map_err(SpawnError::from_start)?;
+    Ok(store)
 }

@@ -109,6 +109,10 @@ impl Member {
     /// Metadata key of a forced leave after which the member is not shown any more.
     pub const PRUNED: &str = "swim.pruned";
 
+    /// Metadata key that lists the extensions of a member; see
+    /// [`Builder::extensions`](crate::Builder::extensions).
+    pub const EXTENSIONS: &str = "swim.ext";
+
     /// Prefix of the metadata keys that only the protocol sets.
     pub const RESERVED: &str = "swim.";
 

@@ -9,8 +9,6 @@ use std::sync::Arc;
 use ipnet::{IpNet, Ipv4Net};
 use swim_core::MemberState;
 
-use crate::error::SpawnError;
-
 /// A network: `10.0.0.0/8`, `fd00::/8`, or a single address.
 ///
 /// IPv4-mapped IPv6 addresses (`::ffff:10.0.0.1`) count as IPv4, in networks too. So `::/0` is all
@@ -70,6 +68,10 @@ impl fmt::Display for Subnet {
 pub(crate) struct Allowed(Arc<[Subnet]>);
 
 impl Allowed {
+    pub(crate) fn new(networks: &[Subnet]) -> Self {
+        Self(networks.into())
+    }
+
     /// Returns whether the node communicates with an address. O(networks).
     pub(crate) fn has(&self, address: &SocketAddr) -> bool {
         self.is_all() || self.0.iter().any(|net| net.contains(address.ip()))
@@ -80,27 +82,15 @@ impl Allowed {
         self.0.is_empty()
     }
 
-    pub(crate) fn networks(&self) -> &[Subnet] {
-        &self.0
-    }
-
     /// Removes the addresses that are not allowed from the result of a lookup.
     ///
     /// # Errors
     /// Returns the reason as text if none is allowed.
     pub(crate) fn of(&self, found: Vec<SocketAddr>) -> Result<Vec<SocketAddr>, String> {
-        let (held, outside): (Vec<_>, Vec<_>) = found.into_iter().partition(|at| self.has(at));
+        let (inside, outside): (Vec<_>, Vec<_>) = found.into_iter().partition(|at| self.has(at));
         match outside.first() {
-            Some(first) if held.is_empty() => Err(format!("{first} is {}", self.outside())),
-            _ => Ok(held),
-        }
-    }
-
-    /// Checks that a given address is allowed; `what` names the use of the address in the error.
-    pub(crate) fn check(&self, what: &'static str, address: SocketAddr) -> Result<(), SpawnError> {
-        match self.has(&address) {
-            true => Ok(()),
-            false => Err(SpawnError::Outside { what, address, outside: self.outside() }),
+            Some(first) if inside.is_empty() => Err(format!("{first} is {}", self.outside())),
+            _ => Ok(inside),
         }
     }
 
@@ -114,14 +104,7 @@ impl Allowed {
     }
 }
 
-impl FromIterator<Subnet> for Allowed {
-    fn from_iter<I: IntoIterator<Item = Subnet>>(networks: I) -> Self {
-        Self(networks.into_iter().collect())
-    }
-}
-
-/// A new member, or a member whose address or metadata would change. Argument of
-/// [`NodeBuilder::admit`](crate::NodeBuilder::admit).
+/// A new member, or a member whose address or metadata would change. Argument of [`Admit`].
 ///
 /// None of these fields is verified. In an encrypted cluster, the sender has at least one of the
 /// keys.
@@ -153,7 +136,7 @@ pub struct Held<'a> {
 }
 
 /// All members that one packet would add: another cluster, a part of it, or a single new member.
-/// Argument of [`NodeBuilder::admit_merge`](crate::NodeBuilder::admit_merge).
+/// Argument of [`AdmitMerge`].
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct Merge<'a> {
@@ -164,47 +147,15 @@ pub struct Merge<'a> {
 }
 
 /// Callback that accepts a new member or returns the reason for its rejection.
-pub(crate) type Admit = Box<dyn FnMut(&Newcomer<'_>) -> Result<(), String> + Send>;
+pub type Admit = Box<dyn FnMut(&Newcomer<'_>) -> Result<(), String> + Send>;
 /// Callback that accepts or rejects all new members of one packet.
-pub(crate) type AdmitMerge = Box<dyn FnMut(&Merge<'_>) -> Result<(), String> + Send>;
-
-/// Rules for new members.
-pub(crate) struct Rules {
-    pub(crate) allowed: Allowed,
-    /// Size limit of the member table, dead and removed members included.
-    pub(crate) max_members: usize,
-    pub(crate) admit: Option<Admit>,
-    pub(crate) admit_merge: Option<AdmitMerge>,
-}
-
-impl Rules {
-    /// Default size limit. At 600 bytes per member, the table takes 40 MiB. The longest packet by
-    /// stream has 256 bytes for each member, so that it can hold a full view.
-    pub(crate) const MAX_MEMBERS: usize = 65_536;
-
-    /// Checks that the limit has room for the node itself, and that seeds given as addresses are
-    /// allowed.
-    pub(crate) fn check(&self, seeds: &[String]) -> Result<(), SpawnError> {
-        if self.max_members == 0 {
-            return Err(SpawnError::NoRoom { max_members: 0 });
-        }
-        let mut addresses = seeds.iter().filter_map(|seed| seed.parse().ok());
-        addresses.try_for_each(|seed| self.allowed.check("join through", seed))
-    }
-}
-
-impl Default for Rules {
-    fn default() -> Self {
-        let (allowed, max_members) = (Allowed::default(), Self::MAX_MEMBERS);
-        Self { allowed, max_members, admit: None, admit_merge: None }
-    }
-}
+pub type AdmitMerge = Box<dyn FnMut(&Merge<'_>) -> Result<(), String> + Send>;
 
 /// Rate limits per source. They protect the node from flooding hosts, and normal traffic stays far
 /// below them. 0 switches a limit off.
 ///
 /// ```
-/// # use swim_cluster::access::RateLimits;
+/// # use swim_node::access::RateLimits;
 /// let limits = RateLimits::default().with_unknown_peer_datagrams(1_000);
 /// ```
 ///
@@ -300,7 +251,7 @@ mod tests {
     #[test]
     fn disallowed_addresses_of_a_name_are_removed() {
         let at = |ip: &str| SocketAddr::new(ip.parse().unwrap(), 7946);
-        let allowed = Allowed::from_iter([subnet("10.0.0.0/8"), subnet("fd00::/8")]);
+        let allowed = Allowed::new(&[subnet("10.0.0.0/8"), subnet("fd00::/8")]);
         let both = vec![at("10.0.0.1"), at("192.0.2.1")];
         assert_eq!(allowed.of(both.clone()), Ok(vec![at("10.0.0.1")]));
         let error = allowed.of(both[1..].to_vec()).unwrap_err();

@@ -1,14 +1,13 @@
 //! This node's metadata: the configured values, and the changes made at run time.
 
 use std::collections::{BTreeMap, HashMap};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use swim_core::{GossipAction, Member, MetadataError};
-use tokio::time::Instant;
+use swim_core::{Member, MetadataError};
 
-use crate::driver::Driver;
-use crate::driver::send::Origin;
-use crate::state::{Keeper, Overlay};
+use crate::env::Env;
+use crate::overlay::Overlay;
+use crate::stored::Change;
 
 /// This node's metadata, by where it comes from.
 #[derive(Debug)]
@@ -31,8 +30,12 @@ const MAX_CHANGES: usize = 1_024;
 
 impl RecentChanges {
     /// Records the keys whose values differ between `before` and `after`.
-    fn record(&mut self, before: &HashMap<String, String>, after: &HashMap<String, String>) {
-        let now = Instant::now();
+    fn record(
+        &mut self,
+        before: &HashMap<String, String>,
+        after: &HashMap<String, String>,
+        now: Instant,
+    ) {
         self.0.retain(|_, changed_at| now.duration_since(*changed_at) < SPREAD_TIME);
         for key in before.keys().chain(after.keys()) {
             let has_room = self.0.len() < MAX_CHANGES || self.0.contains_key(key);
@@ -42,8 +45,8 @@ impl RecentChanges {
         }
     }
 
-    fn contains(&self, key: &str) -> bool {
-        self.0.get(key).is_some_and(|changed_at| changed_at.elapsed() < SPREAD_TIME)
+    fn contains(&self, key: &str, now: Instant) -> bool {
+        self.0.get(key).is_some_and(|changed_at| now - *changed_at < SPREAD_TIME)
     }
 }
 
@@ -55,88 +58,71 @@ impl LocalMetadata {
     }
 
     /// Returns whether other members may still know a former value of a key in `filter`.
-    pub(crate) fn has_changed_recently(&self, filter: &[(String, String)]) -> bool {
-        filter.iter().any(|(key, _)| self.changes.contains(key))
-    }
-
-    /// Returns the metadata to start with.
-    pub(crate) fn merged(&self) -> BTreeMap<String, String> {
-        self.overlay.over(&self.configured)
+    pub(crate) fn has_changed_recently(&self, filter: &[(String, String)], now: Instant) -> bool {
+        filter.iter().any(|(key, _)| self.changes.contains(key, now))
     }
 
     /// Saves the overlay, which a new configuration may have changed. Logs the keys that differ
     /// from the configuration, because a reader of the configuration would not expect them.
-    pub(crate) fn save_at_start(&self, keeper: Option<&Keeper>) {
-        if let Some(keeper) = keeper {
-            keeper.overlay(self.overlay.clone());
-        }
+    pub(crate) fn save_at_start(&self, env: &mut Env) {
+        env.store(Change::Overlay(self.overlay.clone()));
         let (set, removed) = self.overlay.keys();
         if !set.is_empty() || !removed.is_empty() {
-            tracing::info!(?set, ?removed, "metadata changed at run time before the restart");
+            log!(INFO, ?set, ?removed, "metadata changed at run time before the restart");
         }
     }
-}
 
-impl Driver {
     /// Changes metadata at run time.
-    pub(crate) fn change_metadata(
+    pub(crate) fn change(
         &mut self,
+        env: &mut Env,
         set: BTreeMap<String, String>,
         remove: &[String],
     ) -> Result<bool, MetadataError> {
-        let mut overlay = self.local_metadata.overlay.clone();
-        overlay.change(&set, remove, &self.local_metadata.configured);
-        let actions = self.try_change(set, remove)?;
-        self.act(actions, &mut Origin::Validated);
-        Ok(self.replace_overlay(overlay))
+        let mut overlay = self.overlay.clone();
+        overlay.change(&set, remove, &self.configured);
+        self.try_change(env, set, remove)?;
+        Ok(self.replace_overlay(env, overlay))
     }
 
     /// Applies a new configuration under the changes at run time; see [`Overlay`].
-    pub(crate) fn configure_metadata(
+    pub(crate) fn configure(
         &mut self,
+        env: &mut Env,
         configured: BTreeMap<String, String>,
     ) -> Result<bool, MetadataError> {
-        let mut overlay = self.local_metadata.overlay.clone();
+        let mut overlay = self.overlay.clone();
         overlay.configured(&configured);
         let mut changed = overlay.over(&configured);
-        let current = &self.protocol.local_member().metadata;
+        let current = &env.protocol.local_member().metadata;
         let is_removed = |key: &&String| !changed.contains_key(*key) && !Member::is_reserved(key);
         let removed: Vec<String> = current.keys().filter(is_removed).cloned().collect();
         changed.retain(|key, value| current.get(key) != Some(value));
-        let actions = self.try_change(changed, &removed)?;
-        self.act(actions, &mut Origin::Validated);
-        self.local_metadata.configured = configured;
-        Ok(self.replace_overlay(overlay))
+        self.try_change(env, changed, &removed)?;
+        self.configured = configured;
+        Ok(self.replace_overlay(env, overlay))
     }
 
     /// Changes the metadata in the protocol, and records which keys have other values now.
     fn try_change(
         &mut self,
+        env: &mut Env,
         set: BTreeMap<String, String>,
         remove: &[String],
-    ) -> Result<Vec<GossipAction>, MetadataError> {
-        let before = self.protocol.local_member().metadata.clone();
-        let actions = self.protocol.try_change_metadata(set, remove)?;
-        self.local_metadata.changes.record(&before, &self.protocol.local_member().metadata);
-        Ok(actions)
-    }
-
-    /// Saves the logical clock of user events, so that events after a restart are newer.
-    pub(crate) fn save_event_clock(&mut self) {
-        if let Some(keeper) = &mut self.keeper {
-            keeper.clock(self.protocol.event_clock());
-        }
+    ) -> Result<(), MetadataError> {
+        let before = env.protocol.local_member().metadata.clone();
+        env.actions.extend(env.protocol.try_change_metadata(set, remove)?);
+        self.changes.record(&before, &env.protocol.local_member().metadata, env.now);
+        Ok(())
     }
 
     /// Queues the changes at run time to be saved. Returns `false` if they equal the last ones.
-    fn replace_overlay(&mut self, overlay: Overlay) -> bool {
-        if overlay == self.local_metadata.overlay {
+    fn replace_overlay(&mut self, env: &mut Env, overlay: Overlay) -> bool {
+        if overlay == self.overlay {
             return false;
         }
-        if let Some(keeper) = &self.keeper {
-            keeper.overlay(overlay.clone());
-        }
-        self.local_metadata.overlay = overlay;
+        env.store(Change::Overlay(overlay.clone()));
+        self.overlay = overlay;
         true
     }
 }

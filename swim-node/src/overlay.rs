@@ -15,12 +15,23 @@ type Pairs = BTreeMap<String, String>;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Overlay {
     /// Keys set at run time.
-    pub(super) set: Pairs,
+    set: Pairs,
     /// Keys removed at run time, with their configured values at that time.
-    pub(super) hidden: Pairs,
+    hidden: Pairs,
 }
 
 impl Overlay {
+    /// Creates the overlay with these [`parts`](Self::parts).
+    pub fn from_parts(set: Pairs, hidden: Pairs) -> Self {
+        Self { set, hidden }
+    }
+
+    /// Returns the keys that were set with their values, and the keys that were removed with their
+    /// configured values.
+    pub fn parts(&self) -> (&Pairs, &Pairs) {
+        (&self.set, &self.hidden)
+    }
+
     /// Applies the changes to `configured`.
     pub fn over(&self, configured: &Pairs) -> Pairs {
         let mut all = configured.clone();

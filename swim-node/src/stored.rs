@@ -1,9 +1,46 @@
-//! A member as it is stored in the data directory.
+//! The state that a node needs after a restart. The caller stores it.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use swim_core::{Member, MemberState};
+use swim_core::MemberState;
+
+pub use crate::overlay::Overlay;
+
+/// Largest number of remembered members that died or left. Their addresses may be in use again.
+pub const MAX_GONE: usize = 256;
+
+/// The state from before a restart: the result of all [`Change`]s.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Stored {
+    /// Lowest boot epoch of this start. It must be above that of the last one.
+    pub epoch: u32,
+    /// Lamport clock of user events.
+    pub event_clock: u64,
+    /// Metadata changes made at run time.
+    pub overlay: Overlay,
+    /// Other members by name: all live ones, and the latest [`MAX_GONE`] others.
+    pub members: BTreeMap<String, Place>,
+}
+
+/// A change of the [`Stored`] state.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Change {
+    /// A member has another address or state.
+    Member {
+        /// Name of the member.
+        name: String,
+        /// Its address and state.
+        place: Place,
+    },
+    /// The metadata changes made at run time.
+    Overlay(Overlay),
+    /// The Lamport clock of user events.
+    EventClock(u64),
+}
 
 /// Stored state of a member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -32,26 +69,13 @@ pub struct Place {
 }
 
 impl Place {
-    /// Converts the record of a member that has just changed.
-    pub(crate) fn new(member: &Member, now: SystemTime) -> Self {
-        let since = now.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-        Self { address: member.address, standing: member.state.into(), since }
-    }
-
-    /// Creates the entry of a member that has no other record.
-    pub(crate) fn gone(address: SocketAddr, standing: Standing, now: SystemTime) -> Self {
-        let since = now.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
+    /// Creates an entry from its stored fields.
+    pub fn new(address: SocketAddr, standing: Standing, since: u64) -> Self {
         Self { address, standing, since }
     }
 
-    /// Returns whether the address or the state differs from this entry.
-    pub(crate) fn has_changed_from(&self, address: SocketAddr, state: MemberState) -> bool {
-        (self.address, self.standing) != (address, state.into())
-    }
-
-    /// Returns whether the entries are equal except for the time.
-    pub(super) fn is_like(&self, other: &Self) -> bool {
-        (self.address, self.standing) == (other.address, other.standing)
+    pub(crate) fn at_time(address: SocketAddr, standing: Standing, time: SystemTime) -> Self {
+        Self::new(address, standing, time.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs())
     }
 }
 
@@ -64,11 +88,4 @@ impl From<MemberState> for Standing {
             MemberState::Left => Self::Left,
         }
     }
-}
-
-/// A stored member with its name.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Remembered {
-    pub(super) name: String,
-    pub(super) place: Place,
 }

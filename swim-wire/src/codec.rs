@@ -4,6 +4,7 @@ use bytes::BytesMut;
 use swim_core::{GossipMessage, MessageRef};
 
 use crate::error::{CodecError, DecodeError};
+use crate::extension_frame::ExtensionFrame;
 use crate::field::packet as field;
 use crate::limits::{CLUSTER_BYTES, Limits};
 use crate::message;
@@ -17,6 +18,9 @@ use crate::version::{MAJOR, MINOR};
 ///
 /// The methods with `_ref` in their names do the same with borrowed messages. Their defaults copy
 /// the messages, so a codec works without them, and is faster with them.
+///
+/// The methods for frames serve extensions. A codec without them is enough for membership, events
+/// and queries.
 ///
 /// The standard codec is [`ProtobufCodec`]. Implement this trait to use another wire format. The
 /// module `conformance` has an example and tests of the rules below.
@@ -113,6 +117,22 @@ pub trait Codec: Send + Sync + 'static {
         copies.iter().for_each(|message| messages.push(message.into()));
         Ok(decoded)
     }
+
+    /// Returns the number of bytes that [`append_frame`](Self::append_frame) would add. The default
+    /// is `None`: the format has no frames, and a node with extensions does not start.
+    ///
+    /// A payload may add its own bytes and [`ExtensionFrame::MAX_GROWTH`] to an empty frame.
+    fn frame_len(&self, _frame: ExtensionFrame<'_>) -> Option<usize> {
+        None
+    }
+
+    /// Appends the frame of an extension after the messages of a packet, if it has any.
+    /// [`decode`](Self::decode) must skip frames.
+    fn append_frame(&self, _frame: ExtensionFrame<'_>, _packet: &mut BytesMut) {}
+
+    /// Calls `each` with the frames of a packet that [`decode`](Self::decode) has accepted, in their
+    /// order. Malformed frames are skipped.
+    fn decode_frames(&self, _packet: &[u8], _each: &mut dyn FnMut(ExtensionFrame<'_>)) {}
 }
 
 /// The wire format of `proto/swim/v1/swim.proto`.
@@ -218,6 +238,7 @@ impl ProtobufCodec {
                 field::MAJOR => _ = check_major(field.uint32("major")?)?,
                 field::MINOR => tally.decoded.minor = field.uint32("minor")?,
                 field::CLUSTER => self.check_cluster(field.bytes("cluster")?)?,
+                field::FRAMES => {}
                 _ => tally.decoded.skipped_fields += 1,
             }
         }
@@ -268,6 +289,18 @@ impl Codec for ProtobufCodec {
     ) -> Result<Decoded, DecodeError> {
         messages.clear();
         self.decode_messages(packet, messages).inspect_err(|_| messages.clear())
+    }
+
+    fn frame_len(&self, frame: ExtensionFrame<'_>) -> Option<usize> {
+        Some(frame.len())
+    }
+
+    fn append_frame(&self, frame: ExtensionFrame<'_>, packet: &mut BytesMut) {
+        frame.append(packet);
+    }
+
+    fn decode_frames(&self, packet: &[u8], each: &mut dyn FnMut(ExtensionFrame<'_>)) {
+        ExtensionFrame::all_in(packet).for_each(each);
     }
 }
 

@@ -5,6 +5,12 @@ pub(crate) mod packet {
     pub(crate) const MINOR: u32 = 2; // uint32
     pub(crate) const CLUSTER: u32 = 3; // string
     pub(crate) const MESSAGES: u32 = 4; // repeated Message
+    pub(crate) const FRAMES: u32 = 5; // repeated ExtensionFrame
+}
+pub(crate) mod extension_frame {
+    pub(crate) const EXTENSION: u32 = 1; // uint32
+    pub(crate) const FROM: u32 = 2; // string
+    pub(crate) const PAYLOAD: u32 = 3; // bytes
 }
 pub(crate) mod message {
     pub(crate) const PING: u32 = 1; // Probe

@@ -71,6 +71,7 @@ mod codec;
 pub mod conformance;
 mod encoded_gossip;
 mod error;
+mod extension_frame;
 /// Field numbers, by message, from `swim.proto`. If the codec does not handle a field, the compiler
 /// reports its number as unused.
 mod field;
@@ -87,6 +88,7 @@ mod version;
 pub use codec::{Codec, ProtobufCodec};
 pub use encoded_gossip::EncodedGossip;
 pub use error::{CodecError, DecodeError, FrameError};
+pub use extension_frame::ExtensionFrame;
 pub use framing::{FRAME_HEADER_LEN, decode_frame_header, encode_frame_header};
 pub use limits::Limits;
 pub use messages::Messages;

@@ -1,15 +1,18 @@
 //! The state of a node: health, counts, settings and counters.
 
 use std::net::SocketAddr;
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 use swim_core::{ConvergenceStats, Coordinate, Incarnation, MemberState, Stats};
+use swim_node::NodeCore;
+use swim_node::diagnostics::{
+    Counters, Isolation, Missing, SessionCounts, Standstill, StateCounts, Unreached,
+};
 use swim_transport::NetStats;
 
 use crate::access::Subnet;
-use crate::diagnostics::counters::Counters;
-use crate::diagnostics::unreached::Unreached;
 use crate::error::Unanswered;
+use crate::shared::NodeContext;
 use crate::state::Overlay;
 
 /// State of a node; from [`Node::info`](crate::Node::info).
@@ -98,61 +101,46 @@ pub struct Info {
     pub uptime: Duration,
 }
 
-/// A time in which the node could not run, because it was paused, suspended or had no CPU time.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Standstill {
-    /// Duration, measured by the delay of timers.
-    pub lasted: Duration,
-    /// Time since the node resumed.
-    pub ago: Duration,
-}
-
-/// A time in which a node receives nothing from other members.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Isolation {
-    /// Beginning of the silence, by this node's system clock.
-    pub since: SystemTime,
-    /// Time since then.
-    pub lasted: Duration,
-}
-
-/// Number of members by state.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct StateCounts {
-    /// Alive members, the node itself included.
-    pub alive: usize,
-    /// Suspected members.
-    pub suspect: usize,
-    /// Dead members, including those in [`Members::failed`](crate::Members::failed).
-    pub dead: usize,
-    /// Members that left.
-    pub left: usize,
-}
-
-/// Number of encryption sessions, at most 16,384 of each kind.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct SessionCounts {
-    /// Sessions of datagrams.
-    pub datagrams: usize,
-    /// Sessions of streams.
-    pub streams: usize,
-}
-
-/// Members of the data directory that have not come back.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Missing {
-    /// Number of missing members.
-    pub count: usize,
-    /// Names of missing members in alphabetical order, at most [`Missing::NAMED`].
-    pub names: Vec<String>,
-}
-
-impl Missing {
-    /// Largest number of names in the list.
-    pub const NAMED: usize = 16;
+impl Info {
+    /// Returns what the core knows. The driver adds the state of its sockets and queries.
+    pub(crate) fn new(context: &NodeContext, core: &NodeCore, now: Instant) -> Self {
+        let (protocol, status) = (core.protocol(), core.status(now));
+        Self {
+            name: context.name.clone(),
+            cluster: context.cluster.clone(),
+            local_addr: context.local_addr,
+            advertise_addr: context.advertise_addr,
+            state: protocol.local_member().state,
+            incarnation: protocol.local_member().incarnation,
+            overlay: status.overlay,
+            local_health: protocol.local_health(),
+            counts: status.counts,
+            pruned: protocol.pruned_count(),
+            members_held: protocol.held_count(),
+            max_members: context.max_members,
+            allow: context.allow.clone(),
+            stats: *protocol.stats(),
+            convergence: protocol.convergence_stats(),
+            counters: status.counters,
+            net: None,
+            certificate_expiry: None,
+            updates_waiting: protocol.queue_len(),
+            notices_waiting: protocol.events_waiting(),
+            queries_open: 0,
+            sessions: status.sessions,
+            join_attempts: status.join_attempts,
+            unanswered_seeds: status.unanswered_seeds,
+            joined: status.joined,
+            ready: status.ready,
+            unreached: status.unreached,
+            probe_interval: protocol.probe_interval(),
+            suspicion_timeout: protocol.suspicion_timeout(),
+            coordinate: protocol.coordinate(),
+            view_hash: protocol.view_hash(),
+            standstill: status.standstill,
+            isolation: status.isolation,
+            members_missing: status.members_missing,
+            uptime: context.started_at.elapsed(),
+        }
+    }
 }

@@ -2,7 +2,9 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 
-use crate::discovery::own_address::{host_name, interfaces, is_host_name, is_local};
+use swim_node::{is_host_name, no_host};
+
+use crate::discovery::host::{host_name, interfaces, is_local};
 use crate::discovery::scoped_address::parse_socket_addr;
 use crate::discovery::{Lookup, Resolver, Seed};
 use crate::error::SpawnError;
@@ -39,21 +41,6 @@ pub(crate) fn choose_address(
         address.set_ip(outbound_ip(bound.ip(), seeds).ok_or(none)?);
     }
     Ok(address)
-}
-
-/// Returns the reason why an address cannot be advertised, or `None` if it can belong to a single
-/// host.
-pub fn no_host(ip: IpAddr) -> Option<&'static str> {
-    match ip.to_canonical() {
-        ip if ip.is_unspecified() => {
-            Some("it means all addresses of this host, so other hosts cannot use it")
-        }
-        ip if ip.is_multicast() => Some("it is a multicast address, which no host has by itself"),
-        IpAddr::V4(ip) if ip.is_broadcast() => {
-            Some("it is the broadcast address, which no host has")
-        }
-        _ => None,
-    }
 }
 
 /// Returns the IP address to bind if none is configured: the source address of the route to a seed.

@@ -5,10 +5,9 @@
 pub(crate) mod advertised_address;
 #[cfg(feature = "dns")]
 mod dns;
+pub(crate) mod host;
 #[cfg(feature = "mdns")]
 pub(crate) mod mdns;
-#[path = "../../../swim-node/src/join/own_address.rs"]
-pub(crate) mod own_address;
 pub(crate) mod scoped_address;
 
 /// Without the feature `mdns`, nodes cannot be announced.
@@ -17,7 +16,7 @@ pub(crate) type Announcement = std::convert::Infallible;
 #[cfg(feature = "mdns")]
 pub(crate) use mdns::Announcement;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::hash::{BuildHasher as _, Hash, RandomState};
 use std::io;
 use std::net::{SocketAddr, SocketAddrV6, ToSocketAddrs as _};
@@ -25,6 +24,7 @@ use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
 
+pub(crate) use swim_node::Lookup;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::{Instant, timeout, timeout_at};
@@ -127,56 +127,12 @@ fn is_name(text: &str) -> bool {
     text.len() <= MAX_NAME_LEN && text.strip_suffix('.').unwrap_or(text).split('.').all(part)
 }
 
-/// Result of a lookup.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Lookup {
-    /// The seed as it was given.
-    pub(crate) seed: String,
-    /// Its addresses, or the reason why it has none.
-    pub(crate) addresses: Result<Vec<SocketAddr>, String>,
-    /// Addresses of SRV targets with lower priorities, the best priority first.
-    pub(crate) fallbacks: VecDeque<Vec<SocketAddr>>,
-    /// Why one of its SRV targets has no address.
-    pub(crate) failed: Option<String>,
-}
-
 /// Addresses of a seed.
 struct FoundAddresses {
     /// The addresses by priority, the best one first. Only SRV records have several priorities.
     priorities: Vec<Vec<SocketAddr>>,
     /// Why an SRV target has no address.
     failed: Option<String>,
-}
-
-impl Lookup {
-    pub(crate) fn new(seed: &str, addresses: Result<Vec<SocketAddr>, String>) -> Self {
-        Self { seed: seed.to_owned(), addresses, fallbacks: VecDeque::new(), failed: None }
-    }
-
-    /// Adds the SRV targets of the next priority to the addresses. Returns false if there are none.
-    pub(crate) fn add_fallback(&mut self) -> bool {
-        let Some(fallback) = self.fallbacks.pop_front() else { return false };
-        match &mut self.addresses {
-            Ok(addresses) => addresses.extend(fallback),
-            Err(_) => self.addresses = Ok(fallback),
-        }
-        true
-    }
-
-    /// Removes addresses, also those of lower priorities. If none are left and an SRV target has
-    /// failed, the lookup has failed.
-    pub(crate) fn retain(&mut self, keeps: impl Fn(&SocketAddr) -> bool) {
-        for addresses in self.addresses.iter_mut().chain(&mut self.fallbacks) {
-            addresses.retain(&keeps);
-        }
-        self.fallbacks.retain(|fallback| !fallback.is_empty());
-        if self.fallbacks.is_empty()
-            && self.addresses.as_ref().is_ok_and(Vec::is_empty)
-            && let Some(why) = self.failed.take()
-        {
-            self.addresses = Err(why);
-        }
-    }
 }
 
 /// Looks up seeds.

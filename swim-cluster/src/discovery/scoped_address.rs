@@ -45,14 +45,6 @@ pub(crate) fn with_scope(mut address: SocketAddrV6, interface: &str) -> Result<S
     Ok(address.into())
 }
 
-/// Removes the index of the interface. The addresses of members have none.
-pub(crate) fn without_scope(mut address: SocketAddr) -> SocketAddr {
-    if let SocketAddr::V6(address) = &mut address {
-        address.set_scope_id(0);
-    }
-    address
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

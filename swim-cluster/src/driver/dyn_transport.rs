@@ -10,6 +10,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::SystemTime;
 
+use swim_node::TransportInfo;
 use swim_transport::{NetStats, Transport};
 use tokio::io::{AsyncRead, AsyncWrite};
 
@@ -23,75 +24,74 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Duplex for T {}
 /// A stream of any transport.
 pub(crate) type BoxStream = Box<dyn Duplex>;
 
-/// The methods of [`Transport`], without `recv_from`.
-pub(crate) trait DynTransport: Send + Sync {
+/// The methods of [`Transport`] that the core does not need, without `recv_from`.
+pub(crate) trait DynTransport: TransportInfo {
     fn local_addr(&self) -> SocketAddr;
-    fn max_datagram(&self) -> usize;
     fn send_to(&self, to: SocketAddr, datagram: &[u8]) -> io::Result<()>;
     fn connect(&self, to: SocketAddr) -> BoxFuture<'_, io::Result<BoxStream>>;
     fn accept(&self) -> BoxFuture<'_, io::Result<(BoxStream, SocketAddr)>>;
-    fn may_connect(&self, to: SocketAddr) -> bool;
-    fn has_validated(&self, peer: SocketAddr) -> bool;
-    fn authenticated_names(&self, peer: SocketAddr) -> Option<Arc<[String]>>;
     fn net_stats(&self) -> Option<NetStats>;
     fn certificate_expiry(&self) -> Option<SystemTime>;
-    fn sign(&self, text: &[u8]) -> Option<Vec<u8>>;
-    fn verify(&self, text: &[u8], signature: &[u8]) -> Option<Arc<[String]>>;
 }
 
-impl<T: Transport> DynTransport for T {
-    fn local_addr(&self) -> SocketAddr {
-        Transport::local_addr(self)
-    }
+/// Implements both traits for any transport.
+pub(crate) struct Erased<T>(pub(crate) T);
 
-    fn max_datagram(&self) -> usize {
-        Transport::max_datagram(self)
+impl<T: Transport> DynTransport for Erased<T> {
+    fn local_addr(&self) -> SocketAddr {
+        self.0.local_addr()
     }
 
     fn send_to(&self, to: SocketAddr, datagram: &[u8]) -> io::Result<()> {
-        Transport::send_to(self, to, datagram)
+        self.0.send_to(to, datagram)
     }
 
     fn connect(&self, to: SocketAddr) -> BoxFuture<'_, io::Result<BoxStream>> {
         Box::pin(async move {
-            let stream: BoxStream = Box::new(Transport::connect(self, to).await?);
+            let stream: BoxStream = Box::new(self.0.connect(to).await?);
             Ok(stream)
         })
     }
 
     fn accept(&self) -> BoxFuture<'_, io::Result<(BoxStream, SocketAddr)>> {
         Box::pin(async move {
-            let (stream, from) = Transport::accept(self).await?;
+            let (stream, from) = self.0.accept().await?;
             let stream: BoxStream = Box::new(stream);
             Ok((stream, from))
         })
     }
 
-    fn may_connect(&self, to: SocketAddr) -> bool {
-        Transport::may_connect(self, to)
-    }
-
-    fn has_validated(&self, peer: SocketAddr) -> bool {
-        Transport::has_validated(self, peer)
-    }
-
-    fn authenticated_names(&self, peer: SocketAddr) -> Option<Arc<[String]>> {
-        Transport::authenticated_names(self, peer)
-    }
-
     fn net_stats(&self) -> Option<NetStats> {
-        Transport::net_stats(self)
+        self.0.net_stats()
     }
 
     fn certificate_expiry(&self) -> Option<SystemTime> {
-        Transport::certificate_expiry(self)
+        self.0.certificate_expiry()
+    }
+}
+
+impl<T: Transport> TransportInfo for Erased<T> {
+    fn max_datagram(&self) -> usize {
+        self.0.max_datagram()
+    }
+
+    fn may_connect(&self, to: SocketAddr) -> bool {
+        self.0.may_connect(to)
+    }
+
+    fn has_validated(&self, peer: SocketAddr) -> bool {
+        self.0.has_validated(peer)
+    }
+
+    fn authenticated_names(&self, peer: SocketAddr) -> Option<Arc<[String]>> {
+        self.0.authenticated_names(peer)
     }
 
     fn sign(&self, text: &[u8]) -> Option<Vec<u8>> {
-        Transport::sign(self, text)
+        self.0.sign(text)
     }
 
     fn verify(&self, text: &[u8], signature: &[u8]) -> Option<Arc<[String]>> {
-        Transport::verify(self, text, signature)
+        self.0.verify(text, signature)
     }
 }

@@ -1,81 +1,50 @@
-//! The one task that owns the protocol.
+//! The one task that runs a [`NodeCore`]. It moves bytes, sleeps, resolves names and passes changes
+//! to the disk. The core makes all decisions.
 //!
-//! Its inputs are datagrams, packets from streams, commands and one timer. It handles each input to
-//! the end without waiting: [`send`] queues what goes to other nodes, and [`publish`] what users
-//! see.
+//! Its inputs are datagrams, reports of other tasks, commands and one timer. It handles each input
+//! to the end without waiting, and then passes on the outputs of the core.
 
-#[path = "../../../swim-node/src/node/actions.rs"]
-mod actions;
-mod catch_up;
+mod callers;
 pub(crate) mod command;
 pub(crate) mod dyn_transport;
-#[path = "../../../swim-node/src/encryption/mod.rs"]
-pub(crate) mod encryption;
-mod handle_command;
-#[path = "../../../swim-node/src/guard/mod.rs"]
-pub(crate) mod ingress;
-#[path = "../../../swim-node/src/join/mod.rs"]
-pub(crate) mod join;
-#[path = "../../../swim-node/src/metadata.rs"]
-pub(crate) mod local_metadata;
-#[path = "../../../swim-node/src/outbox/open_packet.rs"]
-mod open_packet;
-#[path = "../../../swim-node/src/guard/decoder.rs"]
-pub(crate) mod packet;
-pub(crate) mod publish;
-#[path = "../../../swim-node/src/node/receive.rs"]
-mod receive;
-#[path = "../../../swim-node/src/outbox/mod.rs"]
-pub(crate) mod send;
-#[path = "../../../swim-node/src/leave.rs"]
-mod shutdown;
-#[path = "../../../swim-node/src/signatures/mod.rs"]
-mod signatures;
-pub(crate) mod streams;
-pub(crate) mod user_events;
+mod input;
+mod publisher;
+mod query_router;
+mod sources;
+mod streams;
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::BytesMut;
-use swim_core::{GossipAction, GossipProtocol, MemberState};
+use swim_node::{Event, NodeCore, Transmit};
 use swim_transport::Transport;
-use swim_wire::{Codec, Messages};
 use tokio::sync::{broadcast, mpsc, watch};
-use tokio::task::JoinHandle;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 use tracing::Instrument as _;
 
 pub(crate) use command::Command;
-pub(crate) use join::JoinState;
-pub(crate) use local_metadata::LocalMetadata;
-pub(crate) use publish::failed_members::dead_before_start;
 
-use crate::access::{RateLimits, Rules};
-use crate::diagnostics::counters::Meter;
+use crate::Members;
+use crate::diagnostics::info::Info;
+use crate::diagnostics::meter::Meter;
+use crate::discovery::Announcement;
+use crate::events::EventItem;
 use crate::events::ring_buffer::EventLog;
-use crate::members::{MemberInfo, Members};
 use crate::queries::handlers::QueryHandlers;
 use crate::queries::received::SharedQuery;
 use crate::shared::NodeContext;
-use crate::state::Keeper;
-use catch_up::DatagramReceiver;
+use crate::state::StateWriter;
+use callers::Callers;
+use command::reply_with;
 use dyn_transport::{BoxFuture, DynTransport};
-use ingress::Ingress;
-use ingress::address_validation::pending_updates;
-use packet::Wire;
-use publish::contacts::Contacts;
-use publish::isolation::IsolationMonitor;
-use publish::log::MemberLog;
-use publish::snapshot::View;
-use send::MessageSender;
-use shutdown::Shutdown;
-use signatures::Signatures;
+use input::Input;
+use publisher::Publisher;
+use query_router::QueryRouter;
+use sources::{Channels, DatagramReceiver, Sources, Wake};
 use streams::client::OutboundStreams;
-use streams::exchange::{Exchange, Input};
-use streams::fair_queue::StreamQueue;
-use user_events::QueryRouter;
+use streams::exchange::Exchange;
 
 /// Maximum queued commands. When the queue is full, callers wait.
 const MAX_COMMANDS: usize = 64;
@@ -83,6 +52,23 @@ const MAX_COMMANDS: usize = 64;
 const MAX_INPUTS: usize = 64;
 /// Sleep time when no timer is set.
 const IDLE_SLEEP: Duration = Duration::from_secs(3600);
+/// Maximum datagrams handled in a row before other inputs get their turn. Handling that many takes
+/// a fraction of a millisecond, but much longer than a check of the other inputs.
+const MAX_DATAGRAMS: usize = 64;
+/// A sleep that ends this late means that the process was paused or starved.
+const LATE_WAKEUP: Duration = Duration::from_millis(100);
+/// Maximum datagrams handled before late timers fire: as many as a socket buffer holds.
+const MAX_DATAGRAMS_LATE: usize = 8_192;
+/// Maximum further delay of late timers.
+const MAX_DELAY: Duration = Duration::from_millis(200);
+/// Number and length of the pauses in which the runtime finds out which sockets have data.
+const PAUSES_LATE: u32 = 4;
+const PAUSE: Duration = Duration::from_millis(2);
+
+/// Returns the time of the runtime, which tests can pause.
+pub(crate) fn now() -> std::time::Instant {
+    Instant::now().into_std()
+}
 
 /// A transport, and the only code of the driver that depends on its type.
 pub(crate) struct BoundTransport {
@@ -92,7 +78,7 @@ pub(crate) struct BoundTransport {
 
 impl BoundTransport {
     pub(crate) fn new<T: Transport>(transport: T) -> Self {
-        let transport = Arc::new(transport);
+        let transport = Arc::new(dyn_transport::Erased(transport));
         let receiver = DatagramReceiver::new(Arc::clone(&transport));
         let run = |driver: Driver, channels| -> BoxFuture<'static, ()> {
             Box::pin(driver.run(Sources { receiver, channels }))
@@ -104,61 +90,12 @@ impl BoundTransport {
 /// Everything that a driver starts with.
 pub(crate) struct Setup {
     pub(crate) context: Arc<NodeContext>,
-    pub(crate) protocol: GossipProtocol,
-    pub(crate) codec: Box<dyn Codec>,
-    /// Maximum bytes of a datagram.
-    pub(crate) datagram_budget: usize,
-    pub(crate) rules: Rules,
-    pub(crate) limits: RateLimits,
-    pub(crate) joins: JoinState,
-    pub(crate) local_metadata: LocalMetadata,
+    pub(crate) core: NodeCore,
     pub(crate) meter: Arc<Meter>,
     /// Writes the data directory, if there is one.
-    pub(crate) keeper: Option<Keeper>,
-    /// Members that were dead when the node stopped.
-    pub(crate) dead: Vec<MemberInfo>,
-    /// How long dead members are listed.
-    pub(crate) failed_retention: Duration,
-}
-
-/// Owns the protocol and orders the calls of the mechanisms around it.
-struct Driver {
-    context: Arc<NodeContext>,
-    protocol: GossipProtocol,
-    transport: Arc<dyn DynTransport>,
-    wire: Arc<Wire>,
-    sender: MessageSender,
-    exchange: Arc<Exchange>,
-    ingress: Ingress,
-    joins: JoinState,
-    local_metadata: LocalMetadata,
-    queries: QueryRouter,
-    view: View,
-    /// Whether the join is done, for callers of `joined`.
-    ready: watch::Sender<bool>,
-    member_log: MemberLog,
-    contacts: Contacts,
-    isolation: IsolationMonitor,
-    meter: Arc<Meter>,
-    keeper: Option<Keeper>,
-    shutdown: Shutdown,
-    /// The messages of the datagram at hand, and the actions that follow from one of them; kept to
-    /// reuse their memory.
-    messages: Messages<'static>,
-    actions: Vec<GossipAction>,
-}
-
-/// Where the driver's inputs come from.
-struct Sources<T> {
-    receiver: DatagramReceiver<T>,
-    channels: Channels,
-}
-
-/// The inputs that other tasks send, and the task that accepts streams.
-struct Channels {
-    inputs: mpsc::Receiver<Input>,
-    commands: mpsc::Receiver<Command>,
-    accepting: JoinHandle<()>,
+    pub(crate) writer: Option<StateWriter>,
+    /// Announces this node by multicast DNS until it is dropped.
+    pub(crate) announcement: Option<Announcement>,
 }
 
 /// The ends of a running driver's channels that belong to its handles.
@@ -172,199 +109,313 @@ pub(crate) struct Started {
     pub(crate) ready: watch::Receiver<bool>,
 }
 
+/// Connects a core with its transport, its users and its disk.
+struct Driver {
+    context: Arc<NodeContext>,
+    core: NodeCore,
+    transport: Arc<dyn DynTransport>,
+    streams: OutboundStreams,
+    inputs: mpsc::Sender<Input>,
+    publisher: Publisher,
+    queries: QueryRouter,
+    callers: Callers,
+    meter: Arc<Meter>,
+    writer: Option<StateWriter>,
+    announcement: Option<Announcement>,
+    /// The packet that is being sent; kept to reuse its memory.
+    packet: BytesMut,
+    /// Whether the last datagram could not be sent, so that a broken transport is reported once.
+    has_send_failed: bool,
+    /// Whether the driver handles no more input.
+    is_over: bool,
+}
+
 /// Starts the tasks of a node.
-pub(crate) fn start(mut setup: Setup, bound: BoundTransport) -> Started {
+pub(crate) fn start(setup: Setup, bound: BoundTransport) -> Started {
+    let Setup { context, core, meter, writer, announcement } = setup;
+    let BoundTransport { transport, run } = bound;
     let (commands, received_commands) = mpsc::channel(MAX_COMMANDS);
-    let dead = std::mem::take(&mut setup.dead);
-    let view = View::new(setup.protocol.local_member(), dead, setup.failed_retention);
-    let queries = QueryRouter::new(commands.downgrade());
-    let ready = watch::Sender::new(setup.joins.is_ready(Instant::now().into_std()));
+    let (inputs, received_inputs) = mpsc::channel(MAX_INPUTS);
+    let publisher = Publisher::new(&core);
+    let queries = QueryRouter::new(&context, commands.downgrade(), inputs.clone(), &meter);
     let started = Started {
         commands,
-        members: view.subscribe(),
-        events: view.event_log(),
+        members: publisher.members.subscribe(),
+        events: publisher.events.log(),
         queries: queries.received.downgrade(),
         handlers: Arc::downgrade(&queries.handlers),
-        ready: ready.subscribe(),
+        ready: publisher.ready.subscribe(),
     };
-    let runtime = setup.context.runtime.clone();
-    let span = setup.context.span();
-    let BoundTransport { transport, run } = bound;
-    let new_driver = || Driver::new(setup, transport, view, queries, ready, received_commands);
-    let (driver, channels) = span.in_scope(new_driver);
-    runtime.spawn(run(driver, channels).instrument(span));
+    let (runtime, span) = (context.runtime.clone(), context.span());
+    let exchange = Arc::new(Exchange::new(Arc::clone(&meter), inputs.clone()));
+    let accept =
+        streams::server::accept(Arc::clone(&transport), Arc::clone(&exchange), core.stream_queue());
+    let accepting = runtime.spawn(accept.instrument(span.clone()));
+    let driver = Driver {
+        streams: OutboundStreams::new(Arc::clone(&transport), exchange),
+        context,
+        core,
+        transport,
+        inputs,
+        publisher,
+        queries,
+        callers: Callers::default(),
+        meter,
+        writer,
+        announcement,
+        packet: BytesMut::new(),
+        has_send_failed: false,
+        is_over: false,
+    };
+    runtime.spawn(
+        run(driver, Channels::new(received_inputs, received_commands, accepting)).instrument(span),
+    );
     started
 }
 
 impl Driver {
-    /// Creates a driver, and starts the task that accepts streams.
-    fn new(
-        setup: Setup,
-        transport: Arc<dyn DynTransport>,
-        view: View,
-        queries: QueryRouter,
-        ready: watch::Sender<bool>,
-        commands: mpsc::Receiver<Command>,
-    ) -> (Self, Channels) {
-        let Setup { context, protocol, codec, meter, rules, limits, .. } = setup;
-        let allowed = rules.allowed.clone();
-        let wire = Arc::new(Wire::new(codec, context.keys.as_ref(), allowed, Arc::clone(&meter)));
-        let (input_sender, inputs) = mpsc::channel(MAX_INPUTS);
-        let exchange = Arc::new(Exchange::new(Arc::clone(&wire), Arc::clone(&meter), input_sender));
-        let queue = StreamQueue::new(Arc::clone(view.hosts()), limits.stranger_streams);
-        let accept = streams::server::accept(Arc::clone(&transport), Arc::clone(&exchange), queue);
-        let channels = Channels {
-            inputs,
-            commands,
-            accepting: context.runtime.spawn(accept.in_current_span()),
-        };
-        let sender = MessageSender::new(
-            Arc::clone(&transport),
-            Arc::clone(&wire),
-            Arc::clone(&meter),
-            OutboundStreams::new(Arc::clone(&transport), Arc::clone(&exchange)),
-            Signatures::new(&context.cluster, &context.name),
-            setup.datagram_budget,
-        );
-        let sizes = pending_updates::ping_sizes(|message| sender.datagram_len(message));
-        let driver = Self {
-            // The interval at the start is the configured one.
-            isolation: IsolationMonitor::new(protocol.probe_interval()),
-            protocol,
-            transport,
-            wire,
-            sender,
-            exchange,
-            ingress: Ingress::new(rules, limits, Arc::clone(&meter), sizes),
-            joins: setup.joins,
-            local_metadata: setup.local_metadata,
-            queries,
-            view,
-            ready,
-            member_log: MemberLog::default(),
-            contacts: Contacts::default(),
-            meter,
-            keeper: setup.keeper,
-            shutdown: Shutdown::default(),
-            messages: Messages::default(),
-            actions: Vec::new(),
-            context,
-        };
-        (driver, channels)
-    }
-
     async fn run<T: Transport>(mut self, mut sources: Sources<T>) {
-        self.begin();
+        self.pass_on_outputs();
         let mut datagram = BytesMut::new();
-        let sleep = tokio::time::sleep_until(self.next_timeout());
-        tokio::pin!(sleep);
-        while !self.shutdown.is_over {
-            let timeout = self.next_timeout();
+        let mut sleep = std::pin::pin!(sleep(IDLE_SLEEP));
+        while !self.is_over {
+            let timeout = self
+                .core
+                .next_timeout()
+                .map_or_else(|| Instant::now() + IDLE_SLEEP, Instant::from_std);
             if sleep.deadline() != timeout {
                 sleep.as_mut().reset(timeout);
             }
-            tokio::select! {
-                received = sources.receiver.next(&mut datagram) => {
-                    self.handle_received(received, &mut datagram);
-                    let at_most = catch_up::MAX_DATAGRAMS;
-                    self.handle_waiting_datagrams(at_most, &mut sources, &mut datagram).await;
-                }
-                Some(input) = sources.channels.inputs.recv() => self.handle_input(input),
-                command = sources.channels.commands.recv() => self.handle_command(command),
-                () = &mut sleep => self.wake_up(timeout, &mut sources, &mut datagram).await,
+            let wake = sources.next(&mut datagram, sleep.as_mut()).await;
+            let is_datagram = matches!(wake, Wake::Datagram(_));
+            if matches!(wake, Wake::Timeout) {
+                self.catch_up(timeout, &mut sources, &mut datagram).await;
+            }
+            self.handle(wake, &mut datagram);
+            if is_datagram {
+                self.handle_waiting_datagrams(MAX_DATAGRAMS, &mut sources, &mut datagram).await;
             }
         }
         drop(sources.receiver);
         self.close(sources.channels).await;
     }
 
-    /// Runs once, before the first input.
-    fn begin(&mut self) {
-        tracing::info!(
-            address = %self.context.advertise_addr,
-            bound = %self.context.local_addr,
-            cluster = self.context.cluster,
-            "agent started"
-        );
-        self.local_metadata.save_at_start(self.keeper.as_ref());
-        self.handle_timeouts();
-    }
-
-    /// Returns when [`handle_timeouts`](Self::handle_timeouts) is due next.
-    fn next_timeout(&self) -> Instant {
-        let timeouts = [
-            self.protocol.next_timeout(),
-            self.joins.next_timeout(),
-            self.ingress.next_timeout(),
-            self.shutdown.next_timeout(),
-        ];
-        match timeouts.into_iter().flatten().min() {
-            Some(next) => Instant::from_std(next),
-            None => Instant::now() + IDLE_SLEEP,
+    /// Handles the inputs that have arrived, before the timers that were due at `timeout` fire.
+    ///
+    /// A process that was paused (a suspended laptop, a stopped process, a starved container) finds
+    /// all its deadlines passed. The answers that would have met them are still in its sockets, and
+    /// the runtime needs time to find them.
+    async fn catch_up<T: Transport>(
+        &mut self,
+        timeout: Instant,
+        sources: &mut Sources<T>,
+        datagram: &mut BytesMut,
+    ) {
+        let woken = Instant::now();
+        let (mut pauses_left, mut datagrams_left) = (0, MAX_DATAGRAMS);
+        if woken > timeout + LATE_WAKEUP {
+            self.meter.late_wakeups.one();
+            let late_ms = (woken - timeout).as_millis();
+            tracing::debug!(late_ms, "woke up late, handling received packets before timers");
+            (pauses_left, datagrams_left) = (PAUSES_LATE, MAX_DATAGRAMS_LATE);
+        }
+        loop {
+            let handled = self.handle_waiting_datagrams(datagrams_left, sources, datagram).await;
+            datagrams_left -= handled;
+            let mut was_idle = handled == 0;
+            while let Ok(input) = sources.channels.inputs.try_recv() {
+                self.handle(Wake::Input(input), datagram);
+                was_idle = false;
+            }
+            let is_done = pauses_left == 0 || datagrams_left == 0 || self.is_over;
+            if is_done || Instant::now() >= woken + MAX_DELAY {
+                return;
+            }
+            // More input may follow, so only rounds without input count.
+            pauses_left -= u32::from(was_idle);
+            sleep(PAUSE).await;
         }
     }
 
-    fn handle_received(&mut self, received: std::io::Result<SocketAddr>, datagram: &mut [u8]) {
-        match received {
-            Ok(from) => self.handle_datagram(from, datagram),
-            Err(error) => {
+    /// Handles at most `most` datagrams that have already arrived. Returns their number.
+    async fn handle_waiting_datagrams<T: Transport>(
+        &mut self,
+        most: usize,
+        sources: &mut Sources<T>,
+        datagram: &mut BytesMut,
+    ) -> usize {
+        for handled in 0..most {
+            if self.is_over {
+                return handled;
+            }
+            let Some(received) = sources.receiver.try_next(datagram).await else { return handled };
+            self.handle(Wake::Datagram(received), datagram);
+        }
+        most
+    }
+
+    /// Passes one input to the core, and its outputs on.
+    fn handle(&mut self, wake: Wake, datagram: &mut [u8]) {
+        let now = now();
+        match wake {
+            Wake::Datagram(Ok(from)) => self.core.handle_datagram(now, from, datagram),
+            Wake::Datagram(Err(error)) => {
                 self.meter.transport_errors.one();
                 tracing::warn!(%error, "cannot receive datagrams, trying again");
             }
+            Wake::Input(input) => self.handle_input(input, now),
+            Wake::Command(Some(command)) => self.handle_command(command, now),
+            // The last handle was dropped. If the caller of `leave` has stopped waiting, the leave
+            // message is still sent.
+            Wake::Command(None) => {
+                if !self.callers.leaving.is_empty() {
+                    self.core.leave_at_once(now);
+                }
+                self.is_over = true;
+            }
+            Wake::Timeout => {
+                self.callers.cancel_abandoned_joins(&mut self.core, now);
+                self.core.handle_timeout(now);
+            }
+        }
+        self.pass_on_outputs();
+    }
+
+    /// Handles a report from one of this node's tasks.
+    fn handle_input(&mut self, input: Input, now: std::time::Instant) {
+        let Self { core, callers, .. } = self;
+        match input {
+            Input::Request { from, mut packet, reply } => {
+                callers.reply(reply_with(reply, core.handle_request(now, from, &mut packet)));
+            }
+            Input::Answer { id, mut packet, reply } => {
+                callers.reply(reply_with(reply, core.handle_answer(now, id, &mut packet)));
+            }
+            Input::StreamEnd(id, result) => core.handle_stream_end(now, id, result),
+            Input::Matched(query, Ok(is_match)) => core.handle_match(now, query, is_match),
+            Input::Matched(query, Err(why)) => core.decline_query(now, &query, why),
+            Input::Resolved { found, is_last } => core.handle_lookup(now, found, is_last),
         }
     }
 
-    /// Runs after each input. The order matters: publishing can cause a join request, and the
-    /// driver ends only when everything is sent.
-    fn send_and_publish(&mut self) {
-        self.continue_after_join();
-        self.leave_after_join();
-        self.continue_validation();
-        self.ping_joining_nodes();
-        self.repeat_questions();
-        self.send_queued();
-        self.publish();
-        self.save_event_clock();
-        self.end_after_leave();
-    }
-
-    /// Sends the packet that was kept open for further messages to the same address.
-    fn send_queued(&mut self) {
-        self.sender.flush();
-        for to in self.sender.take_unsent() {
-            self.joins.note_failure(to, &"too many streams are open".into());
+    fn handle_command(&mut self, command: Command, now: std::time::Instant) {
+        let Self { core, callers, queries, .. } = self;
+        match command {
+            Command::Call(call) => callers.reply(call(core, now)),
+            Command::Info(reply) => {
+                let mut info = Info::new(&self.context, core, now);
+                self.meter.add_to(&mut info.counters);
+                info.net = self.transport.net_stats();
+                info.certificate_expiry = self.transport.certificate_expiry();
+                info.queries_open = queries.count_open();
+                callers.reply(reply_with(reply, info));
+            }
+            Command::Join { targets, all, reply } => {
+                callers.joining.insert(core.join(now, targets, all), reply);
+            }
+            Command::Save(reply) => {
+                callers.reply(reply_with(reply, self.writer.as_mut().map(StateWriter::save)));
+            }
+            Command::Query { query, sender, reply } => {
+                callers.reply(reply_with(reply, queries.start(core, query, sender)));
+            }
+            Command::Respond { query, payload, reply } => {
+                callers.reply(reply_with(reply, query_router::respond(core, &query, &payload)));
+            }
+            Command::Decline(query, why) => core.decline_query(now, &query.incoming, why),
+            Command::AwaitJoin(reply) => callers.await_join(reply),
+            Command::Leave(reply) => {
+                callers.leaving.push(reply);
+                core.leave(now);
+            }
+            Command::Shutdown => self.is_over = true,
         }
     }
 
-    /// Publishes the changes. A single-node cluster that gets its first member joins through that
-    /// member.
-    fn publish(&mut self) {
-        let was_single_node = self.view.is_single_node();
-        self.view.publish(&self.protocol, self.keeper.as_ref());
-        // A leave ends the join without success.
-        let has_left = self.protocol.local_member().state == MemberState::Left;
-        let is_ready = self.joins.is_ready(Instant::now().into_std()) && !has_left;
-        self.ready.send_if_modified(|ready| std::mem::replace(ready, is_ready) != is_ready);
-        self.watch_isolation();
-        if was_single_node && !self.view.is_single_node() && !self.joins.has_answer() {
-            self.join_through_first_member();
-            self.sender.flush();
+    /// Sends the packets of the core and publishes its events. Callers get their replies last, so
+    /// that they see the results of their calls.
+    fn pass_on_outputs(&mut self) {
+        loop {
+            while let Some(Transmit { to, stream, .. }) = self.core.poll_transmit(&mut self.packet)
+            {
+                match stream {
+                    Some(stream) => self.streams.open(to, stream, std::mem::take(&mut self.packet)),
+                    None => self.send_datagram(to),
+                }
+            }
+            // The handling of a query can cause further packets.
+            let Some(event) = self.core.poll_event() else { break };
+            self.handle_event(event);
         }
+        self.publisher.publish(&self.core);
+        self.callers.send_replies(&self.core);
+    }
+
+    fn send_datagram(&mut self, to: SocketAddr) {
+        let sent = self.transport.send_to(to, &self.packet);
+        if let Err(error) = &sent {
+            self.meter.transport_errors.one();
+            if !self.has_send_failed {
+                tracing::warn!(%to, %error, "cannot send datagrams");
+            }
+        }
+        self.has_send_failed = sent.is_err();
+    }
+
+    fn handle_event(&mut self, event: Event) {
+        let Self { core, publisher, queries, .. } = self;
+        match event {
+            Event::MembersChanged => publisher.has_new_members = true,
+            Event::Member(event) => publisher.add(EventItem::Event(event)),
+            Event::User(event) => publisher.add(EventItem::User(event)),
+            Event::AnyQuery(event) => publisher.add(EventItem::Query(event)),
+            Event::Query(query) => queries.dispatch(core, query),
+            Event::MatchQuery(query) => queries.match_patterns(core, query),
+            #[cfg(feature = "seal")]
+            Event::KeyQuery(query) => queries.answer_key_query(core, query),
+            Event::Reply(id, reply) => queries.handle_reply(id, reply),
+            Event::LookUp(seeds) => self.look_up(seeds),
+            Event::JoinEnded(id, result) => self.callers.end_join(id, result),
+            Event::Store(change) => {
+                if let Some(writer) = &self.writer {
+                    writer.store(change);
+                }
+            }
+            Event::Leaving => self.announcement = None,
+            Event::Stopped => self.is_over = true,
+            _ => {}
+        }
+    }
+
+    /// Looks up the seeds in a task, because a resolver may take its time.
+    fn look_up(&self, seeds: Vec<String>) {
+        let (inputs, resolver) = (self.inputs.clone(), self.context.resolver.clone());
+        let lookup = async move {
+            let mut lookups = resolver.look_up(&seeds);
+            let mut is_last = false;
+            while !is_last {
+                let found = lookups.next().await;
+                is_last = lookups.are_over();
+                // An error means that the driver has ended.
+                let _ = inputs.send(Input::Resolved { found, is_last }).await;
+            }
+        };
+        self.context.runtime.spawn(lookup.in_current_span());
     }
 
     /// Ends all tasks and frees the address before the callers of `leave` get their replies.
     async fn close(mut self, mut channels: Channels) {
-        self.ready.send_replace(false);
-        // The last snapshot stays readable, and must not name this node as a leader for ever.
-        self.view.begin_isolation();
-        let has_left = self.has_left();
+        let has_left = self.core.has_left();
+        self.publisher.ready.send_replace(false);
+        // The last snapshot stays readable.
+        self.publisher.members.send_replace(self.core.into_members());
         channels.accepting.abort();
         // An error means that the task was aborted.
         let _ = channels.accepting.await;
         drop((self.transport, channels.inputs));
-        self.sender.close().await;
-        if let Some(keeper) = self.keeper {
-            keeper.close().await;
+        self.streams.close().await;
+        if let Some(writer) = self.writer {
+            writer.close().await;
         }
         tracing::info!("agent stopped");
         if !has_left {
@@ -374,10 +425,10 @@ impl Driver {
         channels.commands.close();
         while let Ok(command) = channels.commands.try_recv() {
             if let Command::Leave(caller) = command {
-                self.shutdown.callers.push(caller);
+                self.callers.leaving.push(caller);
             }
         }
-        for caller in self.shutdown.callers {
+        for caller in self.callers.leaving {
             let _ = caller.send(());
         }
     }

@@ -2,92 +2,15 @@
 
 pub(crate) mod ring_buffer;
 
-use std::collections::BTreeMap;
 use std::fmt;
-use std::net::SocketAddr;
 use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
-use std::time::{Duration, SystemTime};
 
 use futures_core::Stream;
-use swim_core::{EventKind, Incarnation, MemberEvent as ProtocolEvent, MemberState, Reason};
-use tokio::time::Instant;
+pub use swim_node::{MemberEvent, UserEvent};
 
 use crate::events::ring_buffer::EventLog;
-
-/// A change of a member as this node sees it, with its cause.
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct MemberEvent {
-    /// Kind of change.
-    pub kind: EventKind,
-    /// Name of the member.
-    pub name: String,
-    /// Last known address of the member.
-    pub address: SocketAddr,
-    /// Previous address, if the member has just moved. In a name conflict, and in events about this
-    /// node itself, it is the address of another member that uses the same name.
-    pub old_address: Option<SocketAddr>,
-    /// State before the event; `None` for a new member.
-    pub old_state: Option<MemberState>,
-    /// State after the event; `None` if the member was reaped.
-    pub state: Option<MemberState>,
-    /// Incarnation that `state` refers to.
-    pub incarnation: Incarnation,
-    /// Member that suspected, refuted or gossiped the change, if known.
-    pub by: Option<String>,
-    /// Reason for the change.
-    pub reason: Reason,
-    /// Metadata that an [`Updated`](EventKind::Updated) member changed: keys with their new values,
-    /// `None` for removed keys.
-    pub changed: BTreeMap<String, Option<String>>,
-    /// Time by this node's system clock.
-    pub time: SystemTime,
-    /// `time` on the monotonic clock.
-    pub(crate) moment: Instant,
-}
-
-impl MemberEvent {
-    /// Returns the time since the event. Adjustments of the system clock have no effect on it.
-    pub fn age(&self) -> Duration {
-        self.moment.elapsed()
-    }
-
-    /// Converts an event of the protocol that has just happened.
-    pub(crate) fn new(event: ProtocolEvent, time: SystemTime) -> Self {
-        Self {
-            kind: event.kind,
-            name: event.member.0,
-            address: event.address,
-            old_address: event.old_address,
-            old_state: event.old_state,
-            state: event.state,
-            incarnation: event.incarnation,
-            by: event.by.map(|by| by.0),
-            reason: event.reason,
-            changed: BTreeMap::new(),
-            time,
-            moment: Instant::now(),
-        }
-    }
-}
-
-/// A user event or a query, as this node received it.
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct UserEvent {
-    /// Name of the event.
-    pub name: String,
-    /// Any bytes.
-    pub payload: Vec<u8>,
-    /// Member that sent the event.
-    pub origin: String,
-    /// Lamport time of the event. It is greater than that of all events that may have caused it.
-    pub ltime: u64,
-    /// Time of arrival by this node's system clock.
-    pub time: SystemTime,
-}
 
 /// One item of an [`EventStream`].
 #[derive(Debug, Clone, PartialEq, Eq)]

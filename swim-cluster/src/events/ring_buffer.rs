@@ -161,37 +161,34 @@ fn lock(ring: &Mutex<Ring>) -> MutexGuard<'_, Ring> {
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeMap;
+    use std::sync::LazyLock;
     use std::time::SystemTime;
 
-    use swim_core::{EventKind, MemberState, Reason};
-    use tokio::time::Instant;
+    use swim_node::{Config, Event, NodeCore};
 
     use super::*;
-    use crate::events::{MemberEvent, UserEvent};
+
+    /// Events to copy from: of a member, and of a user.
+    static SAMPLES: LazyLock<Vec<Event>> = LazyLock::new(|| {
+        let config = Config::new("a", ([127, 0, 0, 1], 1).into(), SystemTime::now());
+        let (now, set) = (std::time::Instant::now(), [("k".to_owned(), "v".to_owned())].into());
+        let mut core = NodeCore::new(config, now).unwrap();
+        core.send_event(now, "e".to_owned(), Vec::new()).unwrap();
+        core.change_metadata(now, set, &[]).unwrap();
+        std::iter::from_fn(|| core.poll_event()).collect()
+    });
 
     /// Returns an event of a member that changed its metadata.
     fn updated(changed: BTreeMap<String, Option<String>>) -> EventItem {
-        let state = Some(MemberState::Alive);
-        EventItem::Event(MemberEvent {
-            kind: EventKind::Updated,
-            name: "a".to_owned(),
-            address: ([127, 0, 0, 1], 7946).into(),
-            old_address: None,
-            old_state: state,
-            state,
-            incarnation: 1,
-            by: None,
-            reason: Reason::OwnWord,
-            changed,
-            time: SystemTime::UNIX_EPOCH,
-            moment: Instant::now(),
-        })
+        let Event::Member(mut event) = SAMPLES[1].clone() else { panic!("{SAMPLES:?}") };
+        event.changed = changed;
+        EventItem::Event(event)
     }
 
     fn event(ltime: u64, len: usize) -> EventItem {
-        let (name, origin) = ("e".to_owned(), "a".to_owned());
-        let time = SystemTime::UNIX_EPOCH;
-        EventItem::User(UserEvent { name, payload: vec![0; len], origin, ltime, time })
+        let Event::User(mut event) = SAMPLES[0].clone() else { panic!("{SAMPLES:?}") };
+        (event.ltime, event.payload) = (ltime, vec![0; len]);
+        EventItem::User(event)
     }
 
     fn filled(count: u64, len: usize) -> (Writer, EventLog) {

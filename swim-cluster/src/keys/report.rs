@@ -7,7 +7,6 @@ use std::time::Duration;
 use swim_core::{Decline, MemberState};
 use swim_wire::seal::{Key, KeyId, KeyringError, Mode};
 
-use crate::driver::Command;
 use crate::keys::error::KeysError;
 use crate::keys::local_keys::Keyholder;
 use crate::keys::messages::{MemberKeys, Request};
@@ -166,7 +165,7 @@ impl Node {
                 _ => {}
             }
         }
-        for (name, why) in self.send_command(Command::Absent).await? {
+        for (name, why) in self.call(|core, _| core.absent()).await? {
             silent.entry(name).or_insert_with(|| why.to_owned());
         }
         for member in self.members().iter().filter(|member| member.state != MemberState::Left) {

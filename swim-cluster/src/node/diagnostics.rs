@@ -4,10 +4,7 @@ use std::net::SocketAddr;
 
 use swim_core::MemberId;
 
-use crate::diagnostics::contact::Contact;
-use crate::diagnostics::history::Incident;
-use crate::diagnostics::info::Info;
-use crate::diagnostics::round_trip::RoundTrip;
+use crate::diagnostics::{Contact, Incident, Info, RoundTrip};
 use crate::driver::Command;
 use crate::error::{RoundTripError, Stopped};
 use crate::node::Node;
@@ -38,7 +35,8 @@ impl Node {
     /// # Errors
     /// The node has stopped.
     pub async fn contacts(&self, names: Vec<String>) -> Result<Vec<Contact>, Stopped> {
-        self.send_command(|reply| Command::Contacts { names, reply }).await
+        let ids = names.into_iter().map(MemberId);
+        self.call(|core, now| ids.map(|id| core.contact(now, &id)).collect()).await
     }
 
     /// Returns the stored incidents of a member, the latest first. The node stores at most 16 per
@@ -48,7 +46,7 @@ impl Node {
     /// The node has stopped.
     pub async fn history(&self, name: impl Into<String>) -> Result<Vec<Incident>, Stopped> {
         let name = name.into();
-        self.send_command(|reply| Command::History { name, reply }).await
+        self.call(move |core, _| core.history(&name)).await
     }
 
     /// Returns the last address of a member that was live before this node restarted and has not
@@ -58,7 +56,7 @@ impl Node {
     /// The node has stopped.
     pub async fn missing(&self, name: impl Into<String>) -> Result<Option<SocketAddr>, Stopped> {
         let name = name.into();
-        self.send_command(|reply| Command::Missing { name, reply }).await
+        self.call(move |core, _| core.missing(&name)).await
     }
 
     /// Returns the latest suspicions, deaths, name conflicts and removals of all members, and all
@@ -67,7 +65,7 @@ impl Node {
     /// # Errors
     /// The node has stopped.
     pub async fn accusations(&self, most: usize) -> Result<Vec<Incident>, Stopped> {
-        self.send_command(|reply| Command::Accusations { most, reply }).await
+        self.call(move |core, _| core.accusations(most)).await
     }
 
     /// Returns the round-trip time between two members. It is measured if this node is one of them,
@@ -84,6 +82,6 @@ impl Node {
         to: impl Into<String>,
     ) -> Result<RoundTrip, RoundTripError> {
         let (from, to) = (MemberId(from.into()), MemberId(to.into()));
-        self.send_command(|reply| Command::RoundTrip { from, to, reply }).await?
+        self.call(move |core, _| core.round_trip(&from, &to)).await?
     }
 }

@@ -59,7 +59,7 @@ impl Node {
         set: BTreeMap<String, String>,
         remove: Vec<String>,
     ) -> Result<(), UpdateMetadataError> {
-        if self.send_command(|reply| Command::Change { set, remove, reply }).await?? {
+        if self.call(move |core, now| core.change_metadata(now, set, &remove)).await?? {
             // The change applies even if it cannot be stored.
             let _ = self.save().await;
         }
@@ -75,7 +75,7 @@ impl Node {
         &self,
         metadata: BTreeMap<String, String>,
     ) -> Result<(), UpdateMetadataError> {
-        if self.send_command(|reply| Command::Configure { metadata, reply }).await?? {
+        if self.call(|core, now| core.configure_metadata(now, metadata)).await?? {
             // The change applies even if it cannot be stored.
             let _ = self.save().await;
         }

@@ -36,7 +36,7 @@ impl Node {
         payload: impl Into<Vec<u8>>,
     ) -> Result<(), BroadcastError> {
         let (name, payload) = (name.into(), payload.into());
-        Ok(self.send_command(|reply| Command::SendEvent { name, payload, reply }).await??)
+        Ok(self.call(|core, now| core.send_event(now, name, payload)).await??)
     }
 
     /// Sends a query to all or some members. Acks and answers arrive as they are sent. The stream
@@ -59,7 +59,7 @@ impl Node {
     pub(crate) async fn send_query(&self, query: Query) -> Result<Answers, BroadcastError> {
         // Errors of the caller are reported at once, even during a join.
         let checked = UserQuery::from(query.clone());
-        self.send_command(|reply| Command::CheckQuery { query: checked, reply }).await??;
+        self.call(|core, _| core.protocol().check_query(checked)).await??;
         let (patterns, metadata) = (self.context.patterns.clone(), query.metadata.clone());
         let patterns = self.match_patterns(&query, move || patterns.compile(&metadata)).await?;
         // Before the join is done, only this node would receive the query.

@@ -11,46 +11,11 @@ use std::task::{Context, Poll, ready};
 
 use futures_core::Stream;
 use swim_core::{Decline, Incarnation, MemberState, has_restarted};
+use swim_node::{Members, Reply};
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
-use crate::members::Members;
 use crate::queries::Query;
-
-/// Reply to a query.
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum Reply {
-    /// A member has received the query and matches its filters. Once per member.
-    Ack {
-        /// Name of the member.
-        from: String,
-    },
-    /// A member has answered. Once per member.
-    Answer {
-        /// Name of the member.
-        from: String,
-        /// Answer; any bytes.
-        payload: Vec<u8>,
-    },
-    /// A member will not answer. Once per member, instead of an answer.
-    Declined {
-        /// Name of the member.
-        from: String,
-        /// Reason.
-        why: Decline,
-    },
-    /// An expected member died, left or restarted, so the query does not wait for it. Once per
-    /// member, unless it has answered or declined. Also reported for a member that
-    /// [`Query::nodes`] names and that was not live when the query was sent.
-    Gone {
-        /// Name of the member.
-        from: String,
-        /// Dead or Left. An unknown member counts as dead, such as one that was already reaped. So
-        /// does a member that has restarted, because it may have lost the query.
-        state: MemberState,
-    },
-}
 
 /// Replies to one query as they arrive; from [`Node::query`](crate::Node::query).
 ///
@@ -265,6 +230,7 @@ impl Answers {
                 self.gone.insert(from.clone(), *state);
                 (from, true)
             }
+            _ => return,
         };
         if ends_wait {
             self.missing.remove(from);
@@ -360,8 +326,9 @@ impl fmt::Debug for Answers {
 /// Waits until the members change or the timeout has passed.
 async fn next_interruption(mut members: watch::Receiver<Members>, until: Instant) -> Interruption {
     tokio::select! {
+        biased;
+        () = tokio::time::sleep_until(until) => Interruption::Timeout,
         // An error means that the node has stopped, and then the replies end too.
         Ok(()) = members.changed() => Interruption::MembersChanged,
-        () = tokio::time::sleep_until(until) => Interruption::Timeout,
     }
 }

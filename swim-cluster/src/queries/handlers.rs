@@ -37,7 +37,7 @@ impl QueryHandlers {
     /// Passes a query to the handler for its name. Returns the reason to decline if none takes it.
     pub(crate) fn dispatch(&self, query: &Arc<SharedQuery>) -> Result<(), Decline> {
         let queues = self.queues.lock().unwrap_or_else(PoisonError::into_inner);
-        let queue = queues.get(&query.open.query.name).ok_or(Decline::NoHandler)?;
+        let queue = queues.get(&query.open.incoming.query.name).ok_or(Decline::NoHandler)?;
         queue.try_send(Arc::clone(query)).map_err(|error| match error {
             mpsc::error::TrySendError::Full(_) => Decline::Busy,
             mpsc::error::TrySendError::Closed(_) => Decline::NoHandler,
@@ -61,6 +61,7 @@ where
         let mut answer = pin!(answer(&mut handler, query));
         loop {
             tokio::select! {
+                biased;
                 () = &mut answer => break,
                 Some(shared) = queue.recv() => {
                     enqueue_or_decline(&mut waiting, ReceivedQuery { shared });

@@ -9,13 +9,15 @@ pub(crate) mod received;
 use std::time::Duration;
 
 use swim_core::UserQuery;
+use swim_node::IncomingQuery;
 
 use crate::error::BroadcastError;
 
+pub use answers::Answers;
 pub(crate) use answers::ReplySender;
-pub use answers::{Answers, Reply};
 pub use patterns::Pattern;
 pub(crate) use patterns::{CompiledPatterns, Patterns};
+pub use swim_node::Reply;
 
 /// A query to all or some members; see [`Node::query`](crate::Node::query).
 ///
@@ -54,10 +56,10 @@ impl Query {
     /// Largest number of relays.
     pub const MAX_RELAYS: u8 = 8;
     /// Name of the query that nodes ack and programs do not answer: see [`Query::ping`].
-    pub const PING: &'static str = "swim.ping";
+    pub const PING: &'static str = IncomingQuery::PING;
 
     /// Name of the query for key management. Programs can neither send nor receive it.
-    pub(crate) const KEYS: &'static str = "swim.keys";
+    pub(crate) const KEYS: &'static str = IncomingQuery::KEYS;
 
     /// Creates a query to all members with acks, no relays, and a timeout of five seconds.
     pub fn new(name: impl Into<String>) -> Self {

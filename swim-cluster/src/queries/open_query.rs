@@ -1,35 +1,21 @@
 //! A query that reached this node, and whether it was answered.
 
-use std::sync::Arc;
 use std::sync::atomic::{
     AtomicBool, AtomicU8, AtomicUsize,
     Ordering::{Relaxed, SeqCst},
 };
 
-use swim_core::{Decline, UserQuery};
+use swim_core::Decline;
+use swim_node::IncomingQuery;
 use tokio::time::Instant;
 
 use crate::queries::Query;
 
-/// A query as the protocol delivers it.
-#[derive(Debug)]
-pub(crate) struct Incoming {
-    pub(crate) id: u64,
-    pub(crate) query: Arc<UserQuery>,
-    pub(crate) ltime: u64,
-    /// Whether the asking member is live in this node's view when the query arrives. The update
-    /// about a new or restarted member can arrive after its query.
-    pub(crate) is_origin_live: bool,
-}
-
 /// The state of a query that this program may answer.
 #[derive(Debug)]
 pub(crate) struct OpenQuery {
-    pub(crate) id: u64,
-    pub(crate) query: Arc<UserQuery>,
+    pub(crate) incoming: IncomingQuery,
     pub(crate) until: Instant,
-    /// Whether the asking member was live when the query arrived.
-    pub(crate) was_origin_live: bool,
     /// Whether it was answered or declined. Both this flag and `dropped` use `SeqCst`, so that the
     /// driver or the last holder always sees an open query that was abandoned.
     settled: AtomicBool,
@@ -47,11 +33,10 @@ pub(crate) struct OpenQuery {
 const REASONS: [Decline; 3] = [Decline::NoHandler, Decline::Busy, Decline::Failed];
 
 impl OpenQuery {
-    pub(crate) fn new(incoming: Incoming) -> Self {
-        let Incoming { id, query, is_origin_live: was_origin_live, .. } = incoming;
-        let until = Instant::now() + query.timeout.min(Query::MAX_TIMEOUT);
+    pub(crate) fn new(incoming: IncomingQuery) -> Self {
+        let until = Instant::now() + incoming.query.timeout.min(Query::MAX_TIMEOUT);
         let (settled, dropped, streams, taken, given_up) = Default::default();
-        Self { id, query, until, was_origin_live, settled, dropped, streams, taken, given_up }
+        Self { incoming, until, settled, dropped, streams, taken, given_up }
     }
 
     pub(crate) fn is_late(&self) -> bool {

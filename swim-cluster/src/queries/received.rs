@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use futures_core::Stream;
 use swim_core::Decline;
+use swim_node::IncomingQuery;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{broadcast, mpsc, oneshot};
@@ -18,13 +19,12 @@ use tokio::time::Instant;
 use crate::driver::Command;
 use crate::error::{RespondError, Stopped};
 use crate::events::UserEvent;
-use crate::queries::open_query::{Incoming, OpenQuery};
+use crate::queries::open_query::OpenQuery;
 
 /// State that all clones of a received query share.
 #[derive(Debug)]
 pub(crate) struct SharedQuery {
     pub(crate) open: Arc<OpenQuery>,
-    event: UserEvent,
     commands: mpsc::WeakSender<Command>,
     /// The node's runtime. The program may drop the query on a thread without one.
     runtime: Handle,
@@ -32,12 +32,11 @@ pub(crate) struct SharedQuery {
 
 impl SharedQuery {
     pub(crate) fn new(
-        incoming: Incoming,
-        event: UserEvent,
+        incoming: IncomingQuery,
         commands: mpsc::WeakSender<Command>,
         runtime: Handle,
     ) -> Self {
-        Self { open: Arc::new(OpenQuery::new(incoming)), event, commands, runtime }
+        Self { open: Arc::new(OpenQuery::new(incoming)), commands, runtime }
     }
 }
 
@@ -50,8 +49,7 @@ impl Drop for SharedQuery {
             return;
         }
         let Some(commands) = self.commands.upgrade() else { return };
-        let (id, query, why) = (self.open.id, Arc::clone(&self.open.query), self.open.reason());
-        let decline = Command::Decline { id, query, why };
+        let decline = Command::Decline(Arc::clone(&self.open), self.open.reason());
         if let Err(TrySendError::Full(decline)) = commands.try_send(decline) {
             // A program may drop many queries at once. Each of them waits for room.
             drop(self.runtime.spawn(async move { commands.send(decline).await }));
@@ -71,7 +69,7 @@ pub struct ReceivedQuery {
 impl ReceivedQuery {
     /// Returns the name, payload, sender and time of the query.
     pub fn event(&self) -> &UserEvent {
-        &self.shared.event
+        &self.shared.open.incoming.event
     }
 
     /// Returns the name of the query.
@@ -206,20 +204,19 @@ impl fmt::Debug for QueryStream {
 #[cfg(test)]
 mod tests {
     use swim_core::UserQuery;
+    use swim_node::{Config, Event, NodeCore};
 
     use super::*;
 
     fn shared(commands: &mpsc::Sender<Command>) -> Arc<SharedQuery> {
-        let query = Arc::new(UserQuery::new("q"));
-        let event = UserEvent {
-            name: query.name.clone(),
-            payload: Vec::new(),
-            origin: "a".to_owned(),
-            ltime: 1,
-            time: std::time::SystemTime::UNIX_EPOCH,
-        };
-        let incoming = Incoming { id: 1, query, ltime: 1, is_origin_live: true };
-        Arc::new(SharedQuery::new(incoming, event, commands.downgrade(), Handle::current()))
+        let config = Config::new("a", ([127, 0, 0, 1], 1).into(), std::time::SystemTime::now());
+        let mut core = NodeCore::new(config, crate::driver::now()).unwrap();
+        core.start_query(crate::driver::now(), UserQuery::new("q")).unwrap();
+        loop {
+            if let Event::Query(query) = core.poll_event().expect("its own query") {
+                return Arc::new(SharedQuery::new(query, commands.downgrade(), Handle::current()));
+            }
+        }
     }
 
     /// Completes the next answer, as the driver does.

@@ -41,25 +41,19 @@
 
 mod error;
 mod frame;
-mod keeper;
-#[path = "../../../swim-node/src/stored.rs"]
-mod member;
 mod model;
-#[path = "../../../swim-node/src/overlay.rs"]
-mod overlay;
 mod record;
 mod store;
+mod writer;
 
 use std::path::Path;
 
 pub use error::StateError;
-pub use member::{Place, Standing};
 pub use model::State;
-pub use overlay::Overlay;
+pub use swim_node::stored::{Overlay, Place, Standing};
 
-pub(crate) use keeper::{Keeper, PendingSave};
-pub(crate) use model::MAX_GONE;
 pub(crate) use store::{Owner, Store};
+pub(crate) use writer::{PendingSave, StateWriter};
 
 /// Parses the bytes of a state file; for fuzzers, which have no disk.
 #[doc(hidden)]

@@ -1,14 +1,10 @@
 //! The content of the state file in memory.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddr;
 
-use crate::state::member::{Place, Remembered, Standing};
-use crate::state::overlay::Overlay;
-use crate::state::record::Record;
+use swim_node::stored::{MAX_GONE, Overlay, Place, Standing, Stored};
 
-/// Largest number of stored members that died or left. Their addresses may be in use again.
-pub(crate) const MAX_GONE: usize = 256;
+use crate::state::record::{Record, Remembered};
 
 /// Everything that survives a restart.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -33,7 +29,9 @@ impl State {
     pub(super) fn holds(&self, record: &Record) -> bool {
         match record {
             Record::Member(Remembered { name, place }) => {
-                self.members.get(name).is_some_and(|held| held.is_like(place))
+                let stored = self.members.get(name);
+                stored
+                    .is_some_and(|it| (it.address, it.standing) == (place.address, place.standing))
             }
             Record::Metadata(overlay) => *overlay == self.overlay,
             Record::Epoch(epoch) => *epoch <= self.epoch,
@@ -87,30 +85,14 @@ impl State {
         owner.into_iter().chain(own).chain(members)
     }
 
-    /// Returns the members that were live when the node stopped.
-    pub(crate) fn live(&self) -> impl Iterator<Item = (String, SocketAddr)> {
-        let live = self.members.iter().filter(|(_, place)| place.standing == Standing::Live);
-        live.map(|(name, place)| (name.clone(), place.address))
-    }
-
-    /// Returns the members that were dead when the node stopped. The one that died first comes
-    /// first.
-    pub(crate) fn dead(&self) -> impl Iterator<Item = (String, SocketAddr)> {
-        let gone = self.gone.iter().filter_map(|(_, name)| self.members.get_key_value(name));
-        let dead = gone.filter(|(_, place)| place.standing == Standing::Dead);
-        dead.map(|(name, place)| (name.clone(), place.address))
-    }
-
-    /// Returns the addresses to rejoin through: live members first, then dead ones, then those that
-    /// left. Removed members are omitted. The order within a group is random, so that the nodes of
-    /// a restarted cluster do not all ask the same member.
-    pub(crate) fn rejoin_addresses(&self) -> Vec<(String, SocketAddr)> {
-        use std::hash::{BuildHasher, RandomState};
-        let random = RandomState::new();
-        let mut members: Vec<(&String, &Place)> = self.members.iter().collect();
-        members.retain(|(_, place)| place.standing != Standing::Removed);
-        members.sort_by_cached_key(|(name, place)| (place.standing, random.hash_one(name)));
-        members.into_iter().map(|(name, place)| (name.clone(), place.address)).collect()
+    /// Returns the part that the node needs.
+    pub(crate) fn to_stored(&self) -> Stored {
+        let mut stored = Stored::default();
+        stored.epoch = self.epoch;
+        stored.event_clock = self.clock;
+        stored.overlay = self.overlay.clone();
+        stored.members = self.members.clone();
+        stored
     }
 }
 
@@ -119,8 +101,8 @@ mod tests {
     use super::*;
 
     fn member(number: usize, standing: Standing) -> Record {
-        let address = SocketAddr::from(([127, 0, 0, 1], u16::try_from(number).unwrap()));
-        let place = Place { address, standing, since: number as u64 };
+        let address = std::net::SocketAddr::from(([127, 0, 0, 1], u16::try_from(number).unwrap()));
+        let place = Place::new(address, standing, number as u64);
         Record::Member(Remembered { name: format!("n{number}"), place })
     }
 
@@ -140,17 +122,6 @@ mod tests {
         let mut again = State::default();
         state.records().for_each(|record| again.apply(record));
         assert_eq!(again, state);
-    }
-
-    #[test]
-    fn rejoin_order_is_live_dead_left() {
-        let mut state = State::default();
-        use Standing::{Dead, Left, Live, Removed};
-        for (number, standing) in [(1, Left), (2, Dead), (3, Live), (4, Removed)] {
-            state.apply(member(number, standing));
-        }
-        let ports: Vec<u16> = state.rejoin_addresses().iter().map(|(_, at)| at.port()).collect();
-        assert_eq!(ports, [3, 2, 1]);
     }
 
     #[test]

@@ -7,10 +7,9 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use prost::Message;
+use swim_node::stored::{Overlay, Place, Standing};
 
 use crate::state::frame;
-use crate::state::member::{Place, Remembered, Standing};
-use crate::state::overlay::Overlay;
 
 /// A stored change.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -69,6 +68,13 @@ struct MemberBody {
     since: u64,
 }
 
+/// A stored member with its name.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Remembered {
+    pub(super) name: String,
+    pub(super) place: Place,
+}
+
 impl Record {
     /// Appends the record to `out` as a frame.
     pub(super) fn append(&self, out: &mut Vec<u8>) {
@@ -80,7 +86,8 @@ impl Record {
             }
             Self::Epoch(epoch) => (EPOCH, number((*epoch).into())),
             Self::Clock(clock) => (CLOCK, number(*clock)),
-            Self::Metadata(Overlay { set, hidden }) => {
+            Self::Metadata(overlay) => {
+                let (set, hidden) = overlay.parts();
                 let body = MetadataBody { set: set.clone(), hidden: hidden.clone() };
                 (METADATA, body.encode_to_vec())
             }
@@ -101,7 +108,7 @@ impl Record {
             CLOCK => Some(Self::Clock(number()?)),
             METADATA => {
                 let MetadataBody { set, hidden } = MetadataBody::decode(payload).ok()?;
-                Some(Self::Metadata(Overlay { set, hidden }))
+                Some(Self::Metadata(Overlay::from_parts(set, hidden)))
             }
             MEMBER => Some(Self::Member(MemberBody::decode(payload).ok()?.member()?)),
             _ => None,
@@ -119,6 +126,8 @@ impl From<&Remembered> for MemberBody {
                 Standing::Dead => 1,
                 Standing::Left => 2,
                 Standing::Removed => 3,
+                // Readers skip it, as they do with the states of newer releases.
+                _ => u32::MAX,
             },
             since: member.place.since,
         }
@@ -135,7 +144,7 @@ impl MemberBody {
             3 => Standing::Removed,
             _ => return None,
         };
-        let place = Place { address, standing, since: self.since };
+        let place = Place::new(address, standing, self.since);
         Some(Remembered { name: self.name, place })
     }
 }
@@ -146,12 +155,11 @@ mod tests {
 
     fn each() -> Vec<Record> {
         let texts = |key: &str, value: &str| BTreeMap::from([(key.to_owned(), value.to_owned())]);
-        let place =
-            Place { address: "[::1]:7946".parse().unwrap(), standing: Standing::Left, since: 7 };
+        let place = Place::new("[::1]:7946".parse().unwrap(), Standing::Left, 7);
         vec![
             Record::Owner { name: "a b\n\u{1f980}".to_owned(), cluster: "prod".to_owned() },
             Record::Epoch(u32::MAX),
-            Record::Metadata(Overlay { set: texts("", "x"), hidden: texts("k", "") }),
+            Record::Metadata(Overlay::from_parts(texts("", "x"), texts("k", ""))),
             Record::Member(Remembered { name: "b".to_owned(), place }),
             Record::Clock(u64::MAX),
         ]

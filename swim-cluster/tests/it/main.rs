@@ -9,6 +9,7 @@ mod connections;
 mod coordination;
 mod dns;
 mod encrypted_traffic;
+mod equal_seeds;
 mod events;
 mod failed_members;
 mod forged_updates;

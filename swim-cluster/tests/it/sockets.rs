@@ -3,6 +3,9 @@
 #[path = "../../examples/admission.rs"]
 #[allow(dead_code, reason = "its main is for cargo run")]
 mod admission;
+#[path = "../../examples/counter.rs"]
+#[allow(dead_code, reason = "its main is for cargo run")]
+mod counter;
 #[path = "../../examples/embed.rs"]
 #[allow(dead_code, reason = "its main is for cargo run")]
 mod embed;
@@ -32,6 +35,8 @@ async fn examples_run_to_completion() {
     tokio::time::timeout(TIMEOUT, embed::run()).await.expect("in time").expect("without error");
     let admission = tokio::time::timeout(TIMEOUT, admission::run()).await;
     admission.expect("in time").expect("without error");
+    let sum = tokio::time::timeout(TIMEOUT, counter::run(Vec::new())).await;
+    assert_eq!(sum.expect("in time").expect("without error"), 321);
 }
 
 #[tokio::test]

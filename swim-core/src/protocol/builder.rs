@@ -19,6 +19,7 @@ pub struct Builder {
     id: MemberId,
     address: SocketAddr,
     metadata: HashMap<String, String>,
+    extensions: String,
     options: Options,
     boot_nanos: u32,
     clock: Box<dyn Clock>,
@@ -26,7 +27,7 @@ pub struct Builder {
 
 impl fmt::Debug for Builder {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { id, address, metadata, options, boot_nanos, clock: _ } = self;
+        let Self { id, address, metadata, options, boot_nanos, .. } = self;
         f.debug_struct("Builder")
             .field("id", id)
             .field("address", address)
@@ -40,7 +41,8 @@ impl fmt::Debug for Builder {
 impl Builder {
     pub(super) fn new(id: MemberId, address: SocketAddr) -> Self {
         let (metadata, options) = (HashMap::new(), Options::default());
-        Self { id, address, metadata, options, boot_nanos: 0, clock: Box::new(SystemClock) }
+        let (extensions, clock) = (String::new(), Box::new(SystemClock));
+        Self { id, address, metadata, extensions, options, boot_nanos: 0, clock }
     }
 
     /// Sets all options.
@@ -61,6 +63,15 @@ impl Builder {
     #[must_use]
     pub fn metadata(mut self, metadata: HashMap<String, String>) -> Self {
         self.metadata = metadata;
+        self
+    }
+
+    /// Sets the value of the metadata key [`Member::EXTENSIONS`], by which other members know the
+    /// extensions of this node. An empty list sets no key. The key does not count towards
+    /// [`Options::metadata_limit`], so the limit must leave room for it in a datagram.
+    #[must_use]
+    pub fn extensions(mut self, list: String) -> Self {
+        self.extensions = list;
         self
     }
 
@@ -102,7 +113,10 @@ impl Builder {
             let (name, value) = ("boot_nanos", self.boot_nanos.into());
             return Err(ConfigError::OutOfRange { name, value, range: "0 to 999999999" });
         }
-        let Self { id, address, metadata, options, boot_nanos, clock } = self;
+        let Self { id, address, mut metadata, extensions, options, boot_nanos, clock } = self;
+        if !extensions.is_empty() {
+            metadata.insert(Member::EXTENSIONS.to_owned(), extensions);
+        }
         Ok(GossipProtocol::assemble(id, address, metadata, (options, boot_nanos), clock))
     }
 }

@@ -263,9 +263,9 @@ impl GossipProtocol {
         }
         member.metadata.extend(set);
         let limit = self.metadata_limit;
-        // The protocol's own key does not count towards the user's limit.
+        // The protocol's own keys do not count towards the user's limit.
         let mut of_user = member.metadata.clone();
-        of_user.remove(Member::DEGRADED);
+        of_user.retain(|key, _| !Member::is_reserved(key));
         let len = metadata_len(&of_user);
         if len > limit {
             return Err(MetadataError::TooLarge { len, limit });

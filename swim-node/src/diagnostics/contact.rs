@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
-/// How this node reaches another member; from [`Node::contacts`](crate::Node::contacts).
+/// How this node reaches another member; from [`NodeCore::contact`](crate::NodeCore::contact).
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Contact {
@@ -13,7 +13,7 @@ pub struct Contact {
     /// Result of this node's last stream to the member's address; `None` before the first one.
     /// Streams are rare, because they carry only what datagrams cannot.
     pub stream: Option<StreamContact>,
-    /// Set while this node is [isolated](crate::diagnostics::Info::isolation), for members that
+    /// Set while this node is [isolated](crate::diagnostics::Status::isolation), for members that
     /// were live when it began: the beginning, by this node's system clock.
     pub unreachable_since: Option<SystemTime>,
 }

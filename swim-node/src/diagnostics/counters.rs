@@ -1,7 +1,5 @@
 //! Counters of received, sent and rejected traffic.
 
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-
 use swim_wire::{DecodeError, Decoded};
 
 macro_rules! counters {
@@ -13,19 +11,6 @@ macro_rules! counters {
         #[non_exhaustive]
         pub struct Counters {
             $($(#[doc = $help])* pub $name: u64,)*
-        }
-
-        /// Counters shared by the tasks of a node. `Relaxed` is enough, because no other data
-        /// depends on their order.
-        #[derive(Debug, Default)]
-        pub(crate) struct Meter {
-            $(pub(crate) $name: Count,)*
-        }
-
-        impl Meter {
-            pub(crate) fn read(&self) -> Counters {
-                Counters { $($name: self.$name.get(),)* }
-            }
         }
 
         impl Counters {
@@ -156,32 +141,23 @@ counters! {
     log_lines_dropped,
     /// Changes of members that were not stored, because the disk was too slow.
     state_dropped,
+    /// Frames of extensions that were sent.
+    frames_sent,
+    /// Frames of extensions that were received and accepted.
+    frames_received,
+    /// Frames of extensions that were rejected: above a limit, from unknown peers, or for an
+    /// extension that does not run.
+    frames_dropped,
+    /// Extensions that were stopped because they panicked.
+    extension_panics,
 }
 
-/// One counter.
-#[derive(Debug, Default)]
-pub(crate) struct Count(AtomicU64);
-
-impl Count {
-    pub(crate) fn add(&self, more: usize) {
-        self.0.fetch_add(more as u64, Relaxed);
-    }
-
-    pub(crate) fn one(&self) {
-        self.add(1);
-    }
-
-    fn get(&self) -> u64 {
-        self.0.load(Relaxed)
-    }
-}
-
-impl Meter {
+impl Counters {
     /// Counts a rejected packet by its reason.
-    pub(crate) fn refused(&self, error: &DecodeError) {
-        match error {
-            DecodeError::OtherCluster { .. } => &self.refused_cluster,
-            DecodeError::OtherMajor { .. } => &self.refused_version,
+    pub(crate) fn count_refused(&mut self, error: &DecodeError) {
+        let counter = match error {
+            DecodeError::OtherCluster { .. } => &mut self.refused_cluster,
+            DecodeError::OtherMajor { .. } => &mut self.refused_version,
             DecodeError::AboveLimit { .. }
             | DecodeError::PacketTooLong { .. }
             | DecodeError::NameTooLong { .. }
@@ -192,16 +168,16 @@ impl Meter {
             | DecodeError::TooManyDigestEntries { .. }
             | DecodeError::TooManyNotices { .. }
             | DecodeError::TooManyFilters { .. }
-            | DecodeError::TooManyStamps { .. } => &self.refused_limit,
-            _ => &self.refused_malformed,
-        }
-        .one();
+            | DecodeError::TooManyStamps { .. } => &mut self.refused_limit,
+            _ => &mut self.refused_malformed,
+        };
+        *counter += 1;
     }
 
     /// Counts the unknown parts of a packet.
-    pub(crate) fn decoded(&self, decoded: &Decoded) {
-        self.skipped_messages.add(decoded.skipped_kinds as usize);
-        self.skipped_fields.add(decoded.skipped_fields as usize);
+    pub(crate) fn count_skipped(&mut self, decoded: &Decoded) {
+        self.skipped_messages += u64::from(decoded.skipped_kinds);
+        self.skipped_fields += u64::from(decoded.skipped_fields);
     }
 }
 
@@ -211,12 +187,11 @@ mod tests {
 
     #[test]
     fn errors_of_other_codecs_are_counted_by_reason() {
-        let meter = Meter::default();
-        meter.refused(&DecodeError::AboveLimit { reason: "long".to_owned() });
+        let mut counters = Counters::default();
+        counters.count_refused(&DecodeError::AboveLimit { reason: "long".to_owned() });
         for _ in 0..2 {
-            meter.refused(&DecodeError::Invalid { reason: "odd".to_owned() });
+            counters.count_refused(&DecodeError::Invalid { reason: "odd".to_owned() });
         }
-        let counters = meter.read();
         assert_eq!((counters.refused_limit, counters.refused_malformed), (1, 2));
     }
 }

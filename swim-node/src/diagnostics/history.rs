@@ -2,12 +2,11 @@
 
 use std::time::{Duration, SystemTime};
 
-use tokio::time::Instant;
-
+use crate::clock::Moment;
 use crate::diagnostics::contact::StreamContact;
-use crate::events::MemberEvent;
+use crate::event::MemberEvent;
 
-/// An incident that a node remembers about a member; from [`Node::history`](crate::Node::history).
+/// An incident that a node remembers about a member.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Incident {
@@ -40,7 +39,7 @@ pub struct FailedProbe {
     /// own.
     pub silence: bool,
     /// End of the probe on the monotonic clock.
-    pub(crate) moment: Instant,
+    pub(crate) moment: Moment,
 }
 
 /// Result of a relayed ping.
@@ -75,7 +74,7 @@ impl Incident {
     pub fn age(&self) -> Duration {
         match self {
             Self::Event(event) => event.age(),
-            Self::ProbeFailed(probe) => probe.moment.elapsed(),
+            Self::ProbeFailed(probe) => probe.moment.age(),
         }
     }
 }
@@ -83,7 +82,7 @@ impl Incident {
 #[cfg(test)]
 impl Incident {
     /// Creates a probe that fails now, while the system clock shows `time`.
-    pub(crate) fn failed(name: String, time: SystemTime) -> Self {
+    pub(crate) fn failed(name: String, time: SystemTime, clock: &crate::clock::NodeClock) -> Self {
         Self::ProbeFailed(FailedProbe {
             name,
             time,
@@ -93,7 +92,7 @@ impl Incident {
             stream: None,
             by_stream: false,
             silence: false,
-            moment: Instant::now(),
+            moment: clock.moment(clock.now()),
         })
     }
 }
@@ -102,11 +101,12 @@ impl Incident {
 mod tests {
     use super::*;
 
-    #[tokio::test(start_paused = true)]
-    async fn age_ignores_system_clock_changes() {
+    #[test]
+    fn age_ignores_system_clock_changes() {
         // A system clock that was set forward since.
-        let probe = Incident::failed("a".to_owned(), SystemTime::UNIX_EPOCH);
-        tokio::time::advance(Duration::from_secs(5)).await;
+        let clock = crate::clock::NodeClock::for_tests();
+        let probe = Incident::failed("a".to_owned(), SystemTime::UNIX_EPOCH, &clock);
+        clock.advance(Duration::from_secs(5));
         assert_eq!(probe.age(), Duration::from_secs(5));
     }
 }

@@ -6,7 +6,7 @@ use swim_core::{GossipProtocol, MemberId, RoundTripEstimate};
 
 use crate::error::RoundTripError;
 
-/// Round-trip time between two members; from [`Node::round_trip`](crate::Node::round_trip).
+/// Round-trip time between two members.
 #[derive(Debug, Clone, Copy, PartialEq)]
 #[non_exhaustive]
 pub enum RoundTrip {

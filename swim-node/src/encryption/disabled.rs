@@ -1,37 +1,35 @@
 //! Replaces `enabled.rs` without the feature `seal`: all packets are plaintext.
 
-use std::convert::Infallible;
-use std::io;
 use std::net::SocketAddr;
-use std::sync::Arc;
-use std::time::Duration;
+use std::time::Instant;
 
 use bytes::BytesMut;
-use swim_core::Decline;
 
-use crate::diagnostics::counters::Meter;
-use crate::diagnostics::info::SessionCounts;
-use crate::driver::Driver;
-use crate::keys::Keyholder;
-use crate::queries::open_query::Incoming;
+use super::Plaintext;
+use crate::diagnostics::counters::Counters;
+use crate::diagnostics::status::SessionCounts;
 
 /// Without decryption there are no errors.
-pub(crate) type OpenError = Infallible;
+pub(crate) type OpenError = std::convert::Infallible;
 
-/// Never called, because there are no errors.
 pub(crate) fn is_own_packet(error: &OpenError) -> bool {
     match *error {}
 }
 
+pub(crate) use is_own_packet as is_plaintext;
+
+pub(crate) fn is_encrypted(_: &[u8]) -> bool {
+    false
+}
+
 /// Kind of transport that a packet uses.
-#[derive(Clone, Copy)]
+#[derive(Debug, Clone, Copy)]
 pub(crate) enum Carrier {
     Datagram,
     Stream,
 }
 
 impl Carrier {
-    /// Returns the carrier of an answer.
     pub(crate) fn answer_to(_: &[u8]) -> Self {
         Self::Stream
     }
@@ -41,10 +39,6 @@ impl Carrier {
 pub(crate) struct Encryption;
 
 impl Encryption {
-    pub(crate) fn new(_: Option<&Arc<Keyholder>>, _: Arc<Meter>) -> Self {
-        Self
-    }
-
     pub(crate) fn has_keyring(&self) -> bool {
         false
     }
@@ -57,29 +51,33 @@ impl Encryption {
         SessionCounts::default()
     }
 
-    pub(crate) fn encrypt(&self, _: Carrier, _: &mut BytesMut) -> io::Result<()> {
-        Ok(())
+    pub(crate) fn encrypt(&self, _: Carrier, _: &mut BytesMut, _: &mut Counters) -> bool {
+        true
     }
 
     pub(crate) fn decrypt<'p>(
         &self,
         _: Carrier,
-        _: SocketAddr,
         packet: &'p mut [u8],
-    ) -> Result<(&'p [u8], bool), OpenError> {
-        Ok((packet, false))
+    ) -> Result<Plaintext<'p>, OpenError> {
+        Ok(Plaintext { packet, was_encrypted: false })
     }
 
-    pub(crate) fn renew_session(&self, _: Duration) {}
-
-    pub(crate) fn report_encrypted(&self, _: SocketAddr, _: &[u8]) -> bool {
-        false
-    }
+    pub(crate) fn renew_session(&self) {}
 }
 
-impl Driver {
-    /// Declines a query about keys, because there are none.
-    pub(crate) fn handle_key_query(&mut self, incoming: Incoming) {
-        self.decline(incoming.id, &incoming.query, Decline::NoHandler);
+#[derive(Default)]
+pub(crate) struct KeyLog;
+
+impl KeyLog {
+    pub(crate) fn report_error(
+        &mut self,
+        _: &OpenError,
+        _: SocketAddr,
+        _: &mut Counters,
+        _: Instant,
+    ) {
     }
+
+    pub(crate) fn log_missing_keyring(&mut self, _: SocketAddr, _: Instant) {}
 }

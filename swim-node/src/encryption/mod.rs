@@ -1,15 +1,19 @@
 //! Encrypts and decrypts packets, if the node has keys.
 
 #[cfg(not(feature = "seal"))]
-#[path = "disabled.rs"]
 mod disabled;
 #[cfg(feature = "seal")]
-#[path = "enabled.rs"]
 mod enabled;
-#[path = "session_renewal.rs"]
-mod session_renewal;
+pub(crate) mod session_renewal;
 
 #[cfg(not(feature = "seal"))]
-pub(crate) use disabled::{Carrier, Encryption, OpenError, is_own_packet};
+pub(crate) use disabled::*;
 #[cfg(feature = "seal")]
-pub(crate) use enabled::{Carrier, Encryption, OpenError, is_own_packet};
+pub(crate) use enabled::*;
+
+/// A packet after decryption.
+#[derive(Clone, Copy)]
+pub(crate) struct Plaintext<'p> {
+    pub(crate) packet: &'p [u8],
+    pub(crate) was_encrypted: bool,
+}

@@ -3,14 +3,14 @@
 //! that member are then dropped as replays (`swim-wire/src/seal/replay_window.rs`). The ID of a new
 //! session cannot be predicted, so the attacker has to start over.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use swim_core::{EventKind, MemberEvent as ProtocolEvent, MessageRef, ProbeReport};
 use swim_wire::Messages;
 
-use crate::driver::Driver;
-use crate::driver::join::reachability::PING_SEQ;
-use crate::driver::send::Origin;
+use crate::env::Env;
+use crate::join::reachability::PING_SEQ;
+use crate::outbox::origin::Origin;
 
 /// Shortest lifetime of a session. Other members remember the IDs of all sessions to detect
 /// replays.
@@ -19,45 +19,59 @@ const MIN_LIFETIME: Duration = Duration::from_secs(1);
 /// datagrams, or a failed host.
 const MIN_LIFETIME_UNSURE: Duration = Duration::from_secs(600);
 
-impl Driver {
+/// Decides when a new session starts.
+#[derive(Default)]
+pub(crate) struct SessionRenewal {
+    renewed_at: Option<Instant>,
+}
+
+impl SessionRenewal {
+    /// Starts a new session, unless the present one is younger than `min_lifetime`.
+    fn renew(&mut self, env: &Env, min_lifetime: Duration) {
+        if self.renewed_at.is_none_or(|at| env.now >= at + min_lifetime) {
+            self.renewed_at = Some(env.now);
+            env.encryption.renew_session();
+        }
+    }
+
     /// Starts a new session if neither the probed member nor a relay answered. If the packets of
     /// all members are dropped as replays, no suspicion reaches this node, and failed probes are
     /// the only sign.
-    pub(crate) fn renew_after_failed_probe(&self, report: &ProbeReport) {
+    pub(crate) fn after_failed_probe(&mut self, env: &Env, report: &ProbeReport) {
         if !report.relays.iter().any(|(_, nacked)| *nacked) {
-            self.wire.renew_session(MIN_LIFETIME);
+            self.renew(env, MIN_LIFETIME);
         }
     }
 
     /// Starts a new session before this node refutes that it is suspect or dead.
-    pub(crate) fn renew_after_refutation(&self, event: &ProtocolEvent) {
-        if event.kind == EventKind::Refuted && event.member.as_str() == self.context.name {
-            self.wire.renew_session(MIN_LIFETIME);
+    pub(crate) fn after_refutation(&mut self, env: &Env, event: &ProtocolEvent) {
+        if event.kind == EventKind::Refuted && event.member.as_str() == env.own_name() {
+            self.renew(env, MIN_LIFETIME);
         }
     }
 
     /// Starts a new session if a dead member sends to this single-node cluster. The member can
     /// refute its death only after it has received the report, and there is no relay to ask.
-    pub(crate) fn renew_after_dead_sender(&self, origin: &Origin) {
-        if self.view.is_single_node()
-            && matches!(origin, Origin::Unvalidated { remembered: true, .. })
-        {
-            self.wire.renew_session(MIN_LIFETIME);
+    pub(crate) fn after_dead_sender(&mut self, env: &Env, origin: &Origin) {
+        if env.is_single_node && matches!(origin, Origin::Unvalidated { remembered: true, .. }) {
+            self.renew(env, MIN_LIFETIME);
         }
     }
 
     /// Starts a new session if a ping was answered by stream, because its datagrams were lost or
     /// dropped. The ping of a joining node always goes by stream.
-    pub(crate) fn renew_after_stream_answer(&self, messages: &Messages<'_>) {
-        use MessageRef::{Ack, LocatedAck};
-        let shows_loss = |message: MessageRef<'_>| matches!(message, Ack { seq, .. } | LocatedAck { seq, .. } if seq != PING_SEQ);
+    pub(crate) fn after_stream_answer(&mut self, env: &Env, messages: &Messages<'_>) {
+        let shows_loss = |message: MessageRef<'_>| match message {
+            MessageRef::Ack { seq, .. } | MessageRef::LocatedAck { seq, .. } => seq != PING_SEQ,
+            _ => false,
+        };
         if messages.iter().any(shows_loss) {
-            self.wire.renew_session(MIN_LIFETIME_UNSURE);
+            self.renew(env, MIN_LIFETIME_UNSURE);
         }
     }
 
     /// Starts a new session after a stream of this node brought no answer.
-    pub(crate) fn renew_after_failed_stream(&self) {
-        self.wire.renew_session(MIN_LIFETIME_UNSURE);
+    pub(crate) fn after_failed_stream(&mut self, env: &Env) {
+        self.renew(env, MIN_LIFETIME_UNSURE);
     }
 }

@@ -2,23 +2,20 @@
 //!
 //! A rejection is local: this node ignores the update, and gossips nothing about it.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::time::Instant;
 
-use swim_core::{Digest, GossipProtocol, MemberId, MessageRef, UpdateRef};
+use swim_core::{Digest, MemberId, MessageRef, UpdateRef};
 use swim_wire::Messages;
-use tokio::time::Instant;
 
-use crate::access::{Allowed, Merge, Rules};
-use crate::diagnostics::counters::Meter;
-use crate::driver::Driver;
-use crate::driver::ingress::admission_questions::{call_program, has_changes, metadata, newcomer};
-use crate::driver::ingress::message_rules::{all_updates, is_forced_leave};
-use crate::driver::ingress::peer_log::PeerLog;
-use crate::driver::ingress::repeated_exchanges::{
-    RejectedDifferences, count_differences, has_requests,
-};
+use crate::access::{Admit, AdmitMerge, Merge};
+use crate::config::Config;
+use crate::env::Env;
+use crate::guard::admission_questions::{call_program, has_changes, metadata, newcomer};
+use crate::guard::peer_log::PeerLog;
+use crate::guard::repeated_exchanges::{RejectedDifferences, count_differences, has_requests};
+use crate::guard::rules::{all_updates, is_forced_leave};
 
 /// Log line about a member whose incarnation is rejected.
 const DISTANT_CLOCK: &str =
@@ -63,7 +60,7 @@ enum LogKind {
 
 /// Sender of a packet, which decides how many old members its updates can replace.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Sender {
+pub(super) enum Sender {
     /// A member, or a node that this node asked for its members.
     Member,
     /// An unknown peer. It can replace one old member, so that a new node can join a full table.
@@ -80,8 +77,10 @@ struct SyncRequester {
 
 /// Removes rejected updates from packets.
 pub(crate) struct Admission {
-    rules: Rules,
-    meter: Arc<Meter>,
+    /// Size limit of the member table, dead and removed members included.
+    max_members: usize,
+    admit: Option<Admit>,
+    admit_merge: Option<AdmitMerge>,
     log: PeerLog,
     /// Updates that the protocol had ignored because of their incarnations when that was last
     /// logged.
@@ -96,10 +95,11 @@ pub(crate) struct Admission {
 }
 
 impl Admission {
-    pub(crate) fn new(rules: Rules, meter: Arc<Meter>) -> Self {
+    pub(crate) fn new(config: &mut Config) -> Self {
         Self {
-            rules,
-            meter,
+            max_members: config.max_members,
+            admit: config.admit.take(),
+            admit_merge: config.admit_merge.take(),
             log: PeerLog::default(),
             logged_incarnations: 0,
             rejected_differences: RejectedDifferences::default(),
@@ -109,25 +109,12 @@ impl Admission {
         }
     }
 
-    pub(crate) fn allowed(&self) -> &Allowed {
-        &self.rules.allowed
-    }
-
-    pub(crate) fn max_members(&self) -> usize {
-        self.rules.max_members
-    }
-
     /// Returns true if an update with this name and address would be rejected, whatever the
     /// embedding program decides.
-    pub(crate) fn is_forbidden(
-        &self,
-        protocol: &GossipProtocol,
-        name: &str,
-        address: &SocketAddr,
-    ) -> bool {
+    pub(crate) fn is_forbidden(&self, env: &Env, name: &str, address: &SocketAddr) -> bool {
         let is_full =
-            protocol.held_count() >= self.rules.max_members && protocol.reapable_count() == 0;
-        !self.allowed().has(address) || is_full && protocol.held_named(name).is_none()
+            env.protocol.held_count() >= self.max_members && env.protocol.reapable_count() == 0;
+        !env.allowed.has(address) || is_full && env.protocol.held_named(name).is_none()
     }
 
     /// Returns true if this node rejected the sender of the current packet, which wants to join.
@@ -143,38 +130,38 @@ impl Admission {
     /// Removes rejected updates from a packet. This costs next to nothing if there is room and the
     /// embedding program decides nothing. Otherwise it takes a hash per update, and a call of the
     /// program for each change.
-    fn remove_rejected(
+    pub(super) fn remove_rejected(
         &mut self,
-        protocol: &GossipProtocol,
+        env: &mut Env,
         (from, by_stream, sender): (SocketAddr, bool, Sender),
         messages: &mut Messages<'_>,
     ) {
         remove_unrelated_evidence(messages);
         let pending_members = std::mem::take(&mut self.pending_members);
-        let mut room = self.rules.max_members.saturating_sub(protocol.held_count());
+        let mut room = self.max_members.saturating_sub(env.protocol.held_count());
         let mut can_replace_one = false;
         let mut has_room = room > 0;
         if room == 0 || all_updates(messages).nth(room).is_some() {
-            let reapable = protocol.reapable_count();
+            let reapable = env.protocol.reapable_count();
             has_room |= reapable > 0;
             match sender {
                 Sender::Member => room += reapable,
                 Sender::Unknown => can_replace_one = reapable > 0,
             }
         }
-        let now = Instant::now();
+        let now = env.now;
 
         let differences = &mut self.rejected_differences;
         differences.update_room(has_room);
         let is_partner = differences.is_partner(from, by_stream);
-        let skipped = differences.remove_known(messages, is_partner, protocol.view_hash(), now);
-        self.meter.comparisons_withheld.add(skipped);
+        let skipped = differences.remove_known(messages, is_partner, env.protocol.view_hash(), now);
+        env.counters.comparisons_withheld += skipped as u64;
         self.rejected_requester = None;
         self.sync_requester = sync_requester(messages);
-        self.check_clock_of_requester(protocol, messages);
+        self.check_clock_of_requester(env, messages);
 
-        let has_callback = self.rules.admit.is_some() || self.rules.admit_merge.is_some();
-        let allows_all = !has_callback && self.allowed().is_all();
+        let has_callback = self.admit.is_some() || self.admit_merge.is_some();
+        let allows_all = !has_callback && env.allowed.is_all();
         if allows_all && room > 0 && all_updates(messages).nth(room).is_none() {
             // There is room even if each update adds a member.
             return;
@@ -186,7 +173,7 @@ impl Admission {
             let requester = self.sync_requester.as_ref();
             let is_own = requester.is_none_or(|requester| requester.name.as_str() == update.id);
             let has_place = room > 0 || can_replace_one && is_own;
-            match self.decide(protocol, from, update, has_place) {
+            match self.decide(env, from, update, has_place) {
                 UpdateDecision::Keep => true,
                 UpdateDecision::Ignore => false,
                 UpdateDecision::Add => {
@@ -199,15 +186,15 @@ impl Admission {
                     true
                 }
                 UpdateDecision::Reject(reason) => {
-                    self.handle_rejection(update.id, update.address, &reason);
+                    self.handle_rejection(env, update.id, update.address, &reason);
                     false
                 }
             }
         });
         if adds_members {
-            self.decide_merge(protocol, from, messages);
+            self.decide_merge(env, from, messages);
         }
-        self.remove_sync_requests(protocol, !pending_members.is_empty(), messages);
+        self.remove_sync_requests(env, !pending_members.is_empty(), messages);
 
         if !is_partner {
             return;
@@ -221,23 +208,23 @@ impl Admission {
 
     /// Removes a request for all members if its sender and this node reject each other's
     /// incarnations. With an answer, only the sender would list the other members.
-    fn check_clock_of_requester(&mut self, protocol: &GossipProtocol, messages: &mut Messages<'_>) {
+    fn check_clock_of_requester(&mut self, env: &mut Env, messages: &mut Messages<'_>) {
         let Some(requester) = &self.sync_requester else { return };
         let name = requester.name.clone();
         let is_distant = |update: &UpdateRef<'_>| {
-            update.id == name.as_str() && !protocol.accepts_incarnation(update.incarnation)
+            update.id == name.as_str() && !env.protocol.accepts_incarnation(update.incarnation)
         };
         let Some(update) = all_updates(messages).find(is_distant) else { return };
-        if protocol.held(&name).is_some() {
+        if env.protocol.held(&name).is_some() {
             return;
         }
-        if self.log.take_line((LogKind::Clock, &name)) {
+        if self.log.take_line((LogKind::Clock, &name), env.now) {
             let member = name.as_str().escape_debug();
             let address = update.address.map(tracing::field::display);
-            tracing::warn!(%member, address, "{DISTANT_CLOCK}");
+            log!(WARN, %member, address, "{DISTANT_CLOCK}");
         }
         messages.retain(|message| !matches!(message, MessageRef::SyncRequest { .. }));
-        self.meter.joins_refused.one();
+        env.counters.joins_refused += 1;
     }
 
     /// Removes requests for all members if their sender is not a member after this packet. An
@@ -245,21 +232,21 @@ impl Admission {
     /// that are being validated, because one of them may be the sender's.
     fn remove_sync_requests(
         &mut self,
-        protocol: &GossipProtocol,
+        env: &mut Env,
         has_pending: bool,
         messages: &mut Messages<'_>,
     ) {
         let Some(requester) = self.sync_requester.take() else { return };
         let is_member = !requester.is_rejected
             && (has_pending
-                || protocol.held(&requester.name).is_some()
+                || env.protocol.held(&requester.name).is_some()
                 || all_updates(messages).any(|update| update.id == requester.name.as_str()));
         let before = messages.len();
         messages.retain(|message| {
             let MessageRef::SyncRequest { from } = message else { return true };
             is_member && from == requester.name.as_str()
         });
-        self.meter.joins_refused.add(before - messages.len());
+        env.counters.joins_refused += (before - messages.len()) as u64;
         if messages.len() < before && !is_member {
             self.rejected_requester = Some(requester.name);
         }
@@ -268,52 +255,47 @@ impl Admission {
     /// Decides about one update. `has_place` is true if it can add a member.
     fn decide(
         &mut self,
-        protocol: &GossipProtocol,
+        env: &Env,
         from: SocketAddr,
         update: &UpdateRef<'_>,
         has_place: bool,
     ) -> UpdateDecision {
-        if update.id == protocol.local_member().id.as_str() {
+        if update.id == env.protocol.local_member().id.as_str() {
             // The protocol has to see all updates about this node, to refute them.
             return UpdateDecision::Keep;
         }
-        if update.address.is_some_and(|address| !self.rules.allowed.has(&address)) {
+        if update.address.is_some_and(|address| !env.allowed.has(&address)) {
             return UpdateDecision::Reject(Rejection::Outside);
         }
-        let held = protocol.held_named(update.id);
-        match held {
+        let known = env.protocol.held_named(update.id);
+        match known {
             Some(member) if !has_changes(member, update) => return UpdateDecision::Keep,
             // The list of failed members may have the member, although the protocol has not.
             None if is_forced_leave(update) => return UpdateDecision::Keep,
             None if !update.state.is_live() || update.address.is_none() => {
                 return UpdateDecision::Ignore;
             }
-            None if !protocol.accepts_incarnation(update.incarnation) => {
+            None if !env.protocol.accepts_incarnation(update.incarnation) => {
                 return UpdateDecision::Reject(Rejection::Clock);
             }
             None if !has_place => return UpdateDecision::Reject(Rejection::Full),
             _ => {}
         }
-        if let Some(admit) = &mut self.rules.admit {
-            let metadata = metadata(update, held);
-            if let Some(newcomer) = newcomer(update, held, &metadata, from)
+        if let Some(admit) = &mut self.admit {
+            let metadata = metadata(update, known);
+            if let Some(newcomer) = newcomer(update, known, &metadata, from)
                 && let Err(why) = call_program(|| admit(&newcomer))
             {
                 return UpdateDecision::Reject(Rejection::Veto(why));
             }
         }
-        if held.is_some() { UpdateDecision::Keep } else { UpdateDecision::Add }
+        if known.is_some() { UpdateDecision::Keep } else { UpdateDecision::Add }
     }
 
     /// Asks the embedding program about all new members in a packet. Accepts all of them or none.
-    fn decide_merge(
-        &mut self,
-        protocol: &GossipProtocol,
-        from: SocketAddr,
-        messages: &mut Messages<'_>,
-    ) {
-        let Some(admit_merge) = &mut self.rules.admit_merge else { return };
-        let is_new = |update: &UpdateRef<'_>| protocol.held_named(update.id).is_none();
+    fn decide_merge(&mut self, env: &mut Env, from: SocketAddr, messages: &mut Messages<'_>) {
+        let Some(admit_merge) = &mut self.admit_merge else { return };
+        let is_new = |update: &UpdateRef<'_>| env.protocol.held_named(update.id).is_none();
         let updates: Vec<_> =
             all_updates(messages).filter(is_new).map(|it| (it, metadata(&it, None))).collect();
         let newcomers =
@@ -323,26 +305,77 @@ impl Admission {
         let Err(why) = call_program(|| admit_merge(&merge)) else { return };
         let reason = Rejection::Veto(why);
         messages.retain_updates(|update| {
-            if !is_new(update) {
+            if env.protocol.held_named(update.id).is_some() {
                 return true;
             }
-            self.handle_rejection(update.id, update.address, &reason);
+            self.handle_rejection(env, update.id, update.address, &reason);
             false
         });
     }
 
+    /// Reaps members that died or left, if the table has no free place for each new member in a
+    /// packet.
+    pub(super) fn make_room(&self, env: &mut Env, messages: &Messages<'_>) {
+        // The packet may also revive a member that is reaped here, which then needs a place too.
+        loop {
+            let free = self.max_members.saturating_sub(env.protocol.held_count());
+            if all_updates(messages).nth(free).is_none() {
+                return;
+            }
+            let is_new = |it: &UpdateRef<'_>| {
+                it.state.is_live()
+                    && it.address.is_some()
+                    && env.protocol.held_named(it.id).is_none()
+            };
+            let new: BTreeSet<_> = all_updates(messages).filter(is_new).map(|it| it.id).collect();
+            if new.len() <= free || env.protocol.reapable_count() == 0 {
+                return;
+            }
+            env.actions.extend(env.protocol.reap_oldest(new.len() - free));
+        }
+    }
+
+    /// Notes a message of a digest exchange that is about to be sent.
+    pub(crate) fn note_exchange(
+        &mut self,
+        env: &Env,
+        to: SocketAddr,
+        message: MessageRef<'_>,
+        by_stream: bool,
+    ) {
+        let starts_exchange = match message {
+            MessageRef::Digest { digest: Digest::View { .. } } => true,
+            // A datagram with buckets answers a view hash.
+            MessageRef::Digest { digest: Digest::Buckets { .. } } => by_stream,
+            _ => false,
+        };
+        if starts_exchange && env.is_validated(&to) {
+            self.rejected_differences.start_exchange(to);
+        } else {
+            self.rejected_differences.continue_exchange(to);
+        }
+    }
+
     /// Counts and logs a rejected update.
-    fn handle_rejection(&mut self, name: &str, address: Option<SocketAddr>, reason: &Rejection) {
+    fn handle_rejection(
+        &mut self,
+        env: &mut Env,
+        name: &str,
+        address: Option<SocketAddr>,
+        reason: &Rejection,
+    ) {
         let (log_kind, count) = match reason {
-            Rejection::Outside => (LogKind::Outside, Some(&self.meter.claims_refused_address)),
-            Rejection::Full => (LogKind::Full, Some(&self.meter.claims_refused_full)),
+            Rejection::Outside => {
+                (LogKind::Outside, Some(&mut env.counters.claims_refused_address))
+            }
+            Rejection::Full => (LogKind::Full, Some(&mut env.counters.claims_refused_full)),
             Rejection::Clock => (LogKind::Clock, None),
-            Rejection::Veto(_) => (LogKind::Veto, Some(&self.meter.claims_refused_veto)),
+            Rejection::Veto(_) => (LogKind::Veto, Some(&mut env.counters.claims_refused_veto)),
         };
         if let Some(count) = count {
-            count.one();
+            *count += 1;
         }
-        self.rejected_differences.handle_rejected_member(name, Instant::now());
+        self.rejected_differences.handle_rejected_member(name, env.now);
         // A member that is named twice can take the last free place and then be rejected as `Full`.
         // `remove_sync_requests` finds out whether it was added.
         if let Some(requester) = &mut self.sync_requester
@@ -351,7 +384,7 @@ impl Admission {
         {
             requester.is_rejected = true;
         }
-        if !self.log.take_line((log_kind, name)) {
+        if !self.log.take_line((log_kind, name), env.now) {
             return;
         }
         // Other nodes choose their names, so control characters are escaped.
@@ -359,29 +392,30 @@ impl Admission {
         let address = address.map(tracing::field::display);
         match reason {
             Rejection::Outside => {
-                let outside = self.allowed().outside();
-                tracing::warn!(%member, address, "member rejected: its address is {outside}");
+                let outside = env.allowed.outside();
+                log!(WARN, %member, address, "member rejected: its address is {outside}");
             }
             Rejection::Full => {
-                let most = self.rules.max_members;
-                tracing::warn!(
+                let most = self.max_members;
+                log!(
+                    WARN,
                     %member, address,
                     "member rejected: the table of {most} members is full \
                      (NodeBuilder::max_members)"
                 );
             }
-            Rejection::Clock => tracing::warn!(%member, address, "{DISTANT_CLOCK}"),
+            Rejection::Clock => log!(WARN, %member, address, "{DISTANT_CLOCK}"),
             Rejection::Veto(why) => {
                 let why = why.escape_debug();
-                tracing::warn!(%member, address, "member rejected: {why}");
+                log!(WARN, %member, address, "member rejected: {why}");
             }
         }
     }
 
     /// Logs a packet from outside of the allowed networks.
-    pub(crate) fn log_outside_packet(&mut self, from: SocketAddr) {
-        if self.log.take_line((LogKind::Outside, from.ip())) {
-            tracing::warn!(%from, "packet rejected: its source is {}", self.allowed().outside());
+    pub(crate) fn log_outside_packet(&mut self, env: &Env, from: SocketAddr) {
+        if self.log.take_line((LogKind::Outside, from.ip()), env.now) {
+            log!(WARN, %from, "packet rejected: its source is {}", env.allowed.outside());
         }
     }
 
@@ -391,10 +425,12 @@ impl Admission {
         name: &str,
         address: SocketAddr,
         reported_by: SocketAddr,
+        now: Instant,
     ) {
-        if self.log.take_line((LogKind::Unanswered, name)) {
+        if self.log.take_line((LogKind::Unanswered, name), now) {
             let member = name.escape_debug();
-            tracing::warn!(
+            log!(
+                WARN,
                 %member, %address, %reported_by,
                 "member rejected: no member of that name answers there; is its advertised address right, and open for UDP and TCP?"
             );
@@ -402,22 +438,24 @@ impl Admission {
     }
 
     /// Logs that a joining member does not answer at its advertised address.
-    pub(crate) fn log_unreached(&mut self, name: &str, address: SocketAddr) {
-        if self.log.take_line((LogKind::Unanswered, name)) {
+    pub(crate) fn log_unreached(&mut self, name: &str, address: SocketAddr, now: Instant) {
+        if self.log.take_line((LogKind::Unanswered, name), now) {
             let member = name.escape_debug();
-            tracing::warn!(
+            log!(
+                WARN,
                 %member, %address,
                 "a joining member does not answer at its advertised address; is it right, and open for UDP and TCP?"
             );
         }
     }
 
-    /// Logs that the protocol ignores updates because of their incarnations. `ignored` is its
-    /// count.
-    pub(crate) fn log_ignored_incarnations(&mut self, ignored: u64) {
-        if ignored > self.logged_incarnations && self.log.take_line(LogKind::Clock) {
+    /// Logs that the protocol ignores updates because of their incarnations.
+    pub(crate) fn log_ignored_incarnations(&mut self, env: &Env) {
+        let ignored = env.protocol.stats().incarnations_refused;
+        if ignored > self.logged_incarnations && self.log.take_line(LogKind::Clock, env.now) {
             self.logged_incarnations = ignored;
-            tracing::warn!(
+            log!(
+                WARN,
                 "updates ignored: the clocks of their members and of this host are or were decades apart"
             );
         }
@@ -442,49 +480,6 @@ fn remove_unrelated_evidence(messages: &mut Messages<'_>) {
         has_gossip |= matches!(message, MessageRef::Gossip { .. });
         has_gossip || !matches!(message, MessageRef::Evidence { .. })
     });
-}
-
-impl Driver {
-    /// Removes rejected updates from a packet that came from exactly this address.
-    pub(crate) fn admit(&mut self, from: SocketAddr, messages: &mut Messages<'_>) {
-        // A seed is no member yet when it answers with the members of its cluster.
-        let is_trusted = self.is_validated(&from) || self.joins.open_requests.contains(&from);
-        let sender = if is_trusted { Sender::Member } else { Sender::Unknown };
-        self.ingress.admission.remove_rejected(&self.protocol, (from, false, sender), messages);
-        self.make_room(messages);
-    }
-
-    /// Removes rejected updates from a packet on an inbound stream.
-    pub(crate) fn admit_stream(&mut self, from: SocketAddr, messages: &mut Messages<'_>) {
-        let sender = if self.is_member_stream(from) { Sender::Member } else { Sender::Unknown };
-        self.ingress.admission.remove_rejected(&self.protocol, (from, true, sender), messages);
-        self.make_room(messages);
-    }
-
-    /// Notes a message that is about to be sent, if it starts or continues a digest exchange.
-    pub(crate) fn note_digest_exchange(
-        &mut self,
-        to: SocketAddr,
-        message: MessageRef<'_>,
-        by_stream: bool,
-    ) {
-        let mut starts_exchange = false;
-        if let MessageRef::Digest { digest } = message {
-            starts_exchange = match digest {
-                Digest::View { .. } => true,
-                // A datagram with buckets answers a view hash.
-                Digest::Buckets { .. } => by_stream,
-                Digest::Versions { .. } => false,
-            };
-        } else if !matches!(message, MessageRef::Delta { .. }) {
-            return;
-        }
-        if starts_exchange && self.is_validated(&to) {
-            self.ingress.admission.rejected_differences.start_exchange(to);
-        } else {
-            self.ingress.admission.rejected_differences.continue_exchange(to);
-        }
-    }
 }
 
 #[cfg(test)]

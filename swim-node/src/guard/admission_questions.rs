@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use swim_core::{Member, MetadataRef, UpdateRef};
 
 use crate::access::{Held, Newcomer};
-use crate::driver::ingress::message_rules::is_forced_leave;
+use crate::guard::rules::is_forced_leave;
 use crate::panics::catch;
 
 /// Returns true if an update changes a member's address or metadata.
@@ -20,25 +20,25 @@ pub(super) fn has_changes(member: &Member, update: &UpdateRef<'_>) -> bool {
 }
 
 /// Returns true if metadata is equal to that of a member, except for reserved keys.
-fn is_same(metadata: MetadataRef<'_>, held: &HashMap<String, String>) -> bool {
+fn is_same(metadata: MetadataRef<'_>, known: &HashMap<String, String>) -> bool {
     let of_user = |key: &str| !Member::is_reserved(key);
     let entries = || metadata.iter().filter(|(key, _)| of_user(key));
-    if entries().any(|(key, value)| held.get(key).is_none_or(|held| held != value)) {
+    if entries().any(|(key, value)| known.get(key).is_none_or(|known| known != value)) {
         return false;
     }
     // A peer can send a key twice.
     let keys: HashSet<&str> = entries().map(|(key, _)| key).collect();
-    held.keys().filter(|key| of_user(key)).count() == keys.len()
+    known.keys().filter(|key| of_user(key)).count() == keys.len()
 }
 
 /// Returns the metadata that a member has after an update.
 pub(super) fn metadata<'a>(
     update: &UpdateRef<'_>,
-    held: Option<&'a Member>,
+    known: Option<&'a Member>,
 ) -> Cow<'a, HashMap<String, String>> {
-    match (update.metadata, held) {
+    match (update.metadata, known) {
         (Some(metadata), _) => Cow::Owned(metadata.to_map()),
-        (None, Some(held)) => Cow::Borrowed(&held.metadata),
+        (None, Some(known)) => Cow::Borrowed(&known.metadata),
         (None, None) => Cow::default(),
     }
 }
@@ -46,17 +46,17 @@ pub(super) fn metadata<'a>(
 /// Returns the question to the embedding program, or `None` if the address is unknown.
 pub(super) fn newcomer<'a>(
     update: &UpdateRef<'a>,
-    held: Option<&'a Member>,
+    known: Option<&'a Member>,
     metadata: &'a HashMap<String, String>,
     told_from: SocketAddr,
 ) -> Option<Newcomer<'a>> {
-    let address = update.address.or(held.map(|member| member.address))?;
-    let held = held.map(|member| Held {
+    let address = update.address.or(known.map(|member| member.address))?;
+    let known = known.map(|member| Held {
         address: member.address,
         metadata: &member.metadata,
         state: member.state,
     });
-    Some(Newcomer { name: update.id, address, metadata, held, told_from })
+    Some(Newcomer { name: update.id, address, metadata, held: known, told_from })
 }
 
 /// Calls a callback of the embedding program. If it panics, the member is rejected and the agent
@@ -72,7 +72,7 @@ mod tests {
     use swim_wire::{Codec as _, Messages, ProtobufCodec};
 
     use super::*;
-    use crate::driver::ingress::message_rules::all_updates;
+    use crate::guard::rules::all_updates;
 
     fn gossip(metadata: HashMap<String, String>) -> GossipMessage {
         let update = MemberUpdate {

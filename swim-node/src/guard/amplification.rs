@@ -5,12 +5,22 @@
 
 use swim_core::{GossipMessage, MemberId, MessageRef, UpdateRef};
 
-use crate::driver::ingress::message_rules::{AnswerRoute, answer_route};
+use crate::guard::rules::{Route, rule};
 
 /// The answers to one datagram may have this many times its bytes, as in QUIC (RFC 9000, section
 /// 8.1). This is enough to answer a ping and to send the peer its own state in this node's view,
 /// even if the two names differ in length.
 pub(crate) const MAX_AMPLIFICATION: usize = 3;
+
+/// How one answer reaches an unvalidated address.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum AnswerRoute {
+    Datagram,
+    /// Only by stream, which validates the address first.
+    Stream,
+    /// Not at all.
+    Withheld,
+}
 
 /// Bytes that may still be sent in answer to one datagram from an unvalidated address.
 #[derive(Debug)]
@@ -57,10 +67,11 @@ impl AnswerBudget {
     pub(crate) fn route(&mut self, answer: MessageRef<'_>, len: usize) -> AnswerRoute {
         let is_unrelated_evidence =
             !self.sent_gossip && matches!(answer, MessageRef::Evidence { .. });
-        let route = if is_unrelated_evidence || self.is_piggyback(answer) {
-            AnswerRoute::Withheld
-        } else {
-            answer_route(answer, len <= self.bytes)
+        let route = match rule(answer).route {
+            _ if is_unrelated_evidence || self.is_piggyback(answer) => AnswerRoute::Withheld,
+            Route::Short | Route::Either if len <= self.bytes => AnswerRoute::Datagram,
+            Route::Either | Route::Connect => AnswerRoute::Stream,
+            Route::Short | Route::Never => AnswerRoute::Withheld,
         };
         let is_sent = route == AnswerRoute::Datagram;
         if is_sent && !self.reserve(len) {

@@ -1,12 +1,11 @@
-//! Notes when datagrams and streams last got through, by address.
+//! The contact with each address: when datagrams and streams last got through, and its rate limit.
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::time::Instant;
 
 use crate::diagnostics::contact::{Contact, StreamContact};
-use crate::driver::Driver;
-use crate::driver::ingress::rate_limit::{Bucket, Rate};
+use crate::guard::rate_limit::{Bucket, Rate};
 
 /// Number of addresses without a member that are tolerated before a clean-up.
 const SLACK: usize = 64;
@@ -29,20 +28,23 @@ struct AddressContact {
 
 impl Contacts {
     /// Returns whether the rate limit of a member allows one more datagram.
-    pub(crate) fn take_datagram(
-        &mut self,
-        from: SocketAddr,
-        rate: Rate,
-        now: tokio::time::Instant,
-    ) -> bool {
+    pub(crate) fn take_datagram(&mut self, from: SocketAddr, rate: Rate, now: Instant) -> bool {
         self.by_address.entry(from).or_default().bucket.take(rate, now)
     }
 
-    fn record_datagram(&mut self, from: SocketAddr, now: Instant) {
+    /// Takes back the last datagram from an address, because it counts against another limit.
+    pub(crate) fn put_back_datagram(&mut self, from: SocketAddr, rate: Rate) {
+        if let Some(contact) = self.by_address.get_mut(&from) {
+            contact.bucket.put_back(rate);
+        }
+    }
+
+    pub(crate) fn record_datagram(&mut self, from: SocketAddr, now: Instant) {
         self.by_address.entry(from).or_default().last_datagram = Some(now);
     }
 
-    fn record_stream(&mut self, to: SocketAddr, failure: Option<String>, now: Instant) {
+    /// Records that a stream worked, or why it failed.
+    pub(crate) fn record_stream(&mut self, to: SocketAddr, failure: Option<String>, now: Instant) {
         self.by_address.entry(to).or_default().last_stream = Some((now, failure));
     }
 
@@ -56,7 +58,7 @@ impl Contacts {
     }
 
     /// Removes the addresses without a member, when there are many. O(1) amortized.
-    fn tidy(&mut self, members: usize, is_member: impl Fn(&SocketAddr) -> bool) {
+    pub(crate) fn tidy(&mut self, members: usize, is_member: impl Fn(&SocketAddr) -> bool) {
         if self.by_address.len() > 2 * members + SLACK {
             self.by_address.retain(|address, _| is_member(address));
         }
@@ -71,26 +73,6 @@ impl Contacts {
         });
         let last_datagram = contact.last_datagram.map(|at| now.saturating_duration_since(at));
         Contact { heard: last_datagram, stream, ..Contact::default() }
-    }
-}
-
-impl Driver {
-    /// Records that a datagram came from a live member's address.
-    pub(crate) fn record_datagram(&mut self, from: SocketAddr) {
-        self.contacts.record_datagram(from, tokio::time::Instant::now().into_std());
-        self.tidy_contacts();
-    }
-
-    /// Records that a stream worked, or why it failed.
-    pub(crate) fn record_stream(&mut self, to: SocketAddr, failure: Option<String>) {
-        self.contacts.record_stream(to, failure, tokio::time::Instant::now().into_std());
-        self.tidy_contacts();
-    }
-
-    /// Removes the addresses that no member has, when there are many.
-    fn tidy_contacts(&mut self) {
-        let is_member = |address: &SocketAddr| self.protocol.member_at(address).is_some();
-        self.contacts.tidy(self.view.members(), is_member);
     }
 }
 

@@ -6,9 +6,9 @@ use std::net::IpAddr;
 use std::ops::Bound::{Included, Unbounded};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use crate::driver::ingress::rate_limit::source;
+use crate::guard::rate_limit::source;
 
-/// Number of other live members per IP address. The driver updates it, and the queue of inbound
+/// Number of other live members per IP address. The node updates it, and the queue of inbound
 /// streams reads it.
 #[derive(Debug, Default)]
 pub(crate) struct Hosts(Mutex<BTreeMap<IpAddr, u32>>);
@@ -27,10 +27,10 @@ impl Hosts {
     /// Returns true if another live member has an address of the same [`source`]. O(log n).
     pub(crate) fn has_member_near(&self, ip: IpAddr) -> bool {
         let network = source(ip);
-        let held = self.lock();
+        let hosts = self.lock();
         // A source is named by the first address of its network.
-        let first = held.range((Included(network), Unbounded)).next();
-        first.is_some_and(|(held, _)| source(*held) == network)
+        let first = hosts.range((Included(network), Unbounded)).next();
+        first.is_some_and(|(host, _)| source(*host) == network)
     }
 
     /// Moves a live member from one IP address to another. `None` stands for a member that is not

@@ -5,16 +5,14 @@
 //! handled like those from the advertised address.
 
 use std::collections::{HashMap, VecDeque};
-use std::net::SocketAddr;
-use std::time::Duration;
+use std::net::{IpAddr, SocketAddr};
+use std::time::{Duration, Instant};
 
 use swim_core::{GossipMessage, MemberId, MessageRef};
 use swim_wire::Messages;
-use tokio::time::Instant;
 
-use crate::driver::Driver;
-use crate::driver::ingress::rate_limit::source;
-use crate::driver::ingress::sender_names::{Location, check_location};
+use crate::env::{Env, Location};
+use crate::guard::rate_limit::source;
 
 /// Maximum source addresses of one member. A NAT gives a member a new port from time to time.
 const MAX_PER_MEMBER: usize = 4;
@@ -48,6 +46,41 @@ impl MemberSources {
     /// Returns the member that sends from this address.
     fn member(&self, from: &SocketAddr) -> Option<&MemberId> {
         self.by_address.get(from)
+    }
+
+    /// Returns the advertised address of the live member that sends from this other address.
+    pub(super) fn advertised(&self, env: &Env, source: &SocketAddr) -> Option<SocketAddr> {
+        let name = self.member(source)?.as_str();
+        if env.is_validated(source) || env.location(name, *source) == Location::Contradicted {
+            return None;
+        }
+        env.live_address(name)
+    }
+
+    /// Notes that a member has answered at an address.
+    pub(super) fn add_answer(&mut self, env: &Env, source: SocketAddr, name: &str) {
+        if !env.is_validated(&source) {
+            self.add(source, &name.into(), env.protocol.held_count(), |it| {
+                env.is_live(it.as_str())
+            });
+        }
+    }
+
+    /// Returns true if a ping in these messages names another sender than the member that has
+    /// answered at `source`. A NAT may have given the port to another host.
+    pub(super) fn has_new_sender(&self, source: &SocketAddr, messages: &Messages<'_>) -> bool {
+        let member = self.member(source);
+        messages.iter().any(|message| match message {
+            MessageRef::Ping { from, .. } => {
+                !from.starts_with('?') && member.is_some_and(|member| member.as_str() != from)
+            }
+            _ => false,
+        })
+    }
+
+    /// Returns true if a member has answered from any port of this host.
+    pub(super) fn has_host(&self, name: &MemberId, host: IpAddr) -> bool {
+        self.by_member.get(name).is_some_and(|sources| sources.iter().any(|it| it.ip() == host))
     }
 
     /// Adds a source address of a member. `known` is the number of known members. O(1) amortized.
@@ -90,8 +123,7 @@ impl MemberSources {
 
     /// Keeps a message until its sender is identified. The oldest one makes room. A message is
     /// dropped if many from the same network wait already.
-    pub(crate) fn hold(&mut self, from: SocketAddr, message: GossipMessage) {
-        let now = Instant::now();
+    pub(crate) fn add_waiting(&mut self, from: SocketAddr, message: GossipMessage, now: Instant) {
         self.waiting.retain(|waiting| now - waiting.received < WAITING_TIMEOUT);
         let network = source(from.ip());
         let from_there = self.waiting.iter().filter(|it| source(it.from.ip()) == network);
@@ -109,8 +141,7 @@ impl MemberSources {
     }
 
     /// Returns the messages from this address that still wait.
-    pub(crate) fn take_waiting(&mut self, from: &SocketAddr) -> Vec<GossipMessage> {
-        let now = Instant::now();
+    pub(crate) fn take_waiting(&mut self, from: &SocketAddr, now: Instant) -> Vec<GossipMessage> {
         let mut taken = Vec::new();
         for waiting in std::mem::take(&mut self.waiting) {
             if now - waiting.received >= WAITING_TIMEOUT {
@@ -123,42 +154,6 @@ impl MemberSources {
             }
         }
         taken
-    }
-}
-
-impl Driver {
-    /// Returns the advertised address of the live member that sends from this other address.
-    pub(crate) fn member_at_source(&self, source: &SocketAddr) -> Option<SocketAddr> {
-        if self.is_validated(source) {
-            return None;
-        }
-        let member = self.protocol.member(self.ingress.member_sources.member(source)?)?;
-        let location = check_location(&*self.transport, member.id.as_str(), *source);
-        let is_there = member.state.is_live() && location != Location::Contradicted;
-        is_there.then_some(member.address)
-    }
-
-    /// Notes that a member has answered at an address.
-    pub(crate) fn add_member_source(&mut self, source: SocketAddr, name: &MemberId) {
-        if self.is_validated(&source) {
-            return;
-        }
-        let Self { protocol, ingress, .. } = self;
-        let is_live =
-            |name: &MemberId| protocol.member(name).is_some_and(|member| member.state.is_live());
-        ingress.member_sources.add(source, name, protocol.held_count(), is_live);
-    }
-
-    /// Returns true if a ping in these messages names another sender than the member that has
-    /// answered at `source`. A NAT may have given the port to another host.
-    pub(crate) fn has_new_sender(&self, source: &SocketAddr, messages: &Messages<'_>) -> bool {
-        let member = self.ingress.member_sources.member(source);
-        messages.iter().any(|message| match message {
-            MessageRef::Ping { from, .. } => {
-                !from.starts_with('?') && member.is_some_and(|member| member.as_str() != from)
-            }
-            _ => false,
-        })
     }
 }
 
@@ -204,20 +199,20 @@ mod tests {
         }
     }
 
-    #[tokio::test(start_paused = true)]
-    async fn waiting_messages_are_bounded_and_expire() {
+    #[test]
+    fn waiting_messages_are_bounded_and_expire() {
         let mut sources = MemberSources::default();
+        let now = Instant::now();
         let message = || GossipMessage::Notices { notices: Vec::new() };
         for number in 0..=255 {
             for _ in 0..2 * MAX_WAITING_PER_SOURCE {
-                sources.hold(addr(number), message());
+                sources.add_waiting(addr(number), message(), now);
             }
         }
         assert_eq!(sources.waiting.len(), MAX_WAITING);
-        assert_eq!(sources.take_waiting(&addr(0)).len(), 0);
-        assert_eq!(sources.take_waiting(&addr(255)).len(), MAX_WAITING_PER_SOURCE);
+        assert_eq!(sources.take_waiting(&addr(0), now).len(), 0);
+        assert_eq!(sources.take_waiting(&addr(255), now).len(), MAX_WAITING_PER_SOURCE);
         assert!(!sources.has_waiting(&addr(255)) && sources.has_waiting(&addr(254)));
-        tokio::time::advance(WAITING_TIMEOUT).await;
-        assert_eq!(sources.take_waiting(&addr(254)).len(), 0);
+        assert_eq!(sources.take_waiting(&addr(254), now + WAITING_TIMEOUT).len(), 0);
     }
 }

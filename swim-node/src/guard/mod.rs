@@ -1,116 +1,381 @@
-//! Checks that a packet passes before the protocol sees it.
+//! Decides what a received packet may do.
+//!
+//! `node/receive.rs` has the order of the checks. [`rules`] has the decisions that depend on the
+//! kind of a message, and [`challenge`] the pings that show which node is at an address.
 
-#[path = "address_validation.rs"]
-pub(crate) mod address_validation;
-#[path = "admission.rs"]
+mod address_validation;
 pub(crate) mod admission;
-#[path = "admission_questions.rs"]
 mod admission_questions;
-#[path = "amplification.rs"]
 pub(crate) mod amplification;
-#[path = "identification.rs"]
+pub(crate) mod challenge;
+pub(crate) mod contacts;
+pub(crate) mod decoder;
+mod former_members;
 pub(crate) mod identification;
-#[path = "member_hosts.rs"]
 pub(crate) mod member_hosts;
-#[path = "member_sources.rs"]
-pub(crate) mod member_sources;
-#[path = "rules.rs"]
-pub(crate) mod message_rules;
-#[path = "peer_log.rs"]
-pub(crate) mod peer_log;
-#[path = "rate_limit.rs"]
+mod member_sources;
+mod new_addresses;
+pub(crate) mod packet;
+mod peer_log;
 pub(crate) mod rate_limit;
-#[path = "reachability_checks.rs"]
-pub(crate) mod reachability_checks;
-#[path = "relayed_acks.rs"]
-pub(crate) mod relayed_acks;
-#[path = "repeated_exchanges.rs"]
-pub(crate) mod repeated_exchanges;
-#[path = "request_cost.rs"]
-pub(crate) mod request_cost;
-#[path = "../../../swim-cluster/src/driver/ingress/room.rs"]
-mod room;
-#[path = "sender_names.rs"]
-pub(crate) mod sender_names;
-#[path = "signature_checks.rs"]
-pub(crate) mod signature_checks;
+mod reachability_checks;
+mod relayed_acks;
+mod repeated_exchanges;
+mod request_cost;
+pub(crate) mod rules;
+mod sender_names;
+mod signature_checks;
+pub(crate) mod stream_queue;
+mod unreached_members;
 
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use crate::access::{RateLimits, Rules};
-use crate::diagnostics::counters::Meter;
-use address_validation::pending_updates::StreamLimit;
-use address_validation::unreached::Unreached;
-use address_validation::{PingSizes, Validation};
-use admission::Admission;
-use identification::Questions;
+use swim_core::{GossipMessage, MemberId, MessageRef};
+use swim_wire::Messages;
+
+use crate::access::RateLimits;
+use crate::config::Config;
+use crate::env::{Env, has_name};
+use crate::join::Joiner;
+use crate::outbox::Outbox;
+use crate::outbox::origin::Origin;
+use crate::random::Secret;
+use address_validation::PingSizes;
+use admission::{Admission, Sender};
+use challenge::address::PendingUpdate;
+use challenge::cookie::COOKIE;
+use challenge::{Challenge, Challenges, State, Target};
+use contacts::Contacts;
+use decoder::{Decoder, PacketError};
+use former_members::FormerMembers;
+use identification::{Identification, Identified};
 use member_sources::MemberSources;
-use rate_limit::Limits;
-use reachability_checks::ReachabilityChecks;
-use relayed_acks::RelayedAcks;
+use new_addresses::NewAddresses;
+use packet::{Packet, Via};
+use rate_limit::{Rate, SourceLimits};
+use reachability_checks::ReachabilityCheck;
 use request_cost::UnvalidatedQuota;
+use rules::{Sources, rule};
 use sender_names::SenderNames;
 use signature_checks::SignatureChecks;
+use stream_queue::StreamQueue;
 
-/// State of the checks.
-pub(crate) struct Ingress {
-    pub(crate) limits: Limits,
-    /// Quota of expensive requests for all unvalidated addresses together.
-    pub(crate) unvalidated_quota: UnvalidatedQuota,
-    /// Addresses that must answer before updates that name them are applied.
-    pub(crate) validation: Validation,
-    /// Limits the streams that validate addresses.
-    pub(crate) validation_streams: StreamLimit,
-    pub(crate) unreached: Unreached,
-    /// Joining nodes that asked whether this node reaches them.
-    pub(crate) reachability: ReachabilityChecks,
-    pub(crate) admission: Admission,
-    /// Questions to the unknown senders of datagrams.
-    pub(crate) questions: Questions,
-    /// Questions about former members. Unknown peers cannot displace them.
-    pub(crate) own_questions: Questions,
-    /// Other addresses from which members send.
-    pub(crate) member_sources: MemberSources,
-    /// Names that peers use although the transport has authenticated others.
+/// Maximum burst of datagrams, in seconds of the rate. After a pause of this process, that many may
+/// wait in its socket.
+const BURST: Duration = Duration::from_secs(2);
+
+/// The state of all checks.
+pub(crate) struct Guard {
+    pub(crate) decoder: Decoder,
     pub(crate) sender_names: SenderNames,
-    pub(crate) signature_checks: SignatureChecks,
-    pub(crate) relayed_acks: RelayedAcks,
+    pub(crate) signatures: SignatureChecks,
+    pub(crate) admission: Admission,
+    pub(crate) contacts: Contacts,
+    limits: RateLimits,
+    secret: Secret,
+    unknown_peers: SourceLimits,
+    /// The rate of datagrams from each member.
+    member_rate: Rate,
+    unvalidated_quota: UnvalidatedQuota,
+    challenges: Challenges,
+    new_addresses: NewAddresses,
+    sources: MemberSources,
+    former_members: FormerMembers,
 }
 
-impl Ingress {
-    /// `sizes` are those of the datagrams that validate an address.
-    pub(crate) fn new(
-        rules: Rules,
-        limits: RateLimits,
-        meter: Arc<Meter>,
-        sizes: PingSizes,
-    ) -> Self {
+/// What the answer to a challenge has shown.
+pub(crate) enum Response {
+    /// The addresses in these updates are right.
+    Validated(Vec<PendingUpdate>),
+    Identified(Identified),
+}
+
+impl Guard {
+    pub(crate) fn new(config: &mut Config, outbox: &Outbox, secret: Secret, now: Instant) -> Self {
+        let limits = config.rate_limits;
+        let sizes = PingSizes::measure(|message| outbox.datagram_len(message));
         Self {
-            limits: Limits::new(limits),
-            unvalidated_quota: UnvalidatedQuota::new(tokio::time::Instant::now()),
-            validation: Validation::new(sizes),
-            validation_streams: StreamLimit::new(),
-            unreached: Unreached::default(),
-            reachability: ReachabilityChecks::new(),
-            admission: Admission::new(rules, meter),
-            questions: Questions::new(),
-            own_questions: Questions::new(),
-            member_sources: MemberSources::default(),
+            decoder: Decoder::new(Arc::clone(outbox.codec())),
             sender_names: SenderNames::default(),
-            signature_checks: SignatureChecks::new(),
-            relayed_acks: RelayedAcks::new(),
+            signatures: SignatureChecks::new(secret.derive("signatures")),
+            admission: Admission::new(config),
+            contacts: Contacts::default(),
+            limits,
+            secret: secret.derive("streams"),
+            unknown_peers: SourceLimits::new(Rate::new(limits.stranger_datagrams, BURST), secret),
+            member_rate: Rate::new(limits.member_datagrams, BURST),
+            unvalidated_quota: UnvalidatedQuota::new(now),
+            challenges: Challenges::new(secret.derive("cookies")),
+            new_addresses: NewAddresses::new(sizes, secret.derive("pings")),
+            sources: MemberSources::default(),
+            former_members: FormerMembers::default(),
         }
     }
 
-    /// Returns when the next ping or request is due.
-    pub(crate) fn next_timeout(&self) -> Option<Instant> {
-        let timeouts = [
-            self.validation.next_timeout(),
-            self.unreached.next_timeout(),
-            self.reachability.next_timeout(),
-            self.own_questions.next_timeout(),
-        ];
-        timeouts.into_iter().flatten().min()
+    pub(crate) fn stream_queue<S, T>(&self, env: &Env) -> StreamQueue<S, T> {
+        let (hosts, allowed) = (Arc::clone(&env.hosts), env.allowed.clone());
+        StreamQueue::new(hosts, allowed, self.limits.stranger_streams, self.secret)
     }
+
+    pub(crate) fn identification<'a>(
+        &'a mut self,
+        env: &'a mut Env,
+        joiner: &'a Joiner,
+        outbox: &'a mut Outbox,
+    ) -> Identification<'a> {
+        let Self { challenges, sources, former_members, .. } = self;
+        Identification { env, joiner, outbox, challenges, sources, former_members }
+    }
+
+    pub(crate) fn reachability<'a>(&'a mut self, env: &'a Env) -> ReachabilityCheck<'a> {
+        ReachabilityCheck { env, challenges: &mut self.challenges, admission: &mut self.admission }
+    }
+
+    /// Checks the allowed networks and the rate limit of unknown peers, before a packet is read.
+    pub(crate) fn check_source(
+        &mut self,
+        env: &mut Env,
+        packet: &mut Packet,
+    ) -> Result<(), PacketError> {
+        let source = packet.source;
+        if !env.allowed.has(&source) {
+            env.counters.refused_address += 1;
+            self.admission.log_outside_packet(env, source);
+            return Err(PacketError::Source);
+        }
+        if packet.via != Via::Datagram {
+            // The queue of inbound streams has their rate limit.
+            return Ok(());
+        }
+        packet.from = self.sources.advertised(env, &source).unwrap_or(source);
+        packet.is_known = packet.from != source || env.protocol.remembers(&source);
+        // Answers to validating pings are accepted even when the rate limit is exhausted.
+        let is_accepted = packet.is_known
+            || self.unknown_peers.take(source.ip(), env.now)
+            || address_validation::take_expected_answer(&mut self.challenges, source);
+        if !is_accepted {
+            env.counters.stranger_datagrams_dropped += 1;
+            return Err(PacketError::Source);
+        }
+        Ok(())
+    }
+
+    /// Counts a datagram against the rate limit of its member.
+    pub(crate) fn check_member_rate(
+        &mut self,
+        env: &mut Env,
+        packet: &Packet,
+    ) -> Result<(), PacketError> {
+        if packet.is_known && !self.contacts.take_datagram(packet.source, self.member_rate, env.now)
+        {
+            env.counters.member_datagrams_dropped += 1;
+            return Err(PacketError::Source);
+        }
+        Ok(())
+    }
+
+    /// Takes back [`check_member_rate`](Self::check_member_rate) for a datagram that has counted
+    /// against the limit of frames.
+    pub(crate) fn put_back_datagram(&mut self, packet: &Packet) {
+        self.contacts.put_back_datagram(packet.source, self.member_rate);
+    }
+
+    /// Holds back the updates that place members at unvalidated addresses, and challenges these.
+    /// Updates about new members from an unknown sender wait until it is identified.
+    pub(crate) fn hold_back_updates(
+        &mut self,
+        env: &mut Env,
+        packet: &mut Packet,
+        messages: &mut Messages<'_>,
+    ) {
+        if matches!(packet.via, Via::Answer { .. } | Via::ValidatedAddress) {
+            return;
+        }
+        let is_unknown = matches!(packet.origin, Origin::Unvalidated { remembered: false, .. });
+        let tables = (&mut self.challenges, &mut self.admission);
+        let updates = self.new_addresses.hold_back(env, tables, (packet, is_unknown), messages);
+        if !updates.is_empty() {
+            self.sources.add_waiting(packet.from, GossipMessage::Gossip { updates }, env.now);
+        }
+    }
+
+    /// Removes the updates about members that this node rejects, and makes room for the others.
+    pub(crate) fn admit(
+        &mut self,
+        env: &mut Env,
+        joiner: &Joiner,
+        packet: &Packet,
+        messages: &mut Messages<'_>,
+    ) {
+        let (from, by_stream) = (packet.from, packet.via == Via::Request);
+        let is_trusted = match by_stream {
+            true => env.is_member_stream(from),
+            // A seed is no member yet when it answers with the members of its cluster.
+            false => env.is_validated(&from) || joiner.awaits_answer_of(&from),
+        };
+        let sender = if is_trusted { Sender::Member } else { Sender::Unknown };
+        self.admission.remove_rejected(env, (from, by_stream, sender), messages);
+        self.admission.make_room(env, messages);
+    }
+
+    /// Applies the rules of its kind to one message. Returns false if it is dropped or must wait.
+    pub(crate) fn check_message(
+        &mut self,
+        env: &mut Env,
+        packet: &mut Packet,
+        message: MessageRef<'_>,
+    ) -> bool {
+        let sources = rule(message).sources;
+        if packet.via == Via::Datagram && sources == Sources::Nobody {
+            env.counters.sync_requests_dropped += 1;
+            return false;
+        }
+        if packet.via == Via::Datagram
+            && let Origin::Unvalidated { from, budget, remembered } = &mut packet.origin
+        {
+            if sources == Sources::Live {
+                env.counters.views_dropped += 1;
+                return false;
+            }
+            if !self.unvalidated_quota.take(message, env.now) {
+                env.counters.requests_dropped += 1;
+                return false;
+            }
+            if sources == Sources::Known && !*remembered {
+                self.sources.add_waiting(*from, message.to_message(), env.now);
+                return false;
+            }
+            budget.start_message(message);
+        }
+        // Messages that have waited come from several packets, and were counted on arrival.
+        let has_waited = matches!(packet.via, Via::IdentifiedSender { .. });
+        let has_quota = has_waited || packet.quota.take(message);
+        env.counters.requests_dropped += u64::from(!has_quota);
+        has_quota
+    }
+
+    /// Returns the live member that has sent a packet. On a stream, the sender has to name itself.
+    pub(crate) fn member_of<'e>(
+        &self,
+        env: &'e Env,
+        packet: &Packet,
+        name: &str,
+    ) -> Option<&'e MemberId> {
+        let names = env.transport.authenticated_names(packet.source);
+        let is_there = |name: &&String| env.live_address(name) == Some(packet.from);
+        let member = match (packet.via, &names) {
+            (Via::Request, _) => env.protocol.member_named(name)?,
+            (Via::Datagram, _) if !packet.origin.is_validated() => return None,
+            (Via::Datagram, Some(names)) if !names.is_empty() => {
+                env.protocol.member_named(names.iter().find(is_there)?)?
+            }
+            (Via::Datagram, _) => env.protocol.member_at(&packet.from)?,
+            _ => return None,
+        };
+        let host = packet.source.ip();
+        let is_sender = match &names {
+            _ if packet.via == Via::Datagram => true,
+            Some(names) => has_name(names, name),
+            None => member.address.ip() == host || self.sources.has_host(&member.id, host),
+        };
+        let is_other = member.id.as_str() != env.own_name();
+        (is_sender && is_other && member.state.is_live()).then_some(&member.id)
+    }
+
+    /// Handles an ack with a cookie.
+    pub(crate) fn handle_response(
+        &mut self,
+        (env, joiner, outbox): (&mut Env, &Joiner, &mut Outbox),
+        cookie: u64,
+        name: &str,
+    ) -> Option<Response> {
+        match self.challenges.get_mut(cookie)? {
+            Challenge {
+                target: Target::JoiningNode(_, node), state: State::Check(check), ..
+            } => {
+                check.handle_ack(node.as_str() == name);
+                None
+            }
+            Challenge { target: Target::Address(_), .. } => {
+                let (validated, rejected) = address_validation::handle_answer(
+                    &mut self.challenges,
+                    (cookie, name),
+                    env.now,
+                );
+                env.counters.claims_refused_unproven += rejected.len() as u64;
+                Some(Response::Validated(validated))
+            }
+            _ => {
+                let identified =
+                    self.identification(env, joiner, outbox).handle_answer(cookie, name);
+                identified.map(Response::Identified)
+            }
+        }
+    }
+
+    /// Returns when [`send_challenges`](Self::send_challenges) is due next.
+    pub(crate) fn next_timeout(&self) -> Option<Instant> {
+        self.challenges.next_timeout().into_iter().chain(self.new_addresses.next_timeout()).min()
+    }
+
+    /// Takes the steps of the challenges that are due, up to the first ping of a new address. The
+    /// transport may allow no further connection once that ping is sent, so call this again then.
+    pub(crate) fn send_challenges(&mut self, env: &mut Env, outbox: &mut Outbox) {
+        while let Some(Challenge { target, cookie, state, .. }) = self.challenges.next_due(env.now)
+        {
+            let (address, cookie) = (target.address(), *cookie);
+            let next = match (target, state) {
+                (Target::JoiningNode(_, node), State::Check(check)) => {
+                    reachability_checks::advance(env, outbox, (node, address, cookie), check)
+                }
+                (_, State::Question(question)) => {
+                    identification::advance(outbox, (address, cookie), question, env.now)
+                }
+                _ => {
+                    let tables = (&mut self.challenges, &mut self.admission);
+                    if self.new_addresses.advance((env, outbox), tables, (address, cookie)) {
+                        return;
+                    }
+                    continue;
+                }
+            };
+            self.challenges.reschedule(cookie, next);
+        }
+        self.new_addresses.request_unreached(env, outbox);
+    }
+}
+
+/// Returns true if a packet from the address of a live member comes from an agent that this node
+/// does not know. The member is gone, and the agent may belong to another cluster.
+pub(crate) fn acks_unknown_member(env: &Env, messages: &Messages<'_>) -> bool {
+    messages.iter().any(|message| match message {
+        MessageRef::Ack { seq, from } | MessageRef::LocatedAck { seq, from, .. } => {
+            seq & COOKIE == 0 && env.protocol.held_named(from).is_none()
+        }
+        _ => false,
+    })
+}
+
+/// Returns false for an indirect probe that this node must not relay. Only members may request one.
+/// A member behind a NAT may send from another port if the budget covers the ack and the nack.
+pub(crate) fn check_relay(
+    env: &mut Env,
+    outbox: &Outbox,
+    packet: &mut Packet,
+    message: MessageRef<'_>,
+) -> bool {
+    let MessageRef::PingReq { seq, from: name, target } = message else { return true };
+    let is_allowed = match &mut packet.origin {
+        Origin::Validated | Origin::OtherAddress { .. } => true,
+        Origin::Unvalidated { from, budget, .. } => {
+            let ack = outbox.datagram_len(MessageRef::Ack { seq, from: target });
+            let nack = outbox.datagram_len(MessageRef::Nack { seq, from: env.own_name() });
+            let is_members_host = env.live_address(name).is_some_and(|it| it.ip() == from.ip());
+            is_members_host && budget.reserve(ack + nack)
+        }
+        Origin::Stream { .. } => false,
+    };
+    env.counters.relays_refused += u64::from(!is_allowed);
+    is_allowed
 }

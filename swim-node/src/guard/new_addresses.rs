@@ -5,23 +5,24 @@
 
 use std::cmp::Ordering;
 use std::net::SocketAddr;
-use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use swim_core::{GossipMessage, GossipProtocol, MemberState, MemberUpdate, MessageRef, UpdateRef};
+use swim_core::{GossipProtocol, MemberState, MemberUpdate, MessageRef, UpdateRef};
 use swim_wire::Messages;
-use tokio::time::Instant;
 
-use crate::discovery::advertised_address::no_host;
-use crate::driver::Driver;
-use crate::driver::ingress::Ingress;
-use crate::driver::ingress::address_validation::{
-    HoldResult, PendingUpdate, PingSizes, Reporter, Validation, ValidationStep,
-};
-use crate::driver::ingress::rate_limit::{Bucket, Rate};
-use crate::driver::ingress::request_cost::PacketQuota;
-use crate::driver::ingress::sender_names::{Location, check_location, has_name};
-use crate::driver::send::Origin;
+use crate::env::{Env, Location, has_name};
+use crate::guard::address_validation::{PingSizes, Validation, has_answered};
+use crate::guard::admission::Admission;
+use crate::guard::amplification::MAX_AMPLIFICATION;
+use crate::guard::challenge::address::{HoldResult, PendingUpdate, Reporter, ValidationStep};
+use crate::guard::challenge::{Challenges, cookie};
+use crate::guard::packet::{Packet, Via};
+use crate::guard::rate_limit::{Bucket, Rate};
+use crate::guard::unreached_members::UnreachedMembers;
+use crate::join::own_address::is_host_address;
+use crate::outbox::Outbox;
+use crate::outbox::origin::Origin;
+use crate::random::Secret;
 
 /// Maximum pings that one inbound stream can cause. An unknown peer may have a large view of its
 /// own. Once it is a member, its streams need no pings.
@@ -30,30 +31,163 @@ const PINGS_PER_STREAM: usize = 256;
 const MAX_STREAMS: u32 = 8;
 const STREAM_BURST: Duration = Duration::from_millis(900);
 
-/// How a packet was received.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum ReceivedBy {
-    /// A datagram.
-    Datagram,
-    /// A stream that the peer opened, which validates its address.
-    Stream,
+/// The updates about new addresses, from the packet that has them to their validation.
+pub(super) struct NewAddresses {
+    validation: Validation,
+    /// Limits the streams to addresses that answer no ping.
+    streams: Bucket,
+    unreached: UnreachedMembers,
 }
 
-/// Limits the streams to addresses that answer no ping.
-#[derive(Debug)]
-pub(crate) struct StreamLimit {
-    rate: Rate,
-    bucket: Bucket,
-}
-
-impl StreamLimit {
-    pub(crate) fn new() -> Self {
-        Self { rate: Rate::new(MAX_STREAMS, STREAM_BURST), bucket: Bucket::default() }
+impl NewAddresses {
+    pub(super) fn new(sizes: PingSizes, secret: Secret) -> Self {
+        let (streams, unreached) = Default::default();
+        Self { validation: Validation::new(sizes, secret), streams, unreached }
     }
 
-    /// Returns false if the limit is reached.
-    fn take(&mut self, now: Instant) -> bool {
-        self.bucket.take(self.rate, now)
+    /// Returns when [`request_unreached`](Self::request_unreached) is due next.
+    pub(super) fn next_timeout(&self) -> Option<Instant> {
+        self.unreached.next_timeout()
+    }
+
+    /// Holds back the updates in a packet that place members at unvalidated addresses, and opens
+    /// challenges for these. If the sender `is_unknown`, its updates about new members are removed
+    /// and returned: it may have sent them to a former member at this node's address, and belong to
+    /// another cluster.
+    pub(super) fn hold_back(
+        &mut self,
+        env: &mut Env,
+        (challenges, admission): (&mut Challenges, &mut Admission),
+        (packet, is_unknown): (&mut Packet, bool),
+        messages: &mut Messages<'_>,
+    ) -> Vec<MemberUpdate> {
+        let (from, now) = (packet.from, env.now);
+        // Like a stream, the answer to a question shows that the sender has its address.
+        let by_stream =
+            matches!(packet.via, Via::Request | Via::IdentifiedSender { is_live: false });
+        let is_member = !by_stream && env.is_validated(&from);
+        let reporter = if is_member { Reporter::Member } else { Reporter::Unvalidated };
+        let is_member_stream = by_stream && env.is_member_stream(from);
+        // Updates can name any address, even if the source is validated. So the pings to these
+        // addresses have at most three times the bytes of a datagram.
+        let mut own_budget = match packet.via {
+            Via::Datagram => MAX_AMPLIFICATION * packet.len,
+            _ => PINGS_PER_STREAM * self.validation.min_ping_len(),
+        };
+        let mut budget = &mut own_budget;
+        if let Origin::Unvalidated { budget: answers, .. } = &mut packet.origin
+            && *answers.bytes() <= *budget
+        {
+            budget = answers.bytes();
+        }
+        // A stream shows the IP address of its sender. Members may report any address, and an
+        // unknown peer may report its own.
+        let sender_names = if by_stream { env.transport.authenticated_names(from) } else { None };
+        let is_about_sender = |name: &str, address: SocketAddr| {
+            let can_have_name = sender_names.as_ref().is_none_or(|names| has_name(names, name));
+            by_stream && address.ip() == from.ip() && can_have_name
+        };
+        let mut from_unknown = Vec::new();
+        messages.retain_updates(|update| {
+            restore_last_address(&env.protocol, update);
+            let Some(address) = new_address(&env.protocol, update) else { return true };
+            let location = env.location(update.id, address);
+            let is_accepted = is_member_stream || is_about_sender(update.id, address);
+            // If the transport has another peer at this address, a ping decides. The member may
+            // just have taken the address over.
+            if is_accepted && location != Location::Contradicted {
+                return true;
+            }
+            if has_answered(challenges, address, update.id) {
+                return true;
+            }
+            if admission.is_forbidden(env, update.id, &address) {
+                // Admission removes and counts this update, so no ping is needed.
+                return true;
+            }
+            admission.note_pending(update.id);
+            if !is_host_address(&address) {
+                env.counters.claims_refused_unproven += 1;
+                return false;
+            }
+            if is_unknown && env.protocol.held_named(update.id).is_none() {
+                from_unknown.push(update.to_update());
+                return false;
+            }
+            if location == Location::Confirmed {
+                return true;
+            }
+            let pending = PendingUpdate { from, by_stream, reporter, update: as_alive(update) };
+            let can_be_logged = pending.can_be_logged();
+            match self.validation.hold_back(challenges, (address, pending), budget, now) {
+                HoldResult::Pending { displaced } => {
+                    env.counters.claims_dropped += displaced as u64;
+                }
+                HoldResult::Dropped => env.counters.claims_dropped += 1,
+                HoldResult::Rejected => {
+                    env.counters.claims_refused_unproven += 1;
+                    if can_be_logged {
+                        admission.log_unanswered(update.id, address, from, now);
+                    }
+                }
+            }
+            false
+        });
+        self.validation.pay_for_repeats(challenges, (reporter, from.ip()), budget, now);
+        from_unknown
+    }
+
+    /// Takes the step that is due for the address `to`. Returns true if it was a ping by datagram.
+    pub(super) fn advance(
+        &mut self,
+        (env, outbox): (&mut Env, &mut Outbox),
+        (challenges, admission): (&mut Challenges, &mut Admission),
+        (to, cookie): (SocketAddr, u64),
+    ) -> bool {
+        let now = env.now;
+        match self.validation.advance(challenges, cookie, env.transport.may_connect(to), now) {
+            Some(ValidationStep::Ping { padding }) => {
+                env.counters.addresses_asked += 1;
+                outbox.send(to, cookie::ping(cookie, padding));
+                return true;
+            }
+            Some(ValidationStep::Stream { reporters }) => {
+                let is_sent = reporters.iter().any(|reporter| env.is_validated(reporter))
+                    && self.streams.take(Rate::new(MAX_STREAMS, STREAM_BURST), now)
+                    && outbox.ping_by_stream(to, cookie::ping(cookie, 0));
+                if !is_sent {
+                    challenges.reschedule(cookie, Some(now));
+                }
+            }
+            Some(ValidationStep::Rejected { updates }) => {
+                env.counters.claims_refused_unproven += updates.len() as u64;
+                for pending in updates {
+                    let update = UpdateRef::from(&pending.update);
+                    if pending.can_be_logged() && new_address(&env.protocol, &update).is_some() {
+                        admission.log_unanswered(update.id, to, pending.from, now);
+                    }
+                    if env.is_validated(&pending.from) {
+                        self.unreached.add(pending, &mut env.random, now);
+                    }
+                }
+            }
+            None => {}
+        }
+        false
+    }
+
+    /// Requests a full sync from a member that reported an unreached one, if a request is due. One
+    /// sync brings all members, so one request is enough.
+    pub(super) fn request_unreached(&mut self, env: &Env, outbox: &mut Outbox) {
+        let Some(updates) = self.unreached.take_due(env.now) else { return };
+        for PendingUpdate { from: reporter, update, .. } in &updates {
+            let is_missing = new_address(&env.protocol, &UpdateRef::from(update)).is_some();
+            if is_missing && env.is_validated(reporter) {
+                self.unreached.start_pause(env.now);
+                outbox.send_by_stream(*reporter, MessageRef::SyncRequest { from: env.own_name() });
+                return;
+            }
+        }
     }
 }
 
@@ -64,14 +198,14 @@ fn new_address(protocol: &GossipProtocol, update: &UpdateRef<'_>) -> Option<Sock
     if !update.state.is_live() {
         return None;
     }
-    let Some(held) = protocol.member_named(update.id) else { return Some(address) };
-    if held.address == address || update.id == protocol.local_member().id.as_str() {
+    let Some(known) = protocol.member_named(update.id) else { return Some(address) };
+    if known.address == address || update.id == protocol.local_member().id.as_str() {
         return None;
     }
-    let is_applied = match update.incarnation.cmp(&held.incarnation) {
+    let is_applied = match update.incarnation.cmp(&known.incarnation) {
         Ordering::Greater => true,
         // In a name conflict, the greater address stays.
-        Ordering::Equal => update.state == MemberState::Alive && held.state.is_live(),
+        Ordering::Equal => update.state == MemberState::Alive && known.state.is_live(),
         Ordering::Less => false,
     };
     if is_applied { Some(address) } else { None }
@@ -84,247 +218,10 @@ fn restore_last_address(protocol: &GossipProtocol, update: &mut UpdateRef<'_>) {
     if update.address.is_some()
         && !update.state.is_live()
         && !is_own
-        && let Some(held) = protocol.member_named(update.id)
+        && let Some(known) = protocol.member_named(update.id)
     {
-        update.address = Some(held.address);
+        update.address = Some(known.address);
     }
-}
-
-/// Returns true if a member can have this address, and a ping to it reaches one host.
-pub(crate) fn is_host_address(address: &SocketAddr) -> bool {
-    address.port() != 0 && no_host(address.ip()).is_none()
-}
-
-impl Driver {
-    /// Holds back the updates in a packet that place members at unvalidated addresses, and pings
-    /// these. `budget` limits the bytes of the pings.
-    pub(crate) fn hold_back_updates(
-        &mut self,
-        messages: &mut Messages<'_>,
-        (from, received_by): (SocketAddr, ReceivedBy),
-        budget: &mut usize,
-    ) {
-        let by_stream = received_by == ReceivedBy::Stream;
-        let is_member = !by_stream && self.is_validated(&from);
-        let reporter = if is_member { Reporter::Member } else { Reporter::Unvalidated };
-        // It may have sent the datagram to a former member at this node's address, and belong to
-        // another cluster.
-        let is_unknown = !by_stream && !is_member && !self.is_from_former_member(&from, messages);
-        let is_member_stream = by_stream && self.is_member_stream(from);
-        let mut from_unknown = Vec::new();
-        let Self { protocol, ingress, meter, transport, .. } = self;
-        let Ingress { admission, validation, member_sources, .. } = ingress;
-        let now = Instant::now().into_std();
-        // A stream shows the IP address of its sender. Members may report any address, and an
-        // unknown peer may report its own.
-        let sender_names = transport.authenticated_names(from);
-        let is_about_sender = |name: &str, address: SocketAddr| {
-            let can_have_name = sender_names.as_ref().is_none_or(|names| has_name(names, name));
-            by_stream && address.ip() == from.ip() && can_have_name
-        };
-        messages.retain_updates(|update| {
-            restore_last_address(protocol, update);
-            let Some(address) = new_address(protocol, update) else { return true };
-            let location = check_location(&**transport, update.id, address);
-            let is_accepted = is_member_stream || is_about_sender(update.id, address);
-            // If the transport has another peer at this address, a ping decides. The member may
-            // just have taken the address over.
-            if is_accepted && location != Location::Contradicted {
-                return true;
-            }
-            if validation.has_answered(&address, update.id) {
-                return true;
-            }
-            if admission.is_forbidden(protocol, update.id, &address) {
-                // `admit` removes and counts this update, so no ping is needed.
-                return true;
-            }
-            admission.note_pending(update.id);
-            if !is_host_address(&address) {
-                meter.claims_refused_unproven.one();
-                return false;
-            }
-            if is_unknown && protocol.held_named(update.id).is_none() {
-                from_unknown.push(update.to_update());
-                return false;
-            }
-            if location == Location::Confirmed {
-                return true;
-            }
-            let pending = PendingUpdate { from, by_stream, reporter, update: as_alive(update) };
-            let can_be_logged = pending.can_be_logged();
-            match validation.hold_back(address, pending, budget, now) {
-                HoldResult::Held { displaced } => meter.claims_dropped.add(displaced),
-                HoldResult::Dropped => meter.claims_dropped.one(),
-                HoldResult::Rejected => {
-                    meter.claims_refused_unproven.one();
-                    if can_be_logged {
-                        admission.log_unanswered(update.id, address, from);
-                    }
-                }
-            }
-            false
-        });
-        validation.pay_for_repeats((reporter, from.ip()), budget, now);
-        if !from_unknown.is_empty() {
-            member_sources.hold(from, GossipMessage::Gossip { updates: from_unknown });
-        }
-    }
-
-    /// Returns the bytes of pings that one inbound stream can cause.
-    pub(crate) fn stream_budget(&self) -> usize {
-        PINGS_PER_STREAM * self.ingress.validation.min_ping_len()
-    }
-
-    /// Handles an ack with a cookie: applies the updates that it validates. Returns false for other
-    /// messages.
-    pub(crate) fn handle_validation_ack(&mut self, message: MessageRef<'_>) -> bool {
-        let Some((cookie, name)) = Validation::parse_ack(message) else { return false };
-        if self.handle_identification(cookie, name) {
-            return true;
-        }
-        let now = Instant::now().into_std();
-        let (validated, rejected) = self.ingress.validation.handle_answer(cookie, name, now);
-        self.meter.claims_refused_unproven.add(rejected.len());
-        for pending in validated {
-            let PendingUpdate { from, update, .. } = pending;
-            let mut origin = self.origin(from, 0, &Messages::default());
-            let gossip = GossipMessage::Gossip { updates: vec![update] };
-            let mut messages = Messages::from(std::slice::from_ref(&gossip));
-            self.admit(from, &mut messages);
-            for message in messages.iter() {
-                self.handle_message(from, message, &mut origin, &mut PacketQuota::default());
-            }
-        }
-        true
-    }
-
-    /// Takes the validation steps that are due, and requests members that did not answer from those
-    /// that reported them.
-    pub(crate) fn continue_validation(&mut self) {
-        let now = Instant::now();
-        let transport = Arc::clone(&self.transport);
-        let may_ping = |address| transport.may_connect(address);
-        while let Some(step) = self.ingress.validation.next_step(now.into_std(), may_ping) {
-            match step {
-                ValidationStep::Ping { to, cookie, padding } => {
-                    self.meter.addresses_asked.one();
-                    self.sender.send(to, validating_ping(cookie, padding), &mut Origin::Validated);
-                }
-                ValidationStep::Stream { to, cookie, reporters } => {
-                    let is_sent = reporters.iter().any(|reporter| self.is_validated(reporter))
-                        && self.ingress.validation_streams.take(now)
-                        && self.sender.ping_by_stream(to, validating_ping(cookie, 0));
-                    if !is_sent {
-                        self.ingress.validation.give_up(cookie, now.into_std());
-                    }
-                }
-                ValidationStep::Rejected { updates } => {
-                    self.meter.claims_refused_unproven.add(updates.len());
-                    for pending in updates {
-                        self.log_unanswered(&pending);
-                        if self.is_validated(&pending.from) {
-                            self.ingress.unreached.add(pending, now.into_std());
-                        }
-                    }
-                }
-            }
-        }
-        self.request_unreached_members(now.into_std());
-    }
-
-    /// Requests a full sync from a member that reported an unreached one, if a request is due. One
-    /// sync brings all members, so one request is enough.
-    fn request_unreached_members(&mut self, now: std::time::Instant) {
-        let Some(updates) = self.ingress.unreached.take_due(now) else { return };
-        for PendingUpdate { from: reporter, update, .. } in &updates {
-            let is_missing = new_address(&self.protocol, &UpdateRef::from(update)).is_some();
-            if is_missing && self.is_validated(reporter) {
-                self.ingress.unreached.start_pause(now);
-                let from = self.protocol.local_member().id.as_str();
-                self.sender.send_by_stream(*reporter, MessageRef::SyncRequest { from });
-                return;
-            }
-        }
-    }
-
-    /// Logs that a member does not answer at its reported address, if that address would be new.
-    fn log_unanswered(&mut self, pending: &PendingUpdate) {
-        if !pending.can_be_logged() {
-            return;
-        }
-        let update = UpdateRef::from(&pending.update);
-        if let Some(address) = new_address(&self.protocol, &update) {
-            self.ingress.admission.log_unanswered(update.id, address, pending.from);
-        }
-    }
-
-    /// Returns false for an indirect probe that this node must not relay. Only members may request
-    /// one. A member behind a NAT may send from another port if the budget covers the ack and the
-    /// nack.
-    pub(crate) fn check_relay(
-        &self,
-        from: SocketAddr,
-        message: MessageRef<'_>,
-        origin: &mut Origin,
-    ) -> bool {
-        let MessageRef::PingReq { seq, from: name, target } = message else { return true };
-        let is_allowed = match origin {
-            Origin::Validated | Origin::OtherAddress { .. } => true,
-            Origin::Unvalidated { budget, .. } => {
-                let ack = MessageRef::Ack { seq, from: target };
-                let own_name = self.protocol.local_member().id.as_str();
-                let nack = MessageRef::Nack { seq, from: own_name };
-                let answers = self.sender.datagram_len(ack) + self.sender.datagram_len(nack);
-                let member =
-                    self.protocol.member_named(name).filter(|member| member.state.is_live());
-                let is_members_host = member.is_some_and(|member| member.address.ip() == from.ip());
-                is_members_host && budget.reserve(answers)
-            }
-            Origin::Stream { .. } => false,
-        };
-        if !is_allowed {
-            self.meter.relays_refused.one();
-        }
-        is_allowed
-    }
-
-    /// Returns true if a live member has this address. Its address was validated when it was added.
-    ///
-    /// After a restart under another name, two members can have it. The transport may show which of
-    /// them is there.
-    pub(crate) fn is_validated(&self, address: &SocketAddr) -> bool {
-        match self.transport.authenticated_names(*address) {
-            Some(names) if !names.is_empty() => names.iter().any(|name| {
-                let member = self.protocol.member_named(name);
-                member.is_some_and(|it| it.state.is_live() && it.address == *address)
-            }),
-            _ => self.protocol.member_at(address).is_some_and(|member| member.state.is_live()),
-        }
-    }
-}
-
-/// The longest name of an unknown sender. It is above a third of a member's longest name, which is
-/// the greatest padding.
-const UNKNOWN_SENDER: &str = match str::from_utf8(&[b'?'; 128]) {
-    Ok(name) => name,
-    Err(_) => "?",
-};
-
-/// Creates the ping that validates an address. Its sender has the shortest possible name, so that
-/// the budget of a small packet covers the ping. `padding` lengthens the name, because the answer
-/// may have at most three times the bytes of the ping.
-pub(crate) fn validating_ping(cookie: u64, padding: usize) -> MessageRef<'static> {
-    let len = UNKNOWN_SENDER.len().min(1 + padding);
-    MessageRef::Ping { seq: cookie, from: &UNKNOWN_SENDER[..len] }
-}
-
-/// Returns the sizes of the shortest such ping and of its ack. `datagram_len` measures a datagram
-/// with one message.
-pub(crate) fn ping_sizes(datagram_len: impl Fn(MessageRef<'_>) -> usize) -> PingSizes {
-    let ping = validating_ping(Validation::COOKIE, 0);
-    let ack = MessageRef::Ack { seq: Validation::COOKIE, from: "?" };
-    PingSizes { ping: datagram_len(ping), ack: datagram_len(ack) }
 }
 
 /// Returns the update to apply once the member has answered, which shows that it is alive.

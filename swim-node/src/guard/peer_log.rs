@@ -1,10 +1,10 @@
 //! Limits the log lines about rejected peers: one per peer and reason.
 
 use std::collections::VecDeque;
-use std::hash::{BuildHasher as _, Hash, RandomState};
-use std::time::Duration;
+use std::hash::Hash;
+use std::time::{Duration, Instant};
 
-use tokio::time::Instant;
+use crate::random::Secret;
 
 /// Maximum remembered peers. The oldest one is dropped first.
 const MAX_PEERS: usize = 256;
@@ -17,15 +17,15 @@ const MINUTE: Duration = Duration::from_secs(60);
 /// The peers that were logged.
 #[derive(Debug, Default)]
 pub(crate) struct PeerLog {
-    keyed: RandomState,
     /// Hashes of peers with their reasons, the oldest first.
     logged: VecDeque<(u64, Instant)>,
 }
 
 impl PeerLog {
     /// Returns true if this peer may be logged now. `peer` includes the reason. O(256).
-    pub(crate) fn take_line(&mut self, peer: impl Hash) -> bool {
-        let (peer, now) = (self.keyed.hash_one(peer), Instant::now());
+    pub(crate) fn take_line(&mut self, peer: impl Hash, now: Instant) -> bool {
+        // A collision would only hide a line, so the key need not be secret.
+        let peer = Secret::default().hash(peer);
         let is_recent = |at: Instant, time: Duration| now.saturating_duration_since(at) < time;
         self.logged.retain(|(_, at)| is_recent(*at, REPEAT_INTERVAL));
         let last_minute = self.logged.iter().rev().take_while(|(_, at)| is_recent(*at, MINUTE));
@@ -44,22 +44,22 @@ impl PeerLog {
 mod tests {
     use super::*;
 
-    #[tokio::test(start_paused = true)]
-    async fn each_peer_is_logged_once() {
-        let mut log = PeerLog::default();
-        assert!(log.take_line("a") && !log.take_line("a") && log.take_line("b"));
-        tokio::time::advance(REPEAT_INTERVAL).await;
-        assert!(log.take_line("a"));
+    #[test]
+    fn each_peer_is_logged_once() {
+        let (mut log, mut now) = (PeerLog::default(), Instant::now());
+        assert!(log.take_line("a", now) && !log.take_line("a", now) && log.take_line("b", now));
+        now += REPEAT_INTERVAL;
+        assert!(log.take_line("a", now));
     }
 
-    #[tokio::test(start_paused = true)]
-    async fn forged_names_cannot_fill_the_log() {
-        let mut log = PeerLog::default();
+    #[test]
+    fn forged_names_cannot_fill_the_log() {
+        let (mut log, mut now) = (PeerLog::default(), Instant::now());
         let mut lines = 0;
         for minute in 0..100 {
-            lines += (0..1_000).filter(|name| log.take_line((minute, *name))).count();
+            lines += (0..1_000).filter(|name| log.take_line((minute, *name), now)).count();
             assert!(log.logged.len() <= MAX_PEERS);
-            tokio::time::advance(MINUTE).await;
+            now += MINUTE;
         }
         assert_eq!(lines, 100 * MAX_PER_MINUTE);
     }

@@ -6,19 +6,14 @@
 //! has two buckets, and a token from either is enough. A flooding host blocks only sources with the
 //! same two buckets, about one in half a million.
 
-use std::hash::{BuildHasher as _, RandomState};
+use std::hash::Hash;
 use std::net::{IpAddr, Ipv6Addr};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use tokio::time::Instant;
-
-use crate::access::RateLimits;
+use crate::random::Secret;
 
 /// Number of buckets in the table.
 const BUCKETS: usize = 1_024;
-/// Maximum burst of datagrams, in seconds of the rate. After a pause of this process, that many may
-/// wait in its socket.
-const BURST: Duration = Duration::from_secs(2);
 /// Rate of all unknown peers together, as a multiple of the rate of one source.
 const TOTAL_FACTOR: u32 = 20;
 
@@ -76,6 +71,11 @@ impl Bucket {
         }
         may
     }
+
+    /// Returns the token that was taken last.
+    pub(crate) fn put_back(&mut self, rate: Rate) {
+        self.0 = self.0.and_then(|next| next.checked_sub(rate.each));
+    }
 }
 
 /// Token buckets of many sources.
@@ -85,45 +85,33 @@ pub(crate) struct SourceLimits {
     all: Bucket,
     /// Allocated for the first source: 16 KiB.
     buckets: Vec<Bucket>,
-    keyed: RandomState,
+    secret: Secret,
 }
 
 impl SourceLimits {
-    pub(crate) fn new(rate: Rate) -> Self {
+    pub(crate) fn new(rate: Rate, secret: Secret) -> Self {
         let (all, buckets) = (Bucket::default(), Vec::new());
-        Self { rate, all, buckets, keyed: RandomState::new() }
+        Self { rate, all, buckets, secret }
     }
 
     /// Takes a token. Returns false if the source exceeds its rate, or all sources together exceed
     /// theirs. O(1).
     pub(crate) fn take(&mut self, from: IpAddr, now: Instant) -> bool {
+        self.take_for(source(from), now)
+    }
+
+    /// Like [`take`](Self::take), for a source with any kind of key.
+    pub(crate) fn take_for(&mut self, key: impl Hash, now: Instant) -> bool {
         if self.rate.each.is_zero() {
             return true;
         }
         self.buckets.resize(BUCKETS, Bucket::default());
-        let hash = self.keyed.hash_one(source(from)) as usize;
+        let hash = self.secret.hash(key) as usize;
         let first = hash % BUCKETS;
         let another = (first + 1 + hash / BUCKETS % (BUCKETS - 1)) % BUCKETS;
         let left = [first, another].map(|at| self.buckets[at].take(self.rate, now));
         // The source is checked first, so that it cannot use up the common limit.
         left.contains(&true) && self.all.take(self.rate.times(TOTAL_FACTOR), now)
-    }
-}
-
-/// Rate limits for received datagrams.
-#[derive(Debug)]
-pub(crate) struct Limits {
-    pub(crate) unknown_peers: SourceLimits,
-    /// Rate of each member.
-    pub(crate) member: Rate,
-}
-
-impl Limits {
-    pub(crate) fn new(limits: RateLimits) -> Self {
-        Self {
-            unknown_peers: SourceLimits::new(Rate::new(limits.stranger_datagrams, BURST)),
-            member: Rate::new(limits.member_datagrams, BURST),
-        }
     }
 }
 
@@ -138,7 +126,7 @@ mod tests {
     }
 
     fn sources(a_second: u32) -> SourceLimits {
-        SourceLimits::new(Rate::new(a_second, 2 * SECOND))
+        SourceLimits::new(Rate::new(a_second, 2 * SECOND), Secret::default())
     }
 
     #[test]

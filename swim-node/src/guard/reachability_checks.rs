@@ -4,167 +4,34 @@
 //! names the member that answered. Each question causes at most three datagrams, which are shorter
 //! than the question, so the amplification limit holds.
 
-use std::collections::{BTreeSet, HashMap, VecDeque};
-use std::hash::{BuildHasher as _, RandomState};
 use std::net::SocketAddr;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use swim_core::{GossipMessage, Incarnation, MemberId, Reachability, UnreachedReason};
 
-use crate::driver::Driver;
-use crate::driver::ingress::address_validation::Validation;
-use crate::driver::ingress::address_validation::pending_updates::{
-    is_host_address, validating_ping,
-};
-use crate::driver::send::Origin;
+use crate::env::Env;
+use crate::guard::admission::Admission;
+use crate::guard::challenge::joining_node::{Check, PingResult};
+use crate::guard::challenge::{Challenge, Challenges, Quota, State, Target, cookie};
+use crate::join::own_address::is_host_address;
+use crate::outbox::Outbox;
 
-/// Maximum stored checks. Further nodes ask again until there is room.
-const MAX_CHECKS: usize = 4_096;
-/// Times of the pings since the question.
-const PINGS: [Duration; 3] =
-    [Duration::ZERO, Duration::from_millis(300), Duration::from_millis(900)];
-/// Time after which a check without an answer has failed. A later ack still counts.
-const TIMEOUT: Duration = Duration::from_secs(3);
-/// Time after which a question starts another check. Longer than the pause between two questions.
-const VALIDITY: Duration = Duration::from_secs(8);
-
-/// A joining node that is being pinged, or has been.
-#[derive(Debug)]
-struct Check {
-    node: MemberId,
-    address: SocketAddr,
-    started: Instant,
-    /// Number of pings that were sent.
-    pings: usize,
-    /// Whether the node itself answered, or another member; `None` without an answer.
-    is_answered: Option<bool>,
+/// Answers joining nodes that ask whether this node lists and reaches them.
+pub(crate) struct ReachabilityCheck<'a> {
+    pub(super) env: &'a Env,
+    pub(super) challenges: &'a mut Challenges,
+    pub(super) admission: &'a mut Admission,
 }
 
-/// A ping that is due.
-#[derive(Debug)]
-struct DuePing {
-    node: MemberId,
-    address: SocketAddr,
-    cookie: u64,
-    /// Whether the last ping was not answered, so that a stream is tried too.
-    is_repeated: bool,
-}
-
-/// Result of the pings to a node.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum PingResult {
-    Pending,
-    Answered {
-        /// Whether the node had enough time to become a member.
-        is_late: bool,
-    },
-    Unanswered,
-}
-
-/// The joining nodes that asked recently.
-#[derive(Debug)]
-pub(crate) struct ReachabilityChecks {
-    secret: RandomState,
-    /// By cookie, which follows from the name and the address.
-    checks: HashMap<u64, Check>,
-    /// Start and cookie of each check, the oldest first.
-    started: VecDeque<(Instant, u64)>,
-    /// Time and cookie of the next ping of each check. Those of answered checks are skipped.
-    pings: BTreeSet<(Instant, u64)>,
-}
-
-impl ReachabilityChecks {
-    pub(crate) fn new() -> Self {
-        Self {
-            secret: RandomState::new(),
-            checks: HashMap::new(),
-            started: VecDeque::new(),
-            pings: BTreeSet::new(),
-        }
-    }
-
-    /// Returns when the next ping is due.
-    pub(crate) fn next_timeout(&self) -> Option<Instant> {
-        self.pings.first().map(|(at, _)| *at)
-    }
-
-    /// Returns the result of the current check, and starts one if there is none.
-    fn result(&mut self, node: &MemberId, address: SocketAddr, now: Instant) -> PingResult {
-        while let Some((started, cookie)) = self.started.front()
-            && now.duration_since(*started) >= VALIDITY
-        {
-            self.checks.remove(cookie);
-            self.started.pop_front();
-        }
-        let cookie = self.secret.hash_one((node, address)) | Validation::COOKIE;
-        if let Some(check) = self.checks.get(&cookie) {
-            return check.result(now);
-        }
-        if self.checks.len() < MAX_CHECKS {
-            let node = node.clone();
-            let check = Check { node, address, started: now, pings: 0, is_answered: None };
-            self.checks.insert(cookie, check);
-            self.started.push_back((now, cookie));
-            self.pings.insert((now, cookie));
-        }
-        PingResult::Pending
-    }
-
-    /// Returns the next ping that is due. Call it until it returns `None`.
-    fn take_ping(&mut self, now: Instant) -> Option<DuePing> {
-        while let Some(&(at, cookie)) = self.pings.first()
-            && at <= now
-        {
-            self.pings.pop_first();
-            if let Some(check) = self.checks.get_mut(&cookie)
-                && check.next_ping() == Some(at)
-            {
-                check.pings += 1;
-                self.pings.extend(check.next_ping().map(|next| (next, cookie)));
-                let (node, is_repeated) = (check.node.clone(), check.pings == 2);
-                return Some(DuePing { node, address: check.address, cookie, is_repeated });
-            }
-        }
-        None
-    }
-
-    /// Handles the ack of a member. Returns false if it does not answer one of these pings.
-    pub(crate) fn handle_ack(&mut self, cookie: u64, name: &str) -> bool {
-        let Some(check) = self.checks.get_mut(&cookie) else { return false };
-        let is_node = check.node.as_str() == name;
-        check.is_answered = Some(is_node || check.is_answered == Some(true));
-        true
-    }
-}
-
-impl Check {
-    fn next_ping(&self) -> Option<Instant> {
-        if self.is_answered.is_some() {
-            return None;
-        }
-        PINGS.get(self.pings).map(|after| self.started + *after)
-    }
-
-    fn result(&self, now: Instant) -> PingResult {
-        let is_late = now.duration_since(self.started) >= TIMEOUT;
-        match self.is_answered {
-            Some(true) => PingResult::Answered { is_late },
-            None if !is_late => PingResult::Pending,
-            Some(false) | None => PingResult::Unanswered,
-        }
-    }
-}
-
-impl Driver {
+impl ReachabilityCheck<'_> {
     /// Returns the answer to a joining node that asks whether this node lists and reaches it.
-    pub(crate) fn answer_reachability(
+    pub(crate) fn answer(
         &mut self,
         node: &MemberId,
         address: SocketAddr,
         incarnation: Incarnation,
     ) -> GossipMessage {
-        let listed = self.protocol.member(node).filter(|member| member.state.is_live());
-        let listed = listed.map(|member| member.address);
+        let listed = self.env.live_address(node.as_str());
         let answer = match self.rejection_of(node, address, incarnation) {
             Some(reason) => Reachability::Unreached(reason),
             None => self.check_reachability(node, address, listed),
@@ -181,16 +48,15 @@ impl Driver {
         address: SocketAddr,
         incarnation: Incarnation,
     ) -> Option<UnreachedReason> {
-        let admission = &self.ingress.admission;
-        if *node == self.protocol.local_member().id {
+        if *node == self.env.protocol.local_member().id {
             Some(UnreachedReason::NameConflict)
-        } else if !admission.allowed().has(&address) {
+        } else if !self.env.allowed.has(&address) {
             Some(UnreachedReason::AddressNotAllowed)
-        } else if !self.protocol.accepts_incarnation(incarnation) {
+        } else if !self.env.protocol.accepts_incarnation(incarnation) {
             Some(UnreachedReason::ClockAhead)
-        } else if admission.is_forbidden(&self.protocol, node.as_str(), &address) {
+        } else if self.admission.is_forbidden(self.env, node.as_str(), &address) {
             Some(UnreachedReason::TableFull)
-        } else if admission.has_rejected(node) {
+        } else if self.admission.has_rejected(node) {
             Some(UnreachedReason::Rejected)
         } else {
             None
@@ -205,18 +71,19 @@ impl Driver {
         address: SocketAddr,
         listed: Option<SocketAddr>,
     ) -> Reachability {
-        let now = tokio::time::Instant::now().into_std();
+        let now = self.env.now;
         // This host reaches its own loopback addresses, but other members do not.
         let is_loopback = |address: SocketAddr| address.ip().to_canonical().is_loopback();
-        let is_local = is_loopback(address) && !is_loopback(self.protocol.local_member().address);
+        let is_local =
+            is_loopback(address) && !is_loopback(self.env.protocol.local_member().address);
         let result = if is_host_address(&address) && !is_local {
-            self.ingress.reachability.result(node, address, now)
+            ping_result(self.challenges, node, address, now)
         } else {
             PingResult::Unanswered
         };
         match result {
             PingResult::Unanswered => {
-                self.ingress.admission.log_unreached(node.as_str(), address);
+                self.admission.log_unreached(node.as_str(), address, now);
                 Reachability::Unreached(UnreachedReason::NoAnswer)
             }
             PingResult::Answered { .. } if listed == Some(address) => Reachability::Reached,
@@ -227,49 +94,68 @@ impl Driver {
             }),
         }
     }
+}
 
-    /// Sends the pings to joining nodes that are due.
-    pub(crate) fn ping_joining_nodes(&mut self) {
-        let now = tokio::time::Instant::now().into_std();
-        while let Some(ping) = self.ingress.reachability.take_ping(now) {
-            let DuePing { node, address, cookie, is_repeated } = ping;
-            // A long name makes a long ack, and an unvalidated address gets a short answer.
-            let message = validating_ping(cookie, node.as_str().len() / 3);
-            self.sender.send(address, message, &mut Origin::Validated);
-            let member = self.protocol.member(&node);
-            let is_listed =
-                member.is_some_and(|member| member.state.is_live() && member.address == address);
-            if is_repeated && is_listed {
-                self.sender.ping_by_stream(address, message);
-            }
+/// Returns the result of the current check, and starts one if there is none. If there are too many,
+/// the node asks again until there is room.
+fn ping_result(
+    challenges: &mut Challenges,
+    node: &MemberId,
+    address: SocketAddr,
+    now: Instant,
+) -> PingResult {
+    let (target, quota) = (Target::JoiningNode(address, node.clone()), Quota::JoiningNodes);
+    if let Some(Challenge { state: State::Check(check), .. }) = challenges.find(&target) {
+        return check.result(now);
+    }
+    if challenges.count(quota) < quota.limit() {
+        challenges.open((target, quota), State::Check(Check::new(now)), now);
+    }
+    PingResult::Pending
+}
+
+/// Takes the step of a check that is due. Returns the time of the next one.
+pub(super) fn advance(
+    env: &Env,
+    outbox: &mut Outbox,
+    (node, address, cookie): (&MemberId, SocketAddr, u64),
+    check: &mut Check,
+) -> Option<Instant> {
+    let (number, next) = check.advance(env.now);
+    if let Some(number) = number {
+        let ping = cookie::ping_to(node, cookie);
+        outbox.send(address, ping);
+        // The first ping was not answered, so a stream is tried too.
+        if number == 2 && env.live_address(node.as_str()) == Some(address) {
+            outbox.ping_by_stream(address, ping);
         }
     }
+    next
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::random::Secret;
 
     #[test]
     fn mass_start_keeps_all_checks() {
-        let mut checks = ReachabilityChecks::new();
-        let address = SocketAddr::from(([10, 0, 0, 1], 7946));
-        let now = Instant::now();
-        let nodes: Vec<MemberId> =
-            (0..2_000).map(|number| format!("n{number}").as_str().into()).collect();
+        let mut challenges = Challenges::new(Secret::default());
+        let (address, now) = (SocketAddr::from(([10, 0, 0, 1], 7946)), Instant::now());
+        let nodes: Vec<_> = (0..2_000).map(|number| MemberId(format!("n{number}"))).collect();
         for node in &nodes {
-            assert_eq!(checks.result(node, address, now), PingResult::Pending);
+            assert_eq!(ping_result(&mut challenges, node, address, now), PingResult::Pending);
         }
-        while let Some(ping) = checks.take_ping(now) {
-            assert!(checks.handle_ack(ping.cookie, ping.node.as_str()));
+        let mut pings = 0;
+        while let Some(due) = challenges.next_timeout() {
+            let Challenge { cookie, state, .. } = challenges.next_due(due).unwrap();
+            let (State::Check(check), cookie) = (state, *cookie) else { panic!("no check") };
+            let (ping, next) = check.advance(due);
+            pings += usize::from(ping.is_some());
+            check.handle_ack(true);
+            assert_eq!(check.result(now), PingResult::Answered { is_late: false });
+            challenges.reschedule(cookie, next);
         }
-        for node in &nodes {
-            let answered = PingResult::Answered { is_late: false };
-            assert_eq!(checks.result(node, address, now), answered);
-        }
-        assert!(checks.take_ping(now + TIMEOUT).is_none(), "answered nodes get no more pings");
-        assert_eq!(checks.next_timeout(), None);
-        assert_eq!(checks.result(&nodes[0], address, now + VALIDITY), PingResult::Pending);
-        assert_eq!((checks.checks.len(), checks.started.len()), (1, 1));
+        assert_eq!(pings, nodes.len(), "answered nodes get no more pings");
     }
 }

@@ -12,11 +12,10 @@
 
 use std::collections::{HashSet, VecDeque};
 use std::net::SocketAddr;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use swim_core::{Digest, MemberId, MessageRef};
 use swim_wire::Messages;
-use tokio::time::Instant;
 
 /// Maximum remembered differences. The oldest one is dropped first. All nodes that reject nobody
 /// have one difference in common, and so do all nodes that reject the same members.

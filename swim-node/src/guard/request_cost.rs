@@ -2,17 +2,16 @@
 //!
 //! A request for all members, or for the differences of two views, takes a few bytes and costs a
 //! walk over all members. An honest packet has one or two. A packet full of them would block the
-//! driver for seconds and fill the memory with answers.
+//! node for seconds and fill the memory with answers.
 //!
 //! A question about reachability causes pings that are paid for by the bytes of its packet, so a
 //! packet may have one.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use swim_core::MessageRef;
-use tokio::time::Instant;
 
-use crate::driver::ingress::message_rules::is_expensive;
+use crate::guard::rules::{Cost, rule};
 
 /// Maximum expensive requests that are handled per packet.
 const MAX_PER_PACKET: u32 = 4;
@@ -31,14 +30,14 @@ pub(crate) struct PacketQuota {
 impl PacketQuota {
     /// Counts the next message of the packet. Returns false if it exceeds the quota.
     pub(crate) fn take(&mut self, message: MessageRef<'_>) -> bool {
-        if matches!(message, MessageRef::Reachability { .. }) {
-            return !std::mem::replace(&mut self.has_reachability, true);
+        match rule(message).cost {
+            Cost::Low => true,
+            Cost::Pings => !std::mem::replace(&mut self.has_reachability, true),
+            Cost::High => {
+                self.expensive += 1;
+                self.expensive <= MAX_PER_PACKET
+            }
         }
-        if !is_expensive(message) {
-            return true;
-        }
-        self.expensive += 1;
-        self.expensive <= MAX_PER_PACKET
     }
 }
 
@@ -56,7 +55,7 @@ impl UnvalidatedQuota {
 
     /// Counts a message from an unvalidated address. Returns false if it exceeds the quota.
     pub(crate) fn take(&mut self, message: MessageRef<'_>, now: Instant) -> bool {
-        if !is_expensive(message) {
+        if rule(message).cost != Cost::High {
             return true;
         }
         if now.saturating_duration_since(self.since) >= SECOND {

@@ -1,254 +1,67 @@
-//! Decisions of the driver about message kinds, side by side.
+//! The rules for each kind of message, in one table.
 //!
-//! Some filters that look for single kinds are elsewhere: `is_key_query` in `packet.rs`,
-//! `check_relay` in `address_validation/pending_updates.rs`, `take_relayed_acks` in
-//! `relayed_acks.rs`, and `remove_unsigned` in `signature_checks.rs`.
-//!
-//! Each function is an exhaustive `match`, so that it shows the decision about every kind. Do not
-//! write `_ =>` here.
+//! The table is an exhaustive `match`, so that a new kind needs a decision in each column. Do not
+//! write `_ =>` in it.
 
 use swim_core::{Digest, Member, MemberState, MessageRef, UpdateRef};
 use swim_wire::Messages;
 
-/// Returns true for a forced leave. Its metadata is only the mark.
-pub(crate) fn is_forced_leave(update: &UpdateRef<'_>) -> bool {
-    update.state == MemberState::Left
-        && update.metadata.is_some_and(|metadata| {
-            metadata.get(Member::REMOVED).is_some() || metadata.get(Member::PRUNED).is_some()
-        })
+/// How a node receives and sends one message.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Rule<'a> {
+    pub(crate) cost: Cost,
+    pub(crate) sources: Sources,
+    pub(crate) name: Name<'a>,
+    pub(crate) route: Route,
+    pub(crate) delivery: Delivery,
+    pub(crate) follow_up: FollowUp,
 }
 
-/// Returns the updates in `message`, in their order.
-///
-/// All ingress checks use this function and [`Messages::retain_updates`]. An update that is missing
-/// there would bypass admission and address validation.
-pub(crate) fn updates(message: MessageRef<'_>) -> impl Iterator<Item = UpdateRef<'_>> {
-    let updates = match message {
-        MessageRef::Gossip { updates }
-        | MessageRef::Delta { updates, .. }
-        | MessageRef::Sync { members: updates } => Some(updates),
-        MessageRef::Ping { .. }
-        | MessageRef::Ack { .. }
-        | MessageRef::LocatedAck { .. }
-        | MessageRef::PingReq { .. }
-        | MessageRef::Nack { .. }
-        | MessageRef::SyncRequest { .. }
-        | MessageRef::Evidence { .. }
-        | MessageRef::Digest { .. }
-        | MessageRef::Notices { .. }
-        | MessageRef::Fetch { .. }
-        | MessageRef::Recent { .. }
-        | MessageRef::Held { .. }
-        | MessageRef::QueryAnswer { .. }
-        | MessageRef::Reachability { .. }
-        | MessageRef::Signatures { .. } => None,
-    };
-    updates.into_iter().flat_map(|updates| updates.iter())
-}
-
-/// Returns the updates in all messages of a packet.
-pub(crate) fn all_updates<'a>(messages: &'a Messages<'_>) -> impl Iterator<Item = UpdateRef<'a>> {
-    messages.iter().flat_map(updates)
-}
-
-/// Returns true if the answer takes a walk over all members or over the recent user events.
-pub(crate) fn is_expensive(message: MessageRef<'_>) -> bool {
-    match message {
-        MessageRef::Sync { .. }
-        | MessageRef::SyncRequest { .. }
-        | MessageRef::Fetch { .. }
-        | MessageRef::Held { .. } => true,
-        MessageRef::Digest { digest } => match digest {
-            Digest::View { .. } => false,
-            Digest::Buckets { .. } | Digest::Versions { .. } => true,
-        },
-        MessageRef::Delta { wanted, .. } => !wanted.is_empty(),
-        MessageRef::Ping { .. }
-        | MessageRef::Ack { .. }
-        | MessageRef::LocatedAck { .. }
-        | MessageRef::PingReq { .. }
-        | MessageRef::Nack { .. }
-        | MessageRef::Gossip { .. }
-        | MessageRef::Evidence { .. }
-        | MessageRef::Notices { .. }
-        | MessageRef::Recent { .. }
-        | MessageRef::QueryAnswer { .. }
-        | MessageRef::Reachability { .. }
-        | MessageRef::Signatures { .. } => false,
-    }
-}
-
-/// Datagrams in which a message is accepted.
+/// The work that a received message causes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum DatagramPolicy {
-    /// Datagrams from any address.
-    AnyAddress,
-    /// Datagrams from the address of a live member.
-    ValidatedAddress,
-    /// None: the message is accepted by stream only.
-    StreamOnly,
+pub(crate) enum Cost {
+    Low,
+    /// A walk over all members or over the recent user events.
+    High,
+    /// Pings, which the bytes of the packet pay for.
+    Pings,
 }
 
-/// Returns which datagrams may contain `message`.
-pub(crate) fn datagram_policy(message: MessageRef<'_>) -> DatagramPolicy {
-    match message {
-        // The answer has all members, or up to 1 MiB of user events. The source of a datagram can
-        // be forged, so the answer could go to a victim. The question about reachability goes
-        // with a join.
-        MessageRef::SyncRequest { .. }
-        | MessageRef::Fetch { .. }
-        | MessageRef::Held { .. }
-        | MessageRef::Reachability { .. } => DatagramPolicy::StreamOnly,
-        // These answer a join. The join uses a stream, and the answer comes back on it.
-        MessageRef::Sync { .. } | MessageRef::Recent { .. } => DatagramPolicy::ValidatedAddress,
-        MessageRef::Ping { .. }
-        | MessageRef::Ack { .. }
-        | MessageRef::LocatedAck { .. }
-        | MessageRef::PingReq { .. }
-        | MessageRef::Nack { .. }
-        | MessageRef::Gossip { .. }
-        | MessageRef::Evidence { .. }
-        | MessageRef::Digest { .. }
-        | MessageRef::Delta { .. }
-        | MessageRef::Notices { .. }
-        | MessageRef::QueryAnswer { .. }
-        | MessageRef::Signatures { .. } => DatagramPolicy::AnyAddress,
-    }
-}
-
-/// Returns true if `message` is accepted from members only. From an unknown address it waits until
-/// a member answers there. Two clusters that compared their views would merge.
-pub(crate) fn needs_known_sender(message: MessageRef<'_>) -> bool {
-    match message {
-        MessageRef::Digest { .. }
-        | MessageRef::Delta { .. }
-        | MessageRef::Notices { .. }
-        | MessageRef::QueryAnswer { .. } => true,
-        MessageRef::Ping { .. }
-        | MessageRef::Ack { .. }
-        | MessageRef::LocatedAck { .. }
-        | MessageRef::PingReq { .. }
-        | MessageRef::Nack { .. }
-        | MessageRef::Gossip { .. }
-        | MessageRef::Sync { .. }
-        | MessageRef::SyncRequest { .. }
-        | MessageRef::Evidence { .. }
-        | MessageRef::Fetch { .. }
-        | MessageRef::Recent { .. }
-        | MessageRef::Held { .. }
-        | MessageRef::Reachability { .. }
-        | MessageRef::Signatures { .. } => false,
-    }
-}
-
-/// Returns the name of the member that sent `message`, if the message has it. An ack can come from
-/// a relay.
-pub(crate) fn sender(message: MessageRef<'_>) -> Option<&str> {
-    match message {
-        MessageRef::Ping { from, .. }
-        | MessageRef::PingReq { from, .. }
-        | MessageRef::Nack { from, .. }
-        | MessageRef::SyncRequest { from } => Some(from),
-        MessageRef::Ack { .. }
-        | MessageRef::LocatedAck { .. }
-        | MessageRef::Gossip { .. }
-        | MessageRef::Sync { .. }
-        | MessageRef::Evidence { .. }
-        | MessageRef::Digest { .. }
-        | MessageRef::Delta { .. }
-        | MessageRef::Notices { .. }
-        | MessageRef::Fetch { .. }
-        | MessageRef::Recent { .. }
-        | MessageRef::Held { .. }
-        | MessageRef::QueryAnswer { .. }
-        | MessageRef::Reachability { .. }
-        | MessageRef::Signatures { .. } => None,
-    }
-}
-
-/// The name in a message, and whether the sender of the packet must have it.
+/// The senders from which a message is accepted by datagram. Streams may carry every kind.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum SenderName<'a> {
-    /// The sender's own name.
-    Direct(&'a str),
-    /// The message does not name its sender, or members pass it on for others.
-    None,
+pub(crate) enum Sources {
+    Any,
+    /// Members. From an unknown address, the message waits until a member answers there. Two
+    /// clusters that compared their views would merge.
+    Known,
+    /// The addresses of live members. These messages answer a join, which uses a stream.
+    Live,
+    /// Nobody. The source of a datagram can be forged, so a long answer could go to a victim.
+    Nobody,
 }
 
-/// Returns the name in `message` that the sender of the packet must have proved.
-pub(crate) fn sender_name(message: MessageRef<'_>) -> SenderName<'_> {
-    match message {
-        MessageRef::Ping { from, .. }
-        | MessageRef::PingReq { from, .. }
-        | MessageRef::Nack { from, .. }
-        | MessageRef::SyncRequest { from }
-        | MessageRef::Held { from, .. }
-        // Relayed acks count only with a signature (`relayed_acks.rs`).
-        | MessageRef::Ack { from, .. }
-        | MessageRef::LocatedAck { from, .. } => SenderName::Direct(from),
-        // A joining node asks about itself. The answer repeats its name.
-        MessageRef::Reachability { node, answer: None, .. } => SenderName::Direct(node),
-        MessageRef::Reachability { answer: Some(_), .. }
-        | MessageRef::Gossip { .. }
-        | MessageRef::Sync { .. }
-        | MessageRef::Evidence { .. }
-        | MessageRef::Digest { .. }
-        | MessageRef::Delta { .. }
-        | MessageRef::Notices { .. }
-        | MessageRef::Fetch { .. }
-        | MessageRef::Recent { .. }
-        | MessageRef::QueryAnswer { .. }
-        | MessageRef::Signatures { .. } => SenderName::None,
-    }
-}
-
-/// Route of an answer to an unvalidated address.
+/// The name in a message that its sender must have proved, if the transport proves names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum AnswerRoute {
-    Datagram,
-    /// Only by stream, which validates the address first.
-    Stream,
-    /// Not at all.
-    Withheld,
+pub(crate) enum Name<'a> {
+    /// The name also identifies the sender of a datagram.
+    Sender(&'a str),
+    /// The name does not: an ack can come from a relay, and the other kinds come by stream.
+    Author(&'a str),
+    /// The message names no sender, or members pass it on for others.
+    Unnamed,
 }
 
-/// Returns how `answer` reaches an unvalidated address. `fits` says whether it is within the
-/// amplification limit.
-pub(crate) fn answer_route(answer: MessageRef<'_>, fits: bool) -> AnswerRoute {
-    match answer {
-        // All members, user events and the answer to a join: only on a stream that the peer opened.
-        MessageRef::Sync { .. }
-        | MessageRef::SyncRequest { .. }
-        | MessageRef::Reachability { .. }
-        | MessageRef::Notices { .. } => AnswerRoute::Withheld,
-        // The answers to these come back on the stream.
-        MessageRef::Fetch { .. } | MessageRef::Held { .. } => AnswerRoute::Stream,
-        // Updates about other members.
-        MessageRef::Delta { updates, .. } if !updates.is_empty() => AnswerRoute::Stream,
-        MessageRef::Delta { .. } | MessageRef::Digest { .. } => {
-            if fits {
-                AnswerRoute::Datagram
-            } else {
-                AnswerRoute::Stream
-            }
-        }
-        MessageRef::Ping { .. }
-        | MessageRef::Ack { .. }
-        | MessageRef::LocatedAck { .. }
-        | MessageRef::PingReq { .. }
-        | MessageRef::Nack { .. }
-        | MessageRef::Gossip { .. }
-        | MessageRef::Evidence { .. }
-        | MessageRef::Recent { .. }
-        | MessageRef::QueryAnswer { .. }
-        | MessageRef::Signatures { .. } => {
-            if fits {
-                AnswerRoute::Datagram
-            } else {
-                AnswerRoute::Withheld
-            }
-        }
-    }
+/// How a message reaches an unvalidated address as an answer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Route {
+    /// By datagram, if it is within the amplification limit.
+    Short,
+    /// By datagram if it is within the limit, else by stream.
+    Either,
+    /// By stream, which validates the address first.
+    Connect,
+    /// Only on a stream that the peer has opened.
+    Never,
 }
 
 /// How this node sends a message.
@@ -258,88 +71,106 @@ pub(crate) enum Delivery {
     Datagram,
     /// Like `Datagram`, for a probe. Its stream may use the slots that are reserved for probes.
     Probe,
+    /// Like `Datagram`, for updates that others pass on too; see [`is_urgent`].
+    Updates,
     /// Like `Datagram`, but never in a packet with a message that needs a stream. The receiver
     /// checks the source address, and a stream does not show the port of the sender.
-    UserEvents,
-    /// By stream.
+    Events,
     Stream,
     /// By stream, which fails if no answer comes back.
     Request,
+}
+
+/// What this node does besides sending a message.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum FollowUp {
+    Nothing,
+    /// It asks for the signature of the probed member.
+    AskSigned,
+    /// It asks whether the receiver reaches this node.
+    AskReached,
+    /// It notes with which member it compares views.
+    NotePeer,
+}
+
+/// Returns the row of the table for a message.
+#[rustfmt::skip]
+#[expect(clippy::match_same_arms, reason = "each kind has its row")]
+#[inline(always)]
+pub(crate) fn rule(message: MessageRef<'_>) -> Rule<'_> {
+    use MessageRef as M;
+    use {Cost::*, Delivery::*, FollowUp::*, Name::*, Route::*, Sources::*};
+    let (cost, sources, name, route, delivery, follow_up) = match message {
+        M::Ping { from, .. }       => (Low,  Any,    Sender(from), Short,   Probe,    Nothing),
+        M::Ack { from, .. }        => (Low,  Any,    Author(from), Short,   Probe,    Nothing),
+        M::LocatedAck { from, .. } => (Low,  Any,    Author(from), Short,   Probe,    Nothing),
+        M::PingReq { from, .. }    => (Low,  Any,    Sender(from), Short,   Probe,    AskSigned),
+        M::Nack { from, .. }       => (Low,  Any,    Sender(from), Short,   Datagram, Nothing),
+        M::Gossip { .. }           => (Low,  Any,    Unnamed,      Short,   Updates,  Nothing),
+        M::Evidence { .. }         => (Low,  Any,    Unnamed,      Short,   Updates,  Nothing),
+        M::SyncRequest { from }    => (High, Nobody, Sender(from), Never,   Request,  AskReached),
+        M::Sync { .. }             => (High, Live,   Unnamed,      Never,   Stream,   Nothing),
+        M::Notices { .. }          => (Low,  Known,  Unnamed,      Never,   Events,   Nothing),
+        M::Fetch { .. }            => (High, Nobody, Unnamed,      Connect, Stream,   Nothing),
+        M::Recent { .. }           => (Low,  Live,   Unnamed,      Short,   Datagram, Nothing),
+        M::Held { from, .. }       => (High, Nobody, Author(from), Connect, Stream,   Nothing),
+        M::QueryAnswer { .. }      => (Low,  Known,  Unnamed,      Short,   Datagram, Nothing),
+        M::Signatures { .. }       => (Low,  Any,    Unnamed,      Short,   Datagram, Nothing),
+        M::Digest { digest } => {
+            let cost = if matches!(digest, Digest::View { .. }) { Low } else { High };
+                                      (cost, Known,  Unnamed,      Either,  Datagram, NotePeer)
+        }
+        M::Delta { updates, wanted } => {
+            let cost = if wanted.is_empty() { Low } else { High };
+            let route = if updates.is_empty() { Either } else { Connect };
+                                      (cost, Known,  Unnamed,      route,   Datagram, NotePeer)
+        }
+        M::Reachability { node, answer, .. } => {
+            // A joining node asks about itself. The answer repeats its name.
+            let name = if answer.is_none() { Author(node) } else { Unnamed };
+                                      (Pings, Nobody, name,        Never,   Request,  Nothing)
+        }
+    };
+    Rule { cost, sources, name, route, delivery, follow_up }
+}
+
+/// Returns the name of the member that sent `message`, if the message shows it.
+pub(crate) fn sender(message: MessageRef<'_>) -> Option<&str> {
+    match rule(message).name {
+        Name::Sender(name) => Some(name),
+        Name::Author(_) | Name::Unnamed => None,
+    }
 }
 
 /// Returns false for gossip about members that have not left. Others pass it on, and views are
 /// compared, so it can be dropped if the transport allows no new connection. Accusations and
 /// refutations are treated alike, or a false one would spread faster than its correction.
 pub(crate) fn is_urgent(message: MessageRef<'_>) -> bool {
-    match message {
-        MessageRef::Gossip { updates } => {
-            updates.iter().any(|update| update.state == MemberState::Left)
-        }
-        // It belongs to the `Gossip` before it.
-        MessageRef::Evidence { .. } => false,
-        MessageRef::Ping { .. }
-        | MessageRef::Ack { .. }
-        | MessageRef::LocatedAck { .. }
-        | MessageRef::PingReq { .. }
-        | MessageRef::Nack { .. }
-        | MessageRef::Sync { .. }
-        | MessageRef::SyncRequest { .. }
-        | MessageRef::Digest { .. }
-        | MessageRef::Delta { .. }
-        | MessageRef::Notices { .. }
-        | MessageRef::Fetch { .. }
-        | MessageRef::Recent { .. }
-        | MessageRef::Held { .. }
-        | MessageRef::QueryAnswer { .. }
-        | MessageRef::Reachability { .. }
-        | MessageRef::Signatures { .. } => true,
-    }
+    rule(message).delivery != Delivery::Updates
+        || updates(message).any(|update| update.state == MemberState::Left)
 }
 
-/// Returns true if this node does more than send `message`: it notes a comparison of views, or adds
-/// questions to a request.
-pub(crate) fn has_consequences(message: MessageRef<'_>) -> bool {
-    match message {
-        MessageRef::PingReq { .. }
-        | MessageRef::SyncRequest { .. }
-        | MessageRef::Digest { .. }
-        | MessageRef::Delta { .. } => true,
-        MessageRef::Ping { .. }
-        | MessageRef::Ack { .. }
-        | MessageRef::LocatedAck { .. }
-        | MessageRef::Nack { .. }
-        | MessageRef::Gossip { .. }
-        | MessageRef::Sync { .. }
-        | MessageRef::Evidence { .. }
-        | MessageRef::Notices { .. }
-        | MessageRef::Fetch { .. }
-        | MessageRef::Recent { .. }
-        | MessageRef::Held { .. }
-        | MessageRef::QueryAnswer { .. }
-        | MessageRef::Reachability { .. }
-        | MessageRef::Signatures { .. } => false,
-    }
+/// Returns true for a forced leave. Its metadata is only the mark.
+pub(crate) fn is_forced_leave(update: &UpdateRef<'_>) -> bool {
+    update.state == MemberState::Left
+        && update.metadata.is_some_and(|metadata| {
+            metadata.get(Member::REMOVED).is_some() || metadata.get(Member::PRUNED).is_some()
+        })
 }
 
-/// Returns how this node sends `message`.
-pub(crate) fn delivery(message: MessageRef<'_>) -> Delivery {
-    match message {
-        MessageRef::Ping { .. }
-        | MessageRef::Ack { .. }
-        | MessageRef::LocatedAck { .. }
-        | MessageRef::PingReq { .. } => Delivery::Probe,
-        MessageRef::Notices { .. } => Delivery::UserEvents,
-        MessageRef::Sync { .. } | MessageRef::Fetch { .. } | MessageRef::Held { .. } => {
-            Delivery::Stream
-        }
-        MessageRef::SyncRequest { .. } | MessageRef::Reachability { .. } => Delivery::Request,
-        MessageRef::Nack { .. }
-        | MessageRef::Gossip { .. }
-        | MessageRef::Evidence { .. }
-        | MessageRef::Digest { .. }
-        | MessageRef::Delta { .. }
-        | MessageRef::Recent { .. }
-        | MessageRef::QueryAnswer { .. }
-        | MessageRef::Signatures { .. } => Delivery::Datagram,
-    }
+/// Returns the updates in `message`, in their order: those that [`Messages::retain_updates`] visits.
+/// An update that is missing in one of the two would bypass admission and address validation.
+pub(crate) fn updates(message: MessageRef<'_>) -> impl Iterator<Item = UpdateRef<'_>> {
+    let updates = match message {
+        MessageRef::Gossip { updates }
+        | MessageRef::Delta { updates, .. }
+        | MessageRef::Sync { members: updates } => Some(updates),
+        _ => None,
+    };
+    updates.into_iter().flat_map(|updates| updates.iter())
+}
+
+/// Returns the updates in all messages of a packet.
+pub(crate) fn all_updates<'a>(messages: &'a Messages<'_>) -> impl Iterator<Item = UpdateRef<'a>> {
+    messages.iter().flat_map(updates)
 }

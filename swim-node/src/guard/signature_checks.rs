@@ -8,15 +8,17 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use swim_core::{MemberState, MessageRef, Notice, Said, Signed, UpdateRef, UserNotice};
+use swim_core::{MemberState, MessageRef, Notice, Said, Signature, Signed, UpdateRef, UserNotice};
 use swim_wire::Messages;
-use tokio::time::Instant;
 
-use crate::driver::Driver;
-use crate::driver::ingress::peer_log::PeerLog;
-use crate::driver::ingress::rate_limit::{Rate, SourceLimits};
-use crate::driver::ingress::sender_names::has_name;
-use crate::driver::signatures::statement::Statement;
+use crate::env::{Env, has_name};
+use crate::guard::packet::Packet;
+use crate::guard::peer_log::PeerLog;
+use crate::guard::rate_limit::{Rate, SourceLimits};
+use crate::guard::relayed_acks::RelayedAcks;
+use crate::outbox::Outbox;
+use crate::random::Secret;
+use crate::signatures::statement::Statement;
 
 /// Maximum signatures per second that are checked for one host. A check takes about 100
 /// microseconds.
@@ -33,50 +35,74 @@ const REFUTATION_TIME: Duration = Duration::from_secs(5);
 pub(crate) struct SignatureChecks {
     limits: SourceLimits,
     log: PeerLog,
+    pub(crate) relayed_acks: RelayedAcks,
 }
 
 impl SignatureChecks {
-    pub(crate) fn new() -> Self {
-        let limits = SourceLimits::new(Rate::new(MAX_PER_SECOND, BURST));
-        Self { limits, log: PeerLog::default() }
+    pub(super) fn new(secret: Secret) -> Self {
+        let limits = SourceLimits::new(Rate::new(MAX_PER_SECOND, BURST), secret);
+        let relayed_acks = RelayedAcks::new(secret.derive("relayed acks"));
+        Self { limits, log: PeerLog::default(), relayed_acks }
     }
+
+    /// Removes what a peer passes on without a valid signature of the origin, if the transport
+    /// authenticates peers.
+    pub(crate) fn remove_unsigned(
+        &mut self,
+        (env, outbox): (&mut Env, &mut Outbox),
+        packet: &Packet,
+        messages: &mut Messages<'_>,
+    ) {
+        let Packet { source, from, .. } = *packet;
+        PacketCheck { checks: self, env, outbox, source, from }.remove_unsigned(messages);
+    }
+}
+
+/// The check of one packet.
+struct PacketCheck<'a> {
+    checks: &'a mut SignatureChecks,
+    env: &'a mut Env,
+    outbox: &'a mut Outbox,
+    source: SocketAddr,
+    /// The advertised address of the sender.
+    from: SocketAddr,
 }
 
 /// Signatures of one packet by subject. A signature is replaced by `None` when it is checked.
 type Received = HashMap<Signed, Option<Arc<[u8]>>>;
 
-impl Driver {
-    /// Removes what the peer at `source` passes on without a valid signature of the origin, if the
-    /// transport authenticates peers.
-    pub(crate) fn remove_unsigned(&mut self, source: SocketAddr, messages: &mut Messages<'_>) {
-        let names = self.transport.authenticated_names(source);
-        // The source of a datagram can be forged, so hosts without a member get no checks.
-        let is_checked = names.is_some() || self.is_members_host(source);
+impl PacketCheck<'_> {
+    fn remove_unsigned(&mut self, messages: &mut Messages<'_>) {
+        let names = self.env.transport.authenticated_names(self.source);
         let mut signatures = messages.take_signatures();
-        if is_checked {
-            for (seq, from) in self.take_relayed_acks(source, &mut signatures) {
-                messages.push_ack(seq, from);
-            }
+        if names.is_none() && !self.outbox.proves_names() {
+            return;
         }
+        // The source of a datagram can be forged, so hosts without a member get no checks.
+        if names.is_some() || self.env.hosts.has_member(self.source.ip()) {
+            self.handle_relayed_acks(&mut signatures, messages);
+        }
+        let is_leave = |it: &mut Signature| matches!(it.subject, Signed::Leave { .. });
+        let leaves: Vec<Signature> = signatures.extract_if(.., is_leave).collect();
         let signatures = signatures.into_iter().map(|it| (it.subject, Some(it.signature)));
         let mut received: Received = signatures.collect();
         let Some(names) = names else {
-            self.keep_signatures(source, messages, received);
+            self.keep_signatures(messages, received, leaves);
             return;
         };
         // Answers come first, because events without quota can be fetched later.
         messages.retain(|message| {
             if let MessageRef::QueryAnswer { from, to, .. } = message {
-                let own_name = self.protocol.local_member().id.as_str();
+                let own_name = self.env.protocol.local_member().id.as_str();
                 let is_direct = has_name(&names, from) && to == own_name;
-                return is_direct || self.check_answer(source, message, &mut received);
+                return is_direct || self.check_answer(message, &mut received);
             }
             true
         });
-        messages.retain_notices(|notice| self.check_event(source, notice, &mut received));
-        self.keep_signed_leaves(source, received);
+        messages.retain_notices(|event| self.check_event(event, &mut received));
+        self.keep_signed_leaves(leaves);
         messages.retain_updates(|update| {
-            update.state != MemberState::Left || self.check_leave(source, &names, update)
+            update.state != MemberState::Left || self.check_leave(&names, update)
         });
     }
 
@@ -87,97 +113,107 @@ impl Driver {
     /// passes them on.
     fn keep_signatures(
         &mut self,
-        source: SocketAddr,
         messages: &mut Messages<'_>,
         mut received: Received,
+        leaves: Vec<Signature>,
     ) {
-        if !self.sender.proves_names() {
-            return;
-        }
-        let is_member = self.is_members_host(source);
-        let own_name = self.protocol.local_member().id.clone();
+        let is_member = self.env.hosts.has_member(self.source.ip());
+        let own_name = self.env.protocol.local_member().id.clone();
         messages.retain(|message| {
             if !matches!(message, MessageRef::QueryAnswer { .. }) {
                 return true;
             }
             Statement::events_and_answers_in(message).iter().all(|answer| {
-                self.keep_signature(source, answer, is_member, &mut received)
+                self.keep_signature(answer, is_member, &mut received)
                     || answer.origin() != own_name.as_str()
             })
         });
-        messages.retain_notices(|notice| {
-            let Some(event) = Statement::of_event(notice) else { return true };
-            self.keep_signature(source, &event, is_member, &mut received)
-                || event.origin() != own_name.as_str()
-                || !self.protocol.is_new_event(notice)
+        messages.retain_notices(|event| {
+            let Some(statement) = Statement::of_event(event) else { return true };
+            self.keep_signature(&statement, is_member, &mut received)
+                || statement.origin() != own_name.as_str()
+                || !self.env.protocol.is_new_event(event)
         });
         if is_member {
-            self.keep_signed_leaves(source, received);
+            self.keep_signed_leaves(leaves);
         }
     }
 
-    fn is_members_host(&self, source: SocketAddr) -> bool {
-        self.sender.proves_names() && self.view.hosts().has_member(source.ip())
+    /// Handles the signatures under acks, and requests for them. Adds the acks that this node has
+    /// asked for to `messages`.
+    fn handle_relayed_acks(
+        &mut self,
+        signatures: &mut Vec<Signature>,
+        messages: &mut Messages<'_>,
+    ) {
+        let is_relayed = |it: &mut Signature| matches!(it.subject, Signed::RelayedAck { .. });
+        for relayed in signatures.extract_if(.., is_relayed) {
+            let has_quota = match relayed.signature.is_empty() {
+                true => self.checks.relayed_acks.take_request(self.source.ip(), self.env.now),
+                false => self.take_check(),
+            };
+            let peer = (self.source, self.from);
+            if has_quota
+                && let Some((seq, from)) =
+                    self.checks.relayed_acks.handle(self.env, self.outbox, peer, relayed)
+            {
+                messages.push_ack(seq, from);
+            }
+        }
     }
 
     /// Returns true if this node has a valid signature under a statement.
     fn keep_signature(
         &mut self,
-        source: SocketAddr,
         statement: &Statement<'_>,
         is_member: bool,
         received: &mut Received,
     ) -> bool {
         let subject = statement.subject();
-        if self.sender.signatures.has(&subject) {
+        if self.outbox.signatures.has(&subject) {
             return true;
         }
         let signature = received.remove(&subject).flatten();
-        match signature.filter(|_| is_member && self.take_check(source)) {
-            Some(signature) => self.sender.signatures.check(&*self.transport, statement, signature),
+        match signature.filter(|_| is_member && self.take_check()) {
+            Some(signature) => self.outbox.signatures.check(statement, signature),
             None => false,
         }
     }
 
     /// Checks and keeps the signatures under new leaves. The updates may come in a later packet.
-    fn keep_signed_leaves(&mut self, source: SocketAddr, received: Received) {
-        for (subject, signature) in received {
+    fn keep_signed_leaves(&mut self, leaves: Vec<Signature>) {
+        for Signature { subject, signature } in leaves {
             let Signed::Leave { member, incarnation } = &subject else { continue };
             // The update may have arrived before the signature.
-            let may_pass_on = self.protocol.member(member).is_some();
-            let is_new = may_pass_on && !self.sender.signatures.has(&subject);
-            if is_new && self.take_check(source) {
+            let may_pass_on = self.env.protocol.member(member).is_some();
+            let is_new = may_pass_on && !self.outbox.signatures.has(&subject);
+            if is_new && self.take_check() {
                 let leave = Statement::Leave { member: member.as_str(), incarnation: *incarnation };
-                self.check_statement(source, &leave, signature);
+                self.check_statement(&leave, Some(signature));
             }
         }
     }
 
     /// Returns false if another member than the one that leaves reports the leave without a
-    /// signature, and this node holds the member as live. Failure detection then decides.
+    /// signature, and this node lists the member as live. Failure detection then decides.
     ///
     /// A forced leave has no signature of its subject, so members accept it once the subject has
     /// been dead for [`REFUTATION_TIME`]. The subject itself receives it, and refutes it.
-    fn check_leave(
-        &mut self,
-        source: SocketAddr,
-        names: &[String],
-        update: &UpdateRef<'_>,
-    ) -> bool {
+    fn check_leave(&mut self, names: &[String], update: &UpdateRef<'_>) -> bool {
         let UpdateRef { id, incarnation, .. } = *update;
-        let now = Instant::now().into_std();
-        let is_gone = self.protocol.member_named(id).is_none_or(|member| match member.state {
+        let now = self.env.now;
+        let is_gone = self.env.protocol.member_named(id).is_none_or(|member| match member.state {
             MemberState::Alive | MemberState::Suspect => false,
             MemberState::Dead => now.duration_since(member.last_update) >= REFUTATION_TIME,
             MemberState::Left => true,
         });
         let is_accepted = is_gone
-            || id == self.protocol.local_member().id.as_str()
+            || id == self.env.protocol.local_member().id.as_str()
             || has_name(names, id)
-            || self.sender.signatures.has(&Signed::Leave { member: id.into(), incarnation });
+            || self.outbox.signatures.has(&Signed::Leave { member: id.into(), incarnation });
         if !is_accepted {
-            self.meter.signatures_refused.one();
-            tracing::debug!(from = %source, member = %id, "leave ignored: it has no signature");
+            self.env.counters.signatures_refused += 1;
+            log!(DEBUG, from = %self.source, member = %id, "leave ignored: it has no signature");
         }
         is_accepted
     }
@@ -187,60 +223,45 @@ impl Driver {
     /// Only new events are checked. The content of the others is removed, because the protocol
     /// needs only their IDs. If a new event occurs twice in a packet or exceeds the quota of the
     /// host, the protocol fetches it if it still needs it.
-    fn check_event(
-        &mut self,
-        source: SocketAddr,
-        notice: &mut Notice<UserNotice>,
-        received: &mut Received,
-    ) -> bool {
-        let Some(statement) = Statement::of_event(notice) else { return true };
-        let is_new = self.protocol.is_new_event(notice);
+    fn check_event(&mut self, event: &mut Notice<UserNotice>, received: &mut Received) -> bool {
+        let Some(statement) = Statement::of_event(event) else { return true };
+        let is_new = self.env.protocol.is_new_event(event);
         match received.get_mut(&statement.subject()).map(Option::take) {
-            None if is_new => return self.check_statement(source, &statement, None),
-            Some(Some(signature)) if is_new && self.take_check(source) => {
-                return self.check_statement(source, &statement, Some(signature));
+            None if is_new => return self.check_statement(&statement, None),
+            Some(Some(signature)) if is_new && self.take_check() => {
+                return self.check_statement(&statement, Some(signature));
             }
             _ => {}
         }
-        notice.said = Said::Announced(notice.body_len());
+        event.said = Said::Announced(event.body_len());
         true
     }
 
     /// Returns false if the signature of an answer is missing or invalid.
-    fn check_answer(
-        &mut self,
-        source: SocketAddr,
-        answer: MessageRef<'_>,
-        received: &mut Received,
-    ) -> bool {
+    fn check_answer(&mut self, answer: MessageRef<'_>, received: &mut Received) -> bool {
         Statement::events_and_answers_in(answer).iter().all(|statement| {
             let signature = received.remove(&statement.subject()).flatten();
-            let has_quota = signature.is_none() || self.take_check(source);
-            has_quota && self.check_statement(source, statement, signature)
+            let has_quota = signature.is_none() || self.take_check();
+            has_quota && self.check_statement(statement, signature)
         })
     }
 
     /// Counts a check against the quota of a host. Returns false if the quota is used up.
-    pub(crate) fn take_check(&mut self, source: SocketAddr) -> bool {
-        self.ingress.signature_checks.limits.take(source.ip(), Instant::now())
+    fn take_check(&mut self) -> bool {
+        self.checks.limits.take(self.source.ip(), self.env.now)
     }
 
     /// Returns true if the signature under a statement is valid. Counts and logs other statements.
-    fn check_statement(
-        &mut self,
-        source: SocketAddr,
-        statement: &Statement<'_>,
-        signature: Option<Arc<[u8]>>,
-    ) -> bool {
-        let signatures = &mut self.sender.signatures;
-        let is_valid =
-            signature.is_some_and(|it| signatures.check(&*self.transport, statement, it));
+    fn check_statement(&mut self, statement: &Statement<'_>, signature: Option<Arc<[u8]>>) -> bool {
+        let signatures = &mut self.outbox.signatures;
+        let is_valid = signature.is_some_and(|it| signatures.check(statement, it));
         if !is_valid {
-            self.meter.signatures_refused.one();
+            self.env.counters.signatures_refused += 1;
             let origin = statement.origin();
-            if self.ingress.signature_checks.log.take_line((source.ip(), origin)) {
-                tracing::warn!(
-                    from = %source,
+            if self.checks.log.take_line((self.source.ip(), origin), self.env.now) {
+                log!(
+                    WARN,
+                    from = %self.source,
                     "event, answer or leave rejected: it has no valid signature of its origin {}",
                     origin.escape_debug()
                 );

@@ -3,10 +3,10 @@
 //! update would ask at once. Often the next digest exchange brings the member before the delay
 //! ends.
 
-use std::hash::{BuildHasher as _, RandomState};
 use std::time::{Duration, Instant};
 
-use crate::driver::ingress::address_validation::PendingUpdate;
+use crate::guard::challenge::address::PendingUpdate;
+use crate::random::Random;
 
 /// Maximum delay of a request, and the shortest pause after it.
 const MAX_DELAY: Duration = Duration::from_secs(60);
@@ -15,27 +15,27 @@ const MAX_UPDATES: usize = 16;
 
 /// Updates about members that did not answer this node.
 #[derive(Debug, Default)]
-pub(crate) struct Unreached {
+pub(crate) struct UnreachedMembers {
     updates: Vec<PendingUpdate>,
     due: Option<Instant>,
     /// When the pause after the last request ends.
     paused_until: Option<Instant>,
 }
 
-impl Unreached {
+impl UnreachedMembers {
     /// Returns when to call [`take_due`](Self::take_due) next.
     pub(crate) fn next_timeout(&self) -> Option<Instant> {
         self.due
     }
 
     /// Adds an update about a member that did not answer.
-    pub(crate) fn add(&mut self, mut pending: PendingUpdate, now: Instant) {
+    pub(crate) fn add(&mut self, mut pending: PendingUpdate, random: &mut Random, now: Instant) {
         pending.update.metadata = None;
         // Keeps the first updates, which set the time, and the latest one.
         self.updates.truncate(MAX_UPDATES - 1);
         self.updates.push(pending);
         let earliest = self.paused_until.map_or(now, |until| until.max(now));
-        self.due.get_or_insert_with(|| earliest + random_part(MAX_DELAY));
+        self.due.get_or_insert_with(|| earliest + random.part_of(MAX_DELAY));
     }
 
     /// Returns the updates when their time has come. Members that are still unknown are to be
@@ -51,18 +51,12 @@ impl Unreached {
     }
 }
 
-/// Returns a random part of a duration. The random keys of a hasher are good enough for this.
-fn random_part(of: Duration) -> Duration {
-    let random = RandomState::new().hash_one(0) >> 32;
-    of.mul_f64(random as f64 / f64::from(u32::MAX))
-}
-
 #[cfg(test)]
 mod tests {
     use swim_core::{MemberState, MemberUpdate};
 
     use super::*;
-    use crate::driver::ingress::address_validation::Reporter;
+    use crate::guard::challenge::address::Reporter;
 
     fn update(name: &str) -> PendingUpdate {
         let update = MemberUpdate {
@@ -84,9 +78,9 @@ mod tests {
     fn requests_of_many_nodes_are_spread_out() {
         let now = Instant::now();
         let dues: Vec<Duration> = (0..1_000)
-            .map(|_| {
-                let mut unreached = Unreached::default();
-                unreached.add(update("a"), now);
+            .map(|seed| {
+                let mut unreached = UnreachedMembers::default();
+                unreached.add(update("a"), &mut Random::new(seed), now);
                 unreached.next_timeout().expect("a time") - now
             })
             .collect();
@@ -99,16 +93,18 @@ mod tests {
 
     #[test]
     fn unreached_updates_are_bounded_and_requests_pause() {
-        let mut unreached = Unreached::default();
+        let mut unreached = UnreachedMembers::default();
         let start = Instant::now();
-        (0..100).for_each(|number| unreached.add(update(&format!("n{number}")), start));
+        (0..100).for_each(|number| {
+            unreached.add(update(&format!("n{number}")), &mut Random::new(1), start);
+        });
         let at = unreached.next_timeout().expect("a time");
         let updates = unreached.take_due(at).expect("updates");
         assert_eq!(updates.len(), MAX_UPDATES);
         assert_eq!(updates.last().map(|pending| pending.update.id.as_str()), Some("n99"));
         assert_eq!(unreached.next_timeout(), None);
         unreached.start_pause(at);
-        unreached.add(update("b"), at);
+        unreached.add(update("b"), &mut Random::new(2), at);
         let next = unreached.next_timeout().expect("a time");
         assert!((at + MAX_DELAY..=at + 2 * MAX_DELAY).contains(&next));
     }

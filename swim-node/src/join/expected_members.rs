@@ -3,14 +3,11 @@
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::net::SocketAddr;
-use std::time::SystemTime;
 
-use swim_core::{EventKind, MemberEvent as ProtocolEvent, MemberId, MemberState, MessageRef};
+use swim_core::{EventKind, MemberEvent as ProtocolEvent, MemberState};
 
-use crate::diagnostics::info::Missing;
-use crate::driver::Driver;
-use crate::driver::ingress::message_rules::{is_forced_leave, updates};
-use crate::state::{MAX_GONE, Place, Standing, State};
+use crate::diagnostics::status::Missing;
+use crate::stored::{MAX_GONE, Place, Standing};
 
 /// Members that may come back, with their last addresses.
 #[derive(Debug, Default)]
@@ -25,21 +22,18 @@ pub(crate) struct ExpectedMembers {
 
 impl ExpectedMembers {
     /// Expects the members that were live or dead before the restart.
-    pub(super) fn new(state: &State) -> Self {
-        let mut expected = Self {
-            missing: state.live().collect(),
-            dead: state.dead().collect(),
-            by_address: HashMap::new(),
-        };
-        expected.count_addresses();
-        expected
-    }
-
-    fn count_addresses(&mut self) {
-        self.by_address.clear();
-        for address in self.missing.values().chain(self.dead.iter().map(|(_, address)| address)) {
-            *self.by_address.entry(*address).or_default() += 1;
+    pub(super) fn new(mut members: Vec<(&String, &Place)>) -> Self {
+        let mut expected = Self::default();
+        members.sort_by_key(|(_, place)| place.since);
+        for (name, &Place { address, standing, .. }) in members {
+            match standing {
+                Standing::Live => drop(expected.missing.insert(name.clone(), address)),
+                Standing::Dead => expected.dead.push_back((name.clone(), address)),
+                Standing::Left | Standing::Removed => continue,
+            }
+            *expected.by_address.entry(address).or_default() += 1;
         }
+        expected
     }
 
     /// Notes that one member less had this address.
@@ -52,15 +46,8 @@ impl ExpectedMembers {
         }
     }
 
-    fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.missing.is_empty() && self.dead.is_empty()
-    }
-
-    /// Removes members at addresses that are not allowed.
-    pub(super) fn retain(&mut self, is_allowed: impl Fn(&SocketAddr) -> bool) {
-        self.missing.retain(|_, address| is_allowed(address));
-        self.dead.retain(|(_, address)| is_allowed(address));
-        self.count_addresses();
     }
 
     /// Removes a member that is back or was removed from the cluster. Adds a dead member that the
@@ -86,7 +73,7 @@ impl ExpectedMembers {
     }
 
     /// Removes a member and returns its last address.
-    fn remove(&mut self, name: &str) -> Option<SocketAddr> {
+    pub(super) fn remove(&mut self, name: &str) -> Option<SocketAddr> {
         let position = self.dead.iter().position(|(dead, _)| dead == name);
         let dead = position.and_then(|position| self.dead.remove(position));
         let missing = self.missing.remove(name);
@@ -131,41 +118,10 @@ impl ExpectedMembers {
     }
 
     /// Returns all expected members, each with the reason of its absence in words.
-    #[cfg(feature = "seal")]
     pub(crate) fn reasons(&self) -> BTreeMap<String, &'static str> {
         let missing = self.missing.keys().map(|name| (name.clone(), "not seen since the restart"));
         let dead = self.dead.iter().map(|(name, _)| (name.clone(), "dead"));
         missing.chain(dead).collect()
-    }
-}
-
-impl Driver {
-    /// Stops expecting and listing members that have left according to `message` and that the
-    /// protocol does not know. O(n) in the updates of the message, if there are such members.
-    pub(crate) fn handle_left_members(&mut self, message: MessageRef<'_>) {
-        if self.joins.expected.is_empty() && !self.view.has_failed() {
-            return;
-        }
-        for update in updates(message) {
-            if update.state == MemberState::Left && self.protocol.member_named(update.id).is_none()
-            {
-                self.view.remove_failed(update.id);
-                let removed = is_forced_leave(&update);
-                let standing = if removed { Standing::Removed } else { Standing::Left };
-                self.stop_expecting(&update.id.into(), standing);
-            }
-        }
-    }
-
-    /// Stops expecting a member that the protocol does not know, also after the next restart.
-    /// Returns whether it was expected.
-    pub(crate) fn stop_expecting(&mut self, id: &MemberId, standing: Standing) -> bool {
-        let Some(address) = self.joins.expected.remove(id.as_str()) else { return false };
-        self.joins.rejoin.forget(id.as_str());
-        if let Some(keeper) = &self.keeper {
-            keeper.member(id.as_str(), Place::gone(address, standing, SystemTime::now()));
-        }
-        true
     }
 }
 

@@ -4,100 +4,84 @@
 //! The protocol has one join under way at a time, so each request goes to the addresses of all
 //! three kinds.
 
-#[path = "../../../swim-cluster/src/driver/join/event_queue.rs"]
-pub(crate) mod event_queue;
-#[path = "expected_members.rs"]
-pub(crate) mod expected_members;
-#[path = "../guard/former_members.rs"]
-pub(crate) mod former_members;
-#[path = "pending_calls.rs"]
-pub(crate) mod pending_calls;
-#[path = "reachability.rs"]
+mod expected_members;
+pub(crate) mod lookup;
+pub(crate) mod own_address;
+mod pending_calls;
 pub(crate) mod reachability;
-#[path = "rejoin.rs"]
-pub(crate) mod rejoin;
-#[path = "seed_addresses.rs"]
+mod rejoin;
 mod seed_addresses;
-#[path = "seeds.rs"]
-pub(crate) mod seeds;
-#[path = "view_check.rs"]
-mod view_check;
+mod seeds;
+pub(crate) mod view_check;
 
 use std::collections::BTreeSet;
-use std::hash::{BuildHasher as _, RandomState};
 use std::io::ErrorKind;
 use std::net::SocketAddr;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-use swim_core::{GossipProtocol, MessageRef, UpdateRef};
+use swim_core::{
+    EventKind, GossipProtocol, MemberEvent as ProtocolEvent, MessageRef, Reachability, UpdateRef,
+};
 use swim_wire::Messages;
-use tracing::Instrument as _;
 
-use crate::discovery::own_address::OwnAddress;
-use crate::discovery::scoped_address::without_scope;
-use crate::discovery::{Announcement, Lookup};
-use crate::driver::Driver;
-use crate::driver::ingress::message_rules::all_updates;
-use crate::driver::join::event_queue::EventQueue;
-use crate::driver::join::expected_members::ExpectedMembers;
-use crate::driver::join::former_members::FormerMembers;
-use crate::driver::join::pending_calls::PendingCalls;
-use crate::driver::join::reachability::ReachabilityQuestion;
-use crate::driver::join::rejoin::Rejoin;
-use crate::driver::join::seeds::SeedJoin;
-use crate::driver::send::Origin;
-use crate::driver::streams::exchange::{FailureKind, Input};
-use crate::error::NoAnswer;
-use crate::state::State;
+use crate::config::Config;
+use crate::env::Env;
+use crate::error::{JoinError, NoAnswer};
+use crate::event::{Event, JoinId};
+use crate::guard::rules::all_updates;
+use crate::outbox::Outbox;
+use crate::stored::Standing;
+use crate::transport::{FailureKind, StreamFailure};
+use expected_members::ExpectedMembers;
+use lookup::Lookup;
+use own_address::{OwnAddress, without_scope};
+use pending_calls::PendingCalls;
+use reachability::ReachabilityQuestion;
+use rejoin::Rejoin;
+use seeds::SeedJoin;
 
 /// All joins of a node.
-pub(crate) struct JoinState {
+///
+/// Several methods ask whether the node `is_alone`: it has lost all other members, or never had any.
+pub(crate) struct Joiner {
     /// Whether a node has ever answered with all members.
     has_answer: bool,
     /// Addresses of the requests that have neither been answered nor failed.
-    pub(crate) open_requests: BTreeSet<SocketAddr>,
+    open_requests: BTreeSet<SocketAddr>,
     /// Whether a peer has accepted a request without answering it.
     has_unanswered: bool,
-    /// User events that are sent after the join.
-    pub(crate) events: EventQueue,
+    /// Whether the protocol delays user events until the join is over.
+    delays_events: bool,
     pub(crate) seeds: SeedJoin,
     pub(crate) calls: PendingCalls,
-    pub(crate) rejoin: Rejoin,
+    rejoin: Rejoin,
     pub(crate) expected: ExpectedMembers,
-    pub(crate) former_members: FormerMembers,
     /// Whether other members reach this node.
     pub(crate) reachability: ReachabilityQuestion,
-    /// Announces this node by multicast DNS until it is dropped.
-    announcement: Option<Announcement>,
 }
 
-impl JoinState {
-    /// `state` has the members from before the restart. Those at addresses that `is_allowed`
-    /// rejects are not asked.
-    pub(crate) fn new(
-        own_address: OwnAddress,
-        seeds: Vec<String>,
-        announcement: Option<Announcement>,
-        state: &State,
-        is_allowed: impl Fn(&SocketAddr) -> bool,
-    ) -> Self {
-        let now = tokio::time::Instant::now().into_std();
-        let mut remembered = state.rejoin_addresses();
-        remembered.retain(|(_, address)| *address != own_address.advertised && is_allowed(address));
-        let mut expected = ExpectedMembers::new(state);
-        expected.retain(is_allowed);
+impl Joiner {
+    pub(crate) fn new(config: &Config, env: &mut Env) -> Self {
+        let own_address = OwnAddress {
+            advertised: config.address,
+            bound: config.bound.unwrap_or(config.address),
+            host_name: config.host_name.clone(),
+            is_local: config.is_local,
+        };
+        let stored = config.stored.iter().flat_map(|stored| &stored.members);
+        let stored: Vec<_> = stored.filter(|(_, place)| env.allowed.has(&place.address)).collect();
+        let mut remembered = rejoin::in_order(stored.clone(), &mut env.random);
+        remembered.retain(|(_, address)| *address != config.address);
         Self {
             has_answer: false,
             open_requests: BTreeSet::new(),
             has_unanswered: false,
-            events: EventQueue::default(),
-            rejoin: Rejoin::new(remembered, !seeds.is_empty(), now),
-            calls: PendingCalls::new(own_address.clone()),
-            seeds: SeedJoin::new(own_address, seeds, now),
-            expected,
-            former_members: FormerMembers::default(),
+            delays_events: false,
+            rejoin: Rejoin::new(remembered, !config.seeds.is_empty(), env.now),
+            calls: PendingCalls::new(own_address.clone(), env.random.fork()),
+            seeds: SeedJoin::new(own_address, config.seeds.clone(), env.random.fork(), env.now),
+            expected: ExpectedMembers::new(stored),
             reachability: ReachabilityQuestion::new(),
-            announcement,
         }
     }
 
@@ -112,18 +96,17 @@ impl JoinState {
         all.into_iter().flatten().min()
     }
 
-    /// Returns the addresses that the next request goes to.
-    fn start_attempt(&mut self) -> Vec<SocketAddr> {
-        let mut addresses = self.seeds.start_attempt();
-        addresses.extend(self.calls.open_addresses());
-        addresses.extend_from_slice(self.rejoin.asking());
-        addresses
-    }
-
-    /// Returns true if this address was given: by the configuration, DNS, multicast DNS or a caller
-    /// of `join`. Whoever answers there is joined.
-    fn is_given(&self, address: &SocketAddr) -> bool {
-        self.seeds.has_address(address) || self.calls.has_target(address)
+    /// Returns true if only a former member is known at this address. An address that was given
+    /// does not count: by the configuration, DNS, multicast DNS or a caller of `join`. Any agent
+    /// that answers there is joined.
+    pub(crate) fn is_former_address(&self, env: &Env, address: &SocketAddr) -> bool {
+        let is_given = || self.seeds.has_address(address) || self.calls.has_target(address);
+        let is_remembered = || {
+            env.protocol.remembers(address)
+                || self.expected.has_address(address)
+                || self.rejoin.asking().contains(address)
+        };
+        !env.is_validated(address) && !is_given() && is_remembered()
     }
 
     /// Returns true if this member had this address before the restart, or when it was reaped.
@@ -131,19 +114,22 @@ impl JoinState {
         self.expected.has(name, address) || self.rejoin.has(name, address)
     }
 
-    /// Returns true if a member had this address before the restart, or when it was reaped.
-    fn is_remembered(&self, address: &SocketAddr) -> bool {
-        self.expected.has_address(address) || self.rejoin.asking().contains(address)
+    pub(crate) fn awaits_answer_of(&self, address: &SocketAddr) -> bool {
+        self.open_requests.contains(address)
     }
 
-    /// Returns whether an answer with all members has ever come.
-    pub(crate) fn has_answer(&self) -> bool {
-        self.has_answer
+    /// Returns whether a join is under way that may bring this node its first members.
+    pub(crate) fn is_joining(&self, env: &Env) -> bool {
+        let has_joined = self.seeds.has_joined();
+        // A member that has just come through this node may know a larger cluster.
+        let awaits_answer = !has_joined && !self.open_requests.is_empty();
+        let is_under_way = !has_joined || !self.calls.is_empty() || self.is_rejoining(env.now);
+        awaits_answer || env.is_single_node && is_under_way
     }
 
-    /// Returns whether a join may still bring a single-node cluster its first members.
-    pub(crate) fn is_under_way(&self, now: Instant) -> bool {
-        !self.seeds.has_joined() || !self.calls.is_empty() || self.is_rejoining(now)
+    /// Returns whether a leave should wait: for the answer to a request, or for user events.
+    pub(crate) fn delays_leave(&self, env: &Env) -> bool {
+        env.is_single_node && !self.open_requests.is_empty() || env.protocol.delayed_events() > 0
     }
 
     /// Returns whether this node has just restarted, and waits for the members that it knew.
@@ -159,7 +145,7 @@ impl JoinState {
     /// Notes that an answer with all members has come from `member`, before the protocol handles
     /// it.
     pub(crate) fn note_answer(&mut self, member: SocketAddr, now: Instant) {
-        tracing::debug!("{member} has answered the join");
+        log!(DEBUG, "{member} has answered the join");
         self.open_requests.remove(&member);
         self.reachability.handle_join(member, self.is_ready(now), now);
         self.has_answer = true;
@@ -172,17 +158,150 @@ impl JoinState {
         (self.has_answer || has_joined) && !self.reachability.is_pending()
     }
 
-    /// Ends the joins that waited for an answer of `from`. Returns whether others still wait.
-    pub(crate) fn handle_answer(&mut self, from: SocketAddr, is_member: bool) -> bool {
-        if !is_member {
-            self.seeds.remember_answer(from);
-        }
-        self.calls.handle_answer(from)
+    /// Sends a request to the addresses of all joins, and to `also`. Without an address, the
+    /// protocol stops asking.
+    pub(crate) fn send_requests(&mut self, env: &mut Env, also: Option<SocketAddr>) {
+        let mut addresses = self.seeds.start_attempt();
+        addresses.extend(self.calls.open_addresses());
+        addresses.extend_from_slice(self.rejoin.asking());
+        addresses.extend(also);
+        env.actions.extend(env.protocol.bootstrap(addresses));
     }
 
-    /// Handles a request that brought no answer. Returns whether the callers of `join` now need
-    /// answers from other addresses.
+    /// Notes a request that is being sent, and adds the question about reachability to it.
+    pub(crate) fn extend_request(&mut self, env: &Env, outbox: &mut Outbox, to: SocketAddr) {
+        log!(DEBUG, "connecting to {to} to join");
+        self.open_requests.insert(to);
+        self.reachability.extend_join_request(env, outbox, to);
+    }
+
+    /// Starts the join of a caller. A node that `is_leaving` refuses it.
+    pub(crate) fn add_call(
+        &mut self,
+        env: &mut Env,
+        (mut targets, waits_for_all): (Vec<Lookup>, bool),
+        is_leaving: bool,
+    ) -> JoinId {
+        let id = self.calls.new_id();
+        targets.iter_mut().for_each(|target| target.remove_forbidden(&env.allowed));
+        if is_leaving {
+            self.calls.results.push(Event::JoinEnded(id, Err(JoinError::Leaving)));
+        } else if self.calls.add(targets, waits_for_all, id, env.now) {
+            self.send_requests(env, None);
+        }
+        id
+    }
+
+    /// Handles the addresses of some seeds. `is_last` ends the lookup.
+    pub(crate) fn handle_lookup(
+        &mut self,
+        env: &mut Env,
+        mut found: Vec<Lookup>,
+        is_last: bool,
+        is_alone: bool,
+    ) {
+        found.iter_mut().for_each(|lookup| lookup.remove_forbidden(&env.allowed));
+        let is_member = |address: &SocketAddr| has_live_member(&env.protocol, address);
+        if self.seeds.handle_lookup(found, is_last, is_alone, is_member, env.now) {
+            self.send_requests(env, None);
+        }
+    }
+
+    /// Handles the timers of all joins.
+    pub(crate) fn handle_timeout(&mut self, env: &mut Env, outbox: &mut Outbox, is_alone: bool) {
+        if self.calls.expire(env.now) {
+            self.send_requests(env, None);
+        }
+        if self.rejoin.handle_timeout(env) {
+            self.send_requests(env, None);
+        }
+        self.follow_attempts(env, is_alone);
+        self.reachability.handle_timeout(env, outbox);
+        env.events.extend(self.seeds.handle_timeout(env.now).map(Event::LookUp));
+    }
+
+    /// Compares the protocol's count of join attempts with the last one. Asks further SRV targets
+    /// if that is due.
+    fn follow_attempts(&mut self, env: &mut Env, is_alone: bool) {
+        self.seeds.follow_attempts(env.protocol.join_attempts(), is_alone, env.now);
+        let is_member = |address: &SocketAddr| has_live_member(&env.protocol, address);
+        if self.seeds.add_fallbacks(is_alone, is_member, env.now) {
+            self.send_requests(env, None);
+        }
+    }
+
+    /// Ends the joins that waited for an answer of `from`, after the protocol has merged it. They
+    /// fail if there is a name `conflict`.
+    pub(crate) fn handle_answer(
+        &mut self,
+        env: &mut Env,
+        from: SocketAddr,
+        conflict: Option<NoAnswer>,
+        is_alone: bool,
+    ) {
+        self.follow_attempts(env, is_alone);
+        let must_ask = match conflict {
+            Some(why) => self.note_failure(from, &why, FailureKind::Rejected, env.now),
+            None => {
+                if !has_live_member(&env.protocol, &from) {
+                    self.seeds.remember_answer(from);
+                }
+                self.calls.handle_answer(from)
+            }
+        };
+        if must_ask {
+            // A node that has just answered must not be asked again, or both would repeat this
+            // without a pause. So only the addresses of callers are asked.
+            env.actions.extend(env.protocol.bootstrap(self.calls.open_addresses().collect()));
+        }
+    }
+
+    /// Handles the answer to the question whether a member reaches this node.
+    pub(crate) fn handle_reachability(
+        &mut self,
+        env: &mut Env,
+        from: SocketAddr,
+        listed: SocketAddr,
+        answer: Reachability,
+    ) {
+        if let Some(why) = self.reachability.handle_answer(env, from, listed, answer) {
+            self.handle_failure(env, from, &why.into(), FailureKind::Rejected);
+        }
+    }
+
+    /// Handles the end of any stream that this node has opened.
+    pub(crate) fn handle_stream_end(
+        &mut self,
+        env: &mut Env,
+        outbox: &mut Outbox,
+        to: SocketAddr,
+        failure: Option<&StreamFailure>,
+    ) {
+        let was_request = self.open_requests.remove(&to);
+        let Some(StreamFailure { kind, reason }) = failure else { return };
+        self.reachability.handle_no_answer(env, to);
+        let is_plain = env.transport.authenticated_names(to).is_none();
+        if *kind == FailureKind::NoListener && was_request && is_plain {
+            outbox.send_empty(to);
+        }
+        self.handle_failure(env, to, reason, *kind);
+    }
+
+    /// Handles a request that brought no usable answer.
     pub(crate) fn handle_failure(
+        &mut self,
+        env: &mut Env,
+        to: SocketAddr,
+        why: &NoAnswer,
+        kind: FailureKind,
+    ) {
+        if self.note_failure(to, why, kind, env.now) {
+            self.send_requests(env, None);
+        }
+    }
+
+    /// Returns whether the callers of `join` now need answers from other addresses.
+    fn note_failure(
         &mut self,
         to: SocketAddr,
         why: &NoAnswer,
@@ -197,28 +316,93 @@ impl JoinState {
         self.calls.handle_failure(to, kind, now)
     }
 
-    /// Remembers why a request could not be sent. The protocol repeats it.
-    pub(crate) fn note_failure(&mut self, to: SocketAddr, why: &NoAnswer) {
+    /// Remembers that no stream was free for a request. The protocol repeats it.
+    pub(crate) fn note_unsent(&mut self, to: SocketAddr) {
+        let why = &"too many streams are open".into();
         self.open_requests.remove(&to);
         self.seeds.note_failure(to, why);
         self.calls.note_failure(to, why);
     }
 
+    /// Returns whether a packet is this node's own join request, which a load balancer or NAT has
+    /// sent back. An answer would complete the join although no other node is there.
+    pub(crate) fn note_own_request(&mut self, env: &Env, messages: &Messages<'_>) -> bool {
+        let own = env.protocol.local_member();
+        let own_name = own.id.as_str();
+        let is_request = |message: MessageRef<'_>| match message {
+            MessageRef::SyncRequest { from } => from == own_name,
+            _ => false,
+        };
+        let is_own =
+            |update: UpdateRef<'_>| update.id == own_name && update.address == Some(own.address);
+        let is_returned = messages.iter().any(is_request) && all_updates(messages).any(is_own);
+        if is_returned {
+            self.seeds.handle_own_request();
+        }
+        is_returned
+    }
+
+    /// Joins through the first member that came to this single-node cluster. The member may belong
+    /// to an old cluster, whose past events would look new to this node without a join.
+    pub(crate) fn handle_first_member(&mut self, env: &mut Env) {
+        let own_address = env.protocol.local_member().address;
+        let members = env.protocol.all_members();
+        let first = members.iter().find(|it| it.state.is_live() && it.address != own_address);
+        if let Some(address) = first.map(|member| member.address)
+            && !self.has_answer
+        {
+            self.send_requests(env, Some(address));
+        }
+    }
+
+    pub(crate) fn handle_member_event(&mut self, event: &ProtocolEvent, now: Instant) {
+        self.expected.handle_event(event);
+        if event.reason.is_removal() {
+            self.rejoin.forget(event.member.as_str());
+        } else if event.kind == EventKind::Left {
+            self.seeds.handle_left_member(event.address, now);
+        }
+    }
+
+    /// Stops expecting a member that the protocol does not know, also after the next restart.
+    /// Returns whether it was expected.
+    pub(crate) fn stop_expecting(&mut self, env: &mut Env, name: &str, standing: Standing) -> bool {
+        let Some(address) = self.expected.remove(name) else { return false };
+        self.rejoin.forget(name);
+        env.store_member(name, address, standing);
+        true
+    }
+
+    /// Sets whether the protocol delays user events. Sent during a join, they would reach no other
+    /// node, because an event spreads only to the members of its time.
+    pub(crate) fn delay_events(&mut self, env: &mut Env, delays: bool) {
+        if std::mem::replace(&mut self.delays_events, delays) != delays {
+            env.actions.extend(env.protocol.delay_events(delays));
+        }
+    }
+
+    /// Sends the delayed user events if no join is under way any more.
+    pub(crate) fn send_delayed_events(&mut self, env: &mut Env) {
+        if self.delays_events && !self.is_joining(env) {
+            self.delay_events(env, false);
+        }
+    }
+
+    /// Passes the results of the calls that have ended to the caller.
+    pub(crate) fn publish_results(&mut self, env: &mut Env) {
+        if !self.calls.results.is_empty() {
+            env.events.extend(self.calls.results.drain(..));
+        }
+    }
+
     /// Stops all joins, because this node leaves.
-    pub(crate) fn leave(&mut self) {
-        self.announcement = None;
+    pub(crate) fn leave(&mut self, env: &mut Env) {
+        self.delay_events(env, false);
         self.reachability.leave();
         self.seeds.leave();
         self.rejoin.leave();
         self.calls.leave();
     }
-}
-
-/// Returns a random time between `shortest` and its double, so that not all nodes ask the seeds at
-/// the same time.
-fn random_delay(shortest: Duration) -> Duration {
-    let random = RandomState::new().hash_one(shortest);
-    shortest.mul_f64(1.0 + random as f64 / u64::MAX as f64)
 }
 
 /// Explains the failure at a link-local address without its interface, an invalid argument. A node
@@ -261,135 +445,6 @@ fn describe_failures(addresses: &[SocketAddr], why: impl Fn(SocketAddr) -> NoAns
 /// Returns whether a live member is known at `address`, on any interface.
 pub(crate) fn has_live_member(protocol: &GossipProtocol, address: &SocketAddr) -> bool {
     protocol.member_at(&without_scope(*address)).is_some_and(|member| member.state.is_live())
-}
-
-impl Driver {
-    /// Handles the timers of all joins.
-    pub(crate) fn handle_join_timeouts(&mut self, now: Instant) {
-        if self.joins.calls.expire(now) {
-            self.send_join_requests();
-        }
-        self.rejoin(now);
-        self.follow_join_attempts(now);
-        self.ask_for_reachability(now);
-        let ignored = self.protocol.stats().incarnations_refused;
-        self.ingress.admission.log_ignored_incarnations(ignored);
-        if let Some(seeds) = self.joins.seeds.handle_timeout(now) {
-            self.look_up(seeds);
-        }
-    }
-
-    /// Sends a request to the addresses of all joins. Without an address, the protocol stops
-    /// asking.
-    pub(crate) fn send_join_requests(&mut self) {
-        let addresses = self.joins.start_attempt();
-        let actions = self.protocol.bootstrap(addresses);
-        self.act(actions, &mut Origin::Validated);
-    }
-
-    /// Sends a request to the addresses from which callers of `join` still expect an answer. A node
-    /// that has just answered must not be asked again, or both would repeat this without a pause.
-    pub(crate) fn send_requests_of_callers(&mut self) {
-        let addresses = self.joins.calls.open_addresses().collect();
-        let actions = self.protocol.bootstrap(addresses);
-        self.act(actions, &mut Origin::Validated);
-    }
-
-    /// Sends a request to the addresses of all joins and to `address`.
-    pub(crate) fn join_through(&mut self, address: SocketAddr) {
-        let mut addresses = self.joins.start_attempt();
-        addresses.push(address);
-        let actions = self.protocol.bootstrap(addresses);
-        self.act(actions, &mut Origin::Validated);
-    }
-
-    /// Returns whether a packet is this node's own join request, which a load balancer or NAT has
-    /// sent back. An answer would complete the join although no other node is there.
-    pub(crate) fn is_own_join_request(&mut self, messages: &Messages<'_>) -> bool {
-        let own = self.protocol.local_member();
-        let own_name = own.id.as_str();
-        let is_request = |message: MessageRef<'_>| matches!(message, MessageRef::SyncRequest { from } if from == own_name);
-        let is_own =
-            |update: UpdateRef<'_>| update.id == own_name && update.address == Some(own.address);
-        let is_returned = messages.iter().any(is_request) && all_updates(messages).any(is_own);
-        if is_returned {
-            self.joins.seeds.handle_own_request();
-        }
-        is_returned
-    }
-
-    /// Joins through the first member that came to this single-node cluster. The member may belong
-    /// to an old cluster, whose past events would look new to this node without a join.
-    pub(crate) fn join_through_first_member(&mut self) {
-        let own_address = self.context.advertise_addr;
-        let members = self.protocol.all_members();
-        let first = members
-            .into_iter()
-            .find(|member| member.state.is_live() && member.address != own_address);
-        if let Some(address) = first.map(|member| member.address) {
-            self.join_through(address);
-        }
-    }
-
-    /// Compares the protocol's count of join attempts with the last one. Asks further SRV targets
-    /// if that is due.
-    pub(crate) fn follow_join_attempts(&mut self, now: Instant) {
-        let attempts = self.protocol.join_attempts();
-        let is_alone = self.is_alone();
-        self.joins.seeds.follow_attempts(attempts, is_alone, now);
-        let is_member = |address: &SocketAddr| has_live_member(&self.protocol, address);
-        if self.joins.seeds.add_fallbacks(is_alone, is_member, now) {
-            self.send_join_requests();
-        }
-    }
-
-    /// Returns whether this node has lost all other members, or never had any. While a node is
-    /// isolated, it marks no member dead.
-    fn is_alone(&self) -> bool {
-        let now = tokio::time::Instant::now().into_std();
-        self.view.is_single_node() || self.isolation.isolation(now).is_some()
-    }
-
-    /// Looks up the seeds in a task, because a resolver may take its time.
-    fn look_up(&self, seeds: Vec<String>) {
-        let inputs = self.exchange.inputs().clone();
-        let resolver = self.context.resolver.clone();
-        let lookup = async move {
-            let mut lookups = resolver.look_up(&seeds);
-            let mut over = false;
-            while !over {
-                let found = lookups.next().await;
-                over = lookups.are_over();
-                // An error means that the driver has ended.
-                let _ = inputs.send(Input::Resolved { found, over }).await;
-            }
-        };
-        self.context.runtime.spawn(lookup.in_current_span());
-    }
-
-    /// Handles the addresses of some seeds. `is_last` ends the lookup.
-    pub(crate) fn handle_lookup(&mut self, mut found: Vec<Lookup>, is_last: bool) {
-        for lookup in &mut found {
-            self.remove_forbidden(lookup);
-        }
-        let now = tokio::time::Instant::now().into_std();
-        let is_alone = self.is_alone();
-        let is_member = |address: &SocketAddr| has_live_member(&self.protocol, address);
-        if self.joins.seeds.handle_lookup(found, is_last, is_alone, is_member, now) {
-            self.send_join_requests();
-        }
-    }
-
-    /// Removes addresses outside of the allowed networks. It is an error if none is left.
-    pub(crate) fn remove_forbidden(&self, lookup: &mut Lookup) {
-        let allowed = self.ingress.admission.allowed();
-        let addresses = std::mem::replace(&mut lookup.addresses, Ok(Vec::new()));
-        lookup.addresses = addresses.and_then(|addresses| allowed.of(addresses));
-        lookup.retain(|address| allowed.has(address));
-        if lookup.addresses.is_err() {
-            lookup.add_fallback();
-        }
-    }
 }
 
 #[cfg(test)]

@@ -2,14 +2,14 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use crate::discovery::Seed;
-
 /// The addresses and the host name of this node.
 #[derive(Debug, Clone)]
 pub(crate) struct OwnAddress {
     pub(crate) advertised: SocketAddr,
     pub(crate) bound: SocketAddr,
     pub(crate) host_name: Option<String>,
+    /// Returns whether this host has an address.
+    pub(crate) is_local: fn(IpAddr) -> bool,
 }
 
 impl OwnAddress {
@@ -33,7 +33,7 @@ impl OwnAddress {
     pub(crate) fn can_be_reached_at(&self, address: &SocketAddr) -> bool {
         let ip = address.ip().to_canonical();
         let is_on_host = if self.bound.ip().is_unspecified() {
-            is_local(ip)
+            (self.is_local)(ip)
         } else {
             ip.is_loopback() && !self.advertised.ip().is_loopback()
         };
@@ -43,33 +43,45 @@ impl OwnAddress {
     /// Returns whether a seed has the name of this host. Such a name may have no address until the
     /// node is ready, for example in Kubernetes.
     pub(crate) fn is_named_by(&self, seed: &str) -> bool {
-        let (Ok(Seed::Host(host, port)), Some(own)) = (seed.parse(), &self.host_name) else {
+        let (Some((host, port)), Some(own)) = (seed.rsplit_once(':'), &self.host_name) else {
             return false;
         };
-        port == self.advertised.port() && is_host_name(&host, own)
+        port.parse() == Ok(self.advertised.port()) && is_host_name(host, own)
     }
 }
 
-/// Returns whether this host has the address.
-pub(crate) fn is_local(ip: IpAddr) -> bool {
-    ip.is_loopback() || interfaces().iter().any(|(_, held)| *held == ip)
-}
-
-/// Returns the addresses of the host with the names of their interfaces.
-pub(crate) fn interfaces() -> Vec<(String, IpAddr)> {
-    let all = if_addrs::get_if_addrs().unwrap_or_default();
-    all.into_iter().map(|held| (held.name.clone(), held.ip())).collect()
-}
-
 /// Returns whether `name` is the host name `own`, with or without a domain.
-pub(crate) fn is_host_name(name: &str, own: &str) -> bool {
+pub fn is_host_name(name: &str, own: &str) -> bool {
     let rest = name.strip_prefix(own);
     rest.is_some_and(|domain| domain.is_empty() || domain.starts_with('.'))
 }
 
-/// Returns the name of this host, if it has one.
-pub(crate) fn host_name() -> Option<String> {
-    gethostname::gethostname().into_string().ok().filter(|name| !name.is_empty())
+/// Returns the reason why an address cannot be advertised, or `None` if it can belong to a single
+/// host.
+pub fn no_host(ip: IpAddr) -> Option<&'static str> {
+    match ip.to_canonical() {
+        ip if ip.is_unspecified() => {
+            Some("it means all addresses of this host, so other hosts cannot use it")
+        }
+        ip if ip.is_multicast() => Some("it is a multicast address, which no host has by itself"),
+        IpAddr::V4(ip) if ip.is_broadcast() => {
+            Some("it is the broadcast address, which no host has")
+        }
+        _ => None,
+    }
+}
+
+/// Removes the index of the interface. The addresses of members have none.
+pub(crate) fn without_scope(mut address: SocketAddr) -> SocketAddr {
+    if let SocketAddr::V6(address) = &mut address {
+        address.set_scope_id(0);
+    }
+    address
+}
+
+/// Returns true if a member can have this address, and a ping to it reaches one host.
+pub(crate) fn is_host_address(address: &SocketAddr) -> bool {
+    address.port() != 0 && no_host(address.ip()).is_none()
 }
 
 #[cfg(test)]
@@ -78,7 +90,8 @@ mod tests {
 
     fn own(bound: &str, advertised: &str) -> OwnAddress {
         let [bound, advertised] = [bound, advertised].map(|text| text.parse().unwrap());
-        OwnAddress { advertised, bound, host_name: Some("swim-0".to_owned()) }
+        let is_local = |ip: IpAddr| ip.is_loopback() || ip == IpAddr::from([10, 0, 0, 9]);
+        OwnAddress { advertised, bound, host_name: Some("swim-0".to_owned()), is_local }
     }
 
     #[test]
@@ -100,11 +113,8 @@ mod tests {
     #[test]
     fn other_local_address_can_move_to_another_host() {
         let own = own("0.0.0.0:7946", "192.0.2.1:7946");
-        for held in if_addrs::get_if_addrs().unwrap().into_iter().filter(|held| !held.is_loopback())
-        {
-            let address = (held.ip(), 7946).into();
-            assert!(own.can_be_reached_at(&address) && !own.is_reached_at(&address), "{address}");
-        }
+        let address = "10.0.0.9:7946".parse().unwrap();
+        assert!(own.can_be_reached_at(&address) && !own.is_reached_at(&address));
     }
 
     #[test]

@@ -4,13 +4,13 @@ use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use tokio::sync::oneshot;
-
-use crate::discovery::Lookup;
-use crate::discovery::own_address::OwnAddress;
-use crate::driver::join::{describe_failures, random_delay};
-use crate::driver::streams::exchange::FailureKind;
 use crate::error::{JoinError, Joined, NoAnswer, Unanswered};
+use crate::event::{Event, JoinId};
+use crate::join::describe_failures;
+use crate::join::lookup::Lookup;
+use crate::join::own_address::OwnAddress;
+use crate::random::Random;
+use crate::transport::FailureKind;
 
 /// Timeout of a call.
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -19,8 +19,6 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 const FALLBACK_DELAY: Duration = Duration::from_millis(1_500);
 /// Shortest time until an overloaded seed is asked again. It doubles with each retry.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
-
-type JoinReply = oneshot::Sender<Result<Joined, JoinError>>;
 
 /// A call of `join`.
 #[derive(Debug)]
@@ -40,19 +38,23 @@ struct PendingCall {
     /// When to repeat the requests that an overloaded seed did not answer.
     next_retry: Option<Instant>,
     retries: u32,
-    reply: JoinReply,
+    id: JoinId,
 }
 
 /// All calls of `join` that wait.
 #[derive(Debug)]
 pub(crate) struct PendingCalls {
     own_address: OwnAddress,
+    random: Random,
     calls: Vec<PendingCall>,
+    next_id: u64,
+    /// The results that the caller has not received.
+    pub(super) results: Vec<Event>,
 }
 
 impl PendingCalls {
-    pub(super) fn new(own_address: OwnAddress) -> Self {
-        Self { own_address, calls: Vec::new() }
+    pub(super) fn new(own_address: OwnAddress, random: Random) -> Self {
+        Self { own_address, random, calls: Vec::new(), next_id: 0, results: Vec::new() }
     }
 
     /// Returns when to call [`expire`](Self::expire) next.
@@ -80,12 +82,22 @@ impl PendingCalls {
         self.calls.iter().flat_map(PendingCall::addresses).any(|target| target == *address)
     }
 
+    pub(super) fn new_id(&mut self) -> JoinId {
+        self.next_id += 1;
+        JoinId(self.next_id)
+    }
+
+    /// Makes a call end with the next timers.
+    pub(crate) fn cancel(&mut self, id: JoinId, now: Instant) {
+        self.calls.iter_mut().filter(|call| call.id == id).for_each(|call| call.deadline = now);
+    }
+
     /// Adds a call. Returns false if it has failed already, because no target is another node.
     pub(crate) fn add(
         &mut self,
         targets: Vec<Lookup>,
         waits_for_all: bool,
-        reply: JoinReply,
+        id: JoinId,
         now: Instant,
     ) -> bool {
         let mut call = PendingCall {
@@ -99,11 +111,11 @@ impl PendingCalls {
             next_fallback: now + FALLBACK_DELAY,
             next_retry: None,
             retries: 0,
-            reply,
+            id,
         };
         call.add_fallbacks(&self.own_address, false);
         if call.addresses().all(|address| self.own_address.is_reached_at(&address)) {
-            call.finish(&self.own_address);
+            self.results.push(call.finish(&self.own_address));
             return false;
         }
         self.calls.push(call);
@@ -127,7 +139,7 @@ impl PendingCalls {
         kind: FailureKind,
         now: Instant,
     ) -> bool {
-        for call in self.calls_to(to) {
+        for call in self.calls.iter_mut().filter(|call| call.addresses().any(|it| it == to)) {
             let was_connected = call.connected.contains(&to);
             if kind.was_connected() && !was_connected {
                 call.connected.push(to);
@@ -135,7 +147,7 @@ impl PendingCalls {
             // A seed that was up a moment ago may be restarting.
             let is_restarting = was_connected && kind == FailureKind::NoListener;
             if kind.is_temporary() || is_restarting {
-                call.retry_later(now);
+                call.retry_later(&mut self.random, now);
             } else {
                 call.failed.push(to);
             }
@@ -169,13 +181,13 @@ impl PendingCalls {
             call.next_fallback = now + FALLBACK_DELAY;
             has_changed |= call.add_fallbacks(&self.own_address, true);
         }
-        self.finish_calls(|call| call.deadline <= now || call.reply.is_closed()) || has_changed
+        self.finish_calls(|call| call.deadline <= now) || has_changed
     }
 
     /// Ends all calls, because this node leaves.
     pub(super) fn leave(&mut self) {
         for call in self.calls.drain(..) {
-            let _ = call.reply.send(Err(JoinError::Leaving));
+            self.results.push(Event::JoinEnded(call.id, Err(JoinError::Leaving)));
         }
     }
 
@@ -188,7 +200,7 @@ impl PendingCalls {
         let done: Vec<PendingCall> = self.calls.extract_if(.., |call| is_done(call)).collect();
         let has_finished = !done.is_empty();
         for call in done {
-            call.finish(&self.own_address);
+            self.results.push(call.finish(&self.own_address));
         }
         has_finished
     }
@@ -201,9 +213,9 @@ impl PendingCall {
     }
 
     /// Schedules a retry, unless one is scheduled already.
-    fn retry_later(&mut self, now: Instant) {
+    fn retry_later(&mut self, random: &mut Random, now: Instant) {
         if self.next_retry.is_none() {
-            self.next_retry = Some(now + random_delay(RETRY_DELAY * (1 << self.retries.min(4))));
+            self.next_retry = Some(now + random.delay(RETRY_DELAY * (1 << self.retries.min(4))));
             self.retries += 1;
         }
     }
@@ -240,8 +252,8 @@ impl PendingCall {
         has_first_answer || self.open_addresses().next().is_none()
     }
 
-    /// Sends the outcome to the caller.
-    fn finish(self, own_address: &OwnAddress) {
+    /// Returns the outcome for the caller.
+    fn finish(self, own_address: &OwnAddress) -> Event {
         let mut answered = 0;
         let mut unanswered = Vec::new();
         for target in &self.targets {
@@ -257,8 +269,7 @@ impl PendingCall {
             0 => Err(JoinError::Unanswered(unanswered)),
             _ => Ok(Joined { answered, unanswered }),
         };
-        // An error means that the caller has stopped waiting.
-        let _ = self.reply.send(result);
+        Event::JoinEnded(self.id, result)
     }
 
     /// Describes why a target did not answer.
@@ -293,13 +304,17 @@ mod tests {
     #[test]
     fn silent_priorities_share_five_seconds() {
         let addr = |number: u8| SocketAddr::from(([10, 0, 0, number], 7946));
-        let own_address = OwnAddress { advertised: addr(1), bound: addr(1), host_name: None };
-        let mut calls = PendingCalls::new(own_address);
-        let (reply, mut result) = oneshot::channel();
+        let own_address = OwnAddress {
+            advertised: addr(1),
+            bound: addr(1),
+            host_name: None,
+            is_local: |_| false,
+        };
+        let mut calls = PendingCalls::new(own_address, Random::new(1));
         let started = Instant::now();
         let fallbacks = [vec![addr(3)], vec![addr(4)]].into();
         let target = Lookup { fallbacks, ..Lookup::new("srv:swim", Ok(vec![addr(2)])) };
-        assert!(calls.add(vec![target], false, reply, started));
+        assert!(calls.add(vec![target], false, JoinId(1), started));
         let (mut asked, mut now) = (Vec::new(), started);
         while let Some(next) = calls.next_deadline() {
             asked.push(calls.open_addresses().count());
@@ -307,6 +322,6 @@ mod tests {
             calls.expire(now);
         }
         assert_eq!((asked, now - started), (vec![1, 2, 3, 3], CALL_TIMEOUT));
-        assert!(result.try_recv().unwrap().is_err());
+        assert!(matches!(calls.results[..], [Event::JoinEnded(JoinId(1), Err(_))]));
     }
 }

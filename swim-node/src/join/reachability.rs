@@ -5,18 +5,16 @@
 //! the join, this node repeats the question until the member has pinged it. Together with the
 //! question goes a ping: a member that answers only the ping is an older agent.
 
-use std::hash::{BuildHasher as _, RandomState};
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use swim_core::{GossipProtocol, MessageRef, Reachability, UnreachedReason};
 
-use crate::diagnostics::Unreached;
-use crate::driver::Driver;
-use crate::driver::ingress::address_validation::Validation;
-use crate::driver::join::has_live_member;
-use crate::driver::send::Origin;
-use crate::driver::streams::exchange::FailureKind;
+use crate::diagnostics::unreached::Unreached;
+use crate::env::Env;
+use crate::guard::challenge::cookie::COOKIE;
+use crate::join::has_live_member;
+use crate::outbox::Outbox;
 
 /// First and longest pause between two questions while the member does not know the answer. The
 /// member forgets the result of its pings after eight seconds.
@@ -31,7 +29,7 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 /// rejected. After the same time, the ack of an older member completes the join in spite of it.
 const ANSWER_LIFETIME: Duration = Duration::from_secs(300);
 /// Sequence number of the ping that goes with the question. No other ping has it.
-pub(crate) const PING_SEQ: u64 = Validation::COOKIE;
+pub(crate) const PING_SEQ: u64 = COOKIE;
 /// Shortest time between two log lines with the same reason.
 const LOG_PAUSE: Duration = Duration::from_secs(60);
 
@@ -50,7 +48,7 @@ pub(crate) struct ReachabilityQuestion {
     has_failed: bool,
     /// Whether this node is not ready before the first "yes".
     is_required: bool,
-    /// Whether a member has said "yes", or is too old to answer.
+    /// Whether a member has answered "yes", or is too old to answer.
     is_settled: bool,
     /// The latest "no", and when it came.
     unreached: Option<(Unreached, Instant)>,
@@ -125,7 +123,7 @@ impl ReachabilityQuestion {
     fn handle_reached(&mut self, member: SocketAddr) {
         self.settle();
         if self.unreached.take().is_some() {
-            tracing::info!(%member, "the member reaches this agent at its advertised address now");
+            log!(INFO, %member, "the member reaches this agent at its advertised address now");
         }
     }
 
@@ -169,15 +167,18 @@ impl ReachabilityQuestion {
         let is_recent = self.last_logged.is_some_and(|at| now.duration_since(at) < LOG_PAUSE);
         if !is_same || !is_recent {
             self.last_logged = Some(now);
-            tracing::warn!("{unreached}");
+            log!(WARN, "{unreached}");
         }
         self.unreached = Some((unreached, now));
     }
 
     /// Handles an ack of the ping that went with the question.
-    fn handle_ack(&mut self, member: SocketAddr) {
-        if self.is_asked && self.member == Some(member) {
-            tracing::debug!(%member, "an older agent does not say whether it reaches this agent");
+    pub(crate) fn handle_ack(&mut self, env: &mut Env, member: SocketAddr) {
+        if self.is_unanswered(env.now) {
+            // An older member cannot disprove the "no" of another one.
+            self.handle_no_answer(env, member);
+        } else if self.is_asked && self.member == Some(member) {
+            log!(DEBUG, %member, "an older agent does not say whether it reaches this agent");
             self.unreached = None;
             self.settle();
         }
@@ -197,147 +198,91 @@ impl ReachabilityQuestion {
     pub(super) fn leave(&mut self) {
         self.next_question = None;
     }
-}
 
-/// Returns the address of a random live member other than this node and the one at `except`. O(n).
-fn other_member(protocol: &GossipProtocol, except: SocketAddr) -> Option<SocketAddr> {
-    let own_address = protocol.local_member().address;
-    let mut addresses: Vec<SocketAddr> = Vec::new();
-    for member in protocol.all_members() {
-        if member.state.is_live() && ![own_address, except].contains(&member.address) {
-            addresses.push(member.address);
-        }
-    }
-    let random = RandomState::new().hash_one(except) as usize;
-    addresses.get(random % addresses.len().max(1)).copied()
-}
-
-fn reachability_question(protocol: &GossipProtocol) -> MessageRef<'_> {
-    let local = protocol.local_member();
-    MessageRef::Reachability {
-        node: local.id.as_str(),
-        address: local.address,
-        incarnation: local.incarnation,
-        answer: None,
-    }
-}
-
-impl Driver {
     /// Adds the question to a join request.
-    pub(crate) fn extend_join_request(&mut self, to: SocketAddr, message: MessageRef<'_>) {
-        if !matches!(message, MessageRef::SyncRequest { .. }) {
-            return;
-        }
-        tracing::debug!("connecting to {to} to join");
-        self.joins.open_requests.insert(to);
-        if !self.joins.reachability.is_settled {
-            let question = reachability_question(&self.protocol);
-            self.sender.send(to, question, &mut Origin::Validated);
+    pub(super) fn extend_join_request(&self, env: &Env, outbox: &mut Outbox, to: SocketAddr) {
+        if !self.is_settled {
+            outbox.send(to, question(&env.protocol));
         }
     }
 
     /// Asks whether others reach this node, if the question is due.
-    pub(crate) fn ask_for_reachability(&mut self, now: Instant) {
-        if self.joins.reachability.is_asked
-            && self.joins.reachability.next_question.is_some_and(|at| at <= now)
-            && let Some(member) = self.joins.reachability.member
+    pub(super) fn handle_timeout(&mut self, env: &mut Env, outbox: &mut Outbox) {
+        if self.next_question.is_some_and(|at| at <= env.now)
+            && let Some(member) = self.member
         {
-            self.handle_unanswered_question(member);
+            self.handle_no_answer(env, member);
         }
-        let Some(member) = self.joins.reachability.start_question(now) else { return };
+        let Some(member) = self.start_question(env.now) else { return };
         // The answer comes before the ack, because messages are handled in their order.
-        self.sender.send_by_stream(member, reachability_question(&self.protocol));
-        self.sender.send_by_stream(member, MessageRef::Ping { seq: PING_SEQ, from: "?" });
+        outbox.send_by_stream(member, question(&env.protocol));
+        outbox.send_by_stream(member, MessageRef::Ping { seq: PING_SEQ, from: "?" });
     }
 
     /// Asks another member if the question to this one was not answered.
-    pub(crate) fn handle_unanswered_question(&mut self, to: SocketAddr) {
-        let question = &self.joins.reachability;
-        if question.is_asked && question.member == Some(to) {
-            let other = other_member(&self.protocol, to);
-            let now = tokio::time::Instant::now().into_std();
-            self.joins.reachability.handle_failure(other, now);
+    pub(super) fn handle_no_answer(&mut self, env: &mut Env, to: SocketAddr) {
+        if self.is_asked && self.member == Some(to) {
+            self.handle_failure(other_member(env, to), env.now);
         }
     }
 
-    /// Handles the messages about reachability: questions of joining nodes, the answers to this
-    /// node's question, and the acks of the pings for both. Returns false for other messages.
-    pub(crate) fn handle_reachability(
+    /// Handles the answer of a member that lists a node of this name at `listed_addr`. Returns the
+    /// reason if the member rejects the join.
+    pub(super) fn handle_answer(
         &mut self,
-        from: SocketAddr,
-        message: MessageRef<'_>,
-        origin: &mut Origin,
-    ) -> bool {
-        if let Some((cookie, name)) = Validation::parse_ack(message) {
-            if cookie == PING_SEQ {
-                let now = tokio::time::Instant::now().into_std();
-                if self.joins.reachability.is_unanswered(now) {
-                    // An older member cannot disprove the "no" of another one.
-                    self.handle_unanswered_question(from);
-                } else {
-                    self.joins.reachability.handle_ack(from);
-                }
-                return true;
-            }
-            return self.ingress.reachability.handle_ack(cookie, name);
-        }
-        let MessageRef::Reachability { node, address, incarnation, answer } = message else {
-            return false;
-        };
-        match (answer, &origin) {
-            (None, Origin::Stream { .. }) => {
-                let answer = self.answer_reachability(&node.into(), address, incarnation);
-                self.sender.send(from, (&answer).into(), origin);
-            }
-            // Only streams that this node opened bring answers.
-            (Some(answer), Origin::Validated)
-                if node == self.protocol.local_member().id.as_str() =>
-            {
-                self.handle_reachability_answer(from, address, answer);
-            }
-            _ => {}
-        }
-        true
-    }
-
-    /// Handles the answer of a member that lists a node of this name at `listed_addr`.
-    fn handle_reachability_answer(
-        &mut self,
+        env: &mut Env,
         from: SocketAddr,
         listed_addr: SocketAddr,
         answer: Reachability,
-    ) {
-        let now = tokio::time::Instant::now().into_std();
-        let advertise_addr = self.protocol.local_member().address;
-        let question = &mut self.joins.reachability;
-        if question.is_settled {
-            return;
+    ) -> Option<String> {
+        let now = env.now;
+        let advertise_addr = env.protocol.local_member().address;
+        if self.is_settled {
+            return None;
         }
         let reason = match answer {
             Reachability::Reached => {
-                tracing::debug!("the join is complete: {from} reaches this agent");
-                return question.handle_reached(from);
+                log!(DEBUG, "the join is complete: {from} reaches this agent");
+                self.handle_reached(from);
+                return None;
             }
             Reachability::Pending => {
-                tracing::debug!("{from} checks whether it reaches this agent at {advertise_addr}");
+                log!(DEBUG, "{from} checks whether it reaches this agent at {advertise_addr}");
                 // A load balancer could pass each question to another member.
-                let is_listed = has_live_member(&self.protocol, &from);
-                let listed = if is_listed { None } else { other_member(&self.protocol, from) };
-                return question.handle_pending(from, listed, now);
+                let is_listed = has_live_member(&env.protocol, &from);
+                let listed = if is_listed { None } else { other_member(env, from) };
+                self.handle_pending(from, listed, now);
+                return None;
             }
             Reachability::Unreached(reason) => reason,
         };
         let unreached = Unreached { member: from, advertise_addr, listed_addr, reason };
         let why = unreached.describe("it");
         let is_unanswered = reason == UnreachedReason::NoAnswer;
-        let other = if is_unanswered { other_member(&self.protocol, from) } else { None };
-        question.handle_unreached(unreached, other, now);
+        let other = if is_unanswered { other_member(env, from) } else { None };
+        self.handle_unreached(unreached, other, now);
         // A member that lists this node has answered the join before.
         let is_rejected =
             !matches!(reason, UnreachedReason::NoAnswer | UnreachedReason::NameConflict);
-        if is_rejected && self.joins.handle_failure(from, &why.into(), FailureKind::Rejected, now) {
-            self.send_join_requests();
-        }
+        is_rejected.then_some(why)
+    }
+}
+
+/// Returns the address of a random live member other than this node and the one at `except`. O(n).
+fn other_member(env: &mut Env, except: SocketAddr) -> Option<SocketAddr> {
+    let own_address = env.protocol.local_member().address;
+    let mut members = env.protocol.all_members();
+    members.retain(|it| it.state.is_live() && ![own_address, except].contains(&it.address));
+    env.random.choose(&members).map(|member| member.address)
+}
+
+fn question(protocol: &GossipProtocol) -> MessageRef<'_> {
+    let local = protocol.local_member();
+    MessageRef::Reachability {
+        node: local.id.as_str(),
+        address: local.address,
+        incarnation: local.incarnation,
+        answer: None,
     }
 }
 

@@ -3,11 +3,12 @@
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 
-use crate::driver::Driver;
-use crate::driver::join::has_live_member;
-use crate::state::{Place, Standing};
+use crate::env::Env;
+use crate::join::has_live_member;
+use crate::random::Random;
+use crate::stored::{Place, Standing};
 
 /// Number of addresses asked at a time.
 const ADDRESSES_PER_ATTEMPT: usize = 8;
@@ -112,7 +113,7 @@ impl Rejoin {
         }
         if is_single_node {
             let all = self.members.len();
-            tracing::info!("rejoining through {sample} of {all} remembered addresses");
+            log!(INFO, "rejoining through {sample} of {all} remembered addresses");
         }
         self.next_attempt = Some(now + self.pause);
         self.pause = (self.pause * 2).min(PAUSES[1]);
@@ -136,27 +137,35 @@ impl Rejoin {
         self.next_attempt = None;
         self.ready_delay_end = None;
     }
-}
 
-impl Driver {
-    /// Asks the next remembered members, if an attempt is due. A member that was given up is saved
-    /// as dead. Otherwise the state file would collect such members from restart to restart.
-    pub(super) fn rejoin(&mut self, now: Instant) {
-        self.joins.rejoin.ready_delay_end.take_if(|end| *end <= now);
-        let is_member = |address: &SocketAddr| has_live_member(&self.protocol, address);
-        if !self.joins.rejoin.start_attempt(now, self.view.is_single_node(), is_member) {
-            return;
+    /// Chooses the next remembered members, if an attempt is due, and returns whether it was. A
+    /// member that was given up is stored as dead. Otherwise the stored state would collect such
+    /// members from restart to restart.
+    pub(super) fn handle_timeout(&mut self, env: &mut Env) -> bool {
+        self.ready_delay_end.take_if(|end| *end <= env.now);
+        let is_member = |address: &SocketAddr| has_live_member(&env.protocol, address);
+        if !self.start_attempt(env.now, env.is_single_node, is_member) {
+            return false;
         }
-        for (name, address) in self.joins.rejoin.take_done() {
-            let is_known = self.protocol.member(&name.as_str().into()).is_some();
-            if let Some(keeper) = &self.keeper
-                && !is_known
-            {
-                keeper.member(&name, Place::gone(address, Standing::Dead, SystemTime::now()));
+        for (name, address) in self.take_done() {
+            if env.protocol.member_named(&name).is_none() {
+                env.store_member(&name, address, Standing::Dead);
             }
         }
-        self.send_join_requests();
+        true
     }
+}
+
+/// Returns the members to rejoin through: live ones first, then dead ones, then those that left.
+/// The order within a group is random, so that the nodes of a restarted cluster do not all ask the
+/// same member.
+pub(super) fn in_order(
+    mut members: Vec<(&String, &Place)>,
+    random: &mut Random,
+) -> Vec<(String, SocketAddr)> {
+    members.retain(|(_, place)| place.standing != Standing::Removed);
+    members.sort_by_cached_key(|(_, place)| (place.standing, random.word()));
+    members.into_iter().map(|(name, place)| (name.clone(), place.address)).collect()
 }
 
 #[cfg(test)]
@@ -169,6 +178,17 @@ mod tests {
 
     fn addresses(count: u8) -> Vec<SocketAddr> {
         (0..count).map(|number| SocketAddr::from(([10, 0, 0, number], 7946))).collect()
+    }
+
+    #[test]
+    fn rejoin_order_is_live_dead_left() {
+        use Standing::{Dead, Left, Live, Removed};
+        let (name, at) = (String::new(), addresses(4));
+        let places =
+            [(0, Left), (1, Dead), (2, Live), (3, Removed)].map(|(n, it)| Place::new(at[n], it, 0));
+        let order =
+            in_order(places.iter().map(|place| (&name, place)).collect(), &mut Random::new(1));
+        assert_eq!(order.iter().map(|it| it.1).collect::<Vec<_>>(), [at[2], at[1], at[0]]);
     }
 
     #[test]

@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use crate::discovery::Lookup;
-use crate::discovery::scoped_address::without_scope;
-use crate::driver::join::describe_failures;
 use crate::error::{NoAnswer, Unanswered};
+use crate::join::describe_failures;
+use crate::join::lookup::Lookup;
+use crate::join::own_address::without_scope;
 
 /// Time after which the SRV targets of the next priority are asked too. They are asked earlier if
 /// all others have failed.

@@ -11,12 +11,12 @@ use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use crate::discovery::Lookup;
-use crate::discovery::own_address::OwnAddress;
-use crate::driver::join::random_delay;
-use crate::driver::join::seed_addresses::SeedAddresses;
-use crate::driver::streams::exchange::FailureKind;
 use crate::error::{NoAnswer, Unanswered};
+use crate::join::lookup::Lookup;
+use crate::join::own_address::OwnAddress;
+use crate::join::seed_addresses::SeedAddresses;
+use crate::random::Random;
+use crate::transport::FailureKind;
 
 /// First and longest pause between two lookups while no seed answers.
 const LOOKUP_PAUSES: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(16)];
@@ -65,6 +65,7 @@ enum Progress {
 #[derive(Debug)]
 pub(crate) struct SeedJoin {
     own_address: OwnAddress,
+    random: Random,
     addresses: SeedAddresses,
     /// The addresses that are asked.
     targets: Vec<SocketAddr>,
@@ -99,10 +100,16 @@ pub(crate) struct SeedJoin {
 }
 
 impl SeedJoin {
-    pub(super) fn new(own_address: OwnAddress, seeds: Vec<String>, now: Instant) -> Self {
+    pub(super) fn new(
+        own_address: OwnAddress,
+        seeds: Vec<String>,
+        random: Random,
+        now: Instant,
+    ) -> Self {
         let has_seeds = !seeds.is_empty();
         Self {
             own_address,
+            random,
             addresses: SeedAddresses::new(seeds),
             targets: Vec::new(),
             answered: VecDeque::new(),
@@ -154,7 +161,8 @@ impl SeedJoin {
 
     /// Makes this node a single-node cluster that goes on asking the other seeds.
     fn start_cluster(&mut self, now: Instant) {
-        tracing::warn!(
+        log!(
+            WARN,
             "no other seed has answered for {} s, so this seed starts the cluster, and goes on \
              asking the others: {}",
             ANSWER_TIMEOUT.as_secs(),
@@ -170,7 +178,7 @@ impl SeedJoin {
     fn warn_about_single_node(&mut self, now: Instant) {
         let failures = self.addresses.describe_unanswered();
         if self.next_warning.is_some_and(|at| at <= now) && !failures.is_empty() {
-            tracing::warn!("this is a single-node cluster, no other seed has answered: {failures}");
+            log!(WARN, "this is a single-node cluster, no other seed has answered: {failures}");
             self.next_warning = Some(now + WARNING_INTERVAL);
         }
     }
@@ -251,7 +259,7 @@ impl SeedJoin {
         if was_merging && self.has_targets(&addresses) && !asks_again {
             return false;
         }
-        tracing::debug!(?addresses, "asking seeds that are not members");
+        log!(DEBUG, ?addresses, "asking seeds that are not members");
         self.progress = Progress::Merging;
         self.set_targets(addresses, now);
         true
@@ -351,7 +359,7 @@ impl SeedJoin {
         } else if !is_alone && self.has_lost_all {
             self.has_lost_all = false;
             let soon = if pause > LOOKUP_IN_CLUSTER { pause / 2 } else { LOOKUP_AFTER_JOIN };
-            self.next_lookup = self.next_lookup.map(|_| now + random_delay(soon));
+            self.next_lookup = self.next_lookup.map(|_| now + self.random.delay(soon));
         }
     }
 
@@ -382,7 +390,7 @@ impl SeedJoin {
     }
 
     fn look_up_soon(&mut self, now: Instant) {
-        let soon = now + random_delay(LOOKUP_AFTER_LOSS);
+        let soon = now + self.random.delay(LOOKUP_AFTER_LOSS);
         self.next_lookup = self.next_lookup.map(|at| at.min(soon));
     }
 
@@ -393,7 +401,7 @@ impl SeedJoin {
         let attempt = self.failed_attempts;
         if attempt.is_power_of_two() || attempt.is_multiple_of(ATTEMPTS_PER_WARNING) {
             let why = self.addresses.describe_unanswered();
-            tracing::warn!("no seed answered the join (attempt {attempt}), trying again: {why}");
+            log!(WARN, "no seed answered the join (attempt {attempt}), trying again: {why}");
         }
         if !self.is_resolving && self.next_lookup.is_none() {
             self.next_lookup = Some(self.earliest_lookup.max(now));
@@ -439,7 +447,7 @@ impl SeedJoin {
     pub(crate) fn handle_own_request(&mut self) {
         self.returned_requests += 1;
         if self.progress == Progress::Asking && !self.is_seed {
-            tracing::info!("a seed leads back to this agent itself");
+            log!(INFO, "a seed leads back to this agent itself");
             self.is_seed = true;
         }
     }
@@ -491,5 +499,4 @@ impl SeedJoin {
 }
 
 #[cfg(test)]
-#[path = "seeds/tests.rs"]
 mod tests;

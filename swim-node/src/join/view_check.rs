@@ -7,16 +7,24 @@
 
 use std::net::SocketAddr;
 
-use swim_core::{MessageRef, Reachability, UnreachedReason, UpdateRef, Updates};
+use swim_core::{MessageRef, Reachability, UnreachedReason, UpdateRef};
 use swim_wire::Messages;
-use tokio::time::Instant;
 
-use crate::diagnostics::Unreached;
-use crate::driver::Driver;
-use crate::driver::ingress::request_cost::PacketQuota;
-use crate::driver::send::Origin;
-use crate::driver::streams::exchange::FailureKind;
+use crate::diagnostics::unreached::Unreached;
+use crate::env::Env;
 use crate::error::NoAnswer;
+use crate::guard::packet::Packet;
+
+/// Reason of a failed join if this node rejects the whole cluster.
+const ALL_REJECTED: &str = "this agent accepts none of the members there: its log has the reason";
+
+/// Returns the reason if admission has left none of the first members in an answer.
+pub(crate) fn rejection(env: &Env, packet: &Packet, messages: &Messages<'_>) -> Option<NoAnswer> {
+    if !packet.has_first_members || has_other_member(env, messages) {
+        return None;
+    }
+    Some(name_conflict(env, packet.from, messages).unwrap_or_else(|| ALL_REJECTED.into()))
+}
 
 /// Returns the members of all views in a packet.
 fn members<'a>(messages: &'a Messages<'_>) -> impl Iterator<Item = UpdateRef<'a>> {
@@ -27,61 +35,42 @@ fn members<'a>(messages: &'a Messages<'_>) -> impl Iterator<Item = UpdateRef<'a>
     members.flat_map(|members| members.iter())
 }
 
-impl Driver {
-    /// Returns whether this node is a single-node cluster, and a packet has its first members.
-    pub(crate) fn has_first_members(&self, messages: &Messages<'_>) -> bool {
-        let own = self.protocol.local_member();
-        let is_other = |member: UpdateRef<'_>| {
-            let is_own = member.id == own.id.as_str() && member.address == Some(own.address);
-            member.state.is_live() && !is_own
-        };
-        self.view.is_single_node() && members(messages).any(is_other)
-    }
+/// Returns whether this node is a single-node cluster, and a packet has its first members.
+pub(crate) fn has_first_members(env: &Env, messages: &Messages<'_>) -> bool {
+    let own = env.protocol.local_member();
+    let is_other = |member: UpdateRef<'_>| {
+        let is_own = member.id == own.id.as_str() && member.address == Some(own.address);
+        member.state.is_live() && !is_own
+    };
+    env.is_single_node && members(messages).any(is_other)
+}
 
-    /// Returns whether a packet has a live member with another name than this node.
-    pub(crate) fn has_other_member(&self, messages: &Messages<'_>) -> bool {
-        let own = self.protocol.local_member().id.as_str();
-        members(messages).any(|member| member.state.is_live() && member.id != own)
-    }
+/// Returns whether a packet has a live member with another name than this node.
+fn has_other_member(env: &Env, messages: &Messages<'_>) -> bool {
+    let own = env.protocol.local_member().id.as_str();
+    members(messages).any(|member| member.state.is_live() && member.id != own)
+}
 
-    /// Returns the reason if the member that sent this packet has the name of this node.
-    pub(crate) fn name_conflict(
-        &self,
-        from: SocketAddr,
-        messages: &Messages<'_>,
-    ) -> Option<NoAnswer> {
-        let own = self.protocol.local_member();
-        let conflict = Reachability::Unreached(UnreachedReason::NameConflict);
-        messages.iter().find_map(|message| match message {
-            MessageRef::Reachability { node, answer: Some(answer), .. }
-                if node == own.id.as_str() && answer == conflict =>
-            {
-                let unreached = Unreached {
-                    member: from,
-                    advertise_addr: own.address,
-                    listed_addr: from,
-                    reason: UnreachedReason::NameConflict,
-                };
-                Some(unreached.describe("it").as_str().into())
-            }
-            _ => None,
-        })
-    }
-
-    /// Handles a view that leaves this node alone. The protocol merges it as a list of updates, and
-    /// so goes on asking.
-    pub(crate) fn handle_rejected_view(
-        &mut self,
-        from: SocketAddr,
-        members: Updates<'_>,
-        why: &NoAnswer,
-        quota: &mut PacketQuota,
-    ) {
-        let message = MessageRef::Delta { updates: members, wanted: &[] };
-        self.handle_message(from, message, &mut Origin::Validated, quota);
-        let now = Instant::now().into_std();
-        if self.joins.handle_failure(from, why, FailureKind::Rejected, now) {
-            self.send_join_requests();
+/// Returns the reason if the member that sent this packet has the name of this node.
+pub(crate) fn name_conflict(
+    env: &Env,
+    from: SocketAddr,
+    messages: &Messages<'_>,
+) -> Option<NoAnswer> {
+    let own = env.protocol.local_member();
+    let conflict = Reachability::Unreached(UnreachedReason::NameConflict);
+    messages.iter().find_map(|message| match message {
+        MessageRef::Reachability { node, answer: Some(answer), .. }
+            if node == own.id.as_str() && answer == conflict =>
+        {
+            let unreached = Unreached {
+                member: from,
+                advertise_addr: own.address,
+                listed_addr: from,
+                reason: UnreachedReason::NameConflict,
+            };
+            Some(unreached.describe("it").into())
         }
-    }
+        _ => None,
+    })
 }

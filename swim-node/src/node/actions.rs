@@ -1,127 +1,205 @@
-//! Executes the actions of the protocol.
+//! Calls the protocol, and passes its actions to the mechanisms that they concern.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 
-use swim_core::{ActionRef, GossipAction, GossipMessage, MessageRef};
-use tokio::time::Instant;
+use swim_core::{
+    ActionRef, EventKind, GossipAction, MemberEvent, MemberState, MessageRef, Reason,
+    UserEvent as ProtocolEvent,
+};
 
-use crate::driver::Driver;
-use crate::driver::ingress::message_rules::has_consequences;
-use crate::driver::send::Origin;
-use crate::queries::Reply;
-use crate::queries::open_query::Incoming;
+use crate::event::{Event, Reply, UserEvent};
+use crate::guard::identification::Identification;
+use crate::guard::packet::Packet;
+use crate::guard::rules::{FollowUp, is_forced_leave, rule, updates};
+use crate::node::NodeCore;
+use crate::outbox::origin::Origin;
+use crate::queries;
+use crate::stored::Standing;
 
 /// A longer list of actions frees its memory, as after the view of a large cluster.
 const KEPT_ACTIONS: usize = 64;
 
 /// Copies an action that is executed after the call of the protocol.
-pub(super) fn push_action(actions: &mut Vec<GossipAction>, action: ActionRef<'_>) {
+fn push_action(actions: &mut Vec<GossipAction>, action: ActionRef<'_>) {
     // `Event` has the same change with more details.
     if !matches!(action, ActionRef::MembershipChange { .. }) {
         actions.push(action.into_action());
     }
 }
 
-impl Driver {
-    /// Handles the timers that are due.
-    pub(super) fn handle_timeouts(&mut self) {
-        let now = Instant::now().into_std();
-        let mut actions = std::mem::take(&mut self.actions);
-        // With certificates, the transport must show which member is at an address.
-        let is_plain = !self.sender.proves_names();
-        let Self { protocol, sender, .. } = self;
-        protocol.handle_timeout_ref(now, &mut |action| match action {
-            // A message to a live member needs no check, so it is sent without a copy. The actions
-            // keep their order.
-            ActionRef::Send { to, message, by_stream: false, to_live: true, again, .. }
-                if is_plain && actions.is_empty() && !has_consequences(message) =>
-            {
-                sender.send_to_live(to, message, again);
-            }
-            action => push_action(&mut actions, action),
-        });
-        self.act_and_recycle(actions, &mut Origin::Validated);
-        self.handle_join_timeouts(now);
-        self.send_and_publish();
+/// Returns true if a message can be sent during the call of the protocol, without a copy. The
+/// actions keep their order.
+fn can_send_at_once(earlier: &[GossipAction], message: MessageRef<'_>) -> bool {
+    earlier.is_empty() && rule(message).follow_up == FollowUp::Nothing
+}
+
+impl NodeCore {
+    pub(super) fn identification(&mut self) -> Identification<'_> {
+        self.guard.identification(&mut self.env, &self.joiner, &mut self.outbox)
     }
 
-    /// Executes the actions that a call of the protocol left, and keeps the memory of the list.
-    pub(super) fn act_and_recycle(&mut self, mut actions: Vec<GossipAction>, origin: &mut Origin) {
-        self.act(actions.drain(..), origin);
+    /// Fires the timers of the protocol.
+    pub(super) fn handle_protocol_timeouts(&mut self) {
+        let Self { env, outbox, actions, .. } = self;
+        // With certificates, the transport must show which member is at an address.
+        let is_plain = !outbox.proves_names();
+        env.protocol.handle_timeout_ref(env.now, &mut |action| match action {
+            ActionRef::Send { to, message, by_stream: false, to_live: true, again, .. }
+                if is_plain && can_send_at_once(actions, message) =>
+            {
+                outbox.send_to_live(to, message, again);
+            }
+            action => push_action(actions, action),
+        });
+        self.execute_collected(&mut Origin::Validated);
+    }
+
+    /// Passes a message that has passed all checks to the protocol.
+    pub(super) fn pass_to_protocol(&mut self, packet: &mut Packet, message: MessageRef<'_>) {
+        let Packet { from, origin, .. } = packet;
+        if !matches!(origin, Origin::Unvalidated { .. }) {
+            self.forget_left_members(message);
+            self.view.note_own_death(&mut self.env, message);
+        }
+        let Self { env, joiner, outbox, view, actions, .. } = self;
+        // An answer to a live member needs no check.
+        let is_live = origin.is_validated() && !joiner.is_former_address(env, from);
+        let learned = env.protocol.stats().updates_learned;
+        env.protocol.handle_message_ref(*from, message, &mut |action| match action {
+            ActionRef::Send { to, message, by_stream: false, .. }
+                if to == *from && is_live && can_send_at_once(actions, message) =>
+            {
+                outbox.reply(to, message, origin);
+            }
+            action => push_action(actions, action),
+        });
+        if env.protocol.stats().updates_learned > learned {
+            view.note_incarnations(message, &env.protocol);
+        }
+        self.execute_collected(origin);
+    }
+
+    /// Stops expecting and listing members that have left according to `message` and that the
+    /// protocol does not know. O(n) in the updates of the message, if there are such members.
+    fn forget_left_members(&mut self, message: MessageRef<'_>) {
+        if self.joiner.expected.is_empty() && self.view.members().failed_count() == 0 {
+            return;
+        }
+        for update in updates(message) {
+            if update.state == MemberState::Left
+                && self.env.protocol.member_named(update.id).is_none()
+            {
+                self.view.remove_failed(update.id);
+                let standing =
+                    if is_forced_leave(&update) { Standing::Removed } else { Standing::Left };
+                self.joiner.stop_expecting(&mut self.env, update.id, standing);
+            }
+        }
+    }
+
+    /// Executes the actions that a call of the protocol has left, and keeps the memory of the list.
+    fn execute_collected(&mut self, origin: &mut Origin) {
+        if self.actions.is_empty() {
+            return;
+        }
+        let mut actions = std::mem::take(&mut self.actions);
+        for action in actions.drain(..) {
+            self.execute(action, origin);
+        }
         actions.shrink_to(KEPT_ACTIONS);
         self.actions = actions;
     }
 
-    /// Executes the actions of the protocol.
-    pub(super) fn act(
-        &mut self,
-        actions: impl IntoIterator<Item = GossipAction>,
-        origin: &mut Origin,
-    ) {
-        for action in actions {
-            match action {
-                GossipAction::Send { to, message } => {
-                    self.send_unless_held(to, message, false, origin);
-                }
-                GossipAction::SendByStream { to, message } => {
-                    self.send_unless_held(to, message, true, origin);
-                }
-                GossipAction::Event(event) => self.handle_member_event(event),
-                GossipAction::ProbeFailed(report) => self.handle_failed_probe(report),
-                GossipAction::UserEvent { event, ltime } => self.handle_user_event(event, ltime),
-                GossipAction::Query { id, query, ltime } => {
-                    let is_origin_live = self.is_live(query.origin.as_str());
-                    self.handle_query(Incoming { id, query, ltime, is_origin_live });
-                }
-                GossipAction::QueryAck { id, from } => {
-                    self.handle_reply(id, Reply::Ack { from: from.0 });
-                }
-                GossipAction::QueryAnswer { id, from, payload } => {
-                    self.handle_reply(id, Reply::Answer { from: from.0, payload });
-                }
-                GossipAction::QueryDeclined { id, from, why } => {
-                    self.handle_reply(id, Reply::Declined { from: from.0, why });
-                }
-                // `Event` has the same change with more details, and the protocol owns its timers.
-                GossipAction::MembershipChange { .. } | GossipAction::ScheduleTimer { .. } => {}
+    /// Executes the actions of the calls that mechanisms have made of the protocol.
+    pub(super) fn execute_queued(&mut self) {
+        if !self.env.actions.is_empty() {
+            for action in std::mem::take(&mut self.env.actions) {
+                self.execute(action, &mut Origin::Validated);
             }
         }
     }
 
-    /// Sends a message. One to the address of a former member waits until that member answers.
-    fn send_unless_held(
-        &mut self,
-        to: SocketAddr,
-        message: GossipMessage,
-        by_stream: bool,
-        origin: &mut Origin,
-    ) {
-        if origin.is_validated() && self.belongs_to_former_member(&to) {
-            self.hold_until_identified(to, message, by_stream);
-            return;
+    fn execute(&mut self, action: GossipAction, origin: &mut Origin) {
+        let by_stream = matches!(action, GossipAction::SendByStream { .. });
+        let Self { env, guard, view, .. } = self;
+        match action {
+            GossipAction::Send { to, message } | GossipAction::SendByStream { to, message } => {
+                // A message to the address of a former member waits until that member answers.
+                if origin.is_validated() && self.joiner.is_former_address(env, &to) {
+                    self.identification().delay(to, message, by_stream);
+                } else {
+                    self.send(to, (&message).into(), by_stream, origin);
+                }
+            }
+            GossipAction::Event(event) => self.handle_member_event(event),
+            GossipAction::ProbeFailed(report) => {
+                self.renewal.after_failed_probe(env, &report);
+                let address = env.protocol.member(&report.member).map(|member| member.address);
+                let stream = address.and_then(|at| guard.contacts.of(&at, env.now).stream);
+                view.record_failed_probe(env, report, stream);
+            }
+            GossipAction::UserEvent { event, ltime } => {
+                let ProtocolEvent { origin, name, payload } = Arc::unwrap_or_clone(event);
+                let (origin, time) = (origin.0, env.clock.system_time());
+                env.events.push_back(Event::User(UserEvent { name, payload, origin, ltime, time }));
+            }
+            GossipAction::Query { id, query, ltime } => {
+                queries::handle_query(
+                    env,
+                    (id, query, ltime),
+                    &self.metadata,
+                    self.has_own_patterns,
+                );
+                self.execute_queued();
+            }
+            GossipAction::QueryAck { id, from } => {
+                env.events.push_back(Event::Reply(id, Reply::Ack { from: from.0 }));
+            }
+            GossipAction::QueryAnswer { id, from, payload } => {
+                env.events.push_back(Event::Reply(id, Reply::Answer { from: from.0, payload }));
+            }
+            GossipAction::QueryDeclined { id, from, why } => {
+                env.events.push_back(Event::Reply(id, Reply::Declined { from: from.0, why }));
+            }
+            // `Event` has the same change with more details, and the protocol owns its timers.
+            GossipAction::MembershipChange { .. } | GossipAction::ScheduleTimer { .. } => {}
         }
-        self.send(to, (&message).into(), by_stream, origin);
     }
 
-    pub(crate) fn send(
+    fn handle_member_event(&mut self, event: MemberEvent) {
+        self.joiner.handle_member_event(&event, self.env.now);
+        if event.kind == EventKind::Joined || event.reason == Reason::Restarted {
+            self.guard.contacts.forget_failure(&event.address);
+        }
+        self.renewal.after_refutation(&self.env, &event);
+        self.view.handle_event(&mut self.env, event);
+    }
+
+    /// Sends a message of the protocol, and what goes with its kind.
+    pub(super) fn send(
         &mut self,
         to: SocketAddr,
         message: MessageRef<'_>,
         by_stream: bool,
         origin: &mut Origin,
     ) {
-        self.note_digest_exchange(to, message, by_stream);
+        let Self { env, guard, joiner, outbox, .. } = self;
         // The datagram at hand may have made its sender a member.
         let is_new_member = matches!(origin, Origin::Unvalidated { from, .. } if *from == to)
-            && self.is_validated(&to);
+            && env.is_validated(&to);
         if by_stream {
-            self.sender.send_by_stream(to, message);
+            outbox.send_by_stream(to, message);
         } else if is_new_member {
-            self.sender.send(to, message, &mut Origin::Validated);
+            outbox.send(to, message);
         } else {
-            self.sender.send(to, message, origin);
+            outbox.reply(to, message, origin);
         }
-        self.request_signed_ack(to, message);
-        self.extend_join_request(to, message);
+        match rule(message).follow_up {
+            FollowUp::Nothing => {}
+            FollowUp::AskSigned => guard.signatures.relayed_acks.request(outbox, to, message),
+            FollowUp::AskReached => joiner.extend_request(env, outbox, to),
+            FollowUp::NotePeer => guard.admission.note_exchange(env, to, message, by_stream),
+        }
     }
 }

@@ -1,324 +1,197 @@
-//! Handles incoming packets: passes them through the ingress checks, then message by message to
-//! the protocol.
+//! The one pipeline of received packets: datagrams, requests on streams, and answers on streams.
 
-use std::net::SocketAddr;
-
-use bytes::BytesMut;
-use swim_core::{ActionRef, GossipMessage, MessageRef};
+use swim_core::{GossipMessage, MessageRef, Updates};
 use swim_wire::Messages;
-use tokio::time::Instant;
 
-use crate::driver::Driver;
-use crate::driver::actions::push_action;
-use crate::driver::ingress::address_validation::pending_updates::ReceivedBy;
-use crate::driver::ingress::amplification::MAX_AMPLIFICATION;
-use crate::driver::ingress::message_rules::{
-    DatagramPolicy, datagram_policy, has_consequences, needs_known_sender,
-};
-use crate::driver::ingress::request_cost::PacketQuota;
-use crate::driver::join::has_live_member;
-use crate::driver::packet::{Carrier, PacketError};
-use crate::driver::send::{Answer, Origin};
-use crate::driver::streams::exchange::{FailureKind, Input};
+use crate::encryption::{Carrier, Plaintext};
+use crate::guard::challenge::address::PendingUpdate;
+use crate::guard::challenge::cookie;
+use crate::guard::decoder::PacketError;
+use crate::guard::identification::Identified;
+use crate::guard::packet::{Packet, Via};
+use crate::guard::{self, Response};
+use crate::join::reachability::PING_SEQ;
+use crate::join::view_check;
+use crate::node::NodeCore;
+use crate::outbox::origin::Origin;
+use crate::transport::FailureKind;
 
-/// Reason of a failed join if this node rejects the whole cluster.
-const ALL_REJECTED: &str = "this agent accepts none of the members there: its log has the reason";
-
-impl Driver {
-    /// Passes a datagram through the ingress checks and handles its messages.
-    pub(crate) fn handle_datagram(&mut self, source: SocketAddr, datagram: &mut [u8]) {
-        self.meter.datagrams_received.one();
-        let datagram_len = datagram.len();
-        self.meter.datagram_bytes_received.add(datagram_len);
-        if !self.wire.check_source(&source) {
-            self.ingress.admission.log_outside_packet(source);
-            return;
-        }
-        let now = Instant::now();
-        let mut member = self.member_at_source(&source);
-        let is_known = member.is_some() || self.protocol.remembers(&source);
-        // Answers to validating pings are accepted even when the rate limit is exhausted.
-        let is_accepted = is_known
-            || self.ingress.limits.unknown_peers.take(source.ip(), now)
-            || self.ingress.validation.take_expected_answer(&source);
-        if !is_accepted {
-            self.meter.stranger_datagrams_dropped.one();
-            return;
-        }
+impl NodeCore {
+    /// Reads a packet, and handles its messages and frames.
+    pub(super) fn receive(
+        &mut self,
+        packet: &mut Packet,
+        carrier: Carrier,
+        bytes: &mut [u8],
+    ) -> Result<(), PacketError> {
+        let (env, guard, source) = (&mut self.env, &mut self.guard, packet.source);
+        guard.check_source(env, packet)?;
+        let plaintext = guard.decoder.decrypt(env, (source, carrier), bytes)?;
+        // After decryption, so that forged packets do not use up a member's quota.
+        guard.check_member_rate(env, packet)?;
         let (mut copies, mut messages) = (Vec::new(), std::mem::take(&mut self.messages));
-        let packet = (datagram, &mut copies);
-        if let Err(error) = self.read_datagram(source, is_known, packet, &mut messages, now) {
-            tracing::debug!(from = %source, %error, "a datagram was rejected");
-        }
-        self.remove_false_names(source, &mut messages);
-        self.remove_unsigned(source, &mut messages);
-        if member.is_some() && self.has_new_sender(&source, &messages) {
-            self.ingress.member_sources.remove(&source);
-            member = None;
-        }
-        // From here on, a member has its own address, whichever one it sends from.
-        let from = member.unwrap_or(source);
-        let mut origin = match member {
-            Some(member) => Origin::OtherAddress { member, source },
-            None => self.origin(from, datagram_len, &messages),
-        };
-        if origin.is_validated() && self.acks_unknown_member(&messages) {
-            messages.clear();
-        }
-        if !messages.is_empty() {
-            if origin.is_validated() {
-                self.record_datagram(from);
-            } else {
-                self.renew_after_dead_sender(&origin);
-            }
-        }
-        // Updates can name any address, even if the source is validated. So the pings to these
-        // addresses have at most three times the bytes of the datagram.
-        let max_pinged = MAX_AMPLIFICATION * datagram_len;
-        let mut member_budget = max_pinged;
-        let mut ping_budget = &mut member_budget;
-        if let Origin::Unvalidated { budget, .. } = &mut origin
-            && *budget.bytes() <= max_pinged
-        {
-            ping_budget = budget.bytes();
-        }
-        self.hold_back_updates(&mut messages, (from, ReceivedBy::Datagram), ping_budget);
-        self.admit(from, &mut messages);
-        let question = match &origin {
-            Origin::Unvalidated { .. } => self.question_to_sender(&from, &messages),
-            _ => None,
-        };
-        self.handle_messages(from, &messages, &mut origin, now);
-        // One of the messages may have been the answer.
-        if let Some(question) = question
-            && let Origin::Unvalidated { budget, .. } = &mut origin
-            && self.member_at_source(&from).is_none()
-        {
-            self.ask_sender(from, question, budget.bytes());
+        let decoded = guard.decoder.decode(env, (source, plaintext), &mut copies, &mut messages);
+        let has_messages = !messages.is_empty();
+        if decoded.is_ok() && self.check_sender(packet, &mut messages) {
+            self.apply(packet, &mut messages);
+            self.handle_frames(packet, plaintext, has_messages);
         }
         self.messages = messages.recycle();
-        self.send_and_publish();
+        Ok(decoded?)
     }
 
-    /// Decrypts and decodes a datagram into `messages`. Leaves them empty if the datagram exceeds
-    /// the rate limit of a member.
-    fn read_datagram<'p>(
-        &mut self,
-        from: SocketAddr,
-        is_known: bool,
-        (datagram, copies): (&'p mut [u8], &'p mut Vec<GossipMessage>),
-        messages: &mut Messages<'p>,
-        now: Instant,
-    ) -> Result<(), PacketError> {
-        let plaintext = self.wire.decrypt(Carrier::Datagram, from, datagram)?;
-        // Counted after decryption, so that forged packets do not use up a member's quota.
-        if is_known && !self.contacts.take_datagram(from, self.ingress.limits.member, now) {
-            self.meter.member_datagrams_dropped.one();
-            return Ok(());
+    /// Finds out who has sent a packet, and removes what that peer must not send. Returns false if
+    /// the whole packet is dropped.
+    fn check_sender(&mut self, packet: &mut Packet, messages: &mut Messages<'_>) -> bool {
+        let Self { env, guard, joiner, outbox, renewal, .. } = self;
+        if packet.via == (Via::Answer { is_challenge: true }) {
+            messages.retain(|message| cookie::parse_ack(message).is_some());
         }
-        self.wire.decode(from, plaintext, copies, messages)
+        guard.sender_names.remove_false(env, packet.source, messages);
+        guard.signatures.remove_unsigned((env, outbox), packet, messages);
+        match packet.via {
+            Via::Request => return !joiner.note_own_request(env, messages),
+            Via::Answer { .. } => {
+                if env.is_validated(&packet.from) && guard::acks_unknown_member(env, messages) {
+                    return false;
+                }
+                renewal.after_stream_answer(env, messages);
+                packet.has_first_members = view_check::has_first_members(env, messages);
+            }
+            _ => {
+                guard.identification(env, joiner, outbox).identify(packet, messages);
+                let is_validated = packet.origin.is_validated();
+                if is_validated && guard::acks_unknown_member(env, messages) {
+                    return false;
+                }
+                if is_validated && !messages.is_empty() {
+                    guard.contacts.record_datagram(packet.from, env.now);
+                    self.tidy_contacts();
+                } else if !messages.is_empty() {
+                    renewal.after_dead_sender(env, &packet.origin);
+                }
+            }
+        }
+        true
     }
 
-    /// Handles the messages of a datagram, except those that need a stream or a validated address.
-    fn handle_messages(
-        &mut self,
-        from: SocketAddr,
-        messages: &Messages<'_>,
-        origin: &mut Origin,
-        now: Instant,
-    ) {
-        let mut quota = PacketQuota::default();
+    /// Checks the updates in a packet, and handles its messages. Messages that have waited for the
+    /// answer to a challenge come back here.
+    fn apply(&mut self, packet: &mut Packet, messages: &mut Messages<'_>) {
+        self.guard.hold_back_updates(&mut self.env, packet, messages);
+        self.guard.admit(&mut self.env, &self.joiner, packet, messages);
+        self.execute_queued();
+        let question = self.identification().question_to_sender(packet, messages);
         for message in messages.iter() {
-            let policy = datagram_policy(message);
-            if policy == DatagramPolicy::StreamOnly {
-                self.meter.sync_requests_dropped.one();
-                continue;
+            match (message, packet.via) {
+                (MessageRef::Sync { members }, Via::Answer { .. }) => {
+                    self.handle_join_answer(packet, members, messages);
+                }
+                _ => self.handle_message(packet, message),
             }
-            if let Origin::Unvalidated { budget, remembered, .. } = origin {
-                if policy == DatagramPolicy::ValidatedAddress {
-                    self.meter.views_dropped.one();
-                    continue;
-                }
-                if !self.ingress.unvalidated_quota.take(message, now) {
-                    self.meter.requests_dropped.one();
-                    continue;
-                }
-                if needs_known_sender(message) && !*remembered {
-                    self.ingress.member_sources.hold(from, message.to_message());
-                    continue;
-                }
-                budget.start_message(message);
-            }
-            self.handle_message(from, message, origin, &mut quota);
+            self.execute_queued();
+        }
+        if let Some(question) = question {
+            self.identification().challenge_sender(packet, question);
         }
     }
 
-    /// Returns whether the source of a datagram is validated, with the budget for answers if it is
-    /// not.
-    pub(crate) fn origin(
-        &self,
-        from: SocketAddr,
-        received: usize,
-        messages: &Messages<'_>,
-    ) -> Origin {
-        if self.is_validated(&from) {
-            return Origin::Validated;
-        }
-        // The answers to a validated address may fill a datagram.
-        let has_validated = self.transport.has_validated(from);
-        let received = if has_validated { self.transport.max_datagram() } else { received };
-        let budget = self.sender.answer_budget(received);
-        let remembered = self.is_from_former_member(&from, messages);
-        Origin::Unvalidated { from, budget, remembered }
-    }
-
-    /// Handles a report from one of this node's tasks.
-    pub(crate) fn handle_input(&mut self, input: Input) {
-        match input {
-            Input::StreamPacket { from, messages, reply: Some(reply) } => {
-                if let Some(packet) = self.handle_stream(from, &messages) {
-                    // Fails if the stream has timed out.
-                    let _ = reply.send(packet);
-                }
-            }
-            Input::StreamPacket { from, messages, reply: None } => {
-                self.handle_stream_answer(from, &messages);
-            }
-            Input::StreamDone { to } => {
-                self.joins.open_requests.remove(&to);
-                self.record_stream(to, None);
-            }
-            Input::StreamFailed { to, why, kind } => {
-                self.renew_after_failed_stream();
-                self.handle_unanswered_question(to);
-                let is_join = self.joins.open_requests.contains(&to);
-                let is_plain = self.transport.authenticated_names(to).is_none();
-                if kind == FailureKind::NoListener && is_join && is_plain {
-                    self.sender.knock(to);
-                }
-                let now = Instant::now().into_std();
-                if self.joins.handle_failure(to, &why, kind, now) {
-                    self.send_join_requests();
-                }
-                self.record_stream(to, Some(why.why));
-            }
-            Input::OwnPacket => self.joins.seeds.handle_own_request(),
-            Input::MatchingQuery(incoming) => self.handle_matching_query(incoming),
-            Input::Resolved { found, over } => self.handle_lookup(found, over),
-        }
-        self.send_and_publish();
-    }
-
-    /// Handles a packet on a stream that a peer opened. Returns the packet that answers it.
-    fn handle_stream(&mut self, from: SocketAddr, messages: &[GossipMessage]) -> Option<BytesMut> {
-        let mut messages = Messages::from(messages);
-        self.remove_false_names(from, &mut messages);
-        self.remove_unsigned(from, &mut messages);
-        if self.is_own_join_request(&messages) {
-            return None;
-        }
-        let mut budget = self.stream_budget();
-        self.hold_back_updates(&mut messages, (from, ReceivedBy::Stream), &mut budget);
-        self.admit_stream(from, &mut messages);
-        let mut origin = Origin::Stream { from, answer: Answer::default() };
-        let mut quota = PacketQuota::default();
-        for message in messages.iter() {
-            self.handle_message(from, message, &mut origin, &mut quota);
-        }
-        match origin {
-            Origin::Stream { answer, .. } => answer.finish(),
-            _ => None,
-        }
-    }
-
-    /// Handles the answer on a stream that this node opened.
-    fn handle_stream_answer(&mut self, from: SocketAddr, messages: &[GossipMessage]) {
-        let mut messages = Messages::from(messages);
-        self.remove_false_names(from, &mut messages);
-        self.remove_unsigned(from, &mut messages);
-        if self.is_validated(&from) && self.acks_unknown_member(&messages) {
+    /// Handles one message that has passed the checks of its packet.
+    fn handle_message(&mut self, packet: &mut Packet, message: MessageRef<'_>) {
+        let Self { env, guard, joiner, outbox, .. } = self;
+        if !guard.check_message(env, packet, message) {
             return;
         }
-        self.renew_after_stream_answer(&messages);
-        let has_first_members = self.has_first_members(&messages);
-        self.admit(from, &mut messages);
-        let is_rejected = has_first_members && !self.has_other_member(&messages);
-        let conflict = self.name_conflict(from, &messages);
-        let mut quota = PacketQuota::default();
-        for message in messages.iter() {
-            if let MessageRef::Sync { members } = message
-                && is_rejected
-            {
-                let why = conflict.clone().unwrap_or_else(|| ALL_REJECTED.into());
-                self.handle_rejected_view(from, members, &why, &mut quota);
-                continue;
+        match (cookie::parse_ack(message), message) {
+            (Some((PING_SEQ, _)), _) => joiner.reachability.handle_ack(env, packet.from),
+            (Some((cookie, name)), _) => {
+                if let Some(response) = guard.handle_response((env, joiner, outbox), cookie, name) {
+                    self.handle_response(response);
+                }
             }
-            // A full view is the answer to a join.
-            let is_join_answer = matches!(message, MessageRef::Sync { .. });
-            if is_join_answer {
-                self.joins.note_answer(from, Instant::now().into_std());
-            }
-            self.handle_message(from, message, &mut Origin::Validated, &mut quota);
-            if is_join_answer {
-                self.send_and_publish();
-                self.follow_join_attempts(Instant::now().into_std());
-                let is_member = has_live_member(&self.protocol, &from);
-                let must_ask = match &conflict {
-                    None => self.joins.handle_answer(from, is_member),
-                    Some(why) => {
-                        let now = Instant::now().into_std();
-                        self.joins.handle_failure(from, why, FailureKind::Rejected, now)
+            (_, MessageRef::Reachability { node, address, incarnation, answer }) => {
+                match (answer, packet.via) {
+                    (None, Via::Request) => {
+                        let answer =
+                            guard.reachability(env).answer(&node.into(), address, incarnation);
+                        outbox.reply(packet.from, (&answer).into(), &mut packet.origin);
                     }
-                };
-                if must_ask {
-                    self.send_requests_of_callers();
+                    (Some(answer), Via::Answer { .. }) if node == env.own_name() => {
+                        joiner.handle_reachability(env, packet.from, address, answer);
+                    }
+                    _ => {}
                 }
+            }
+            (_, MessageRef::PingReq { seq, from, target }) if from == target => {
+                self.identification().answer_membership_question(seq, from);
+            }
+            _ if guard::check_relay(env, outbox, packet, message) => {
+                self.pass_to_protocol(packet, message);
+            }
+            _ => {}
+        }
+    }
+
+    /// Continues with what has waited for the answer to a challenge.
+    fn handle_response(&mut self, response: Response) {
+        match response {
+            Response::Validated(updates) => {
+                for PendingUpdate { from, update, .. } in updates {
+                    let packet = &mut Packet::new(Via::ValidatedAddress, from, 0);
+                    self.identification().identify(packet, &Messages::default());
+                    let gossip = [GossipMessage::Gossip { updates: vec![update] }];
+                    self.apply(packet, &mut Messages::from(&gossip[..]));
+                }
+            }
+            Response::Identified(Identified::Receive(mut packet, messages)) => {
+                self.apply(&mut packet, &mut Messages::from(&messages[..]));
+            }
+            Response::Identified(Identified::Send(to, messages)) => {
+                for (message, by_stream) in messages {
+                    self.send(to, (&message).into(), by_stream, &mut Origin::Validated);
+                }
+            }
+            Response::Identified(Identified::JoinThrough(address)) => {
+                self.joiner.send_requests(&mut self.env, Some(address));
             }
         }
     }
 
-    /// Handles one message of a packet.
-    pub(crate) fn handle_message(
+    /// Handles a full view on a stream that this node has opened, which answers a join.
+    fn handle_join_answer(
         &mut self,
-        from: SocketAddr,
-        message: MessageRef<'_>,
-        origin: &mut Origin,
-        quota: &mut PacketQuota,
+        packet: &mut Packet,
+        members: Updates<'_>,
+        messages: &Messages<'_>,
     ) {
-        if !quota.take(message) {
-            self.meter.requests_dropped.one();
+        let from = packet.from;
+        if let Some(why) = view_check::rejection(&self.env, packet, messages) {
+            // The protocol merges the view as a list of updates, and so goes on asking.
+            self.handle_message(packet, MessageRef::Delta { updates: members, wanted: &[] });
+            return self.joiner.handle_failure(&mut self.env, from, &why, FailureKind::Rejected);
+        }
+        self.joiner.note_answer(from, self.env.now);
+        self.handle_message(packet, MessageRef::Sync { members });
+        // The joins depend on the snapshot that has the new members.
+        self.complete_outputs();
+        let (conflict, is_alone) =
+            (view_check::name_conflict(&self.env, from, messages), self.is_alone());
+        self.joiner.handle_answer(&mut self.env, from, conflict, is_alone);
+    }
+
+    /// Passes the frames in a packet to the extensions.
+    fn handle_frames(&mut self, packet: &Packet, plaintext: Plaintext<'_>, has_messages: bool) {
+        if self.extensions.is_empty() {
             return;
         }
-        if self.handle_reachability(from, message, origin) {
-            return;
+        // An extension learns of a new member before it gets a frame of that member.
+        self.publish();
+        let Self { env, guard, outbox, view, extensions, .. } = self;
+        let sender = |env: &_, name: &str| guard.member_of(env, packet, name).cloned();
+        let is_counted =
+            extensions.handle_frames((env, outbox, view.members()), plaintext.packet, sender);
+        if is_counted && !has_messages && packet.is_known {
+            guard.put_back_datagram(packet);
         }
-        let is_handled = self.handle_validation_ack(message)
-            || self.answer_membership_question(message)
-            || !self.check_relay(from, message, origin);
-        if is_handled {
-            return;
-        }
-        if !matches!(origin, Origin::Unvalidated { .. }) {
-            self.handle_left_members(message);
-            self.view.note_own_death(message, &self.protocol);
-        }
-        // An answer to a live member needs no check, so it is sent without a copy.
-        let is_live = origin.is_validated() && !self.belongs_to_former_member(&from);
-        let mut actions = std::mem::take(&mut self.actions);
-        let Self { protocol, sender, .. } = self;
-        let learned = protocol.stats().updates_learned;
-        protocol.handle_message_ref(from, message, &mut |action| match action {
-            // The actions keep their order.
-            ActionRef::Send { to, message, by_stream: false, .. }
-                if to == from && is_live && actions.is_empty() && !has_consequences(message) =>
-            {
-                sender.send(to, message, origin);
-            }
-            action => push_action(&mut actions, action),
-        });
-        if self.protocol.stats().updates_learned > learned {
-            self.view.note_incarnations(message, &self.protocol);
-        }
-        self.act_and_recycle(actions, origin);
     }
 }

@@ -1,141 +1,135 @@
-//! Sends messages. Consecutive messages to one address share a datagram, and large ones go by
-//! stream.
+//! Fills packets, chooses datagram or stream, and encrypts. Consecutive messages to one address
+//! share a datagram, and large ones go by stream.
 
+mod open_packet;
+pub(crate) mod origin;
+pub(crate) mod streams;
+
+use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::slice::from_ref;
 use std::sync::Arc;
 
 use bytes::BytesMut;
 use swim_core::{MessageRef, Notice, Said, UserNotice};
-use swim_wire::{Codec, EncodedGossip};
+use swim_wire::{Codec, EncodedGossip, ExtensionFrame};
 
-use crate::diagnostics::counters::Meter;
-use crate::driver::dyn_transport::DynTransport;
-use crate::driver::ingress::amplification::{AnswerBudget, without_metadata, without_updates};
-use crate::driver::ingress::message_rules::{AnswerRoute, Delivery, delivery, is_urgent};
-use crate::driver::open_packet::OpenPacket;
-use crate::driver::packet::{Carrier, Wire};
-use crate::driver::signatures::Signatures;
-use crate::driver::streams::client::{OutboundStreams, Purpose};
+use crate::access::Allowed;
+use crate::clock::NodeClock;
+use crate::encryption::Carrier;
+use crate::env::Env;
+use crate::guard::amplification::{AnswerBudget, AnswerRoute, without_metadata, without_updates};
+use crate::guard::rules::{Delivery, is_urgent, rule};
+use crate::signatures::Signatures;
+use crate::transport::{Transmit, TransportInfo};
+use open_packet::OpenPacket;
+use origin::Origin;
+use streams::{OutboundStreams, Purpose};
 
 /// Maximum bytes of user events that are sent in several datagrams. If there are more, the receiver
 /// fetches them by stream.
 const MAX_EVENT_BYTES: usize = 10_000;
+/// Maximum buffers that are kept for later packets: enough for a round of gossip.
+const MAX_SPARE: usize = 8;
+/// Bytes up to which extensions may fill a datagram with a probe. Every IPv4 path carries that
+/// many, so their frames cannot cause its loss.
+const MAX_FILLED_PROBE: usize = 512;
 
-/// Cause of the messages that are sent.
-pub(crate) enum Origin {
-    /// This node itself, a stream that it opened, or a datagram from the address of a live member.
-    Validated,
-    /// A datagram that a live member sent from another address than its own.
-    OtherAddress {
-        /// The advertised address.
-        member: SocketAddr,
-        source: SocketAddr,
-    },
-    /// A datagram from an address where no live member is known. Messages to `from` are limited by
-    /// `budget`.
-    Unvalidated {
-        from: SocketAddr,
-        budget: AnswerBudget,
-        /// Whether a dead or left member had this address. A stream may then be opened to it.
-        remembered: bool,
-    },
-    /// An inbound stream. Messages to `from` are sent back on it.
-    Stream { from: SocketAddr, answer: Answer },
-}
-
-impl Origin {
-    /// Returns true if messages to other addresses are not limited.
-    pub(crate) fn is_validated(&self) -> bool {
-        matches!(self, Self::Validated | Self::OtherAddress { .. })
-    }
-}
-
-/// The packet that goes back on an inbound stream.
-#[derive(Debug, Default)]
-pub(crate) struct Answer {
+/// A datagram that the caller has not polled.
+struct Datagram {
+    to: SocketAddr,
     packet: BytesMut,
-    messages: usize,
-}
-
-impl Answer {
-    fn add(&mut self, codec: &dyn Codec, message: MessageRef<'_>) {
-        if self.messages == 0 {
-            codec.start(&mut self.packet);
-        }
-        codec.append_ref(message, &mut self.packet);
-        self.messages += 1;
-    }
-
-    /// Returns the packet, or `None` if it has no message.
-    pub(crate) fn finish(self) -> Option<BytesMut> {
-        (self.messages > 0).then_some(self.packet)
-    }
+    /// Whether it is sent even if that needs a new connection.
+    is_urgent: bool,
+    /// Bytes that extensions may add.
+    room: usize,
 }
 
 /// Sends messages to other nodes.
-pub(crate) struct MessageSender {
-    transport: Arc<dyn DynTransport>,
-    wire: Arc<Wire>,
-    meter: Arc<Meter>,
-    streams: OutboundStreams,
+pub(crate) struct Outbox {
+    codec: Arc<dyn Codec>,
+    transport: Arc<dyn TransportInfo>,
+    clock: NodeClock,
+    allowed: Allowed,
+    /// The address under which the transport has the names of this node.
+    bound: SocketAddr,
+    pub(crate) streams: OutboundStreams,
     pub(crate) signatures: Signatures,
     /// Maximum bytes of a datagram before encryption.
     budget: usize,
+    /// Bytes that encryption adds to a packet.
+    overhead: usize,
     /// Bytes of a packet without messages.
     envelope_len: usize,
     open: OpenPacket,
     encoded: EncodedGossip,
-    /// Whether the last datagram could not be sent, so that a broken transport is reported once.
-    has_failed: bool,
+    datagrams: VecDeque<Datagram>,
+    /// Buffers of sent datagrams, kept to reuse their memory.
+    spare: Vec<BytesMut>,
     /// Receivers of requests for which no stream was free.
-    unsent: Vec<SocketAddr>,
+    pub(crate) unsent_requests: Vec<SocketAddr>,
+    /// The counters of the same names.
+    pub(crate) answers_withheld: u64,
+    pub(crate) sends_refused: u64,
 }
 
-impl MessageSender {
+impl Outbox {
+    /// `max_datagram` includes the `overhead` of encryption.
     pub(crate) fn new(
-        transport: Arc<dyn DynTransport>,
-        wire: Arc<Wire>,
-        meter: Arc<Meter>,
-        streams: OutboundStreams,
+        (codec, transport): (Arc<dyn Codec>, Arc<dyn TransportInfo>),
+        (bound, allowed): (SocketAddr, Allowed),
+        (max_datagram, overhead): (usize, usize),
         signatures: Signatures,
-        budget: usize,
+        clock: NodeClock,
     ) -> Self {
-        let mut open = OpenPacket::default();
-        wire.codec().start(&mut open.packet);
-        let envelope_len = open.packet.len();
-        let budget = budget.min(transport.max_datagram()).saturating_sub(wire.overhead());
+        let mut envelope = BytesMut::new();
+        codec.start(&mut envelope);
         Self {
+            budget: max_datagram.min(transport.max_datagram()).saturating_sub(overhead),
+            codec,
             transport,
-            wire,
-            meter,
-            streams,
+            clock,
+            allowed,
+            bound,
+            streams: OutboundStreams::default(),
             signatures,
-            budget,
-            envelope_len,
-            open,
+            overhead,
+            envelope_len: envelope.len(),
+            open: OpenPacket::default(),
             encoded: EncodedGossip::default(),
-            has_failed: false,
-            unsent: Vec::new(),
+            datagrams: VecDeque::new(),
+            spare: Vec::new(),
+            unsent_requests: Vec::new(),
+            answers_withheld: 0,
+            sends_refused: 0,
         }
+    }
+
+    pub(crate) fn codec(&self) -> &Arc<dyn Codec> {
+        &self.codec
+    }
+
+    /// Returns the bytes of messages or frames that fit into a datagram.
+    pub(crate) fn datagram_room(&self) -> usize {
+        self.budget.saturating_sub(self.envelope_len)
     }
 
     /// Returns the budget for answers to a datagram of `received` bytes from an unvalidated
     /// address.
     pub(crate) fn answer_budget(&self, received: usize) -> AnswerBudget {
-        AnswerBudget::new(received, self.budget + self.wire.overhead())
+        AnswerBudget::new(received, self.budget + self.overhead)
     }
 
     /// Returns the bytes of a message in a packet, with the signatures that go along.
     fn len(&self, message: MessageRef<'_>) -> usize {
         let signatures = self.signatures.of(message);
-        let codec = self.wire.codec();
+        let codec = &self.codec;
         codec.encoded_len_ref(message) + signatures.map_or(0, |them| codec.encoded_len(&them))
     }
 
     /// Returns the bytes of a datagram with only this message.
     pub(crate) fn datagram_len(&self, message: MessageRef<'_>) -> usize {
-        self.envelope_len + self.len(message) + self.wire.overhead()
+        self.envelope_len + self.len(message) + self.overhead
     }
 
     /// Returns true if a datagram has room for this message.
@@ -145,10 +139,10 @@ impl MessageSender {
 
     /// Returns true if this message needs no stream.
     fn is_sent_by_datagram(&self, message: MessageRef<'_>) -> bool {
-        match delivery(message) {
+        match rule(message).delivery {
             Delivery::Stream | Delivery::Request => false,
-            Delivery::UserEvents => true,
-            Delivery::Datagram | Delivery::Probe => self.fits_datagram(message),
+            Delivery::Events => true,
+            Delivery::Datagram | Delivery::Probe | Delivery::Updates => self.fits_datagram(message),
         }
     }
 
@@ -164,15 +158,20 @@ impl MessageSender {
 
     /// Queues one message. It leaves with [`flush`](Self::flush), or before a message to another
     /// address.
-    pub(crate) fn send(&mut self, to: SocketAddr, message: MessageRef<'_>, origin: &mut Origin) {
+    pub(crate) fn send(&mut self, to: SocketAddr, message: MessageRef<'_>) {
+        self.reply(to, message, &mut Origin::Validated);
+    }
+
+    /// Like [`send`](Self::send), for a message that a received packet has caused.
+    pub(crate) fn reply(&mut self, to: SocketAddr, message: MessageRef<'_>, origin: &mut Origin) {
         self.sign(message);
         match origin {
             Origin::Stream { from, answer } if *from == to => {
                 let signatures = self.signatures.of(message).into_iter();
                 for signatures in signatures.chain(self.signatures.of_leaves(message)) {
-                    answer.add(self.wire.codec(), (&signatures).into());
+                    answer.add(&*self.codec, (&signatures).into());
                 }
-                answer.add(self.wire.codec(), message);
+                answer.add(&*self.codec, message);
             }
             Origin::Unvalidated { from, budget, remembered } if *from == to => {
                 self.answer_unvalidated(to, message, budget, *remembered);
@@ -192,7 +191,7 @@ impl MessageSender {
     /// true, and the bytes of a `Gossip` are used again.
     pub(crate) fn send_to_live(&mut self, to: SocketAddr, message: MessageRef<'_>, again: bool) {
         if !again || self.open.to == Some(to) {
-            return self.send(to, message, &mut Origin::Validated);
+            return self.send(to, message);
         }
         self.flush();
         self.start_packet(to);
@@ -211,13 +210,13 @@ impl MessageSender {
     /// Signs what this node states in a message, if its transport proves names.
     fn sign(&mut self, message: MessageRef<'_>) {
         if self.proves_names() {
-            self.signatures.sign(&*self.transport, message);
+            self.signatures.sign(message);
         }
     }
 
     /// Returns true if the transport proves the names of this node.
     pub(crate) fn proves_names(&self) -> bool {
-        self.transport.authenticated_names(self.transport.local_addr()).is_some()
+        self.transport.authenticated_names(self.bound).is_some()
     }
 
     /// Answers an unvalidated address as far as the amplification limit allows. A message that
@@ -232,7 +231,7 @@ impl MessageSender {
         // Another cluster may have sent the datagram to a former member at this node's address.
         let is_gossip = matches!(message, MessageRef::Gossip { .. } | MessageRef::Evidence { .. });
         if is_gossip && !remembered {
-            self.meter.answers_withheld.one();
+            self.answers_withheld += 1;
             return;
         }
         let mut route = budget.route(message, self.added_len(to, message));
@@ -248,7 +247,7 @@ impl MessageSender {
         match route {
             AnswerRoute::Datagram => self.queue(to, message),
             AnswerRoute::Stream if remembered => self.send_by_stream(to, message),
-            AnswerRoute::Stream | AnswerRoute::Withheld => self.meter.answers_withheld.one(),
+            AnswerRoute::Stream | AnswerRoute::Withheld => self.answers_withheld += 1,
         }
     }
 
@@ -270,17 +269,17 @@ impl MessageSender {
     /// Appends a message to the open packet. If the message cannot share that packet, the packet is
     /// sent first.
     fn queue(&mut self, to: SocketAddr, message: MessageRef<'_>) {
-        if let MessageRef::Notices { notices } = message
+        if let MessageRef::Notices { notices: events } = message
             && !self.fits_datagram(message)
         {
             let len = self.len(message);
-            self.queue_one_by_one(to, notices, len > MAX_EVENT_BYTES);
+            self.queue_one_by_one(to, events, len > MAX_EVENT_BYTES);
             return;
         }
-        let delivery = delivery(message);
+        let delivery = rule(message).delivery;
         let needs_stream = matches!(delivery, Delivery::Stream | Delivery::Request);
         let has_conflict = needs_stream && self.open.has_user_events
-            || delivery == Delivery::UserEvents && self.open.by_stream;
+            || delivery == Delivery::Events && self.open.by_stream;
         if self.open.to != Some(to) || self.open.stream_requested || has_conflict {
             self.flush();
             self.start_packet(to);
@@ -305,16 +304,15 @@ impl MessageSender {
     fn queue_one_by_one(
         &mut self,
         to: SocketAddr,
-        notices: &[Notice<UserNotice>],
+        events: &[Notice<UserNotice>],
         announce_all: bool,
     ) {
         let mut left = MAX_EVENT_BYTES;
-        for notice in notices {
-            let mut message = MessageRef::Notices { notices: from_ref(notice) };
+        for event in events {
+            let mut message = MessageRef::Notices { notices: from_ref(event) };
             let announced;
             if announce_all || !self.fits_datagram(message) {
-                let said = Said::Announced(notice.body_len());
-                announced = Notice { said, ..notice.clone() };
+                announced = Notice { said: Said::Announced(event.body_len()), ..event.clone() };
                 message = MessageRef::Notices { notices: from_ref(&announced) };
             }
             if !self.fits_datagram(message) {
@@ -351,101 +349,138 @@ impl MessageSender {
     }
 
     fn start_packet(&mut self, to: SocketAddr) {
-        let mut packet = std::mem::take(&mut self.open.packet);
-        self.wire.codec().start(&mut packet);
+        let packet = self.new_packet();
         self.open = OpenPacket { to: Some(to), packet, ..OpenPacket::default() };
     }
 
     fn append(&mut self, message: MessageRef<'_>, again: bool) {
         if let Some(signatures) = self.signatures.of(message) {
-            self.wire.codec().append(&signatures, &mut self.open.packet);
+            self.codec.append(&signatures, &mut self.open.packet);
             self.open.messages += 1;
         }
         self.open.gossip = None;
         if matches!(message, MessageRef::Gossip { .. }) {
             self.open.gossip = Some(self.open.packet.len());
         }
-        self.encoded.append(self.wire.codec(), message, again, &mut self.open.packet);
+        self.encoded.append(&*self.codec, message, again, &mut self.open.packet);
         self.open.messages += 1;
         self.open.is_urgent |= is_urgent(message);
-        match delivery(message) {
+        match rule(message).delivery {
             Delivery::Probe => self.open.has_probe = true,
-            Delivery::UserEvents => self.open.has_user_events = true,
+            Delivery::Events => self.open.has_user_events = true,
             Delivery::Request => self.open.has_request = true,
-            Delivery::Datagram | Delivery::Stream => {}
+            Delivery::Datagram | Delivery::Updates | Delivery::Stream => {}
         }
     }
 
-    /// Sends the open packet, and earlier ones that waited for a stream. The end of a stream is an
-    /// input of the driver, which calls this after each input.
+    /// Returns a packet without messages.
+    fn new_packet(&mut self) -> BytesMut {
+        let mut packet = self.spare.pop().unwrap_or_default();
+        self.codec.start(&mut packet);
+        packet
+    }
+
+    /// Returns true if the allowed networks contain `to`. If not, the packet is counted as not
+    /// sent.
+    fn check_destination(&mut self, to: &SocketAddr) -> bool {
+        let is_allowed = self.allowed.has(to);
+        self.sends_refused += u64::from(!is_allowed);
+        is_allowed
+    }
+
+    /// Ends the open packet.
     pub(crate) fn flush(&mut self) {
-        self.streams.send_waiting();
         let Some(to) = self.open.to.take() else { return };
-        if self.open.messages == 0 || !self.wire.check_destination(&to) {
+        let packet = std::mem::take(&mut self.open.packet);
+        if self.open.messages == 0 || !self.check_destination(&to) {
             return;
         }
         if !self.open.by_stream {
-            match self.open.is_urgent || self.transport.may_connect(to) {
-                true => self.send_datagram(to),
-                false => self.meter.gossip_withheld.one(),
-            }
-            return;
+            let OpenPacket { is_urgent, has_probe, .. } = self.open;
+            let limit = if has_probe {
+                self.budget.min(MAX_FILLED_PROBE - self.overhead)
+            } else {
+                self.budget
+            };
+            let room = limit.saturating_sub(packet.len());
+            return self.datagrams.push_back(Datagram { to, packet, is_urgent, room });
         }
         let purpose = self.open.purpose();
-        let is_sent = self.streams.send(to, self.open.packet.split(), purpose);
+        let is_sent = self.streams.send(to, packet, purpose, self.clock.now());
         if !is_sent && purpose == Purpose::Request {
-            self.unsent.push(to);
+            self.unsent_requests.push(to);
         }
     }
 
     /// Sends a datagram without messages. A seed that uses another transport then logs this node.
-    pub(crate) fn knock(&mut self, to: SocketAddr) {
+    pub(crate) fn send_empty(&mut self, to: SocketAddr) {
         self.flush();
-        if self.wire.check_destination(&to) {
-            self.start_packet(to);
-            self.send_datagram(to);
-            self.open.to = None;
+        if self.check_destination(&to) {
+            let packet = self.new_packet();
+            self.datagrams.push_back(Datagram { to, packet, is_urgent: true, room: 0 });
         }
     }
 
     /// Pings an unvalidated address by stream, on which only the ack is accepted. Returns false if
     /// no stream can be opened.
     pub(crate) fn ping_by_stream(&mut self, to: SocketAddr, ping: MessageRef<'_>) -> bool {
-        let mut packet = BytesMut::new();
-        self.wire.codec().start(&mut packet);
-        self.wire.codec().append_ref(ping, &mut packet);
-        self.wire.check_destination(&to) && self.streams.send(to, packet, Purpose::Validate)
+        let mut packet = self.new_packet();
+        self.codec.append_ref(ping, &mut packet);
+        let now = self.clock.now();
+        self.check_destination(&to) && self.streams.send(to, packet, Purpose::Validate, now)
     }
 
-    fn send_datagram(&mut self, to: SocketAddr) {
-        let packet = &mut self.open.packet;
-        let encrypted = self.wire.encrypt(Carrier::Datagram, packet);
-        match encrypted.and_then(|()| self.transport.send_to(to, packet)) {
-            Ok(()) => {
-                self.meter.datagrams_sent.one();
-                self.meter.datagram_bytes_sent.add(self.open.packet.len());
-                self.has_failed = false;
-            }
-            Err(error) => {
-                self.meter.transport_errors.one();
-                if !std::mem::replace(&mut self.has_failed, true) {
-                    tracing::warn!(%to, %error, "cannot send datagrams");
-                }
-            }
+    /// Sends the frame of an extension to a member, in a packet of its own. A frame with the name
+    /// of its sender goes by stream.
+    pub(crate) fn send_frame(&mut self, to: SocketAddr, frame: ExtensionFrame<'_>) {
+        self.flush();
+        let mut packet = self.new_packet();
+        self.codec.append_frame(frame, &mut packet);
+        if frame.from.is_empty() {
+            self.datagrams.push_back(Datagram { to, packet, is_urgent: false, room: 0 });
+        } else {
+            self.streams.send(to, packet, Purpose::Frame, self.clock.now());
         }
     }
 
-    /// Returns the receivers of requests for which no stream was free since the last call.
-    pub(crate) fn take_unsent(&mut self) -> Vec<SocketAddr> {
-        std::mem::take(&mut self.unsent)
-    }
-
-    /// Closes all streams.
-    pub(crate) async fn close(self) {
-        self.streams.close().await;
+    /// Encrypts the next packet, and swaps it with `out`. `fill` may append that many bytes to a
+    /// datagram before.
+    pub(crate) fn poll(
+        &mut self,
+        env: &mut Env,
+        out: &mut BytesMut,
+        mut fill: impl FnMut(&mut Env, SocketAddr, usize, &mut BytesMut),
+    ) -> Option<Transmit> {
+        while let Some(Datagram { to, mut packet, is_urgent, room }) = self.datagrams.pop_front() {
+            // Asked only now, because each datagram that the caller sends may open a connection.
+            if !is_urgent && !self.transport.may_connect(to) {
+                env.counters.gossip_withheld += 1;
+                continue;
+            }
+            fill(env, to, room, &mut packet);
+            if env.encryption.encrypt(Carrier::Datagram, &mut packet, &mut env.counters) {
+                env.counters.datagrams_sent += 1;
+                env.counters.datagram_bytes_sent += packet.len() as u64;
+                std::mem::swap(out, &mut packet);
+                if self.spare.len() < MAX_SPARE && packet.capacity() <= 4 * self.budget {
+                    self.spare.push(packet);
+                }
+                return Some(Transmit { to, stream: None });
+            }
+        }
+        while let Some((stream, mut packet)) = self.streams.next_ready() {
+            if env.encryption.encrypt(Carrier::Stream, &mut packet, &mut env.counters)
+                && let Some(open) = self.streams.get_mut(stream.id)
+            {
+                open.answer_carrier = Carrier::answer_to(&packet);
+                *out = packet;
+                return Some(Transmit { to: open.to, stream: Some(stream) });
+            }
+            self.streams.end(stream.id, env.now);
+        }
+        None
     }
 }
 
 #[cfg(test)]
-#[path = "tests.rs"]
 mod tests;

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use bytes::BytesMut;
 
-use crate::driver::streams::client::Purpose;
+use crate::outbox::streams::Purpose;
 
 /// A packet to one address, to which messages can still be appended.
 #[derive(Debug, Default)]

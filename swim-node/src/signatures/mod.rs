@@ -1,11 +1,9 @@
 //! Signatures under acks, events, answers and leaves that members pass on for each other.
 //!
 //! Only nodes whose transport authenticates names sign. Received signatures are checked in
-//! `ingress/signature_checks.rs`, and kept here as long as this node may pass the statement on.
+//! `guard/signature_checks.rs`, and kept here as long as this node may pass the statement on.
 
-#[path = "leaves.rs"]
 mod leaves;
-#[path = "statement.rs"]
 pub(crate) mod statement;
 
 use std::collections::{HashMap, VecDeque};
@@ -15,7 +13,7 @@ use leaves::SignedLeaves;
 use statement::Statement;
 use swim_core::{GossipMessage, MemberId, MessageRef, Signature, Signed};
 
-use crate::driver::dyn_transport::DynTransport;
+use crate::transport::TransportInfo;
 
 /// Maximum signatures under events and queries. The protocol keeps at most as many events, and
 /// drops the oldest ones first too.
@@ -28,8 +26,8 @@ const MAX_ANSWERS: usize = 256;
 const MAX_LEAVES_SENT: usize = 4;
 
 /// The signatures that this node made or checked. Empty if the transport authenticates nobody.
-#[derive(Debug)]
 pub(crate) struct Signatures {
+    transport: Arc<dyn TransportInfo>,
     cluster: String,
     /// The name of this node.
     name: MemberId,
@@ -44,8 +42,9 @@ pub(crate) struct Signatures {
 }
 
 impl Signatures {
-    pub(crate) fn new(cluster: &str, name: &str) -> Self {
+    pub(crate) fn new(transport: Arc<dyn TransportInfo>, cluster: &str, name: &str) -> Self {
         Self {
+            transport,
             cluster: cluster.to_owned(),
             name: name.into(),
             by_subject: HashMap::new(),
@@ -96,7 +95,7 @@ impl Signatures {
 
     /// Signs the statements of this node in `message`, unless it has signed them before. Received
     /// statements under its name are its own too: `remove_unsigned` has removed forged ones.
-    pub(crate) fn sign(&mut self, transport: &dyn DynTransport, message: MessageRef<'_>) {
+    pub(crate) fn sign(&mut self, message: MessageRef<'_>) {
         if self.is_direct_answer(message) {
             return;
         }
@@ -105,38 +104,43 @@ impl Signatures {
             if statement.origin() != self.name.as_str() || self.has(&statement.subject()) {
                 continue;
             }
-            if let Some(signature) = self.sign_one(transport, &statement) {
+            if let Some(signature) = self.sign_one(&statement) {
                 self.insert(statement.subject(), signature);
             }
         }
     }
 
     /// Signs a statement of this node.
-    pub(crate) fn sign_one(
-        &self,
-        transport: &dyn DynTransport,
-        statement: &Statement<'_>,
-    ) -> Option<Arc<[u8]>> {
-        transport.sign(&statement.text(&self.cluster)).map(Into::into)
+    pub(crate) fn sign_one(&self, statement: &Statement<'_>) -> Option<Arc<[u8]>> {
+        self.transport.sign(&statement.text(&self.cluster)).map(Into::into)
     }
 
     /// Checks the signature under a statement, and keeps it if it is valid.
-    pub(crate) fn check(
-        &mut self,
-        transport: &dyn DynTransport,
-        statement: &Statement<'_>,
-        signature: Arc<[u8]>,
-    ) -> bool {
-        if signature.len() > MAX_BYTES {
-            return false;
-        }
-        let names = transport.verify(&statement.text(&self.cluster), &signature);
-        let origin = statement.origin();
-        let is_valid = names.is_some_and(|names| names.iter().any(|name| name == origin));
+    pub(crate) fn check(&mut self, statement: &Statement<'_>, signature: Arc<[u8]>) -> bool {
+        let is_valid = self.verify(statement.origin(), &statement.text(&self.cluster), &signature);
         if is_valid {
             self.insert(statement.subject(), signature);
         }
         is_valid
+    }
+
+    fn verify(&self, origin: &str, text: &[u8], signature: &[u8]) -> bool {
+        let is_origin = |names: Arc<[String]>| names.iter().any(|name| name == origin);
+        signature.len() <= MAX_BYTES
+            && self.transport.verify(text, signature).is_some_and(is_origin)
+    }
+
+    pub(crate) fn sign_for_extension(&self, id: u32, text: &[u8]) -> Option<Vec<u8>> {
+        self.transport.sign(&statement::of_extension(&self.cluster, (id, self.name.as_str(), text)))
+    }
+
+    /// Checks the signature under the text that a member has stated in the extension with this ID.
+    pub(crate) fn verify_for_extension(
+        &self,
+        stated: (u32, &str, &[u8]),
+        signature: &[u8],
+    ) -> bool {
+        self.verify(stated.1, &statement::of_extension(&self.cluster, stated), signature)
     }
 
     /// Returns the signatures that must go along with `message`.

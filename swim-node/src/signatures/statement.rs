@@ -8,13 +8,13 @@ use swim_core::{
     Decline, Incarnation, MemberState, MessageRef, Notice, Said, Signed, UserNotice, UserQuery,
 };
 
-use crate::driver::ingress::message_rules::updates;
+use crate::guard::rules::updates;
 
 /// Something that one member states and others pass on.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Statement<'a> {
     /// A user event or a query.
-    Event { notice: &'a Notice<UserNotice>, body: &'a UserNotice },
+    Event { envelope: &'a Notice<UserNotice>, body: &'a UserNotice },
     /// An acknowledgement of a query, an answer, or the reason for no answer.
     Answer {
         query: u64,
@@ -31,9 +31,9 @@ pub(crate) enum Statement<'a> {
 
 impl<'a> Statement<'a> {
     /// Returns an event or a query with its content, or `None` if it is only announced.
-    pub(crate) fn of_event(notice: &'a Notice<UserNotice>) -> Option<Self> {
-        match &notice.said {
-            Said::Whole(body) => Some(Self::Event { notice, body }),
+    pub(crate) fn of_event(envelope: &'a Notice<UserNotice>) -> Option<Self> {
+        match &envelope.said {
+            Said::Whole(body) => Some(Self::Event { envelope, body }),
             Said::Announced(_) => None,
         }
     }
@@ -47,26 +47,13 @@ impl<'a> Statement<'a> {
     /// Returns the events and answers in a message that its receiver may pass on.
     pub(crate) fn events_and_answers_in(message: MessageRef<'a>) -> Vec<Self> {
         match message {
-            MessageRef::Notices { notices } => notices.iter().filter_map(Self::of_event).collect(),
+            MessageRef::Notices { notices: events } => {
+                events.iter().filter_map(Self::of_event).collect()
+            }
             MessageRef::QueryAnswer { query, from, to, payload, declined, .. } => {
                 vec![Self::Answer { query, from, to, payload, declined }]
             }
-            MessageRef::Ping { .. }
-            | MessageRef::Ack { .. }
-            | MessageRef::LocatedAck { .. }
-            | MessageRef::PingReq { .. }
-            | MessageRef::Nack { .. }
-            | MessageRef::Gossip { .. }
-            | MessageRef::Sync { .. }
-            | MessageRef::SyncRequest { .. }
-            | MessageRef::Evidence { .. }
-            | MessageRef::Digest { .. }
-            | MessageRef::Delta { .. }
-            | MessageRef::Fetch { .. }
-            | MessageRef::Recent { .. }
-            | MessageRef::Held { .. }
-            | MessageRef::Reachability { .. }
-            | MessageRef::Signatures { .. } => Vec::new(),
+            _ => Vec::new(),
         }
     }
 
@@ -83,7 +70,7 @@ impl<'a> Statement<'a> {
     /// Returns the name of the statement in a `Signatures` message.
     pub(crate) fn subject(&self) -> Signed {
         match *self {
-            Self::Event { notice, .. } => Signed::Event(notice.stamp),
+            Self::Event { envelope, .. } => Signed::Event(envelope.stamp),
             Self::Answer { query, from, payload: None, declined: None, .. } => {
                 Signed::Ack { query, from: from.into() }
             }
@@ -101,16 +88,16 @@ impl<'a> Statement<'a> {
     pub(crate) fn text(&self, cluster: &str) -> Vec<u8> {
         let mut text = Text(Vec::new());
         match *self {
-            Self::Event { notice, body } => {
+            Self::Event { envelope, body } => {
                 let (kind, name, payload) = match body {
                     UserNotice::Event(event) => ("event", &event.name, &event.payload),
                     UserNotice::Query(query) => ("query", &query.name, &query.payload),
                 };
                 text.begin(kind, cluster, self.origin());
-                text.add_number(notice.stamp.ltime);
-                text.add_number(notice.stamp.id);
-                text.add_number(notice.after.len() as u64);
-                for before in notice.after.iter() {
+                text.add_number(envelope.stamp.ltime);
+                text.add_number(envelope.stamp.id);
+                text.add_number(envelope.after.len() as u64);
+                for before in envelope.after.iter() {
                     text.add_number(before.ltime);
                     text.add_number(before.id);
                 }
@@ -144,6 +131,15 @@ impl<'a> Statement<'a> {
         }
         text.0
     }
+}
+
+/// Returns the signed text for a statement that `origin` makes in an extension.
+pub(super) fn of_extension(cluster: &str, (id, origin, content): (u32, &str, &[u8])) -> Vec<u8> {
+    let mut text = Text(Vec::new());
+    text.begin("extension", cluster, origin);
+    text.add_number(id.into());
+    text.add(content);
+    text.0
 }
 
 struct Text(Vec<u8>);
@@ -198,8 +194,8 @@ mod tests {
         let first = UserQuery { origin: "n1".into(), ..UserQuery::new("where") };
         let text = |query: UserQuery, ltime, after: &[Stamp], cluster| {
             let said = Said::Whole(UserNotice::Query(query.into()));
-            let notice = Notice { stamp: Stamp { ltime, id: 7 }, after: after.into(), said };
-            Statement::of_event(&notice).expect("a query").text(cluster)
+            let envelope = Notice { stamp: Stamp { ltime, id: 7 }, after: after.into(), said };
+            Statement::of_event(&envelope).expect("a query").text(cluster)
         };
         let pair = |key: &str, pattern: &str| vec![(key.to_owned(), pattern.to_owned())];
         let changed = [

@@ -4,14 +4,13 @@
 //! its host is still down. The protocol does not use the list.
 
 use std::collections::{BTreeSet, HashMap};
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 
-use swim_core::{GossipMessage, Member, MemberId, MemberState, MemberUpdate};
+use swim_core::{GossipMessage, Member, MemberState, MemberUpdate};
 
-use crate::driver::Driver;
-use crate::driver::send::Origin;
-use crate::members::{MemberInfo, Members};
-use crate::state::{Standing, State};
+use crate::env::Env;
+use crate::outbox::Outbox;
+use crate::view::members::{MemberInfo, Members};
 
 /// Maximum number of members in the list. A longer list drops those that died first.
 const MAX_FAILED: usize = 1_024;
@@ -31,8 +30,8 @@ impl FailedMembers {
     }
 
     /// Adds a dead member, unless it died too long ago.
-    pub(crate) fn add(&mut self, member: MemberInfo, members: &mut Members) {
-        if member.age() >= self.retention {
+    pub(crate) fn add(&mut self, member: MemberInfo, members: &mut Members, now: Instant) {
+        if now.duration_since(member.changed_at()) >= self.retention {
             return;
         }
         self.remove(&member.name, members);
@@ -51,10 +50,10 @@ impl FailedMembers {
     }
 
     /// Removes the members that died too long ago. Returns whether there were any.
-    pub(crate) fn expire(&mut self, members: &mut Members) -> bool {
+    pub(crate) fn expire(&mut self, members: &mut Members, now: Instant) -> bool {
         let mut has_expired = false;
         while let Some((died, _)) = self.by_time.first()
-            && tokio::time::Instant::from_std(*died).elapsed() >= self.retention
+            && now.duration_since(*died) >= self.retention
         {
             self.remove_oldest(members);
             has_expired = true;
@@ -69,67 +68,55 @@ impl FailedMembers {
     }
 }
 
-/// Returns the members that were dead when the node stopped. The disk has only their names,
-/// addresses and times.
-pub(crate) fn dead_before_start(state: &State) -> Vec<MemberInfo> {
-    let now = (tokio::time::Instant::now().into_std(), SystemTime::now());
-    let dead = state.members.iter().filter(|(_, place)| place.standing == Standing::Dead);
-    dead.map(|(name, place)| MemberInfo::dead(name, place, now)).collect()
-}
-
-impl Driver {
-    /// Removes a member that the protocol no longer knows, on all live members. Returns whether
-    /// this node remembered it.
-    pub(crate) fn remove_failed_member(&mut self, id: &MemberId, prune: bool) -> bool {
-        let was_expected = self.stop_expecting(id, Standing::Removed);
-        let Some(member) = self.view.remove_failed(id.as_str()) else { return was_expected };
-        // The protocol gossips only updates about members in its table. So each live member gets
-        // one datagram from here. The incarnation of a member that died before this node's restart
-        // is unknown. Other members ignore an update whose incarnation is too low. The next start
-        // of the member has a higher one.
-        let incarnation = match member.incarnation {
-            0 => self.protocol.local_member().incarnation,
-            known => known,
-        };
-        let mark = if prune { Member::PRUNED } else { Member::REMOVED };
-        let update = MemberUpdate {
-            id: id.clone(),
-            state: MemberState::Left,
-            incarnation,
-            address: None,
-            metadata: Some(HashMap::from([(mark.to_owned(), self.context.name.clone())])),
-        };
-        let message = GossipMessage::Gossip { updates: vec![update] };
-        for to in self.protocol.all_members() {
-            if to.state.is_live() && to.id.as_str() != self.context.name {
-                self.sender.send(to.address, (&message).into(), &mut Origin::Validated);
-            }
+/// Removes a member that the protocol has reaped from the lists of all live members.
+pub(crate) fn send_removal(env: &Env, outbox: &mut Outbox, member: &MemberInfo, prune: bool) {
+    // The protocol gossips only updates about members in its table. So each live member gets
+    // one datagram from here. The incarnation of a member that died before this node's restart
+    // is unknown. Other members ignore an update whose incarnation is too low. The next start
+    // of the member has a higher one.
+    let incarnation = match member.incarnation {
+        0 => env.protocol.local_member().incarnation,
+        known => known,
+    };
+    let mark = if prune { Member::PRUNED } else { Member::REMOVED };
+    let update = MemberUpdate {
+        id: member.name.as_str().into(),
+        state: MemberState::Left,
+        incarnation,
+        address: None,
+        metadata: Some(HashMap::from([(mark.to_owned(), env.own_name().to_owned())])),
+    };
+    let message = GossipMessage::Gossip { updates: vec![update] };
+    for to in env.protocol.all_members() {
+        if to.state.is_live() && to.id.as_str() != env.own_name() {
+            outbox.send(to.address, (&message).into());
         }
-        true
     }
 }
 
 #[cfg(test)]
 mod tests {
     use std::net::SocketAddr;
+    use std::time::SystemTime;
 
     use swim_core::GossipProtocol;
 
     use super::*;
-    use crate::state::Place;
+    use crate::clock::NodeClock;
+    use crate::stored::{Place, Standing};
 
     const HOUR: Duration = Duration::from_secs(3_600);
 
     /// Returns an empty list, and members that died this many seconds ago.
     fn list(died: impl Iterator<Item = u64>) -> (FailedMembers, Members, Vec<MemberInfo>) {
         let address = SocketAddr::from(([127, 0, 0, 1], 1));
-        let now = (tokio::time::Instant::now().into_std(), SystemTime::now());
+        let (clock, time) = (NodeClock::for_tests(), SystemTime::now());
         let protocol = GossipProtocol::new("me".into(), address, Default::default());
-        let members = Members::single_node(MemberInfo::new(protocol.local_member(), now));
-        let unix = now.1.duration_since(SystemTime::UNIX_EPOCH).unwrap().as_secs();
+        let members = Members::single_node(MemberInfo::new(protocol.local_member(), &clock, time));
+        let unix = clock.system_time().duration_since(SystemTime::UNIX_EPOCH).unwrap().as_secs();
         let dead = died.map(|ago| {
             let place = Place { address, standing: Standing::Dead, since: unix - ago };
-            MemberInfo::dead(&format!("n{ago}"), &place, now)
+            MemberInfo::dead(&format!("n{ago}"), &place, &clock)
         });
         (FailedMembers::new(24 * HOUR), members, dead.collect())
     }
@@ -137,20 +124,19 @@ mod tests {
     #[test]
     fn list_keeps_the_latest_deaths() {
         let (mut failed, mut members, dead) = list(0..2_000);
-        dead.into_iter().rev().for_each(|member| failed.add(member, &mut members));
+        dead.into_iter().rev().for_each(|member| failed.add(member, &mut members, Instant::now()));
         assert_eq!((members.failed_count(), failed.by_time.len()), (MAX_FAILED, MAX_FAILED));
         assert!(members.get_failed("n1023").is_some() && members.get_failed("n1024").is_none());
         assert_eq!(members.len(), 1);
     }
 
-    #[tokio::test(start_paused = true)]
-    async fn members_expire_after_the_retention() {
+    #[test]
+    fn members_expire_after_the_retention() {
         let (mut failed, mut members, dead) = list([10, 23 * 3_600, 25 * 3_600].into_iter());
-        dead.into_iter().for_each(|member| failed.add(member, &mut members));
+        dead.into_iter().for_each(|member| failed.add(member, &mut members, Instant::now()));
         assert_eq!(members.failed_count(), 2);
-        assert!(!failed.expire(&mut members));
-        tokio::time::advance(HOUR).await;
-        assert!(failed.expire(&mut members));
+        assert!(!failed.expire(&mut members, Instant::now()));
+        assert!(failed.expire(&mut members, Instant::now() + HOUR));
         assert_eq!(
             members.failed().map(|member| member.name.as_str()).collect::<Vec<_>>(),
             ["n10"]

@@ -1,17 +1,13 @@
 //! Remembers incidents of members, bounded per member and in total.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
-use std::time::SystemTime;
 
-use swim_core::{
-    EventKind, MemberEvent as ProtocolEvent, MemberId, MemberState, ProbeReport, Reason,
-};
-use tokio::time::Instant;
+use swim_core::{EventKind, MemberId, MemberState, ProbeReport, Reason};
 
+use crate::clock::NodeClock;
 use crate::diagnostics::contact::StreamContact;
 use crate::diagnostics::history::{FailedProbe, Incident, RelayReport};
-use crate::driver::Driver;
-use crate::events::MemberEvent;
+use crate::event::MemberEvent;
 
 /// Maximum incidents kept per member.
 const MAX_PER_MEMBER: usize = 16;
@@ -100,59 +96,39 @@ fn is_accusation(event: &MemberEvent) -> bool {
     }
 }
 
-impl Driver {
-    /// Passes a change of a member to the joins, the log and the view.
-    pub(crate) fn handle_member_event(&mut self, event: ProtocolEvent) {
-        self.joins.expected.handle_event(&event);
-        if event.reason.is_removal() {
-            self.joins.rejoin.forget(event.member.as_str());
-        }
-        if event.kind == EventKind::Joined || event.reason == Reason::Restarted {
-            self.contacts.forget_failure(&event.address);
-        }
-        self.renew_after_refutation(&event);
-        if event.kind == EventKind::Left && !event.reason.is_removal() {
-            self.joins.seeds.handle_left_member(event.address, Instant::now().into_std());
-        }
-        self.member_log.log_event(&event, &self.meter);
-        self.view.handle_event(event);
-    }
-
-    /// Records a failed probe, with the latest stream to the member.
-    pub(crate) fn handle_failed_probe(&mut self, report: ProbeReport) {
-        self.renew_after_failed_probe(&report);
-        let now = Instant::now().into_std();
-        let at = self.protocol.member(&report.member).map(|member| member.address);
-        let stream = at.and_then(|at| self.contacts.of(&at, now).stream);
-        self.view.record_failed_probe(failed_probe(report, stream));
-    }
-}
-
 /// Combines the protocol's report with the latest stream to the member.
-fn failed_probe(report: ProbeReport, stream: Option<StreamContact>) -> FailedProbe {
+pub(super) fn failed_probe(
+    report: ProbeReport,
+    stream: Option<StreamContact>,
+    clock: &NodeClock,
+) -> FailedProbe {
     let ProbeReport { member, pings, asked, relays, by_stream, silence, .. } = report;
     let relay = |(name, nacked): (MemberId, bool)| RelayReport { name: name.0, nacked };
     FailedProbe {
         name: member.0,
-        time: SystemTime::now(),
+        time: clock.system_time(),
         pings,
         asked,
         relays: relays.into_iter().map(relay).collect(),
         stream: stream.filter(|stream| by_stream && stream.ago <= asked),
         by_stream,
         silence,
-        moment: Instant::now(),
+        moment: clock.moment(clock.now()),
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
+    use std::time::{Duration, SystemTime};
 
     use super::*;
 
     fn failed(name: String, number: usize) -> Incident {
-        Incident::failed(name, SystemTime::UNIX_EPOCH + Duration::from_secs(number as u64))
+        Incident::failed(
+            name,
+            SystemTime::UNIX_EPOCH + Duration::from_secs(number as u64),
+            &NodeClock::for_tests(),
+        )
     }
 
     #[test]

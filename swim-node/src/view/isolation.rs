@@ -5,13 +5,21 @@
 
 use std::time::{Duration, Instant, SystemTime};
 
-use swim_core::{MemberId, MemberState};
+use swim_core::MemberState;
 
-use crate::diagnostics::info::Isolation;
-use crate::driver::Driver;
+use crate::diagnostics::status::{Isolation, Standstill};
+use crate::env::Env;
+use crate::view::members::MemberInfo;
 
 /// Configured probe intervals without a message that are normal in a small cluster.
 const QUIET_INTERVALS: u32 = 3;
+
+/// A change of the contact with other members.
+pub(super) enum Turn {
+    Isolated,
+    /// This node receives messages again, and may have missed changes.
+    Resumed,
+}
 
 /// Whether this node is isolated, and since when.
 #[derive(Debug)]
@@ -24,6 +32,8 @@ pub(crate) struct IsolationMonitor {
     had_live_members: bool,
     /// Beginning of the silence on both clocks, if the node is isolated.
     since: Option<(Instant, SystemTime)>,
+    /// When the last standstill of this node ended, and how long it was.
+    standstill: Option<(Instant, Duration)>,
 }
 
 impl IsolationMonitor {
@@ -35,6 +45,7 @@ impl IsolationMonitor {
             last_message: None,
             had_live_members: false,
             since: None,
+            standstill: None,
         }
     }
 
@@ -44,90 +55,68 @@ impl IsolationMonitor {
         Some(Isolation { since, lasted: now.saturating_duration_since(began) })
     }
 
-    /// Returns for how long nothing had arrived from live members when a message arrived `at` this
-    /// time.
-    fn silence_before(&self, at: Instant) -> Duration {
-        let last = self.last_message.filter(|_| self.had_live_members);
-        last.map_or(Duration::ZERO, |last| at.saturating_duration_since(last))
+    /// Records that this node stood still until now. Silence during a standstill is no isolation.
+    pub(crate) fn record_standstill(&mut self, lasted: Duration, now: Instant) {
+        self.standstill = Some((now, lasted));
     }
 
-    /// Notes that a message has arrived. Returns how long the node was isolated, if it was.
-    fn record_message(&mut self, at: Instant, has_live_members: bool) -> Option<Duration> {
-        self.last_message = Some(at);
-        self.had_live_members = has_live_members;
-        self.since.take().map(|(began, _)| at.saturating_duration_since(began))
+    /// Returns the last standstill.
+    pub(crate) fn standstill(&self, now: Instant) -> Option<Standstill> {
+        self.standstill.map(|(until, lasted)| Standstill { lasted, ago: now - until })
     }
-}
 
-impl Driver {
-    /// Updates the state of isolation after each input. O(1).
-    pub(crate) fn watch_isolation(&mut self) {
-        let last_message = self.protocol.last_message();
-        let has_live_members = !self.view.is_single_node();
-        if let Some(last) = last_message
-            && last_message != self.isolation.last_message
-        {
-            let silence = self.isolation.silence_before(last);
-            let isolation = self.isolation.record_message(last, has_live_members);
-            if let Some(lasted) = isolation {
-                tracing::info!("no longer isolated, after {:.0} s", lasted.as_secs_f64());
+    /// Updates the state after each input. O(1).
+    pub(super) fn update(
+        &mut self,
+        env: &Env,
+        has_dead_members: bool,
+        has_due_timers: impl FnOnce() -> bool,
+    ) -> Option<Turn> {
+        let last = env.protocol.last_message()?;
+        let is_isolating =
+            |silence| silence > self.min_silence && silence > env.protocol.suspicion_timeout();
+        if Some(last) != self.last_message {
+            let before = self.last_message.replace(last).filter(|_| self.had_live_members);
+            self.had_live_members = !env.is_single_node;
+            if let Some((began, _)) = self.since.take() {
+                log!(INFO, "no longer isolated, after {:.0} s", (last - began).as_secs_f64());
+                return Some(Turn::Resumed);
             }
             // A standstill is silence too, but no isolation.
-            if isolation.is_some() || self.is_isolating(silence) {
-                self.view.resume();
-            }
-            return;
+            return before
+                .is_some_and(|before| is_isolating(last - before))
+                .then_some(Turn::Resumed);
         }
-        let may_be_isolated =
-            has_live_members || (self.isolation.had_live_members && self.view.counts().dead > 0);
-        if !may_be_isolated || self.isolation.since.is_some() {
-            return;
-        }
-        let Some(last) = last_message else { return };
-        let now = tokio::time::Instant::now();
-        if self.next_timeout() <= now {
-            // This node may have stood still. `wake_up` finds that out before the timers fire.
-            return;
-        }
+        let may_be_isolated = !env.is_single_node || self.had_live_members && has_dead_members;
         // A node that stood still could not receive anything.
-        let began = self.view.resumed_at().map_or(last, |resumed| last.max(resumed));
-        let now = now.into_std();
-        let silence = now.saturating_duration_since(began);
-        if self.is_isolating(silence) {
-            self.view.begin_isolation();
-            let since = SystemTime::now().checked_sub(silence).unwrap_or(SystemTime::UNIX_EPOCH);
-            self.isolation.since = Some((began, since));
-            tracing::warn!(
-                "this agent is isolated: nothing has arrived from other members for {:.0} s; check \
-                 its network, and whether the others run",
-                silence.as_secs_f64()
-            );
+        let began = self.standstill.map_or(last, |(resumed, _)| last.max(resumed));
+        let silence = env.now - began;
+        // Before timers that are due, the caller passes in the packets that have waited.
+        if !may_be_isolated || self.since.is_some() || !is_isolating(silence) || has_due_timers() {
+            return None;
         }
+        let since = env.clock.system_time().checked_sub(silence).unwrap_or(SystemTime::UNIX_EPOCH);
+        self.since = Some((began, since));
+        log!(
+            WARN,
+            "this agent is isolated: nothing has arrived from other members for {:.0} s; check its \
+             network, and whether the others run",
+            silence.as_secs_f64()
+        );
+        Some(Turn::Isolated)
     }
 
-    /// Returns whether a silence is so long that other members may have declared this node dead.
-    fn is_isolating(&self, silence: Duration) -> bool {
-        silence > self.isolation.min_silence && silence > self.protocol.suspicion_timeout()
+    /// Ends the isolation without a message. Returns whether there was one.
+    pub(super) fn end(&mut self) -> bool {
+        self.since.take().is_some()
     }
 
-    /// Ends the isolation if an operator has removed the last other member. Members that expire do
-    /// not end it.
-    pub(crate) fn end_isolation_after_removal(&mut self) {
-        if self.view.is_single_node()
-            && self.view.counts().dead == 0
-            && self.isolation.since.take().is_some()
-        {
-            self.view.resume();
-        }
-    }
-
-    /// Returns since when this node receives nothing from a member, if the node is isolated and the
-    /// member was live when that began.
-    pub(crate) fn unreachable_since(&self, id: &MemberId) -> Option<SystemTime> {
-        let (began, since) = self.isolation.since?;
-        let member = self.view.find(id.as_str())?;
+    /// Returns since when this node receives nothing from another member, if the node is isolated
+    /// and the member was live when that began.
+    pub(super) fn unreachable_since(&self, member: &MemberInfo) -> Option<SystemTime> {
+        let (began, since) = self.since?;
         let is_concerned = match member.state {
-            MemberState::Alive | MemberState::Suspect => member.name != self.context.name,
+            MemberState::Alive | MemberState::Suspect => true,
             MemberState::Dead => member.changed_at() >= began,
             MemberState::Left => false,
         };

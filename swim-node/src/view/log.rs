@@ -1,12 +1,11 @@
 //! Logs member events, at a limited rate, because other members decide how many there are.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use swim_core::{EventKind, MemberEvent as ProtocolEvent, MemberId, MemberState, Reason};
-use tokio::time::Instant;
 
-use crate::diagnostics::counters::Meter;
-use crate::driver::ingress::rate_limit::{Bucket, Rate};
+use crate::diagnostics::counters::Counters;
+use crate::guard::rate_limit::{Bucket, Rate};
 
 /// Maximum lines per second in the long run.
 const RATE: u32 = 20;
@@ -24,21 +23,26 @@ pub(crate) struct MemberLog {
 
 impl MemberLog {
     /// Logs an event, or counts it if there were too many.
-    pub(crate) fn log_event(&mut self, event: &ProtocolEvent, meter: &Meter) {
-        if self.take_line(meter) {
+    pub(crate) fn log_event(
+        &mut self,
+        event: &ProtocolEvent,
+        counters: &mut Counters,
+        now: Instant,
+    ) {
+        if self.take_line(counters, now) {
             log(event);
         }
     }
 
     /// Returns whether one more line may be logged. Logs before it how many were dropped.
-    fn take_line(&mut self, meter: &Meter) -> bool {
-        if !self.bucket.take(Rate::new(RATE, BURST), Instant::now()) {
+    fn take_line(&mut self, counters: &mut Counters, now: Instant) -> bool {
+        if !self.bucket.take(Rate::new(RATE, BURST), now) {
             self.dropped += 1;
-            meter.log_lines_dropped.one();
+            counters.log_lines_dropped += 1;
             return false;
         }
         if self.dropped > 0 {
-            tracing::warn!(dropped = self.dropped, "too many member events, some were not logged");
+            log!(WARN, dropped = self.dropped, "too many member events, some were not logged");
             self.dropped = 0;
         }
         true
@@ -57,41 +61,41 @@ fn log(event: &ProtocolEvent) {
     match (event.kind, event.old_address) {
         (EventKind::Conflict, other) => {
             let other = other.map(tracing::field::display);
-            tracing::warn!(%member, %address, other, incarnation, by, "two agents have this name");
+            log!(WARN, %member, %address, other, incarnation, by, "two agents have this name");
         }
         (EventKind::Refuted, _) if event.reason.is_removal() => {
             let by = named();
-            tracing::warn!(
-                reason,
-                "{by} removed this agent from the cluster; this agent refutes it"
-            );
+            log!(WARN, reason, "{by} removed this agent from the cluster; this agent refutes it");
         }
         (EventKind::Refuted, Some(other)) => {
-            tracing::warn!(
+            log!(
+                WARN,
                 %member, %address, %other, incarnation, by,
                 "another address uses this agent's name: an earlier run of it, or another agent"
             );
         }
         (EventKind::Refuted, None) if event.old_state == event.state => {
             let by = named();
-            tracing::info!(
+            log!(
+                INFO,
                 incarnation,
                 "{by} reported this agent as suspect or dead; this agent refutes it"
             );
         }
         (EventKind::Updated, Some(other)) if was_live => {
-            tracing::warn!(
+            log!(
+                WARN,
                 %member, %address, %other, incarnation, by,
                 "a live member has a new address: it restarted there, or another agent has its name"
             );
         }
         (EventKind::Updated, _) if event.reason == Reason::Restarted => {
-            tracing::info!(%member, %address, incarnation, by, "member restarted");
+            log!(INFO, %member, %address, incarnation, by, "member restarted");
         }
         (EventKind::Forgotten | EventKind::Updated, _) if !event.reason.is_removal() => {
-            tracing::debug!(%member, %address, incarnation, by, reason, "member {kind}");
+            log!(DEBUG, %member, %address, incarnation, by, reason, "member {kind}");
         }
-        _ => tracing::info!(%member, %address, incarnation, by, reason, "member {kind}"),
+        _ => log!(INFO, %member, %address, incarnation, by, reason, "member {kind}"),
     }
 }
 
@@ -99,18 +103,15 @@ fn log(event: &ProtocolEvent) {
 mod tests {
     use super::*;
 
-    #[tokio::test(start_paused = true)]
-    async fn dropped_lines_are_counted() {
-        let mut log = MemberLog::default();
-        let meter = Meter::default();
-        let mut dropped = |count| {
-            let before = meter.read().log_lines_dropped;
-            let logged = (0..count).filter(|_| log.take_line(&meter)).count() as u64;
-            assert_eq!(meter.read().log_lines_dropped - before, count - logged);
+    #[test]
+    fn dropped_lines_are_counted() {
+        let (mut log, now) = (MemberLog::default(), Instant::now());
+        let mut dropped = |count, now| {
+            let mut counters = Counters::default();
+            let logged = (0..count).filter(|_| log.take_line(&mut counters, now)).count() as u64;
+            assert_eq!(counters.log_lines_dropped, count - logged);
             count - logged
         };
-        assert_eq!(dropped(1_500), 299);
-        tokio::time::advance(Duration::from_secs(1)).await;
-        assert_eq!(dropped(25), 5);
+        assert_eq!([dropped(1_500, now), dropped(25, now + Duration::from_secs(1))], [299, 5]);
     }
 }

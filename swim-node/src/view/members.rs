@@ -12,7 +12,8 @@ use rpds::RedBlackTreeSetSync;
 use swim_core::coordination::{self, Ring, RingMember, Side};
 use swim_core::{Incarnation, Member, MemberState, has_restarted};
 
-use crate::state::Place;
+use crate::clock::{Moment, NodeClock};
+use crate::stored::Place;
 
 /// One member as this node saw it when the snapshot was taken.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -32,7 +33,7 @@ pub struct MemberInfo {
     pub last_update: SystemTime,
     /// `last_update` on the monotonic clock, compared to see whether the protocol's record has
     /// changed.
-    changed: Instant,
+    changed: Moment,
     /// Since when this node has seen the member live without interruption.
     live_since: Instant,
 }
@@ -45,26 +46,32 @@ pub(crate) fn version(member: &Member) -> Version {
     (member.last_update, member.incarnation, member.state)
 }
 
+/// Returns the metadata of a member, without the list of its extensions.
+pub(crate) fn shown_metadata(member: &Member) -> impl Iterator<Item = (&String, &String)> {
+    member.metadata.iter().filter(|(key, _)| *key != Member::EXTENSIONS)
+}
+
 impl MemberInfo {
-    /// Converts a record. `now` is the same moment on both clocks, and converts the monotonic time
-    /// of the record to system time.
-    pub(crate) fn new(member: &Member, now: (Instant, SystemTime)) -> Self {
-        let ago = now.0.saturating_duration_since(member.last_update);
-        let entries = member.metadata.iter();
+    /// Converts a record. `time` is the system time now.
+    pub(crate) fn new(member: &Member, clock: &NodeClock, time: SystemTime) -> Self {
+        let ago = clock.now().saturating_duration_since(member.last_update);
         Self {
             name: member.id.0.clone(),
             address: member.address,
             state: member.state,
             incarnation: member.incarnation,
-            metadata: entries.map(|(key, value)| (key.clone(), value.clone())).collect(),
-            last_update: now.1.checked_sub(ago).unwrap_or(now.1),
-            changed: member.last_update,
+            metadata: shown_metadata(member)
+                .map(|(key, value)| (key.clone(), value.clone()))
+                .collect(),
+            last_update: time.checked_sub(ago).unwrap_or(time),
+            changed: clock.moment(member.last_update),
             live_since: member.last_update,
         }
     }
 
-    /// Converts a stored member that is dead. `now` is the same moment on both clocks.
-    pub(crate) fn dead(name: &str, place: &Place, now: (Instant, SystemTime)) -> Self {
+    /// Converts a stored member that is dead.
+    pub(crate) fn dead(name: &str, place: &Place, clock: &NodeClock) -> Self {
+        let now = (clock.now(), clock.system_time());
         let died = SystemTime::UNIX_EPOCH.checked_add(Duration::from_secs(place.since));
         // A clock that was set back since does not make the death lie in the future.
         let died = died.map_or(now.1, |died| died.min(now.1));
@@ -77,7 +84,7 @@ impl MemberInfo {
             incarnation: 0,
             metadata: BTreeMap::new(),
             last_update: died,
-            changed,
+            changed: clock.moment(changed),
             live_since: changed,
         }
     }
@@ -94,13 +101,13 @@ impl MemberInfo {
 
     /// Returns the time of the last change to the record on the monotonic clock.
     pub(crate) fn changed_at(&self) -> Instant {
-        self.changed
+        self.changed.at
     }
 
     /// Returns the time since the last change to the record. Adjustments of the system clock have
     /// no effect on it.
     pub fn age(&self) -> Duration {
-        tokio::time::Instant::from_std(self.changed).elapsed()
+        self.changed.age()
     }
 
     /// Returns how long this node has seen the member live without interruption; zero if it is not
@@ -111,12 +118,12 @@ impl MemberInfo {
         if !self.state.is_live() {
             return Duration::ZERO;
         }
-        tokio::time::Instant::from_std(self.live_since).elapsed()
+        self.changed.time_since(self.live_since)
     }
 
     /// Returns the version of the protocol's record that `self` was made from.
     pub(crate) fn version(&self) -> Version {
-        (self.changed, self.incarnation, self.state)
+        (self.changed.at, self.incarnation, self.state)
     }
 
     /// Returns whether the protocol's record is the same as when `self` was made from it. In a name
@@ -124,7 +131,7 @@ impl MemberInfo {
     pub(crate) fn is_current(&self, member: &Member) -> bool {
         self.version() == version(member)
             && self.address == member.address
-            && self.metadata.len() == member.metadata.len()
+            && self.metadata.len() == shown_metadata(member).count()
             && self.metadata.iter().all(|(key, value)| member.metadata.get(key) == Some(value))
     }
 }
@@ -142,25 +149,20 @@ impl MemberInfo {
 /// off. The results are hints, no consensus: [`coordination`] says when members disagree.
 ///
 /// ```
-/// # #[tokio::main(flavor = "current_thread")]
-/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// # fn example(members: swim_node::Members) {
 /// use std::time::Duration;
-/// use swim_cluster::Node;
 ///
 /// /// Size of the complete cluster.
-/// const EXPECTED: usize = 1;
+/// const EXPECTED: usize = 3;
 /// /// Time for which a member must be live before it leads.
-/// const STABLE_FOR: Duration = Duration::from_millis(100);
+/// const STABLE_FOR: Duration = Duration::from_secs(10);
 ///
-/// let bind = "127.0.0.1:0".parse()?;
-/// let node = Node::builder().name("db-1").bind(bind).metadata([("zone", "north")]).spawn().await?;
-/// tokio::time::sleep(STABLE_FOR).await;
-///
-/// let members = node.members();
-/// assert_eq!(members.ring().owner("user-42"), Some("db-1"));
-/// assert!(members.has_quorum(EXPECTED));
-/// assert!(members.is_leader(STABLE_FOR, EXPECTED));
-/// # Ok(())
+/// if members.has_quorum(EXPECTED) {
+///     println!("user-42 is on {:?}", members.ring().owner("user-42"));
+/// }
+/// if members.is_leader(STABLE_FOR, EXPECTED) {
+///     println!("this member runs the backup");
+/// }
 /// # }
 /// ```
 #[derive(Clone)]
@@ -209,7 +211,7 @@ const STATES: [MemberState; 4] =
 
 /// Returns the index of a state in [`STATES`].
 fn index(state: MemberState) -> usize {
-    STATES.iter().position(|&held| held == state).unwrap_or_default()
+    STATES.iter().position(|&listed| listed == state).unwrap_or_default()
 }
 
 impl Members {
@@ -251,7 +253,7 @@ impl Members {
     /// Returns the members that died and were reaped, sorted by name. They are no longer in the
     /// member table, so [`iter`](Self::iter), [`get`](Self::get) and [`len`](Self::len) omit them.
     /// A member stays in this list until it returns, leaves or is removed, at most for
-    /// [`NodeBuilder::failed_retention`](crate::NodeBuilder::failed_retention). The list holds the
+    /// the [retention](crate::Config::failed_retention). The list holds the
     /// latest 1,024.
     pub fn failed(&self) -> impl Iterator<Item = &MemberInfo> {
         self.failed.iter().map(|member| &member.0)
@@ -308,9 +310,8 @@ impl Members {
     /// To decide whether this node leads, call [`is_leader`](Self::is_leader), which also checks the
     /// quorum.
     ///
-    /// The result changes with time: call this regularly, each time on a new snapshot from
-    /// [`Node::members`](crate::Node::members). [`Node::watch`](crate::Node::watch) does not report
-    /// that `stable_for` has passed.
+    /// The result changes with time: call this regularly, each time on a new snapshot. No event
+    /// reports that `stable_for` has passed.
     ///
     /// This is a hint: other members can name another leader, and each side of a partition has its
     /// own. See [`coordination::leader`].
@@ -377,16 +378,16 @@ impl Members {
 
     pub(crate) fn put(&mut self, member: MemberInfo) {
         self.counts[index(member.state)] += 1;
-        if let Some(held) = self.get(&member.name) {
-            self.counts[index(held.state)] -= 1;
+        if let Some(listed) = self.get(&member.name) {
+            self.counts[index(listed.state)] -= 1;
         }
         self.by_name.insert_mut(ByName(member));
     }
 
     /// Removes another member. Returns whether it was in the snapshot.
     pub(crate) fn remove(&mut self, name: &str) -> bool {
-        let held = self.get(name).filter(|_| *name != *self.local);
-        let Some(state) = held.map(|held| held.state) else { return false };
+        let listed = self.get(name).filter(|_| *name != *self.local);
+        let Some(state) = listed.map(|listed| listed.state) else { return false };
         self.counts[index(state)] -= 1;
         self.by_name.remove_mut(name)
     }
@@ -430,7 +431,7 @@ mod tests {
             incarnation: 0,
             metadata: BTreeMap::new(),
             last_update: SystemTime::now(),
-            changed: now,
+            changed: NodeClock::for_tests().moment(now),
             live_since: now,
         }
     }
@@ -442,7 +443,7 @@ mod tests {
         members.put(member("a", MemberState::Suspect));
         assert_eq!(members.count(MemberState::Alive), 1);
         assert_eq!(members.count(MemberState::Suspect), 1);
-        assert_eq!(members.get("a").map(|held| held.state), Some(MemberState::Suspect));
+        assert_eq!(members.get("a").map(|listed| listed.state), Some(MemberState::Suspect));
         members.put(member("c", MemberState::Dead));
         let live: Vec<&str> = members.live().map(|member| member.name.as_str()).collect();
         assert_eq!((live, members.live_count(), members.len()), (vec!["a", "b"], 2, 3));
@@ -462,23 +463,24 @@ mod tests {
             metadata: [("role".to_owned(), "db".to_owned())].into(),
             last_update: Instant::now(),
         };
-        let held = MemberInfo::new(&record, (record.last_update, SystemTime::now()));
-        assert!(held.is_current(&record));
+        let listed = MemberInfo::new(&record, &NodeClock::for_tests(), SystemTime::now());
+        assert!(listed.is_current(&record));
         record.address.set_port(1);
-        assert!(!held.is_current(&record));
-        record.address = held.address;
+        assert!(!listed.is_current(&record));
+        record.address = listed.address;
         record.metadata.insert("role".to_owned(), "web".to_owned());
-        assert!(!held.is_current(&record));
+        assert!(!listed.is_current(&record));
     }
 
-    #[tokio::test(start_paused = true)]
-    async fn age_ignores_system_clock_changes() {
-        let mut held = member("a", MemberState::Alive);
-        held.changed = tokio::time::Instant::now().into_std();
+    #[test]
+    fn age_ignores_system_clock_changes() {
+        let mut listed = member("a", MemberState::Alive);
+        let clock = NodeClock::for_tests();
+        listed.changed = clock.moment(clock.now());
         // The system clock is set forward by an hour.
-        held.last_update = SystemTime::now() - Duration::from_secs(3600);
-        tokio::time::advance(Duration::from_secs(5)).await;
-        assert_eq!(held.age(), Duration::from_secs(5));
+        listed.last_update = SystemTime::now() - Duration::from_secs(3600);
+        clock.advance(Duration::from_secs(5));
+        assert_eq!(listed.age(), Duration::from_secs(5));
     }
 
     #[test]

@@ -1,27 +1,33 @@
-//! Publishes the snapshot of members and the events.
+//! What users see: the snapshot of the members, their events and history, and the log.
+
+pub(crate) mod failed_members;
+mod history;
+mod isolation;
+mod log;
+pub(crate) mod members;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
-use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::net::{IpAddr, SocketAddr};
+use std::time::SystemTime;
 
 use swim_core::{
     EventKind, GossipProtocol, Member, MemberEvent as ProtocolEvent, MemberId, MemberState,
-    MessageRef, UpdateRef, has_restarted,
+    MessageRef, ProbeReport, UpdateRef, has_restarted,
 };
-use tokio::sync::watch;
-use tokio::time::Instant;
 
-use crate::diagnostics::history::{FailedProbe, Incident};
-use crate::diagnostics::info::{Standstill, StateCounts};
-use crate::driver::ingress::member_hosts::Hosts;
-use crate::driver::ingress::message_rules::updates;
-use crate::driver::publish::failed_members::FailedMembers;
-use crate::driver::publish::history::History;
-use crate::events::ring_buffer::{EventLog, Writer};
-use crate::events::{EventItem, MemberEvent};
-use crate::members::{MemberInfo, Members, Version, version};
-use crate::state::{Keeper, Place, Standing};
+use crate::config::Config;
+use crate::diagnostics::contact::StreamContact;
+use crate::diagnostics::history::Incident;
+use crate::diagnostics::status::StateCounts;
+use crate::env::Env;
+use crate::event::{Event, MemberEvent};
+use crate::guard::rules::updates;
+use crate::stored::{Change, Standing};
+use failed_members::FailedMembers;
+use history::History;
+use isolation::{IsolationMonitor, Turn};
+use log::MemberLog;
+use members::{MemberInfo, Members, Version, shown_metadata, version};
 
 /// The data that users see. It follows the protocol after each input.
 pub(crate) struct View {
@@ -32,90 +38,89 @@ pub(crate) struct View {
     failed: FailedMembers,
     /// Whether that list has changed since the last [`publish`](Self::publish).
     has_new_failed: bool,
-    sender: watch::Sender<Members>,
-    /// The hosts of other live members.
-    hosts: Arc<Hosts>,
-    events: Writer,
-    /// Members whose records may have changed since the last [`publish`](Self::publish).
+    /// Members whose records may have changed since then.
     changed_members: Vec<MemberId>,
-    /// Events since then.
-    pending_events: Vec<EventItem>,
-    history: History,
-    /// When the last standstill of this node ended, and how long it was.
-    standstill: Option<(Instant, Duration)>,
+    /// The position in the queue of events from which on these are not complete.
+    first_new_event: Option<usize>,
+    /// The last clock of user events that was stored.
+    stored_clock: u64,
+    pub(crate) history: History,
+    pub(crate) isolation: IsolationMonitor,
+    log: MemberLog,
 }
 
 impl View {
-    /// Starts with the local member alone. `dead` members are from before the start, and are listed
-    /// as long as those that die later.
-    pub(crate) fn new(local: &Member, dead: Vec<MemberInfo>, failed_retention: Duration) -> Self {
-        let now = (Instant::now().into_std(), SystemTime::now());
-        let mut members = Members::single_node(MemberInfo::new(local, now));
-        let mut failed = FailedMembers::new(failed_retention);
-        for member in dead {
-            failed.add(member, &mut members);
+    /// Starts with the local member alone. Members that were dead before the start are listed as
+    /// long as those that die later.
+    pub(crate) fn new(config: &Config, env: &Env) -> Self {
+        let local =
+            MemberInfo::new(env.protocol.local_member(), &env.clock, env.clock.system_time());
+        let mut members = Members::single_node(local);
+        let mut failed = FailedMembers::new(config.failed_retention);
+        for (name, place) in config.stored.iter().flat_map(|stored| &stored.members) {
+            if place.standing == Standing::Dead {
+                failed.add(MemberInfo::dead(name, place, &env.clock), &mut members, env.now);
+            }
         }
         Self {
             own_version: members.local().version(),
+            members,
             failed,
             has_new_failed: false,
-            sender: watch::Sender::new(members.clone()),
-            members,
-            hosts: Arc::default(),
-            events: Writer::new(),
             changed_members: Vec::new(),
-            pending_events: Vec::new(),
+            first_new_event: None,
+            stored_clock: 0,
             history: History::default(),
-            standstill: None,
+            // The interval at the start is the configured one.
+            isolation: IsolationMonitor::new(env.protocol.probe_interval()),
+            log: MemberLog::default(),
         }
     }
 
-    /// Returns a receiver of the snapshots.
-    pub(crate) fn subscribe(&self) -> watch::Receiver<Members> {
-        self.sender.subscribe()
+    pub(crate) fn members(&self) -> &Members {
+        &self.members
     }
 
-    /// Returns a reader of the events.
-    pub(crate) fn event_log(&self) -> EventLog {
-        self.events.log()
+    /// Publishes that this node is isolated, or no longer is.
+    pub(crate) fn watch_isolation(
+        &mut self,
+        env: &mut Env,
+        has_due_timers: impl FnOnce(&Env) -> bool,
+    ) {
+        match self.isolation.update(env, self.counts().dead > 0, || has_due_timers(env)) {
+            Some(Turn::Isolated) => {
+                self.members.begin_isolation();
+                env.events.push_back(Event::MembersChanged);
+            }
+            Some(Turn::Resumed) => self.resume(env),
+            None => {}
+        }
     }
 
-    /// Returns the hosts of other live members, as of the last [`publish`](Self::publish).
-    pub(crate) fn hosts(&self) -> &Arc<Hosts> {
-        &self.hosts
-    }
-
-    /// Records that this node stood still until now.
-    pub(crate) fn record_standstill(&mut self, lasted: Duration) {
-        self.standstill = Some((Instant::now(), lasted));
-    }
-
-    /// Returns the last standstill.
-    pub(crate) fn standstill(&self) -> Option<Standstill> {
-        self.standstill.map(|(until, lasted)| Standstill { lasted, ago: until.elapsed() })
-    }
-
-    /// Returns when the last standstill ended.
-    pub(crate) fn resumed_at(&self) -> Option<std::time::Instant> {
-        self.standstill.map(|(until, _)| until.into_std())
-    }
-
-    /// Publishes that this node receives nothing from other members.
-    pub(crate) fn begin_isolation(&mut self) {
-        self.members.begin_isolation();
-        self.sender.send_replace(self.members.clone());
+    /// Ends the isolation if an operator has removed the last other member. Members that expire do
+    /// not end it.
+    pub(crate) fn end_isolation_after_removal(&mut self, env: &mut Env) {
+        if env.is_single_node && self.counts().dead == 0 && self.isolation.end() {
+            self.resume(env);
+        }
     }
 
     /// Publishes that this node receives messages again and may have missed changes.
-    pub(crate) fn resume(&mut self) {
-        self.members.resume(Instant::now().into_std());
-        self.sender.send_replace(self.members.clone());
+    fn resume(&mut self, env: &mut Env) {
+        self.members.resume(env.now);
+        env.events.push_back(Event::MembersChanged);
+    }
+
+    /// Returns since when this isolated node receives nothing from a member.
+    pub(crate) fn unreachable_since(&self, name: &str) -> Option<SystemTime> {
+        let member = self.members.get(name).or_else(|| self.members.get_failed(name))?;
+        self.isolation.unreachable_since(member).filter(|_| name != self.members.local().name)
     }
 
     /// Restarts the time for which this node has been live, if a message reports that it died or
     /// left: the other members do the same when it returns.
-    pub(crate) fn note_own_death(&mut self, message: MessageRef<'_>, protocol: &GossipProtocol) {
-        let own = protocol.local_member();
+    pub(crate) fn note_own_death(&mut self, env: &mut Env, message: MessageRef<'_>) {
+        let own = env.protocol.local_member();
         // This node may have refuted a suspicion meanwhile, so a lower incarnation counts too.
         let is_own_death = |update: UpdateRef<'_>| {
             update.id == own.id.as_str()
@@ -123,18 +128,8 @@ impl View {
                 && !has_restarted(update.incarnation, own.incarnation)
         };
         if updates(message).any(is_own_death) {
-            self.resume();
+            self.resume(env);
         }
-    }
-
-    /// Returns a member, also if it died and was reaped.
-    pub(crate) fn find(&self, name: &str) -> Option<&MemberInfo> {
-        self.members.get(name).or_else(|| self.members.get_failed(name))
-    }
-
-    /// Returns whether the snapshot lists members that died and were reaped.
-    pub(crate) fn has_failed(&self) -> bool {
-        self.members.failed_count() > 0
     }
 
     /// Removes a member from the list of those that died and were reaped. Returns its last record.
@@ -155,44 +150,32 @@ impl View {
         }
     }
 
-    /// Returns the number of members in any state.
-    pub(crate) fn members(&self) -> usize {
-        self.members.len()
-    }
-
-    /// Returns whether this is a single-node cluster: no other live member is known.
-    pub(crate) fn is_single_node(&self) -> bool {
-        let live =
-            self.members.count(MemberState::Alive) + self.members.count(MemberState::Suspect);
-        // A node that has left is not live itself.
-        let (_, _, own_state) = self.own_version;
-        live <= usize::from(own_state.is_live())
-    }
-
     /// Notes the members of a message whose incarnation differs from the published one. A new
     /// incarnation alone causes no event.
     pub(crate) fn note_incarnations(&mut self, message: MessageRef<'_>, protocol: &GossipProtocol) {
         for update in updates(message) {
             if let Some(published) = self.members.get(update.id)
-                && let Some(held) = protocol.member_named(update.id)
-                && held.incarnation != published.incarnation
+                && let Some(known) = protocol.member_named(update.id)
+                && known.incarnation != published.incarnation
             {
                 self.changed_members.push(update.id.into());
             }
         }
     }
 
-    /// Adds an event of a member.
-    pub(crate) fn handle_event(&mut self, event: ProtocolEvent) {
+    /// Logs and remembers an event of a member. [`publish`](Self::publish) completes it.
+    pub(crate) fn handle_event(&mut self, env: &mut Env, event: ProtocolEvent) {
+        self.log.log_event(&event, &mut env.counters, env.now);
         self.changed_members.push(event.member.clone());
-        self.update_failed(&event);
-        let event = MemberEvent::new(event, SystemTime::now());
+        self.update_failed(env, &event);
+        let event = MemberEvent::new(event, &env.clock);
         self.history.add_event(&event);
-        self.add_event(EventItem::Event(event));
+        self.first_new_event.get_or_insert(env.events.len());
+        env.events.push_back(Event::Member(event));
     }
 
     /// Lists a dead member that was reaped, until it returns or is removed.
-    fn update_failed(&mut self, event: &ProtocolEvent) {
+    fn update_failed(&mut self, env: &Env, event: &ProtocolEvent) {
         let name = event.member.as_str();
         let is_reaped = event.kind == EventKind::Forgotten && !event.reason.is_removal();
         if !is_reaped {
@@ -200,72 +183,81 @@ impl View {
         } else if event.old_state == Some(MemberState::Dead)
             && let Some(member) = self.members.get(name).cloned()
         {
-            self.failed.add(member, &mut self.members);
+            self.failed.add(member, &mut self.members, env.now);
             self.has_new_failed = true;
         }
     }
 
-    /// Adds a failed probe to the history.
-    pub(crate) fn record_failed_probe(&mut self, probe: FailedProbe) {
-        tracing::debug!(member = %probe.name.escape_debug(), "a probe failed");
-        self.history.push(Incident::ProbeFailed(probe));
+    /// Adds a failed probe to the history, with the latest stream to the member.
+    pub(crate) fn record_failed_probe(
+        &mut self,
+        env: &Env,
+        report: ProbeReport,
+        stream: Option<StreamContact>,
+    ) {
+        log!(DEBUG, member = %report.member.as_str().escape_debug(), "a probe failed");
+        self.history.push(Incident::ProbeFailed(history::failed_probe(report, stream, &env.clock)));
     }
 
-    pub(crate) fn history(&self) -> &History {
-        &self.history
-    }
-
-    /// Adds an event that users see after the next [`publish`](Self::publish).
-    pub(crate) fn add_event(&mut self, item: EventItem) {
-        self.pending_events.push(item);
-    }
-
-    /// Updates the snapshot and then publishes the events, so that a reader of an event sees its
-    /// result. Saves changes for the next restart. O(log n) per changed member.
-    pub(crate) fn publish(&mut self, protocol: &GossipProtocol, keeper: Option<&Keeper>) {
-        let has_expired = self.failed.expire(&mut self.members);
+    /// Updates the snapshot, and reports the changes to store for the next restart. Returns the
+    /// position of the first new member event in the queue. O(log n) per changed member.
+    pub(crate) fn publish(&mut self, env: &mut Env) -> Option<usize> {
+        if env.is_stored && env.protocol.event_clock() > self.stored_clock {
+            // Events after a restart must be newer.
+            self.stored_clock = env.protocol.event_clock();
+            env.store(Change::EventClock(self.stored_clock));
+        }
+        let has_expired = self.failed.expire(&mut self.members, env.now);
         let mut changed = std::mem::take(&mut self.has_new_failed) || has_expired;
-        let own_version = version(protocol.local_member());
-        if !changed
-            && own_version == self.own_version
-            && self.changed_members.is_empty()
-            && self.pending_events.is_empty()
-        {
-            return;
+        let own_version = version(env.protocol.local_member());
+        if !changed && own_version == self.own_version && self.changed_members.is_empty() {
+            return None;
         }
         self.own_version = own_version;
-        let now = (Instant::now().into_std(), SystemTime::now());
-        let mut events = std::mem::take(&mut self.pending_events);
-        let mut updated = BTreeSet::new();
-        for item in events.iter_mut().rev() {
-            // If a member was updated more than once, the last event has all its changes.
-            if let EventItem::Event(event) = item
-                && event.kind == EventKind::Updated
-                && updated.insert(event.name.clone())
-            {
-                event.changed = self.metadata_changes(protocol, event);
+        let first_event = self.first_new_event.take();
+        let removed = first_event.map(|first| self.complete_events(env, first));
+        let time = env.clock.system_time();
+        changed |= self.update_member(env, env.protocol.local_member(), time);
+        for name in std::mem::take(&mut self.changed_members) {
+            let Some(member) = env.protocol.member(&name) else {
+                changed |= self.remove(env, name.as_str());
+                continue;
+            };
+            let place = (member.address, Standing::from(member.state));
+            let before = self.members.get(name.as_str()).map(|it| (it.address, it.state.into()));
+            changed |= self.update_member(env, member, time);
+            if before != Some(place) && name.as_str() != env.own_name() {
+                env.store_member(name.as_str(), place.0, place.1);
             }
         }
-        changed |= self.update_member(protocol.local_member(), now);
-        for name in std::mem::take(&mut self.changed_members) {
-            changed |= match protocol.member(&name) {
-                Some(member) => {
-                    self.save_member(protocol, member, now.1, keeper);
-                    self.update_member(member, now)
-                }
-                None => self.remove(name.as_str()),
-            };
+        // Removed members are not asked after a restart.
+        for (name, address) in removed.into_iter().flatten() {
+            env.store_member(&name, address, Standing::Removed);
         }
-        if let Some(keeper) = keeper {
-            let own = protocol.local_member().id.as_str();
-            self.save_removed(&events, own, now.1, keeper);
-        }
+        // A node that has left is not live itself.
+        let (_, _, own_state) = own_version;
+        env.is_single_node = self.members.live_count() <= usize::from(own_state.is_live());
         if changed {
-            self.sender.send_replace(self.members.clone());
+            env.events.push_back(Event::MembersChanged);
         }
-        self.events.extend(events.drain(..));
-        // Kept to reuse its memory.
-        self.pending_events = events;
+        first_event
+    }
+
+    /// Adds the changes of metadata to the member events from the position `first` on. Returns the
+    /// other members that were removed from the cluster.
+    fn complete_events(&self, env: &mut Env, first: usize) -> Vec<(String, SocketAddr)> {
+        let (mut updated, mut removed) = (BTreeSet::new(), Vec::new());
+        for event in env.events.iter_mut().skip(first).rev() {
+            let Event::Member(event) = event else { continue };
+            // If a member was updated more than once, the last event has all its changes.
+            if event.kind == EventKind::Updated && updated.insert(event.name.clone()) {
+                event.changed = self.metadata_changes(&env.protocol, event);
+            }
+            if event.reason.is_removal() && event.name != env.protocol.local_member().id.0 {
+                removed.push((event.name.clone(), event.address));
+            }
+        }
+        removed
     }
 
     /// Returns the metadata that an update changes, compared with the last snapshot.
@@ -275,7 +267,7 @@ impl View {
         event: &MemberEvent,
     ) -> BTreeMap<String, Option<String>> {
         let last = self.members.get(&event.name);
-        let current = protocol.member(&MemberId::from(event.name.as_str()));
+        let current = protocol.member_named(&event.name);
         let (Some(last), Some(current)) = (last, current) else { return BTreeMap::new() };
         let mut changes = BTreeMap::new();
         for key in last.metadata.keys() {
@@ -283,7 +275,7 @@ impl View {
                 changes.insert(key.clone(), None);
             }
         }
-        for (key, value) in &current.metadata {
+        for (key, value) in shown_metadata(current) {
             if last.metadata.get(key) != Some(value) {
                 changes.insert(key.clone(), Some(value.clone()));
             }
@@ -291,48 +283,16 @@ impl View {
         changes
     }
 
-    /// Saves the address and state of another member, if they have changed.
-    fn save_member(
-        &self,
-        protocol: &GossipProtocol,
-        member: &Member,
-        time: SystemTime,
-        keeper: Option<&Keeper>,
-    ) {
-        let Some(keeper) = keeper else { return };
-        if member.id == protocol.local_member().id {
-            return;
-        }
-        let held = self.members.get(member.id.as_str());
-        let place = Place::new(member, time);
-        if held.is_none_or(|held| place.has_changed_from(held.address, held.state)) {
-            keeper.member(member.id.as_str(), place);
-        }
-    }
-
-    /// Saves which members were removed from the cluster, so that they are not asked after a
-    /// restart.
-    fn save_removed(&self, events: &[EventItem], own: &str, time: SystemTime, keeper: &Keeper) {
-        for item in events {
-            if let EventItem::Event(event) = item
-                && event.reason.is_removal()
-                && event.name != own
-            {
-                keeper.member(&event.name, Place::gone(event.address, Standing::Removed, time));
-            }
-        }
-    }
-
-    fn update_member(&mut self, member: &Member, now: (std::time::Instant, SystemTime)) -> bool {
-        let held = self.members.get(member.id.as_str());
-        let same = held.is_some_and(|held| held.is_current(member));
+    fn update_member(&mut self, env: &Env, member: &Member, time: SystemTime) -> bool {
+        let listed = self.members.get(member.id.as_str());
+        let same = listed.is_some_and(|listed| listed.is_current(member));
         if !same {
-            let mut info = MemberInfo::new(member, now);
-            if let Some(held) = held {
-                info.continue_from(held);
+            let mut info = MemberInfo::new(member, &env.clock, time);
+            if let Some(listed) = listed {
+                info.continue_from(listed);
             }
             if info.name != self.members.local().name {
-                self.hosts.move_member(held.and_then(host), host(&info));
+                env.hosts.move_member(listed.and_then(host), host(&info));
             }
             self.members.put(info);
         }
@@ -340,11 +300,11 @@ impl View {
     }
 
     /// Removes a member from the snapshot. Returns whether it was there.
-    fn remove(&mut self, name: &str) -> bool {
+    fn remove(&mut self, env: &Env, name: &str) -> bool {
         let before = self.members.get(name).and_then(host);
         let removed = self.members.remove(name);
         if removed {
-            self.hosts.move_member(before, None);
+            env.hosts.move_member(before, None);
         }
         removed
     }

@@ -3,8 +3,6 @@
 
 pub(crate) mod client;
 pub(crate) mod exchange;
-#[path = "../../../../swim-node/src/guard/stream_queue.rs"]
-pub(crate) mod fair_queue;
-pub(crate) mod frame;
+mod frame;
 mod other_protocol;
 pub(crate) mod server;

@@ -4,16 +4,15 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::oneshot;
-use tokio::task::{self, JoinError, JoinSet};
-use tokio::time::{Instant, sleep, timeout};
+use swim_node::StreamQueue;
+use tokio::task::{AbortHandle, JoinSet};
+use tokio::time::{sleep, timeout};
 use tracing::Instrument as _;
 
 use crate::driver::dyn_transport::{BoxStream, DynTransport};
-use crate::driver::encryption::is_own_packet;
-use crate::driver::packet::{Carrier, PacketError};
-use crate::driver::streams::exchange::{EXCHANGE_TIMEOUT, Exchange, Failure, Input};
-use crate::driver::streams::fair_queue::StreamQueue;
+use crate::driver::input::Input;
+use crate::driver::now;
+use crate::driver::streams::exchange::{Exchange, Failure};
 use crate::driver::streams::frame;
 
 /// Timeout for the first byte of an inbound stream. The first byte of an honest peer usually
@@ -21,77 +20,67 @@ use crate::driver::streams::frame;
 const FIRST_BYTE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Timeout for the whole request on an inbound stream.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+/// Timeout of a whole exchange: all members of a large cluster over a slow link.
+const EXCHANGE_TIMEOUT: Duration = Duration::from_secs(20);
 /// Interval at which waiting streams are checked when nothing else happens.
 const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 /// First and longest wait after an error of the transport itself.
 const ERROR_PAUSES: [Duration; 2] = [Duration::from_millis(20), Duration::from_secs(1)];
 
-impl Exchange {
-    /// Serves one inbound stream: reads a packet, and writes the driver's answer.
-    async fn serve(&self, mut stream: BoxStream, from: SocketAddr) -> Result<(), Failure> {
-        let read = frame::read(&mut stream, &self.large_requests, FIRST_BYTE_TIMEOUT);
-        let request = timeout(REQUEST_TIMEOUT, read).await;
-        let request = request.map_err(|_| Failure::Timeout(REQUEST_TIMEOUT))??;
-        let Some(request) = request else { return Ok(()) };
-        let carrier = Carrier::answer_to(&request);
-        let decoded = self.decode(Carrier::Stream, request, from);
-        if let Err(Failure::Rejected(PacketError::Decrypt(error))) = &decoded
-            && is_own_packet(error)
-        {
-            // The driver must know before the stream ends, because that looks like a rejection.
-            let _ = self.inputs.send(Input::OwnPacket).await;
-        }
-        let messages = decoded?;
-        let (reply, answer) = oneshot::channel();
-        // An error means that the driver has ended, which drops `reply` too.
-        let _ = self.inputs.send(Input::StreamPacket { from, messages, reply: Some(reply) }).await;
-        // The driver drops the sender if it has no answer.
-        if let Ok(packet) = answer.await {
-            self.write(carrier, &mut stream, packet).await?;
-        }
-        Ok(())
-    }
+/// The task that serves a stream. Dropping this closes the stream.
+pub(crate) struct Serving(AbortHandle);
 
-    /// Serves a stream with a timeout, and counts and logs a failure.
-    async fn serve_with_timeout(self: Arc<Self>, stream: BoxStream, from: SocketAddr) {
-        let served = timeout(EXCHANGE_TIMEOUT, self.serve(stream, from)).await;
-        if let Err(failure) = served.unwrap_or(Err(Failure::Timeout(EXCHANGE_TIMEOUT))) {
-            self.meter.streams_failed.one();
-            if let Failure::Rejected(error) = &failure
-                && error.is_refusal()
-            {
-                self.log_refused(from, || error.to_string());
-            }
-            tracing::debug!(%from, %failure, "an inbound stream failed");
-        }
+impl Drop for Serving {
+    fn drop(&mut self) {
+        self.0.abort();
     }
 }
 
-/// Returns the ID of a task that has ended or panicked.
-fn task_id(ended: Result<(task::Id, ()), JoinError>) -> task::Id {
-    ended.map_or_else(|error| error.id(), |(id, ())| id)
+/// Serves one inbound stream: reads a packet, and writes the driver's answer.
+async fn serve(
+    exchange: &Exchange,
+    mut stream: BoxStream,
+    from: SocketAddr,
+) -> Result<(), Failure> {
+    let read = frame::read(&mut stream, &exchange.large_requests, FIRST_BYTE_TIMEOUT);
+    let request = timeout(REQUEST_TIMEOUT, read).await;
+    let request = request.map_err(|_| Failure::Timeout(REQUEST_TIMEOUT))??;
+    let Some(request) = request else { return Ok(()) };
+    let input = |packet, reply| Input::Request { from, packet, reply };
+    if let Some(Some(answer)) = exchange.pass_on(request, input).await {
+        exchange.write(&mut stream, answer).await?;
+    }
+    Ok(())
+}
+
+/// Serves a stream with a timeout, and counts and logs a failure.
+async fn serve_with_timeout(exchange: Arc<Exchange>, stream: BoxStream, from: SocketAddr) {
+    let served = timeout(EXCHANGE_TIMEOUT, serve(&exchange, stream, from)).await;
+    if let Err(failure) = served.unwrap_or(Err(Failure::Timeout(EXCHANGE_TIMEOUT))) {
+        exchange.meter.streams_failed.one();
+        tracing::debug!(%from, %failure, "an inbound stream failed");
+    }
 }
 
 /// Accepts streams until it is aborted. Each stream gets a task of its own once a slot is free.
 pub(crate) async fn accept(
     transport: Arc<dyn DynTransport>,
     exchange: Arc<Exchange>,
-    mut queue: StreamQueue<BoxStream>,
+    mut queue: StreamQueue<BoxStream, Serving>,
 ) {
     let mut tasks = JoinSet::new();
     let [first, longest] = ERROR_PAUSES;
     let mut pause = first;
     loop {
         tokio::select! {
-            accepted = transport.accept(), if queue.has_room(Instant::now()) => match accepted {
+            // In a fixed order, so that equal seeds give equal runs.
+            biased;
+            accepted = transport.accept(), if queue.has_room(now()) => match accepted {
                 Ok((stream, from)) => {
                     pause = first;
                     exchange.meter.streams_accepted.one();
-                    if exchange.wire.check_source(&from) {
-                        queue.add(stream, from, Instant::now());
-                    } else {
-                        let why = || format!("its address is {}", exchange.wire.outside());
-                        exchange.log_refused(from, why);
+                    if !queue.add(stream, from, now()) {
+                        exchange.meter.refused_address.one();
                     }
                 }
                 Err(error) => {
@@ -101,20 +90,16 @@ pub(crate) async fn accept(
                     pause = (pause * 2).min(longest);
                 }
             },
-            Some(ended) = tasks.join_next_with_id() => queue.finish(task_id(ended)),
+            Some(_) = tasks.join_next() => {}
             // A served stream may have reached its minimum time, or a waiting one its timeout.
             () = sleep(CHECK_INTERVAL), if queue.has_waiting() => {}
         }
-        // Finished tasks take no slots.
-        while let Some(ended) = tasks.try_join_next_with_id() {
-            queue.finish(task_id(ended));
-        }
-        let now = Instant::now();
-        while let Some((stream, from)) = queue.next(now) {
-            let served = Arc::clone(&exchange).serve_with_timeout(stream, from);
-            queue.serve(tasks.spawn(served.in_current_span()), from, now);
-        }
-        queue.trim();
+        while tasks.try_join_next().is_some() {}
+        queue.finish(|task| task.0.is_finished());
+        queue.serve(now(), |stream, from| {
+            let served = serve_with_timeout(Arc::clone(&exchange), stream, from);
+            Serving(tasks.spawn(served.in_current_span()))
+        });
         exchange.meter.streams_dropped.add(queue.take_closed());
     }
 }

@@ -5,9 +5,9 @@ use std::net::SocketAddr;
 
 use proptest::prelude::*;
 
-use crate::state::member::{Place, Remembered, Standing};
-use crate::state::overlay::Overlay;
+use crate::state::record::Remembered;
 use crate::state::store::*;
+use crate::state::{Overlay, Place, Standing};
 
 const OWNER: Owner<'_> = Owner { name: "a", has_default_name: false, cluster: "prod" };
 
@@ -40,15 +40,13 @@ impl Drop for Directory {
 
 fn member(number: u16, standing: Standing) -> Record {
     let address = SocketAddr::from(([10, 0, (number >> 8) as u8, number as u8], 7946));
-    let place = Place { address, standing, since: number.into() };
+    let place = Place::new(address, standing, number.into());
     Record::Member(Remembered { name: format!("node-{number:05}"), place })
 }
 
 fn metadata(value: &str) -> Record {
-    let mut overlay = Overlay::default();
-    overlay.set.insert("role".to_owned(), value.to_owned());
-    overlay.hidden.insert("zone".to_owned(), "a".to_owned());
-    Record::Metadata(overlay)
+    let pair = |key: &str, value: &str| [(key.to_owned(), value.to_owned())].into();
+    Record::Metadata(Overlay::from_parts(pair("role", value), pair("zone", "a")))
 }
 
 /// Writes records of all kinds, one at a time.
@@ -306,7 +304,7 @@ proptest! {
             let records = vec![member(number, standings[standing]), Record::Clock(clock)];
             store.write(records).unwrap();
         }
-        let overlay = Overlay { set: texts, hidden: BTreeMap::new() };
+        let overlay = Overlay::from_parts(texts, BTreeMap::new());
         store.write(vec![Record::Metadata(overlay)]).unwrap();
         let mut expected = store.state().clone();
         drop(store);

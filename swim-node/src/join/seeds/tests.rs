@@ -1,7 +1,7 @@
 //! Tests of the join through the seeds.
 
-use crate::driver::join::seed_addresses::FALLBACK_DELAY;
-use crate::driver::join::seeds::*;
+use crate::join::seed_addresses::FALLBACK_DELAY;
+use crate::join::seeds::*;
 
 const OWN: u8 = 1;
 
@@ -11,13 +11,18 @@ fn addr(number: u8) -> SocketAddr {
 
 fn own_address() -> OwnAddress {
     let address = addr(OWN);
-    OwnAddress { advertised: address, bound: address, host_name: Some("own".to_owned()) }
+    OwnAddress {
+        advertised: address,
+        bound: address,
+        host_name: Some("own".to_owned()),
+        is_local: |_| false,
+    }
 }
 
 /// Creates a join whose first lookup is under way.
 fn join_of(seeds: &[&str], now: Instant) -> SeedJoin {
     let seeds: Vec<String> = seeds.iter().copied().map(str::to_owned).collect();
-    let mut join = SeedJoin::new(own_address(), seeds.clone(), now);
+    let mut join = SeedJoin::new(own_address(), seeds.clone(), Random::new(1), now);
     assert_eq!(join.handle_timeout(now), Some(seeds));
     join
 }

@@ -19,6 +19,7 @@ pub(crate) mod v1;
 /// A packet of cluster `swim` with `messages`.
 pub(crate) fn packet(messages: &[GossipMessage]) -> v1::Packet {
     v1::Packet {
+        frames: Vec::new(),
         major: 1,
         minor: 0,
         cluster: "swim".to_owned(),

@@ -9,6 +9,17 @@ pub struct Packet {
     pub cluster: ::prost::alloc::string::String,
     #[prost(message, repeated, tag = "4")]
     pub messages: ::prost::alloc::vec::Vec<Message>,
+    #[prost(message, repeated, tag = "5")]
+    pub frames: ::prost::alloc::vec::Vec<ExtensionFrame>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ExtensionFrame {
+    #[prost(uint32, tag = "1")]
+    pub extension: u32,
+    #[prost(string, tag = "2")]
+    pub from: ::prost::alloc::string::String,
+    #[prost(bytes = "vec", tag = "3")]
+    pub payload: ::prost::alloc::vec::Vec<u8>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Message {

@@ -9,15 +9,14 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use swim_node::stored::{Change, Overlay, Place};
 use tokio::runtime::Handle;
 use tokio::time::timeout;
 
-use crate::diagnostics::counters::Meter;
+use crate::diagnostics::meter::Meter;
 use crate::error::{SaveError, Stopped};
 use crate::state::error::StateError;
-use crate::state::member::{Place, Remembered};
-use crate::state::overlay::Overlay;
-use crate::state::record::Record;
+use crate::state::record::{Record, Remembered};
 use crate::state::store::Store;
 
 /// Longest time before changes to members and the clock are synced to disk.
@@ -67,13 +66,12 @@ struct Shared {
 }
 
 /// The handle of the thread. When it is dropped, the thread writes the remaining changes and ends.
-/// The drop waits for that, at most for [`CLOSE_TIMEOUT`]: a runtime that ends drops the keeper,
+/// The drop waits for that, at most for [`CLOSE_TIMEOUT`]: a runtime that ends drops the writer,
 /// and the next start needs the directory.
 #[derive(Debug)]
-pub(crate) struct Keeper {
+pub(crate) struct StateWriter {
     shared: Arc<Shared>,
     meter: Arc<Meter>,
-    clock: u64,
     /// Number of saves so far.
     saves: u64,
 }
@@ -85,15 +83,15 @@ pub(crate) struct PendingSave {
     number: u64,
 }
 
-impl Keeper {
+impl StateWriter {
     /// Starts the thread.
     ///
     /// # Errors
     /// The system cannot start a thread.
     pub(crate) fn start(store: Store, meter: Arc<Meter>) -> Result<Self, StateError> {
         let shared = Arc::new(Shared::default());
-        let (clock, path) = (store.state().clock, store.directory().to_owned());
-        let writer = StateWriter {
+        let path = store.directory().to_owned();
+        let writer = WriterThread {
             store,
             shared: Arc::clone(&shared),
             meter: Arc::clone(&meter),
@@ -108,23 +106,23 @@ impl Keeper {
         };
         let thread = thread::Builder::new().name("state".to_owned());
         thread.spawn(run).map_err(|source| StateError::Io { path, source })?;
-        Ok(Self { shared, meter, clock, saves: 0 })
+        Ok(Self { shared, meter, saves: 0 })
     }
 
-    /// Queues a member's new address or state.
-    pub(crate) fn member(&self, name: &str, place: Place) {
+    /// Queues a change.
+    pub(crate) fn store(&self, change: Change) {
         let mut waiting = self.shared.lock();
-        if waiting.members.len() >= MAX_WAITING && !waiting.members.contains_key(name) {
-            self.meter.state_dropped.one();
-            return;
+        match change {
+            Change::Member { name, place } => {
+                if waiting.members.len() >= MAX_WAITING && !waiting.members.contains_key(&name) {
+                    return self.meter.state_dropped.one();
+                }
+                waiting.members.insert(name, place);
+            }
+            Change::Overlay(overlay) => waiting.overlay = Some(overlay),
+            Change::EventClock(clock) => waiting.clock = Some(clock),
+            _ => return,
         }
-        waiting.members.insert(name.to_owned(), place);
-        self.shared.wake.notify_one();
-    }
-
-    /// Queues changed metadata.
-    pub(crate) fn overlay(&self, overlay: Overlay) {
-        self.shared.lock().overlay = Some(overlay);
         self.shared.wake.notify_one();
     }
 
@@ -136,15 +134,6 @@ impl Keeper {
         PendingSave { shared: Arc::clone(&self.shared), number: self.saves }
     }
 
-    /// Queues the clock of user events if it has advanced.
-    pub(crate) fn clock(&mut self, clock: u64) {
-        if clock > self.clock {
-            self.clock = clock;
-            self.shared.lock().clock = Some(clock);
-            self.shared.wake.notify_one();
-        }
-    }
-
     /// Waits until all changes are on disk and the directory is unlocked, at most for
     /// [`CLOSE_TIMEOUT`].
     pub(crate) async fn close(self) {
@@ -153,14 +142,14 @@ impl Keeper {
         // Paused time does not advance from this call on until the blocking thread is done.
         let closed = tokio::task::spawn_blocking(move || span.in_scope(|| drop(self)));
         // Without the timeout, this would wait as long as other tasks occupy all blocking threads.
-        // The inner error means that the runtime ends, which has dropped the keeper too.
+        // The inner error means that the runtime ends, which has dropped the writer too.
         if timeout(CLOSE_TIMEOUT, closed).await.is_err() {
             tracing::warn!("the data directory may still be in use for a while");
         }
     }
 }
 
-impl Drop for Keeper {
+impl Drop for StateWriter {
     fn drop(&mut self) {
         self.shared.start_closing();
         if self.shared.wait_until(CLOSE_TIMEOUT, |progress| progress.has_ended).is_none() {
@@ -274,7 +263,7 @@ impl Waiting {
 }
 
 /// State of the thread.
-struct StateWriter {
+struct WriterThread {
     store: Store,
     shared: Arc<Shared>,
     meter: Arc<Meter>,
@@ -290,7 +279,7 @@ struct Failure {
     retry_at: Instant,
 }
 
-impl StateWriter {
+impl WriterThread {
     fn run(mut self) {
         loop {
             let retry_at = self.failure.as_ref().map(|failure| failure.retry_at);
@@ -378,45 +367,40 @@ mod tests {
     use super::*;
     use crate::state::Standing;
 
-    /// Creates a keeper without a thread, as if the disk hung.
-    fn stuck() -> Keeper {
+    /// Creates a writer without a thread, as if the disk hung.
+    fn stuck() -> StateWriter {
         let shared = Arc::<Shared>::default();
         // The drop need not wait for a thread.
         shared.advance(|progress| progress.has_ended = true);
-        Keeper { shared, meter: Arc::default(), clock: 0, saves: 0 }
+        StateWriter { shared, meter: Arc::default(), saves: 0 }
     }
 
-    fn place(since: u64) -> Place {
-        let place = Place::gone(
-            ([127, 0, 0, 1], 7946).into(),
-            Standing::Dead,
-            std::time::SystemTime::now(),
-        );
-        Place { since, standing: Standing::Live, ..place }
+    fn member(name: &str, since: u64) -> Change {
+        let place = Place::new(([127, 0, 0, 1], 7946).into(), Standing::Live, since);
+        Change::Member { name: name.to_owned(), place }
     }
 
     #[test]
     fn queue_has_only_the_latest_changes() {
-        let mut keeper = stuck();
+        let writer = stuck();
         for change in 0..10_000 {
-            keeper.member(["a", "b"][change as usize % 2], place(change));
-            keeper.clock(change);
-            keeper.overlay(Overlay::default());
+            writer.store(member(["a", "b"][change as usize % 2], change));
+            writer.store(Change::EventClock(change));
+            writer.store(Change::Overlay(Overlay::default()));
         }
-        keeper.clock(3);
-        let mut waiting = keeper.shared.next(None);
+        let mut waiting = writer.shared.next(None);
         assert_eq!((waiting.members["b"].since, waiting.clock), (9_999, Some(9_999)));
         assert_eq!(waiting.take_records().len(), 4);
     }
 
     #[test]
     fn queue_is_limited_and_losses_are_counted() {
-        let keeper = stuck();
+        let writer = stuck();
         let names = MAX_WAITING + 500;
-        (0..names).for_each(|number| keeper.member(&number.to_string(), place(0)));
-        keeper.member("0", place(7));
-        let waiting = keeper.shared.next(None);
+        (0..names).for_each(|number| writer.store(member(&number.to_string(), 0)));
+        writer.store(member("0", 7));
+        let waiting = writer.shared.next(None);
         assert_eq!((waiting.members.len(), waiting.members["0"].since), (MAX_WAITING, 7));
-        assert_eq!(keeper.meter.read().state_dropped, 500);
+        assert_eq!(writer.meter.state_dropped.get(), 500);
     }
 }

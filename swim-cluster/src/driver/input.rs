@@ -1,0 +1,22 @@
+//! Reports of a node's tasks to its driver.
+
+use std::net::SocketAddr;
+
+use bytes::BytesMut;
+use swim_core::Decline;
+use swim_node::{IncomingQuery, Lookup, StreamFailure, StreamId};
+use tokio::sync::oneshot;
+
+/// Input of the driver besides datagrams and commands.
+pub(crate) enum Input {
+    /// The packet of an inbound stream. The reply is the packet that answers it.
+    Request { from: SocketAddr, packet: BytesMut, reply: oneshot::Sender<Option<BytesMut>> },
+    /// A packet on a stream that this node opened. The reply says whether to read another one.
+    Answer { id: StreamId, packet: BytesMut, reply: oneshot::Sender<bool> },
+    /// A stream that this node opened has ended.
+    StreamEnd(StreamId, Result<(), StreamFailure>),
+    /// Whether the patterns of a query match this node's metadata, or why it is declined.
+    Matched(IncomingQuery, Result<bool, Decline>),
+    /// Addresses of some seeds.
+    Resolved { found: Vec<Lookup>, is_last: bool },
+}

@@ -1,0 +1,105 @@
+//! The time of a node: the latest one that its caller has passed in.
+
+use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::time::{Duration, Instant, SystemTime};
+
+/// The time of a node. Clones share it: the protocol has one, and so does each value with an age.
+#[derive(Clone)]
+pub(crate) struct NodeClock(Arc<Times>);
+
+struct Times {
+    /// The start of the node on both clocks.
+    start: (Instant, SystemTime),
+    /// Nanoseconds from the start to the latest input.
+    elapsed: AtomicU64,
+    host: HostClocks,
+}
+
+/// Clocks for the times that users see. No decision depends on them.
+#[derive(Default)]
+pub(crate) struct HostClocks {
+    pub(crate) monotonic: Option<fn() -> Instant>,
+    pub(crate) system: Option<fn() -> SystemTime>,
+}
+
+impl NodeClock {
+    pub(crate) fn new(start: (Instant, SystemTime), host: HostClocks) -> Self {
+        Self(Arc::new(Times { start, elapsed: AtomicU64::new(0), host }))
+    }
+
+    /// Sets the time of the latest input.
+    pub(crate) fn set(&self, now: Instant) {
+        let elapsed = now.saturating_duration_since(self.0.start.0);
+        self.0.elapsed.store(u64::try_from(elapsed.as_nanos()).unwrap_or(u64::MAX), Relaxed);
+    }
+
+    fn since_start(&self) -> Duration {
+        Duration::from_nanos(self.0.elapsed.load(Relaxed))
+    }
+
+    /// Returns the time of the latest input.
+    pub(crate) fn now(&self) -> Instant {
+        self.0.start.0 + self.since_start()
+    }
+
+    /// Returns the system time for an event that happens now.
+    pub(crate) fn system_time(&self) -> SystemTime {
+        self.0.host.system.map_or_else(|| self.0.start.1 + self.since_start(), |read| read())
+    }
+
+    pub(crate) fn moment(&self, at: Instant) -> Moment {
+        Moment { at, clock: self.clone() }
+    }
+}
+
+impl swim_core::Clock for NodeClock {
+    fn now(&self) -> Instant {
+        Self::now(self)
+    }
+}
+
+/// A point in time that knows its age.
+#[derive(Clone)]
+pub(crate) struct Moment {
+    pub(crate) at: Instant,
+    clock: NodeClock,
+}
+
+impl Moment {
+    pub(crate) fn age(&self) -> Duration {
+        self.time_since(self.at)
+    }
+
+    /// Returns the age of another instant on the same clock.
+    pub(crate) fn time_since(&self, earlier: Instant) -> Duration {
+        let now = self.clock.0.host.monotonic.map_or_else(|| self.clock.now(), |read| read());
+        now.saturating_duration_since(earlier)
+    }
+}
+
+impl PartialEq for Moment {
+    fn eq(&self, other: &Self) -> bool {
+        self.at == other.at
+    }
+}
+
+impl Eq for Moment {}
+
+impl fmt::Debug for Moment {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.at.fmt(f)
+    }
+}
+
+#[cfg(test)]
+impl NodeClock {
+    pub(crate) fn for_tests() -> Self {
+        Self::new((Instant::now(), SystemTime::now()), HostClocks::default())
+    }
+
+    pub(crate) fn advance(&self, time: Duration) {
+        self.set(self.now() + time);
+    }
+}

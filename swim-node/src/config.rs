@@ -1,0 +1,231 @@
+//! The settings of a node.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+use bytes::BytesMut;
+use swim_core::{ConfigError, GossipProtocol, Options, Timers};
+use swim_wire::{Codec, CodecError, ProtobufCodec};
+
+use crate::access::{Admit, AdmitMerge, Allowed, RateLimits, Subnet};
+use crate::clock::NodeClock;
+use crate::encryption::Encryption;
+use crate::extension::{Extension, ExtensionError, announcement};
+use crate::outbox::Outbox;
+use crate::signatures::Signatures;
+use crate::stored::Stored;
+use crate::transport::{Plain, TransportInfo};
+
+/// Default size limit of the member table. At 600 bytes per member, the table takes 40 MiB. The
+/// longest packet by stream has 256 bytes for each member, so that it can hold a full view.
+const MAX_MEMBERS: usize = 65_536;
+/// How long dead members are listed by default.
+const FAILED_RETENTION: Duration = Duration::from_secs(24 * 3_600);
+
+/// The settings of a [`NodeCore`](crate::NodeCore). The methods of `swim_cluster::NodeBuilder` with
+/// the same names describe them in detail.
+#[non_exhaustive]
+pub struct Config {
+    /// The name of the node: unique in its cluster, 1 to 255 bytes.
+    pub name: String,
+    /// The address that other members send to.
+    pub address: SocketAddr,
+    /// The system time at the start. It gives a restarted node a higher incarnation.
+    pub started: SystemTime,
+    /// The name of the cluster. Default: `swim`.
+    pub cluster: String,
+    /// The seeds to join through. The node asks for their addresses with
+    /// [`Event::LookUp`](crate::Event::LookUp).
+    pub seeds: Vec<String>,
+    /// The configured metadata.
+    pub metadata: BTreeMap<String, String>,
+    /// The options of the protocol. The node sets `timers`, `events` and `envelope` itself.
+    pub options: Options,
+    /// The wire format. Default: [`ProtobufCodec`] for `cluster`.
+    pub codec: Option<Arc<dyn Codec>>,
+    /// Encrypts packets. Default: none. Needs the feature `seal`.
+    #[cfg(feature = "seal")]
+    pub seal: Option<Arc<swim_wire::seal::Seal>>,
+    /// The extensions, at most eight.
+    pub extensions: Vec<Box<dyn Extension>>,
+    /// The networks of members. Default: none, which allows all addresses.
+    pub allow: Vec<Subnet>,
+    /// The size limit of the member table. Default: 65,536.
+    pub max_members: usize,
+    /// Accepts or rejects each new or changed member.
+    pub admit: Option<Admit>,
+    /// Accepts or rejects all new members of one packet.
+    pub admit_merge: Option<AdmitMerge>,
+    /// The rate limits for members and unknown peers.
+    pub rate_limits: RateLimits,
+    /// How long dead members are listed. Default: 24 hours.
+    pub failed_retention: Duration,
+    /// Whether the caller matches the patterns of queries, after
+    /// [`Event::MatchQuery`](crate::Event::MatchQuery). By default, values must equal them.
+    pub has_own_patterns: bool,
+    /// The state from before the restart. If it is set, the node reports changes to it as
+    /// [`Event::Store`](crate::Event::Store).
+    pub stored: Option<Stored>,
+    /// What the transport knows about peers. Default: nothing, as with UDP and TCP.
+    pub transport: Arc<dyn TransportInfo>,
+    /// The bound address, if it differs from `address`.
+    pub bound: Option<SocketAddr>,
+    /// The name of the host. With it, the node recognizes a seed that names the node itself.
+    pub host_name: Option<String>,
+    /// Returns whether the host has an address, for the same purpose. Default: loopback addresses.
+    pub is_local: fn(IpAddr) -> bool,
+    /// The clock for ages, such as [`MemberInfo::age`](crate::MemberInfo::age). Default: the time of
+    /// the latest input.
+    pub monotonic_clock: Option<fn() -> Instant>,
+    /// The clock for the times of events. Default: `started` plus the time since the start.
+    pub system_clock: Option<fn() -> SystemTime>,
+    /// The key of cookies and rate limits, and the seed if `options` has none. Default: a random
+    /// one. Set it only in simulations: a peer that knows it can forge addresses.
+    pub secret: Option<[u8; 16]>,
+}
+
+/// Reason why a node cannot start.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum StartError {
+    /// An option is out of range, or a name or the metadata does not fit.
+    #[error(transparent)]
+    Config(#[from] ConfigError),
+    /// The codec rejected the name of the cluster.
+    #[error(transparent)]
+    Codec(#[from] CodecError),
+    /// The extensions cannot be used.
+    #[error(transparent)]
+    Extension(#[from] ExtensionError),
+    /// The size limit of the member table is 0.
+    #[error("a limit of 0 members leaves no room for the node")]
+    NoRoom,
+}
+
+impl Config {
+    /// Returns the default settings of a node that starts at the system time `started`.
+    pub fn new(name: impl Into<String>, address: SocketAddr, started: SystemTime) -> Self {
+        Self {
+            name: name.into(),
+            address,
+            started,
+            cluster: "swim".to_owned(),
+            seeds: Vec::new(),
+            metadata: BTreeMap::new(),
+            options: Options::default(),
+            codec: None,
+            #[cfg(feature = "seal")]
+            seal: None,
+            extensions: Vec::new(),
+            allow: Vec::new(),
+            max_members: MAX_MEMBERS,
+            admit: None,
+            admit_merge: None,
+            rate_limits: RateLimits::default(),
+            failed_retention: FAILED_RETENTION,
+            has_own_patterns: false,
+            stored: None,
+            transport: Arc::new(Plain),
+            bound: None,
+            host_name: None,
+            is_local: |ip| ip.is_loopback(),
+            monotonic_clock: None,
+            system_clock: None,
+            secret: None,
+        }
+    }
+
+    /// Checks the settings, as [`NodeCore::new`](crate::NodeCore::new) does.
+    ///
+    /// # Errors
+    /// The first setting that is invalid.
+    pub fn check(&self) -> Result<(), StartError> {
+        self.protocol(&*self.codec()?)?.build()?;
+        Ok(())
+    }
+
+    /// Checks that an address is in the allowed networks.
+    ///
+    /// # Errors
+    /// Returns these networks as text.
+    pub fn check_allowed(&self, address: SocketAddr) -> Result<(), String> {
+        let allowed = Allowed::new(&self.allow);
+        if allowed.has(&address) { Ok(()) } else { Err(allowed.outside()) }
+    }
+
+    /// Returns the boot epoch of this start: that of the options or else the Unix time in seconds,
+    /// but at least the stored one.
+    pub fn boot_epoch(&self) -> u32 {
+        let epoch = match self.options.boot_epoch {
+            0 => u32::try_from(self.unix_time().as_secs()).unwrap_or(u32::MAX),
+            given => given,
+        };
+        epoch.max(self.stored.as_ref().map_or(0, |stored| stored.epoch))
+    }
+
+    fn unix_time(&self) -> Duration {
+        self.started.duration_since(UNIX_EPOCH).unwrap_or_default()
+    }
+
+    pub(crate) fn codec(&self) -> Result<Arc<dyn Codec>, CodecError> {
+        match &self.codec {
+            Some(codec) => Ok(Arc::clone(codec)),
+            None => Ok(Arc::new(ProtobufCodec::new(&self.cluster)?)),
+        }
+    }
+
+    pub(crate) fn encryption(&self) -> Encryption {
+        #[cfg(feature = "seal")]
+        return Encryption::new(self.seal.clone());
+        #[cfg(not(feature = "seal"))]
+        Encryption
+    }
+
+    pub(crate) fn outbox(&self, codec: Arc<dyn Codec>, clock: NodeClock) -> Outbox {
+        let signatures = Signatures::new(Arc::clone(&self.transport), &self.cluster, &self.name);
+        let addresses = (self.bound.unwrap_or(self.address), Allowed::new(&self.allow));
+        let sizes = (self.options.datagram_budget, self.encryption().overhead());
+        Outbox::new((codec, Arc::clone(&self.transport)), addresses, sizes, signatures, clock)
+    }
+
+    /// Returns the builder of the protocol, which checks the remaining settings.
+    pub(crate) fn protocol(&self, codec: &dyn Codec) -> Result<swim_core::Builder, StartError> {
+        if self.max_members == 0 {
+            return Err(StartError::NoRoom);
+        }
+        let mut envelope = BytesMut::new();
+        codec.start(&mut envelope);
+        let mut options = Options {
+            timers: Timers::Owned,
+            events: true,
+            envelope: envelope.len() + self.encryption().overhead(),
+            boot_epoch: self.boot_epoch(),
+            ..self.options.clone()
+        };
+        let mut metadata = self.metadata.clone();
+        if let Some(stored) = &self.stored {
+            options.event_clock = options.event_clock.max(stored.event_clock);
+            metadata = stored.overlay.over(&metadata);
+        }
+        options.validate()?;
+        let extensions = announcement::of(&self.extensions, codec, &options)?;
+        // An epoch that the user has set has no smaller part.
+        let has_own_epoch = self.options.boot_epoch != 0;
+        let boot_nanos = if has_own_epoch { 0 } else { self.unix_time().subsec_nanos() };
+        let builder = GossipProtocol::builder(self.name.as_str().into(), self.address);
+        let builder = builder.options(options).boot_nanos(boot_nanos).extensions(extensions);
+        Ok(builder.metadata(metadata.into_iter().collect()))
+    }
+}
+
+impl fmt::Debug for Config {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Config")
+            .field("name", &self.name)
+            .field("address", &self.address)
+            .finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,97 @@
+//! The state of a node besides that of its protocol.
+
+use std::time::{Duration, SystemTime};
+
+use crate::diagnostics::counters::Counters;
+use crate::diagnostics::unreached::Unreached;
+use crate::error::Unanswered;
+use crate::overlay::Overlay;
+
+/// State of a node; from [`NodeCore::status`](crate::NodeCore::status).
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct Status {
+    /// Changes made to the node's metadata at run time.
+    pub overlay: Overlay,
+    /// Number of members in each state.
+    pub counts: StateCounts,
+    /// Counters of packets. Those of sockets, tasks and the disk are left to the caller.
+    pub counters: Counters,
+    /// Encryption sessions of other members.
+    pub sessions: SessionCounts,
+    /// Failed attempts of the current join; `None` if no join is running.
+    pub join_attempts: Option<u32>,
+    /// Seeds that have not answered, until the node is in a cluster with other members.
+    pub unanswered_seeds: Vec<Unanswered>,
+    /// Whether the node has found its cluster.
+    pub joined: bool,
+    /// Whether a member has also confirmed that it reaches the node. Stays true.
+    pub ready: bool,
+    /// Why the member that the node asked does not reach or accept it.
+    pub unreached: Option<Unreached>,
+    /// Last pause of a second or more.
+    pub standstill: Option<Standstill>,
+    /// Set while the node receives nothing from other members.
+    pub isolation: Option<Isolation>,
+    /// Members that were live before the restart and have not been seen since.
+    pub members_missing: Missing,
+}
+
+/// A time in which the node could not run, because it was paused, suspended or had no CPU time.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Standstill {
+    /// Duration, measured by the delay of timers.
+    pub lasted: Duration,
+    /// Time since the node resumed.
+    pub ago: Duration,
+}
+
+/// A time in which a node receives nothing from other members.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Isolation {
+    /// Beginning of the silence, by this node's system clock.
+    pub since: SystemTime,
+    /// Time since then.
+    pub lasted: Duration,
+}
+
+/// Number of members by state.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct StateCounts {
+    /// Alive members, the node itself included.
+    pub alive: usize,
+    /// Suspected members.
+    pub suspect: usize,
+    /// Dead members, including those in [`Members::failed`](crate::Members::failed).
+    pub dead: usize,
+    /// Members that left.
+    pub left: usize,
+}
+
+/// Number of encryption sessions, at most 16,384 of each kind.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct SessionCounts {
+    /// Sessions of datagrams.
+    pub datagrams: usize,
+    /// Sessions of streams.
+    pub streams: usize,
+}
+
+/// Members of the data directory that have not come back.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Missing {
+    /// Number of missing members.
+    pub count: usize,
+    /// Names of missing members in alphabetical order, at most [`Missing::NAMED`].
+    pub names: Vec<String>,
+}
+
+impl Missing {
+    /// Largest number of names in the list.
+    pub const NAMED: usize = 16;
+}

@@ -1,0 +1,121 @@
+//! The state that all mechanisms borrow: the time, the member table, and the queues for results.
+
+use std::collections::VecDeque;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Instant;
+
+use swim_core::{GossipAction, GossipProtocol};
+
+use crate::access::Allowed;
+use crate::clock::NodeClock;
+use crate::diagnostics::counters::Counters;
+use crate::encryption::Encryption;
+use crate::event::Event;
+use crate::guard::member_hosts::Hosts;
+use crate::random::Random;
+use crate::stored::{Change, Place, Standing};
+use crate::transport::TransportInfo;
+
+/// The environment of the mechanisms.
+pub(crate) struct Env {
+    /// The time of the current input.
+    pub(crate) now: Instant,
+    pub(crate) clock: NodeClock,
+    pub(crate) protocol: GossipProtocol,
+    pub(crate) transport: Arc<dyn TransportInfo>,
+    pub(crate) encryption: Encryption,
+    pub(crate) allowed: Allowed,
+    /// The hosts of other live members, as of the last snapshot.
+    pub(crate) hosts: Arc<Hosts>,
+    /// Whether the last snapshot has no other live member.
+    pub(crate) is_single_node: bool,
+    /// Whether the caller stores changes for the next start.
+    pub(crate) is_stored: bool,
+    pub(crate) counters: Counters,
+    pub(crate) random: Random,
+    /// Results of the calls that mechanisms have made of the protocol. The node executes them.
+    pub(crate) actions: Vec<GossipAction>,
+    /// Events that the caller has not polled.
+    pub(crate) events: VecDeque<Event>,
+}
+
+/// Result of comparing a member's reported address with the transport's peer there.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Location {
+    /// The member has proved its name there, and the address is validated.
+    Confirmed,
+    /// A peer with other names is there, or was there until a moment ago.
+    Contradicted,
+    /// The transport knows no names there, or has not validated the address.
+    Unknown,
+}
+
+pub(crate) fn has_name(names: &[String], name: &str) -> bool {
+    names.iter().any(|proved| proved == name)
+}
+
+impl Env {
+    pub(crate) fn own_name(&self) -> &str {
+        self.protocol.local_member().id.as_str()
+    }
+
+    pub(crate) fn is_live(&self, name: &str) -> bool {
+        self.live_address(name).is_some()
+    }
+
+    /// Returns the address of a member, if it is live.
+    pub(crate) fn live_address(&self, name: &str) -> Option<SocketAddr> {
+        let member = self.protocol.member_named(name)?;
+        member.state.is_live().then_some(member.address)
+    }
+
+    /// Returns true if a live member has this address. Its address was validated when it was added.
+    ///
+    /// After a restart under another name, two members can have it. The transport may show which of
+    /// them is there.
+    pub(crate) fn is_validated(&self, address: &SocketAddr) -> bool {
+        match self.transport.authenticated_names(*address) {
+            Some(names) if !names.is_empty() => {
+                names.iter().any(|name| self.live_address(name) == Some(*address))
+            }
+            _ => self.protocol.member_at(address).is_some_and(|member| member.state.is_live()),
+        }
+    }
+
+    /// Returns true if another live member opened the stream. Without authenticated names, any peer
+    /// on the host of a live member counts as one, because a stream does not show the port.
+    pub(crate) fn is_member_stream(&self, from: SocketAddr) -> bool {
+        match self.transport.authenticated_names(from) {
+            // Another host may have this node's certificate.
+            Some(names) => names.iter().any(|name| name != self.own_name() && self.is_live(name)),
+            None => self.hosts.has_member(from.ip()),
+        }
+    }
+
+    /// Compares a member's address with the peer that the transport has there. Without
+    /// authenticated names, a validated address does not show which member is there.
+    pub(crate) fn location(&self, member: &str, address: SocketAddr) -> Location {
+        match self.transport.authenticated_names(address) {
+            Some(names) if names.is_empty() => Location::Unknown,
+            Some(names) if !has_name(&names, member) => Location::Contradicted,
+            Some(_) if self.transport.has_validated(address) => Location::Confirmed,
+            _ => Location::Unknown,
+        }
+    }
+
+    /// Asks the caller to store a change, if it stores any.
+    pub(crate) fn store(&mut self, change: Change) {
+        if self.is_stored {
+            self.events.push_back(Event::Store(change));
+        }
+    }
+
+    /// Asks the caller to store the address and state that a member has now.
+    pub(crate) fn store_member(&mut self, name: &str, address: SocketAddr, standing: Standing) {
+        if self.is_stored {
+            let place = Place::at_time(address, standing, self.clock.system_time());
+            self.store(Change::Member { name: name.to_owned(), place });
+        }
+    }
+}

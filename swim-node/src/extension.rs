@@ -1,0 +1,89 @@
+//! Gossip data of your own: an [`Extension`] exchanges frames with the members that run it too.
+//!
+//! A frame is any bytes. Frames are encrypted like all traffic, and come only from live members at
+//! validated addresses. Like datagrams, they can be lost, repeated or reordered.
+//! `examples/counter.rs` of `swim-cluster` is a replicated counter.
+//!
+//! # Guarantees
+//!
+//! - A node sends frames only to members that have announced the extension. Older agents and
+//!   members without it stay in the cluster, and receive none.
+//! - Frames have rate limits and stream slots of their own. A flood of them takes no room from
+//!   failure detection.
+//! - An extension that panics is stopped, and the node goes on.
+//! - An extension runs on the thread of its node. A call that blocks delays probes too.
+//!
+//! # Limits
+//!
+//! | limit | value |
+//! |---|---|
+//! | extensions of a node | 8 |
+//! | frame by datagram | [`Context::max_datagram_frame`]: about 1,150 bytes |
+//! | frame by stream | [`Context::MAX_STREAM_FRAME`]: 4 MiB |
+//! | datagrams of an extension | 1,000 a second to each member with bursts of 100, and twenty times that in all |
+//! | streams of an extension | 100 a second |
+//! | open streams of all extensions | 8 |
+
+pub(crate) mod announcement;
+mod context;
+pub(crate) mod runner;
+
+use std::any::Any;
+use std::fmt;
+use std::time::Instant;
+
+use bytes::BytesMut;
+use swim_core::MemberId;
+
+use crate::event::MemberEvent;
+pub use announcement::ExtensionError;
+pub use context::{Context, SendError};
+
+/// A protocol that runs beside membership, without I/O of its own.
+pub trait Extension: Any + Send {
+    /// Returns the ID, which is the same on all members. It is read once.
+    fn id(&self) -> ExtensionId;
+
+    /// Handles a frame of another member. The bytes can be anything.
+    fn on_frame(&mut self, cx: &mut Context<'_>, from: &MemberId, frame: &[u8]);
+
+    /// Handles a change of any member. [`Context::members`] shows it already.
+    fn on_member(&mut self, _cx: &mut Context<'_>, _event: &MemberEvent) {}
+
+    /// Appends a frame of at most `room` bytes to `out`, or nothing. The frame travels in a datagram
+    /// that goes to this member anyway. A longer frame is dropped.
+    fn fill(&mut self, _to: &MemberId, _room: usize, _out: &mut BytesMut) {}
+
+    /// Does periodic work. It is called when the node starts, and then at the time that it has
+    /// returned or that [`Context::wake_at`] has set, but at most once a millisecond.
+    fn on_timeout(&mut self, _cx: &mut Context<'_>) -> Option<Instant> {
+        None
+    }
+}
+
+/// Identifies an extension among the members, by a 32-bit hash of its name.
+#[derive(Debug, Clone, Copy)]
+pub struct ExtensionId {
+    name: &'static str,
+    number: u32,
+}
+
+impl ExtensionId {
+    /// Creates the ID for a name, such as `acme.counter.v1`. Change the name when older versions of
+    /// the extension cannot read its frames. Names that begin with `swim.` belong to this project.
+    pub const fn new(name: &'static str) -> Self {
+        // FNV-1a, which is the same in every release.
+        let (mut number, mut index) = (0x811c_9dc5_u32, 0);
+        while index < name.len() {
+            number = (number ^ name.as_bytes()[index] as u32).wrapping_mul(0x0100_0193);
+            index += 1;
+        }
+        Self { name, number }
+    }
+}
+
+impl fmt::Display for ExtensionId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name)
+    }
+}

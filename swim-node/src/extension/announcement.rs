@@ -1,0 +1,74 @@
+//! A node announces its extensions in a reserved key of its metadata.
+//!
+//! So a member's extensions are known as soon as the member is, at no cost while the cluster is
+//! idle. Older agents pass the key on like any other.
+
+use swim_core::{Member, Options};
+use swim_wire::{Codec, ExtensionFrame};
+
+use crate::extension::{Extension, ExtensionId};
+
+/// Maximum extensions of a node.
+const MAX_EXTENSIONS: usize = 8;
+
+/// Reason why a node cannot run its extensions.
+#[derive(Debug, Clone, thiserror::Error)]
+#[non_exhaustive]
+pub enum ExtensionError {
+    /// There are more than eight.
+    #[error("{found} extensions are above the limit of {MAX_EXTENSIONS}")]
+    TooMany {
+        /// Their number.
+        found: usize,
+    },
+    /// Two names are equal, or have the same hash.
+    #[error("the extensions {0} and {1} have the same ID")]
+    SameId(ExtensionId, ExtensionId),
+    /// The codec has the default methods for frames.
+    #[error(
+        "the extension {0} cannot run, because the codec has no frames: implement Codec::frame_len, \
+         Codec::append_frame and Codec::decode_frames"
+    )]
+    NoFrames(ExtensionId),
+    /// A datagram has no room for both the metadata and the list of extensions.
+    #[error("the list of extensions takes {len} bytes beside the metadata: lower metadata_limit")]
+    NoRoom {
+        /// Bytes of the list.
+        len: usize,
+    },
+}
+
+/// Checks the extensions of a node, and returns the value that announces them.
+pub(crate) fn of(
+    extensions: &[Box<dyn Extension>],
+    codec: &dyn Codec,
+    options: &Options,
+) -> Result<String, ExtensionError> {
+    let ids: Vec<ExtensionId> = extensions.iter().map(|extension| extension.id()).collect();
+    let Some(&first) = ids.first() else { return Ok(String::new()) };
+    if ids.len() > MAX_EXTENSIONS {
+        return Err(ExtensionError::TooMany { found: ids.len() });
+    }
+    for (index, id) in ids.iter().enumerate() {
+        if let Some(other) = ids[..index].iter().find(|other| other.number == id.number) {
+            return Err(ExtensionError::SameId(*other, *id));
+        }
+    }
+    if codec.frame_len(ExtensionFrame::new(first.number, "", &[])).is_none() {
+        return Err(ExtensionError::NoFrames(first));
+    }
+    let numbers: Vec<String> = ids.iter().map(|id| format!("{:x}", id.number)).collect();
+    let list = numbers.join(",");
+    // The entry, its key and its value each have a tag and a length.
+    let len = 6 + Member::EXTENSIONS.len() + list.len();
+    match (Options { metadata_limit: options.metadata_limit + len, ..options.clone() }).validate() {
+        Ok(()) => Ok(list),
+        Err(_) => Err(ExtensionError::NoRoom { len }),
+    }
+}
+
+/// Returns true if a member has announced this extension.
+pub(super) fn has(member: &Member, id: ExtensionId) -> bool {
+    let list = member.metadata.get(Member::EXTENSIONS).map_or("", String::as_str);
+    list.split(',').take(4 * MAX_EXTENSIONS).any(|it| u32::from_str_radix(it, 16) == Ok(id.number))
+}

@@ -1,0 +1,200 @@
+//! What an extension can read and do while it is called.
+
+use std::net::SocketAddr;
+use std::time::{Duration, Instant};
+
+use swim_core::MemberId;
+use swim_wire::{Codec, ExtensionFrame};
+
+use crate::env::Env;
+use crate::extension::ExtensionId;
+use crate::guard::rate_limit::{Bucket, Rate, SourceLimits};
+use crate::outbox::Outbox;
+use crate::outbox::streams::Purpose;
+use crate::random::{Random, Secret};
+use crate::view::members::Members;
+
+/// Datagrams per second to each member. Their burst is short, because a longer one would overflow
+/// the receiver's socket buffer, which its probes share.
+const DATAGRAMS_PER_SECOND: u32 = 1_000;
+const DATAGRAM_BURST: Duration = Duration::from_millis(100);
+/// Streams per second to all members. Each closed TCP connection occupies a port for a minute.
+const STREAMS_PER_SECOND: u32 = 100;
+/// Frames per second that are accepted from each member. That leaves room for filled datagrams, and
+/// for frames that have waited in the socket.
+const RECEIVED_PER_SECOND: u32 = 2 * DATAGRAMS_PER_SECOND;
+const RECEIVED_BURST: Duration = Duration::from_secs(2);
+/// Shortest time until an extension's next timeout.
+const MIN_DELAY: Duration = Duration::from_millis(1);
+
+/// The state that a node keeps for one extension.
+pub(super) struct Slot {
+    pub(super) id: ExtensionId,
+    /// The other live members that run the extension, sorted by name.
+    pub(super) peers: Vec<MemberId>,
+    pub(super) timeout: Option<Instant>,
+    pub(super) received: SourceLimits,
+    datagrams: SourceLimits,
+    streams: Bucket,
+    random: Random,
+}
+
+impl Slot {
+    pub(super) fn new(id: ExtensionId, env: &mut Env, secret: Secret) -> Self {
+        Self {
+            id,
+            peers: Vec::new(),
+            timeout: Some(env.now),
+            received: SourceLimits::new(Rate::new(RECEIVED_PER_SECOND, RECEIVED_BURST), secret),
+            datagrams: SourceLimits::new(Rate::new(DATAGRAMS_PER_SECOND, DATAGRAM_BURST), secret),
+            streams: Bucket::default(),
+            random: env.random.fork(),
+        }
+    }
+
+    /// Returns the position of a member in `peers`, or where it belongs.
+    pub(super) fn find_peer(&self, name: &str) -> Result<usize, usize> {
+        self.peers.binary_search_by(|peer| peer.as_str().cmp(name))
+    }
+}
+
+/// Reason why a frame was not sent.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum SendError {
+    /// The receiver is not among the [`peers`](Context::peers).
+    #[error("the receiver is no live member with this extension")]
+    NoPeer,
+    /// The frame is too long.
+    #[error("a frame of {len} bytes is above the limit of {limit}")]
+    TooLarge {
+        /// Bytes of the frame.
+        len: usize,
+        /// The limit.
+        limit: usize,
+    },
+    /// The extension has reached its rate limit, or too many streams are open. Try again later.
+    #[error("the extension sends too many frames")]
+    Busy,
+}
+
+/// An extension's access to its node.
+pub struct Context<'a> {
+    pub(super) env: &'a mut Env,
+    pub(super) outbox: &'a mut Outbox,
+    pub(super) members: &'a Members,
+    pub(super) slot: &'a mut Slot,
+}
+
+impl Context<'_> {
+    /// Size limit of a frame by stream, in bytes.
+    pub const MAX_STREAM_FRAME: usize = 4 * 1024 * 1024;
+
+    /// Returns the current time.
+    pub fn now(&self) -> Instant {
+        self.env.now
+    }
+
+    /// Returns the name of this node.
+    pub fn name(&self) -> &MemberId {
+        &self.env.protocol.local_member().id
+    }
+
+    /// Returns all members, with or without the extension.
+    pub fn members(&self) -> &Members {
+        self.members
+    }
+
+    /// Returns the other live members that run this extension, sorted by name.
+    pub fn peers(&self) -> &[MemberId] {
+        &self.slot.peers
+    }
+
+    /// Returns one of the [`peers`](Self::peers), if there is any.
+    pub fn random_peer(&mut self) -> Option<MemberId> {
+        self.slot.random.choose(&self.slot.peers).cloned()
+    }
+
+    /// Returns 64 random bits, which equal seeds repeat. They are no secret.
+    pub fn random(&mut self) -> u64 {
+        self.slot.random.word()
+    }
+
+    /// Asks for a call of [`on_timeout`](crate::Extension::on_timeout) at this time, unless an
+    /// earlier one is due.
+    pub fn wake_at(&mut self, at: Instant) {
+        let at = at.max(self.env.now + MIN_DELAY);
+        self.slot.timeout = Some(self.slot.timeout.map_or(at, |due| due.min(at)));
+    }
+
+    /// Returns the size limit of a frame by datagram, in bytes.
+    pub fn max_datagram_frame(&self) -> usize {
+        payload_room(&**self.outbox.codec(), self.slot.id, self.outbox.datagram_room())
+    }
+
+    /// Sends a frame in a datagram of its own.
+    ///
+    /// # Errors
+    /// The receiver is no peer, or a limit is reached. Nothing was sent.
+    pub fn send(&mut self, to: &MemberId, frame: &[u8]) -> Result<(), SendError> {
+        let address = self.check(to, frame.len(), self.max_datagram_frame())?;
+        if !self.slot.datagrams.take_for(to, self.env.now) {
+            return Err(SendError::Busy);
+        }
+        self.outbox.send_frame(address, ExtensionFrame::new(self.slot.id.number, "", frame));
+        self.env.counters.frames_sent += 1;
+        Ok(())
+    }
+
+    /// Sends a frame on a stream of its own. It arrives whole or not at all.
+    ///
+    /// # Errors
+    /// The receiver is no peer, or a limit is reached. Nothing was sent.
+    pub fn send_by_stream(&mut self, to: &MemberId, frame: &[u8]) -> Result<(), SendError> {
+        let address = self.check(to, frame.len(), Self::MAX_STREAM_FRAME)?;
+        let rate = Rate::new(STREAMS_PER_SECOND, Duration::from_secs(1));
+        if !self.outbox.streams.has_slot(Purpose::Frame)
+            || !self.slot.streams.take(rate, self.env.now)
+        {
+            return Err(SendError::Busy);
+        }
+        let frame = ExtensionFrame::new(self.slot.id.number, self.env.own_name(), frame);
+        self.outbox.send_frame(address, frame);
+        self.env.counters.frames_sent += 1;
+        Ok(())
+    }
+
+    /// Returns the address of a peer that can receive a frame of `len` bytes.
+    fn check(&self, to: &MemberId, len: usize, limit: usize) -> Result<SocketAddr, SendError> {
+        if len > limit {
+            return Err(SendError::TooLarge { len, limit });
+        }
+        self.slot.find_peer(to.as_str()).map_err(|_| SendError::NoPeer)?;
+        self.env.live_address(to.as_str()).ok_or(SendError::NoPeer)
+    }
+
+    /// Signs a text that other members pass on. `None` if the transport proves no names. The
+    /// signature is valid only for this extension in this cluster.
+    pub fn sign(&self, text: &[u8]) -> Option<Vec<u8>> {
+        self.outbox.signatures.sign_for_extension(self.slot.id.number, text)
+    }
+
+    /// Returns true if `member` has [signed](Self::sign) this text. A check takes about 100
+    /// microseconds, so limit how many a frame can cause.
+    pub fn verify(&self, member: &MemberId, text: &[u8], signature: &[u8]) -> bool {
+        let statement = (self.slot.id.number, member.as_str(), text);
+        self.outbox.signatures.verify_for_extension(statement, signature)
+    }
+}
+
+impl std::fmt::Debug for Context<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Context").field("extension", &self.slot.id).finish_non_exhaustive()
+    }
+}
+
+/// Returns the bytes of payload that fit into `room` bytes of a datagram.
+pub(super) fn payload_room(codec: &dyn Codec, id: ExtensionId, room: usize) -> usize {
+    let empty = codec.frame_len(ExtensionFrame::new(id.number, "", &[])).unwrap_or(room);
+    room.saturating_sub(empty.saturating_add(ExtensionFrame::MAX_GROWTH))
+}

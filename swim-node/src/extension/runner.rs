@@ -1,0 +1,195 @@
+//! Calls the extensions of a node, and stops those that panic.
+
+use std::any::Any;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Instant;
+
+use bytes::BytesMut;
+use swim_core::MemberId;
+use swim_wire::{Codec, ExtensionFrame};
+
+use crate::env::Env;
+use crate::event::Event;
+use crate::extension::context::{Context, Slot, payload_room};
+use crate::extension::{Extension, announcement};
+use crate::outbox::Outbox;
+use crate::panics::catch;
+use crate::random::Secret;
+use crate::view::members::Members;
+
+/// The parts of a node that a [`Context`] borrows.
+pub(crate) type Parts<'a> = (&'a mut Env, &'a mut Outbox, &'a Members);
+
+/// An extension with its state.
+struct Running {
+    /// `None` after a panic.
+    extension: Option<Box<dyn Extension>>,
+    slot: Slot,
+}
+
+impl Running {
+    /// Calls the extension. Returns `None` if it has panicked, now or earlier.
+    fn call<R>(
+        &mut self,
+        (env, outbox, members): Parts<'_>,
+        call: impl FnOnce(&mut dyn Extension, &mut Context<'_>) -> R,
+    ) -> Option<R> {
+        let extension = self.extension.as_deref_mut()?;
+        let mut cx = Context { env, outbox, members, slot: &mut self.slot };
+        let result = catch(|| call(extension, &mut cx));
+        if result.is_none() {
+            self.stop(env);
+        }
+        result
+    }
+
+    /// Drops an extension that has panicked, because its state may be half changed.
+    fn stop(&mut self, env: &mut Env) {
+        log!(ERROR, extension = %self.slot.id, "an extension panicked and was stopped");
+        env.counters.extension_panics += 1;
+        self.slot.timeout = None;
+        let extension = self.extension.take();
+        catch(|| drop(extension));
+    }
+}
+
+/// The extensions of a node.
+pub(crate) struct Extensions {
+    all: Vec<Running>,
+    codec: Arc<dyn Codec>,
+    /// The frame that an extension fills; kept to reuse its memory.
+    filled: BytesMut,
+}
+
+impl Extensions {
+    pub(crate) fn new(
+        all: Vec<Box<dyn Extension>>,
+        env: &mut Env,
+        codec: Arc<dyn Codec>,
+        secret: Secret,
+    ) -> Self {
+        let start = |extension: Box<dyn Extension>| Running {
+            slot: Slot::new(extension.id(), env, secret),
+            extension: Some(extension),
+        };
+        Self { all: all.into_iter().map(start).collect(), codec, filled: BytesMut::new() }
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.all.is_empty()
+    }
+
+    pub(crate) fn next_timeout(&self) -> Option<Instant> {
+        self.all.iter().filter_map(|running| running.slot.timeout).min()
+    }
+
+    pub(crate) fn handle_timeout(&mut self, (env, outbox, members): Parts<'_>) {
+        for running in &mut self.all {
+            if running.slot.timeout.take_if(|at| *at <= env.now).is_some() {
+                running.call((env, outbox, members), |extension, cx| {
+                    if let Some(at) = extension.on_timeout(cx) {
+                        cx.wake_at(at);
+                    }
+                });
+            }
+        }
+    }
+
+    /// Passes on the member events in the queue, from the position `first` on.
+    pub(crate) fn handle_member_events(&mut self, (env, outbox, members): Parts<'_>, first: usize) {
+        let events = std::mem::take(&mut env.events);
+        for running in &mut self.all {
+            for event in events.iter().skip(first) {
+                let Event::Member(event) = event else { continue };
+                let Slot { id, .. } = running.slot;
+                let is_peer = event.name != env.own_name()
+                    && env.protocol.member_named(&event.name).is_some_and(|member| {
+                        member.state.is_live() && announcement::has(member, id)
+                    });
+                match (running.slot.find_peer(&event.name), is_peer) {
+                    (Err(at), true) => running.slot.peers.insert(at, event.name.as_str().into()),
+                    (Ok(at), false) => drop(running.slot.peers.remove(at)),
+                    _ => {}
+                }
+                running
+                    .call((env, outbox, members), |extension, cx| extension.on_member(cx, event));
+            }
+        }
+        env.events = events;
+    }
+
+    /// Passes on the frames in a packet. `sender` returns the member that has sent a frame with
+    /// this name. Returns true if there were frames, and all counted against the rate limit of frames.
+    pub(crate) fn handle_frames(
+        &mut self,
+        (env, outbox, members): Parts<'_>,
+        packet: &[u8],
+        sender: impl Fn(&Env, &str) -> Option<MemberId>,
+    ) -> bool {
+        let (mut has_frames, mut is_counted) = (false, true);
+        self.codec.decode_frames(packet, &mut |frame| {
+            has_frames = true;
+            let running = self.all.iter_mut().find(|it| it.slot.id.number == frame.extension);
+            let mut is_handled = false;
+            if let Some(running) = running
+                && let Some(from) = sender(env, frame.from)
+                && running.slot.received.take_for(&from, env.now)
+            {
+                let on_frame = |it: &mut dyn Extension, cx: &mut Context<'_>| {
+                    it.on_frame(cx, &from, frame.payload);
+                };
+                is_handled = running.call((env, outbox, members), on_frame).is_some();
+            } else {
+                is_counted = false;
+            }
+            env.counters.frames_received += u64::from(is_handled);
+            env.counters.frames_dropped += u64::from(!is_handled);
+        });
+        has_frames && is_counted
+    }
+
+    /// Lets the extensions add at most `room` bytes to a datagram, if it goes to one of their peers.
+    pub(crate) fn fill(
+        &mut self,
+        env: &mut Env,
+        to: SocketAddr,
+        mut room: usize,
+        packet: &mut BytesMut,
+    ) {
+        for running in &mut self.all {
+            let Running { extension: Some(extension), slot } = running else { continue };
+            let Some(member) = env.protocol.member_at(&to) else { return };
+            let limit = payload_room(&*self.codec, slot.id, room);
+            if limit == 0 || slot.find_peer(member.id.as_str()).is_err() {
+                continue;
+            }
+            self.filled.clear();
+            if catch(|| extension.fill(&member.id, limit, &mut self.filled)).is_none() {
+                running.stop(env);
+            } else if self.filled.len() > limit {
+                env.counters.frames_dropped += 1;
+                self.filled = BytesMut::new();
+            } else if !self.filled.is_empty() {
+                let before = packet.len();
+                self.codec
+                    .append_frame(ExtensionFrame::new(slot.id.number, "", &self.filled), packet);
+                room = room.saturating_sub(packet.len() - before);
+                env.counters.frames_sent += 1;
+            }
+        }
+    }
+
+    /// Calls a function with the first extension of this type.
+    pub(crate) fn with<E: Extension, R>(
+        &mut self,
+        parts: Parts<'_>,
+        call: impl FnOnce(&mut E, &mut Context<'_>) -> R,
+    ) -> Option<R> {
+        let is_wanted = |it: &&mut Running| {
+            it.extension.as_deref().is_some_and(|it| (it as &dyn Any).is::<E>())
+        };
+        let running = self.all.iter_mut().find(is_wanted)?;
+        running.call(parts, |it, cx| Some(call((it as &mut dyn Any).downcast_mut()?, cx)))?
+    }
+}

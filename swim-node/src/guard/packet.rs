@@ -1,0 +1,57 @@
+//! A received packet on its way through the checks.
+
+use std::net::SocketAddr;
+
+use crate::guard::request_cost::PacketQuota;
+use crate::outbox::origin::Origin;
+
+/// How the messages of a packet have reached this node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Via {
+    Datagram,
+    /// On a stream that the peer opened, which validates its IP address.
+    Request,
+    /// On a stream that this node opened. Only an ack counts as the answer to a challenge.
+    Answer {
+        is_challenge: bool,
+    },
+    /// In datagrams that waited until their sender was identified.
+    IdentifiedSender {
+        is_live: bool,
+    },
+    /// In an update that waited until the address in it was validated.
+    ValidatedAddress,
+}
+
+/// What the checks have found out about a packet so far.
+pub(crate) struct Packet {
+    pub(crate) via: Via,
+    /// The address that the transport shows.
+    pub(crate) source: SocketAddr,
+    /// The advertised address of the member that sends from `source`, or else `source`.
+    pub(crate) from: SocketAddr,
+    /// Bytes on the wire.
+    pub(crate) len: usize,
+    /// Whether `source` belongs to a current or former member.
+    pub(crate) is_known: bool,
+    /// Decides how answers are sent.
+    pub(crate) origin: Origin,
+    pub(crate) quota: PacketQuota,
+    /// Whether the packet answers the join of a single-node cluster with other members.
+    pub(crate) has_first_members: bool,
+}
+
+impl Packet {
+    pub(crate) fn new(via: Via, source: SocketAddr, len: usize) -> Self {
+        Self {
+            via,
+            source,
+            from: source,
+            len,
+            is_known: false,
+            origin: Origin::Validated,
+            quota: PacketQuota::default(),
+            has_first_members: false,
+        }
+    }
+}

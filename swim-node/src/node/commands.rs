@@ -1,0 +1,182 @@
+//! The commands of a node's user.
+
+use std::collections::BTreeMap;
+use std::time::Instant;
+
+use swim_core::{
+    Decline, EventError, MemberId, MemberState, MetadataError, RemovalError, UserQuery,
+};
+
+use crate::error::RespondError;
+use crate::event::{IncomingQuery, JoinId};
+use crate::extension::{Context, Extension};
+use crate::join::lookup::Lookup;
+use crate::node::NodeCore;
+use crate::queries;
+use crate::stored::Standing;
+use crate::view::failed_members::send_removal;
+
+/// Commands. Each is an input, so poll the outputs after it.
+impl NodeCore {
+    /// Joins through these seeds, for at most five seconds. The call ends with
+    /// [`Event::JoinEnded`](crate::Event::JoinEnded): after the first answer, or if it
+    /// `waits_for_all`, when each seed has answered or failed.
+    pub fn join(&mut self, now: Instant, seeds: Vec<Lookup>, waits_for_all: bool) -> JoinId {
+        self.input(now, |node| {
+            node.joiner.add_call(&mut node.env, (seeds, waits_for_all), node.leave.is_asked())
+        })
+    }
+
+    /// Ends a call of [`join`](Self::join) with the next timeout, which is due at once.
+    pub fn cancel_join(&mut self, now: Instant, id: JoinId) {
+        self.input(now, |node| node.joiner.calls.cancel(id, now));
+    }
+
+    /// Starts a graceful leave, which ends with [`Event::Stopped`](crate::Event::Stopped). During a
+    /// join, it first waits at most a second for the answer.
+    pub fn leave(&mut self, now: Instant) {
+        self.input(now, |node| node.leave.start(now));
+    }
+
+    /// Like [`leave`](Self::leave), but sends the leave message at once.
+    pub fn leave_at_once(&mut self, now: Instant) {
+        self.input(now, |node| node.leave.send(&mut node.env, &mut node.joiner));
+    }
+
+    /// Removes another member for good. With `prune`, it also disappears from all lists. Returns the
+    /// state that it had.
+    ///
+    /// # Errors
+    /// The name is unknown or that of this node, or the node is leaving. Nothing has changed.
+    pub fn force_leave(
+        &mut self,
+        now: Instant,
+        id: &MemberId,
+        prune: bool,
+    ) -> Result<MemberState, RemovalError> {
+        self.input(now, |node| {
+            let state = node.remove_member(id, prune)?;
+            node.complete_outputs();
+            node.view.end_isolation_after_removal(&mut node.env);
+            Ok(state)
+        })
+    }
+
+    fn remove_member(&mut self, id: &MemberId, prune: bool) -> Result<MemberState, RemovalError> {
+        let Self { env, joiner, outbox, view, .. } = self;
+        let state = env.protocol.member(id).map(|member| member.state);
+        // This node may remember a member that the protocol has reaped.
+        if state.is_none() {
+            let was_expected = joiner.stop_expecting(env, id.as_str(), Standing::Removed);
+            let failed = view.remove_failed(id.as_str());
+            if let Some(member) = &failed {
+                send_removal(env, outbox, member, prune);
+            }
+            if was_expected || failed.is_some() {
+                return Ok(MemberState::Dead);
+            }
+        }
+        env.actions.extend(env.protocol.force_leave(id, prune)?);
+        Ok(state.unwrap_or(MemberState::Left))
+    }
+
+    /// Sets and removes keys of this node's metadata in one update. Returns whether the
+    /// [`Overlay`](crate::stored::Overlay) has changed.
+    ///
+    /// # Errors
+    /// The metadata would be too large, a key is reserved, or the node has left. Nothing has changed.
+    pub fn change_metadata(
+        &mut self,
+        now: Instant,
+        set: BTreeMap<String, String>,
+        remove: &[String],
+    ) -> Result<bool, MetadataError> {
+        self.input(now, |node| node.metadata.change(&mut node.env, set, remove))
+    }
+
+    /// Replaces the configured metadata, under the changes made at run time.
+    ///
+    /// # Errors
+    /// Result and errors are those of [`change_metadata`](Self::change_metadata).
+    pub fn configure_metadata(
+        &mut self,
+        now: Instant,
+        metadata: BTreeMap<String, String>,
+    ) -> Result<bool, MetadataError> {
+        self.input(now, |node| node.metadata.configure(&mut node.env, metadata))
+    }
+
+    /// Sends a user event to all members. During a [join](Self::is_joining), only this node receives
+    /// it at once, and the other members after the join.
+    ///
+    /// # Errors
+    /// The name or the size is out of bounds, the send queue is full, or the node is leaving.
+    pub fn send_event(
+        &mut self,
+        now: Instant,
+        name: String,
+        payload: Vec<u8>,
+    ) -> Result<(), EventError> {
+        self.input(now, |Self { env, joiner, leave, .. }| {
+            if leave.is_asked() {
+                return Err(EventError::Left);
+            }
+            joiner.delay_events(env, joiner.is_joining(env));
+            env.actions.extend(env.protocol.send_event(name, payload)?);
+            Ok(())
+        })
+    }
+
+    /// Sends a query to all members. Returns the ID that its [replies](crate::Event::Reply) have.
+    ///
+    /// # Errors
+    /// Those of [`send_event`](Self::send_event), or too many filters or open queries.
+    pub fn start_query(&mut self, now: Instant, query: UserQuery) -> Result<u64, EventError> {
+        self.input(now, |node| {
+            let (id, actions) = node.env.protocol.start_query(query)?;
+            node.env.actions.extend(actions);
+            Ok(id)
+        })
+    }
+
+    /// Closes a query of this node before its timeout. Up to 64 queries can be open.
+    pub fn close_query(&mut self, id: u64) {
+        self.env.protocol.close_query(id);
+    }
+
+    /// Handles the result of [`Event::MatchQuery`](crate::Event::MatchQuery): whether this node's
+    /// metadata matches the patterns.
+    pub fn handle_match(&mut self, now: Instant, query: IncomingQuery, is_match: bool) {
+        self.input(now, |node| queries::handle_match(&mut node.env, query, is_match));
+    }
+
+    /// Answers a query.
+    ///
+    /// # Errors
+    /// The payload is too large, or the member that asked has left or failed.
+    pub fn answer_query(
+        &mut self,
+        now: Instant,
+        query: &IncomingQuery,
+        payload: &[u8],
+    ) -> Result<(), RespondError> {
+        self.input(now, |node| queries::answer(&mut node.env, query, payload))
+    }
+
+    /// Informs the member that asked that this node will not answer.
+    pub fn decline_query(&mut self, now: Instant, query: &IncomingQuery, why: Decline) {
+        self.input(now, |node| queries::decline(&mut node.env, query, why));
+    }
+
+    /// Calls a function with the extension of type `E`. Returns `None` if the node has none, or if
+    /// the extension or the function has panicked.
+    pub fn with_extension<E: Extension, R>(
+        &mut self,
+        now: Instant,
+        call: impl FnOnce(&mut E, &mut Context<'_>) -> R,
+    ) -> Option<R> {
+        self.input(now, |Self { env, outbox, view, extensions, .. }| {
+            extensions.with((env, outbox, view.members()), call)
+        })
+    }
+}

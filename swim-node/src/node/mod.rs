@@ -1,0 +1,369 @@
+//! The node: its inputs and outputs, and the order in which the mechanisms run.
+//!
+//! These files decide nothing themselves. [`receive`] has the steps of a packet, [`actions`] passes
+//! the results of the protocol on, and [`commands`] and [`status`] serve the user.
+
+mod actions;
+mod commands;
+mod receive;
+mod status;
+
+use std::collections::VecDeque;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Instant;
+
+use bytes::BytesMut;
+use swim_core::GossipAction;
+use swim_wire::Messages;
+
+use crate::access::Allowed;
+use crate::clock::{HostClocks, NodeClock};
+use crate::config::{Config, StartError};
+use crate::diagnostics::counters::Counters;
+use crate::encryption::Carrier;
+use crate::encryption::session_renewal::SessionRenewal;
+use crate::env::Env;
+use crate::event::Event;
+use crate::extension::runner::Extensions;
+use crate::guard::Guard;
+use crate::guard::packet::{Packet, Via};
+use crate::guard::stream_queue::StreamQueue;
+use crate::join::Joiner;
+use crate::join::lookup::Lookup;
+use crate::leave::Leave;
+use crate::metadata::LocalMetadata;
+use crate::outbox::Outbox;
+use crate::outbox::origin::{Answer, Origin};
+use crate::outbox::streams::Purpose;
+use crate::random::{Random, Secret};
+use crate::transport::{FailureKind, StreamFailure, StreamId, Transmit};
+use crate::view::View;
+use crate::wake_up::WakeUp;
+
+/// Reason of a request that brought no answer.
+const UNANSWERED: &str = "the peer closed the connection without an answer: if it is not overloaded, \
+    check that the cluster name and the encryption keys are equal, and that the peer accepts this agent";
+
+/// A whole member, without I/O.
+///
+/// Each input takes the current time, which must not go back. After an input, call
+/// [`poll_transmit`](Self::poll_transmit) and [`poll_event`](Self::poll_event) until they return
+/// `None`: the node keeps its outputs until then. Call [`handle_timeout`](Self::handle_timeout) at
+/// [`next_timeout`](Self::next_timeout). No packet makes the node panic.
+pub struct NodeCore {
+    env: Env,
+    guard: Guard,
+    joiner: Joiner,
+    outbox: Outbox,
+    view: View,
+    extensions: Extensions,
+    metadata: LocalMetadata,
+    renewal: SessionRenewal,
+    wake_up: WakeUp,
+    leave: Leave,
+    has_own_patterns: bool,
+    /// The messages of the packet at hand, and the actions that follow from one of them; kept to
+    /// reuse their memory.
+    messages: Messages<'static>,
+    actions: Vec<GossipAction>,
+}
+
+impl NodeCore {
+    /// Starts a node at the time `now`. It has outputs at once.
+    ///
+    /// # Errors
+    /// A setting is invalid.
+    pub fn new(mut config: Config, now: Instant) -> Result<Self, StartError> {
+        let secret = config.secret.map_or_else(Secret::random, Secret::new);
+        let seed = *config.options.seed.get_or_insert(secret.derive("seed").hash(()));
+        let host = HostClocks { monotonic: config.monotonic_clock, system: config.system_clock };
+        let clock = NodeClock::new((now, config.started), host);
+        let codec = config.codec()?;
+        let mut env = Env {
+            now,
+            protocol: config.protocol(&*codec)?.clock(clock.clone()).build()?,
+            clock: clock.clone(),
+            transport: Arc::clone(&config.transport),
+            encryption: config.encryption(),
+            allowed: Allowed::new(&config.allow),
+            hosts: Arc::default(),
+            is_single_node: true,
+            is_stored: config.stored.is_some(),
+            counters: Counters::default(),
+            // Members with equal seeds must not make the same choices.
+            random: Random::new(Secret::default().hash((seed, &config.name))),
+            actions: Vec::new(),
+            events: VecDeque::new(),
+        };
+        let outbox = config.outbox(Arc::clone(&codec), clock);
+        let mut node = Self {
+            guard: Guard::new(&mut config, &outbox, secret.derive("guard"), now),
+            joiner: Joiner::new(&config, &mut env),
+            view: View::new(&config, &env),
+            extensions: Extensions::new(
+                config.extensions,
+                &mut env,
+                codec,
+                secret.derive("frames"),
+            ),
+            metadata: LocalMetadata::new(
+                config.metadata,
+                config.stored.unwrap_or_default().overlay,
+            ),
+            outbox,
+            env,
+            renewal: SessionRenewal::default(),
+            wake_up: WakeUp::default(),
+            leave: Leave::default(),
+            has_own_patterns: config.has_own_patterns,
+            messages: Messages::default(),
+            actions: Vec::new(),
+        };
+        node.metadata.save_at_start(&mut node.env);
+        node.handle_timeout(now);
+        Ok(node)
+    }
+
+    /// Handles a datagram. It is decrypted in place.
+    pub fn handle_datagram(&mut self, now: Instant, from: SocketAddr, datagram: &mut [u8]) {
+        self.input(now, |node| {
+            node.env.counters.datagrams_received += 1;
+            node.env.counters.datagram_bytes_received += datagram.len() as u64;
+            let packet = &mut Packet::new(Via::Datagram, from, datagram.len());
+            if let Err(error) = node.receive(packet, Carrier::Datagram, datagram) {
+                log!(DEBUG, %from, %error, "a datagram was rejected");
+            }
+        });
+    }
+
+    /// Handles the packet on a stream that a peer has opened. Returns the packet that goes back on
+    /// the stream, if any. Close the stream then.
+    pub fn handle_request(
+        &mut self,
+        now: Instant,
+        from: SocketAddr,
+        request: &mut [u8],
+    ) -> Option<BytesMut> {
+        self.input(now, |node| {
+            let carrier = Carrier::answer_to(request);
+            let mut packet = Packet::new(Via::Request, from, request.len());
+            packet.origin = Origin::Stream { from, answer: Answer::default() };
+            let received = node.receive(&mut packet, Carrier::Stream, request);
+            let Self { env, guard, joiner, .. } = node;
+            if let Err(error) = received {
+                env.counters.streams_failed += 1;
+                if error.is_own_packet() {
+                    joiner.seeds.handle_own_request();
+                }
+                guard.decoder.log_refused_request(env, from, &error);
+                log!(DEBUG, %from, "an inbound stream failed: a packet was rejected: {error}");
+            }
+            let Origin::Stream { answer, .. } = packet.origin else { return None };
+            let mut answer = answer.finish()?;
+            env.encryption.encrypt(carrier, &mut answer, &mut env.counters).then_some(answer)
+        })
+    }
+
+    /// Handles a packet on a stream that this node has asked for. Returns false if the stream is to
+    /// be closed without a further answer.
+    pub fn handle_answer(&mut self, now: Instant, id: StreamId, answer: &mut [u8]) -> bool {
+        self.input(now, |node| {
+            let Some(stream) = node.outbox.streams.get_mut(id) else { return false };
+            stream.answers += 1;
+            let stream = *stream;
+            let is_challenge = stream.purpose == Purpose::Validate;
+            let packet = &mut Packet::new(Via::Answer { is_challenge }, stream.to, answer.len());
+            let failure = match stream.purpose {
+                // Nothing answers a frame on its stream.
+                Purpose::Frame => None,
+                _ => match node.receive(packet, stream.answer_carrier, answer) {
+                    Ok(()) if stream.has_room() => return true,
+                    received => {
+                        received.err().map(|error| format!("a packet was rejected: {error}"))
+                    }
+                },
+            };
+            node.end_stream(
+                id,
+                failure.map(|why| StreamFailure::new(FailureKind::Rejected, why, None)),
+            );
+            false
+        })
+    }
+
+    /// Handles the end of a stream that this node has asked for.
+    pub fn handle_stream_end(
+        &mut self,
+        now: Instant,
+        id: StreamId,
+        result: Result<(), StreamFailure>,
+    ) {
+        self.input(now, |node| node.end_stream(id, result.err()));
+    }
+
+    fn end_stream(&mut self, id: StreamId, mut failure: Option<StreamFailure>) {
+        let Self { env, guard, joiner, outbox, .. } = self;
+        let Some(stream) = outbox.streams.end(id, env.now) else { return };
+        if stream.purpose == Purpose::Request && stream.answers == 0 {
+            failure.get_or_insert_with(|| {
+                StreamFailure::new(FailureKind::Unanswered, UNANSWERED, None)
+            });
+        }
+        if let Some(StreamFailure { reason, .. }) = &failure {
+            env.counters.streams_failed += 1;
+            log!(DEBUG, to = %stream.to, failure = %reason.why, "a stream failed");
+        }
+        if stream.purpose == Purpose::Frame {
+            return;
+        }
+        if failure.is_some() {
+            self.renewal.after_failed_stream(env);
+        }
+        joiner.handle_stream_end(env, outbox, stream.to, failure.as_ref());
+        guard.contacts.record_stream(stream.to, failure.map(|it| it.reason.why), env.now);
+        self.tidy_contacts();
+    }
+
+    /// Handles the addresses of some seeds, after [`Event::LookUp`]. `is_last` ends the lookup.
+    pub fn handle_lookup(&mut self, now: Instant, found: Vec<Lookup>, is_last: bool) {
+        self.input(now, |node| {
+            let is_alone = node.is_alone();
+            node.joiner.handle_lookup(&mut node.env, found, is_last, is_alone);
+        });
+    }
+
+    /// Handles the timers that are due. If the call is late, pass in the packets that wait in the
+    /// sockets first: they may be the answers that prevent a suspicion.
+    pub fn handle_timeout(&mut self, now: Instant) {
+        self.input(now, |node| {
+            node.wake_up.finish(&node.env);
+            node.handle_protocol_timeouts();
+            let is_alone = node.is_alone();
+            let Self { env, joiner, outbox, guard, .. } = node;
+            joiner.handle_timeout(env, outbox, is_alone);
+            guard.admission.log_ignored_incarnations(env);
+            node.execute_queued();
+            let Self { env, outbox, extensions, view, .. } = node;
+            extensions.handle_timeout((env, outbox, view.members()));
+        });
+    }
+
+    /// Returns when to call [`handle_timeout`](Self::handle_timeout) next.
+    pub fn next_timeout(&self) -> Option<Instant> {
+        let timeouts = [
+            self.env.protocol.next_timeout(),
+            self.joiner.next_timeout(),
+            self.guard.next_timeout(),
+            self.extensions.next_timeout(),
+            self.leave.next_timeout(),
+        ];
+        timeouts.into_iter().flatten().min()
+    }
+
+    /// Replaces the contents of `out` by the next packet to send. Pass the same buffer each time,
+    /// and datagrams need no allocation.
+    pub fn poll_transmit(&mut self, out: &mut BytesMut) -> Option<Transmit> {
+        let Self { env, guard, outbox, extensions, .. } = self;
+        loop {
+            let fill = |env: &mut Env, to, room, packet: &mut BytesMut| {
+                extensions.fill(env, to, room, packet);
+            };
+            let transmit = outbox.poll(env, out, fill);
+            if transmit.is_some() || guard.next_timeout().is_none_or(|due| due > env.now) {
+                return transmit;
+            }
+            guard.send_challenges(env, outbox);
+            outbox.flush();
+        }
+    }
+
+    /// Returns the next event.
+    pub fn poll_event(&mut self) -> Option<Event> {
+        let event = self.env.events.pop_front();
+        if event.is_none() {
+            // The view of a large cluster causes an event for each member.
+            self.env.events.shrink_to(16);
+        }
+        event
+    }
+
+    /// Returns a queue for inbound streams. Without one, a flooding host can occupy all of the
+    /// caller's connections, and its streams have no rate limit.
+    pub fn stream_queue<S, T>(&self) -> StreamQueue<S, T> {
+        self.guard.stream_queue(&self.env)
+    }
+
+    /// Handles one input. Every input passes here, which sets the time and completes the outputs.
+    fn input<R>(&mut self, now: Instant, handle: impl FnOnce(&mut Self) -> R) -> R {
+        self.set_time(now);
+        let result = handle(self);
+        self.complete_outputs();
+        result
+    }
+
+    fn set_time(&mut self, now: Instant) {
+        let before = self.env.now;
+        self.env.now = before.max(now);
+        self.env.clock.set(self.env.now);
+        if WakeUp::may_be_late(before, now)
+            && let Some(lasted) = self.wake_up.detect_standstill(&self.env, self.next_timeout())
+        {
+            self.view.isolation.record_standstill(lasted, now);
+        }
+    }
+
+    /// Takes the steps that any input can make due. The order matters: publishing can cause a join
+    /// request, and the node stops only when everything is sent.
+    fn complete_outputs(&mut self) {
+        self.execute_queued();
+        self.joiner.send_delayed_events(&mut self.env);
+        self.leave.send_after_join(&mut self.env, &mut self.joiner);
+        self.execute_queued();
+        self.guard.send_challenges(&mut self.env, &mut self.outbox);
+        self.publish();
+        self.outbox.flush();
+        self.outbox.streams.send_waiting(self.env.now);
+        while let Some(to) = self.outbox.unsent_requests.pop() {
+            self.joiner.note_unsent(to);
+        }
+        self.joiner.publish_results(&mut self.env);
+        self.leave.stop_when_spread(&mut self.env, &self.joiner);
+    }
+
+    /// Publishes the changes of the members. A single-node cluster that gets its first member joins
+    /// through that member.
+    fn publish(&mut self) {
+        let Self { env, outbox, view, extensions, joiner, .. } = self;
+        let was_single_node = env.is_single_node;
+        if let Some(first_event) = view.publish(env) {
+            extensions.handle_member_events((env, outbox, view.members()), first_event);
+        }
+        view.watch_isolation(env, |env| {
+            env.protocol.next_timeout().is_some_and(|due| due <= env.now)
+        });
+        if was_single_node && !env.is_single_node {
+            outbox.flush();
+            joiner.handle_first_member(env);
+            self.execute_queued();
+        }
+    }
+
+    /// Returns whether this node has lost all other members, or never had any. While a node is
+    /// isolated, it marks no member dead.
+    fn is_alone(&self) -> bool {
+        self.env.is_single_node || self.view.isolation.isolation(self.env.now).is_some()
+    }
+
+    /// Removes the contacts with addresses that no member has, when there are many.
+    fn tidy_contacts(&mut self) {
+        let is_member = |address: &SocketAddr| self.env.protocol.member_at(address).is_some();
+        self.guard.contacts.tidy(self.view.members().len(), is_member);
+    }
+}
+
+impl std::fmt::Debug for NodeCore {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("NodeCore").field("name", &self.env.own_name()).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,123 @@
+//! What a user can read about a node.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::time::Instant;
+
+use swim_core::{GossipProtocol, MemberId, MemberState};
+
+use crate::diagnostics::contact::Contact;
+use crate::diagnostics::history::Incident;
+use crate::diagnostics::round_trip::{self, RoundTrip};
+use crate::diagnostics::status::Status;
+use crate::error::RoundTripError;
+use crate::leave::Leave;
+use crate::node::NodeCore;
+use crate::view::members::Members;
+
+/// The state of the node. These methods cause no outputs.
+impl NodeCore {
+    /// Returns the snapshot of all members. Cloning it is O(1).
+    pub fn members(&self) -> &Members {
+        self.view.members()
+    }
+
+    /// Drops the node. Returns its last snapshot, in which it has no quorum and does not lead.
+    pub fn into_members(self) -> Members {
+        let mut members = self.view.members().clone();
+        members.begin_isolation();
+        members
+    }
+
+    /// Returns the protocol, for its counters and settings.
+    pub fn protocol(&self) -> &GossipProtocol {
+        &self.env.protocol
+    }
+
+    /// Returns whether the node has received the member list and another member has reached it. A
+    /// node without seeds is ready at once. A leave ends that.
+    pub fn is_ready(&self) -> bool {
+        self.joiner.is_ready(self.env.now)
+            && self.protocol().local_member().state != MemberState::Left
+    }
+
+    /// Returns whether a join is under way that may bring this node its first members. A query would
+    /// not reach them yet.
+    pub fn is_joining(&self) -> bool {
+        self.joiner.is_joining(&self.env)
+    }
+
+    /// Returns whether the node has left, and no longer waits for confirmations.
+    pub fn has_left(&self) -> bool {
+        matches!(self.leave, Leave::Confirmed(_) | Leave::Stopped)
+    }
+
+    /// Returns the progress of the join, the counters, and more.
+    pub fn status(&self, now: Instant) -> Status {
+        let Self { env, joiner, outbox, view, .. } = self;
+        let mut counters = env.counters;
+        counters.answers_withheld = outbox.answers_withheld;
+        counters.sends_refused = outbox.sends_refused;
+        counters.streams_withheld = outbox.streams.withheld;
+        Status {
+            overlay: self.metadata.overlay.clone(),
+            counts: view.counts(),
+            counters,
+            sessions: env.encryption.sessions(),
+            join_attempts: joiner.seeds.failed_attempts(env.protocol.join_attempts()),
+            unanswered_seeds: joiner.seeds.unanswered(env.is_single_node),
+            joined: joiner.seeds.has_joined() || !env.is_single_node,
+            ready: joiner.is_ready(now),
+            unreached: joiner.reachability.unreached(now).cloned(),
+            standstill: view.isolation.standstill(now),
+            isolation: view.isolation.isolation(now),
+            members_missing: joiner.expected.count_missing(),
+        }
+    }
+
+    /// Returns when datagrams and streams last reached a member. It is empty for an unknown one.
+    pub fn contact(&mut self, now: Instant, id: &MemberId) -> Contact {
+        let member = self.env.protocol.member(id);
+        let contact = member.map(|member| self.guard.contacts.of(&member.address, now));
+        Contact {
+            round_trip: self.env.protocol.round_trip(id),
+            unreachable_since: self.view.unreachable_since(id.as_str()),
+            ..contact.unwrap_or_default()
+        }
+    }
+
+    /// Returns the round-trip time between two members, measured or estimated.
+    ///
+    /// # Errors
+    /// A name is unknown, both are the same, or neither a measurement nor coordinates exist.
+    pub fn round_trip(
+        &mut self,
+        one: &MemberId,
+        other: &MemberId,
+    ) -> Result<RoundTrip, RoundTripError> {
+        round_trip::between(&mut self.env.protocol, one, other)
+    }
+
+    /// Returns the remembered incidents of a member, the latest first.
+    pub fn history(&self, name: &str) -> Vec<Incident> {
+        self.view.history.of(name)
+    }
+
+    /// Returns at most `most` of the latest suspicions, deaths, name conflicts and removals, and
+    /// events of this node.
+    pub fn accusations(&self, most: usize) -> Vec<Incident> {
+        self.view.history.accusations(self.env.own_name(), most)
+    }
+
+    /// Returns the last address of a member that was live before the restart and has not been seen
+    /// since.
+    pub fn missing(&self, name: &str) -> Option<SocketAddr> {
+        self.joiner.expected.missing_address(name)
+    }
+
+    /// Returns the members that may come back although they are not in the member table, each with
+    /// the reason of its absence in words.
+    pub fn absent(&self) -> BTreeMap<String, &'static str> {
+        self.joiner.expected.reasons()
+    }
+}

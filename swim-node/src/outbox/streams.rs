@@ -1,0 +1,230 @@
+//! The streams that this node opens: how many, for what, and with which timeouts.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::net::SocketAddr;
+use std::time::{Duration, Instant};
+
+use bytes::BytesMut;
+
+use crate::encryption::Carrier;
+use crate::guard::challenge::address::STREAM_TIMEOUT;
+use crate::transport::{OutboundStream, StreamId};
+
+/// Maximum streams that this node opens at a time. Packets beyond that are dropped, except for
+/// [`Purpose::Transfer`]. Authors of transports read this number, the timeouts and
+/// `MAX_SEPARATE_STREAMS` in the documentation of `swim-transport`.
+const MAX_STREAMS: usize = 64;
+/// Number of these streams that are reserved for probes, because failure detection depends on them.
+const FOR_PROBES: usize = 16;
+/// Number of further streams that gossip and transfers must leave free for requests, so that they
+/// delay no join. Lost gossip is repeated by the next comparison of views, and transfers wait.
+const FOR_REQUESTS: usize = 16;
+/// Maximum further streams that validate addresses, and as many for extensions. They are separate,
+/// so that false addresses and extensions delay nothing else.
+const MAX_SEPARATE_STREAMS: usize = 8;
+/// Maximum packets that wait for a stream, and about the most bytes that they take.
+const MAX_WAITING: usize = 256;
+const MAX_WAITING_BYTES: usize = 4 * 1024 * 1024;
+/// Time after which a waiting packet is dropped.
+const MAX_WAIT: Duration = Duration::from_secs(10);
+/// Timeout for the first byte of the answer to a probe or gossip. A later answer is useless. The
+/// kernel of a frozen host accepts all data, so only an answer shows that the member runs.
+const FIRST_BYTE_TIMEOUT: Duration = Duration::from_secs(5);
+/// Timeout of a whole exchange: all members of a large cluster over a slow link.
+const EXCHANGE_TIMEOUT: Duration = Duration::from_secs(20);
+/// Maximum packets read in answer to one packet.
+const MAX_ANSWERS: usize = 4;
+
+/// Purpose of a stream that this node opens.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Purpose {
+    /// Probes a member.
+    Probe,
+    /// Requests something. The stream has failed if no answer comes.
+    Request,
+    /// Sends messages that never go by datagram, or are too long for one. They wait for a stream,
+    /// because nothing repeats the answer to a query.
+    Transfer,
+    /// Sends messages that would go by datagram if datagrams reached the member.
+    Gossip,
+    /// Pings an unvalidated address. Only the ack is accepted.
+    Validate,
+    /// Sends the frame of an extension.
+    Frame,
+}
+
+impl Purpose {
+    /// Returns the set of slots that its streams use, and how many of these it may fill.
+    fn slots(self) -> (usize, usize) {
+        match self {
+            Self::Probe => (0, MAX_STREAMS),
+            Self::Request => (0, MAX_STREAMS - FOR_PROBES),
+            Self::Transfer | Self::Gossip => (0, MAX_STREAMS - FOR_PROBES - FOR_REQUESTS),
+            Self::Validate => (1, MAX_SEPARATE_STREAMS),
+            Self::Frame => (2, MAX_SEPARATE_STREAMS),
+        }
+    }
+
+    /// Returns the timeouts for the first byte of an answer, and of the whole exchange.
+    fn timeouts(self) -> (Duration, Duration) {
+        match self {
+            Self::Probe | Self::Gossip => (FIRST_BYTE_TIMEOUT, EXCHANGE_TIMEOUT),
+            Self::Request | Self::Transfer | Self::Frame => (EXCHANGE_TIMEOUT, EXCHANGE_TIMEOUT),
+            Self::Validate => (STREAM_TIMEOUT, STREAM_TIMEOUT),
+        }
+    }
+}
+
+/// A stream that the caller has not reported as ended.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct OpenStream {
+    pub(crate) to: SocketAddr,
+    pub(crate) purpose: Purpose,
+    /// Ties an encrypted answer to its request.
+    pub(crate) answer_carrier: Carrier,
+    pub(crate) answers: usize,
+}
+
+impl OpenStream {
+    /// Returns whether a further answer is read.
+    pub(crate) fn has_room(&self) -> bool {
+        self.answers < if self.purpose == Purpose::Validate { 1 } else { MAX_ANSWERS }
+    }
+}
+
+/// A packet that waits for a stream.
+struct WaitingPacket {
+    to: SocketAddr,
+    packet: BytesMut,
+    until: Instant,
+}
+
+/// Streams that this node opens.
+#[derive(Default)]
+pub(crate) struct OutboundStreams {
+    open: BTreeMap<StreamId, OpenStream>,
+    /// Number of open streams in each set of slots.
+    used: [usize; 3],
+    next_id: u64,
+    /// Streams that the caller has not polled, with their packets.
+    ready: VecDeque<(OutboundStream, BytesMut)>,
+    /// Packets that wait for a stream, the oldest first.
+    waiting: VecDeque<WaitingPacket>,
+    /// Bytes of these packets.
+    waiting_bytes: usize,
+    /// Number of packets that were dropped because too many streams were open.
+    pub(crate) withheld: u64,
+}
+
+impl OutboundStreams {
+    /// Sends `packet` to `to` on a new stream. If too many are open, a transfer waits for a free
+    /// one, behind earlier transfers. Other packets are dropped, and the result is false.
+    pub(super) fn send(
+        &mut self,
+        to: SocketAddr,
+        packet: BytesMut,
+        purpose: Purpose,
+        now: Instant,
+    ) -> bool {
+        let must_wait = purpose == Purpose::Transfer && !self.waiting.is_empty();
+        if !must_wait && self.has_slot(purpose) {
+            self.open(to, packet, purpose);
+            return true;
+        }
+        let has_room = self.waiting.len() < MAX_WAITING && self.waiting_bytes < MAX_WAITING_BYTES;
+        if purpose == Purpose::Transfer && has_room {
+            self.waiting_bytes += packet.len();
+            self.waiting.push_back(WaitingPacket { to, packet, until: now + MAX_WAIT });
+            return true;
+        }
+        self.withheld += 1;
+        false
+    }
+
+    /// Sends the packets for which a stream has become free, and drops those that have waited too
+    /// long.
+    pub(crate) fn send_waiting(&mut self, now: Instant) {
+        while let Some(oldest) = self.waiting.front()
+            && (oldest.until <= now || self.has_slot(Purpose::Transfer))
+            && let Some(WaitingPacket { to, packet, until }) = self.waiting.pop_front()
+        {
+            self.waiting_bytes -= packet.len();
+            if until <= now {
+                self.withheld += 1;
+            } else {
+                self.open(to, packet, Purpose::Transfer);
+            }
+        }
+    }
+
+    pub(crate) fn has_slot(&self, purpose: Purpose) -> bool {
+        let (set, limit) = purpose.slots();
+        self.used[set] < limit
+    }
+
+    fn open(&mut self, to: SocketAddr, packet: BytesMut, purpose: Purpose) {
+        let id = StreamId(self.next_id);
+        self.next_id += 1;
+        self.used[purpose.slots().0] += 1;
+        self.open
+            .insert(id, OpenStream { to, purpose, answer_carrier: Carrier::Stream, answers: 0 });
+        let (first_byte_timeout, timeout) = purpose.timeouts();
+        let is_unvalidated = purpose == Purpose::Validate;
+        self.ready.push_back((
+            OutboundStream { id, first_byte_timeout, timeout, is_unvalidated },
+            packet,
+        ));
+    }
+
+    /// Returns the next stream for the caller to open, and its packet.
+    pub(super) fn next_ready(&mut self) -> Option<(OutboundStream, BytesMut)> {
+        self.ready.pop_front()
+    }
+
+    pub(crate) fn get_mut(&mut self, id: StreamId) -> Option<&mut OpenStream> {
+        self.open.get_mut(&id)
+    }
+
+    /// Frees the slot of a stream.
+    pub(crate) fn end(&mut self, id: StreamId, now: Instant) -> Option<OpenStream> {
+        let stream = self.open.remove(&id)?;
+        self.used[stream.purpose.slots().0] -= 1;
+        self.send_waiting(now);
+        Some(stream)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Sends `count` packets. Returns how many get a stream at once.
+    fn send(streams: &mut OutboundStreams, purpose: Purpose, count: usize, now: Instant) -> usize {
+        for _ in 0..count {
+            streams.send(([10, 0, 0, 2], 7946).into(), BytesMut::from("long"), purpose, now);
+        }
+        std::iter::from_fn(|| streams.next_ready()).count()
+    }
+
+    #[test]
+    fn streams_are_reserved_for_probes_and_requests() {
+        use Purpose::{Frame, Gossip, Probe, Request, Validate};
+        let (streams, now) = (&mut OutboundStreams::default(), Instant::now());
+        let all = [Frame, Validate, Gossip, Request, Probe];
+        assert_eq!(all.map(|it| send(streams, it, 50, now)), [8, 8, 32, 16, 16]);
+        assert_eq!(streams.withheld, 250 - 80);
+        (0..80).for_each(|id| _ = streams.end(StreamId(id), now));
+        assert_eq!([Request, Probe].map(|it| send(streams, it, 50, now)), [48, 16]);
+    }
+
+    #[test]
+    fn transfers_wait_in_order_for_a_limited_time() {
+        let (streams, now) = (&mut OutboundStreams::default(), Instant::now());
+        assert_eq!(send(streams, Purpose::Transfer, 34, now), 32);
+        assert_eq!(send(streams, Purpose::Transfer, 1, now + MAX_WAIT / 2), 0);
+        streams.end(StreamId(0), now + MAX_WAIT / 2);
+        assert_eq!((streams.ready.len(), streams.waiting.len(), streams.withheld), (1, 2, 0));
+        streams.send_waiting(now + MAX_WAIT);
+        assert_eq!((streams.waiting.len(), streams.waiting_bytes, streams.withheld), (1, 4, 1));
+    }
+}

@@ -1,0 +1,84 @@
+//! Decides which received queries are for this node, and acknowledges or declines them.
+
+use std::sync::Arc;
+
+use swim_core::{Decline, UserQuery};
+
+use crate::env::Env;
+use crate::error::RespondError;
+use crate::event::{Event, IncomingQuery, UserEvent};
+use crate::metadata::LocalMetadata;
+
+/// Handles a query of any member. With `has_own_patterns`, the caller matches its patterns.
+pub(crate) fn handle_query(
+    env: &mut Env,
+    (id, query, ltime): (u64, Arc<UserQuery>, u64),
+    metadata: &LocalMetadata,
+    has_own_patterns: bool,
+) {
+    let event = UserEvent {
+        name: query.name.clone(),
+        payload: query.payload.clone(),
+        origin: query.origin.0.clone(),
+        ltime,
+        time: env.clock.system_time(),
+    };
+    if query.name != IncomingQuery::PING && query.name != IncomingQuery::KEYS {
+        env.events.push_back(Event::AnyQuery(event.clone()));
+    }
+    let local = env.protocol.local_member();
+    if !query.nodes.is_empty() && !query.nodes.contains(&local.id) {
+        return;
+    }
+    let is_equal = query.metadata.iter().all(|(key, value)| local.metadata.get(key) == Some(value));
+    let was_origin_live = env.is_live(query.origin.as_str());
+    let is_filter_outdated = metadata.has_changed_recently(&query.metadata, env.now);
+    let incoming = IncomingQuery { event, query, id, was_origin_live, is_filter_outdated };
+    if has_own_patterns && !incoming.query.metadata.is_empty() {
+        env.events.push_back(Event::MatchQuery(incoming));
+    } else {
+        handle_match(env, incoming, is_equal);
+    }
+}
+
+/// Acknowledges a query that matches this node's metadata, and passes it to the caller.
+pub(crate) fn handle_match(env: &mut Env, incoming: IncomingQuery, is_match: bool) {
+    let query = &incoming.query;
+    if !is_match {
+        // The asking node may still expect an answer because of a former value. It ignores the
+        // decline if it does not.
+        if incoming.is_filter_outdated {
+            decline(env, &incoming, Decline::NoHandler);
+        }
+    } else if query.name == IncomingQuery::KEYS && env.encryption.has_keyring() {
+        env.events.push_back(Event::KeyQuery(incoming));
+    } else if query.name == IncomingQuery::KEYS {
+        decline(env, &incoming, Decline::NoHandler);
+    } else {
+        if query.ack {
+            env.actions.extend(env.protocol.ack_query(incoming.id, query));
+        }
+        if query.name != IncomingQuery::PING {
+            env.events.push_back(Event::Query(incoming));
+        }
+    }
+}
+
+/// Sends an answer. If the asking member is not live yet, the protocol sends it once it is.
+pub(crate) fn answer(
+    env: &mut Env,
+    to: &IncomingQuery,
+    payload: &[u8],
+) -> Result<(), RespondError> {
+    if to.was_origin_live && !env.is_live(to.query.origin.as_str()) {
+        return Err(RespondError::Gone);
+    }
+    let actions = env.protocol.answer_query(to.id, &to.query, payload);
+    env.actions.extend(actions.map_err(RespondError::Refused)?);
+    Ok(())
+}
+
+/// Informs the asking node that this one will not answer.
+pub(crate) fn decline(env: &mut Env, incoming: &IncomingQuery, why: Decline) {
+    env.actions.extend(env.protocol.decline_query(incoming.id, &incoming.query, why));
+}

@@ -1,0 +1,117 @@
+//! The contract between a node and the code that moves its bytes.
+
+use std::io::ErrorKind;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::error::NoAnswer;
+
+/// What a transport knows about peers. The defaults are right for UDP and TCP. The methods are
+/// those of `swim_transport::Transport`, which has their full contracts.
+pub trait TransportInfo: Send + Sync + 'static {
+    /// Returns the size limit of a datagram, in bytes.
+    fn max_datagram(&self) -> usize {
+        usize::MAX
+    }
+
+    /// Returns false if a datagram to this address needs a connection, and too many are opened.
+    fn may_connect(&self, _to: SocketAddr) -> bool {
+        true
+    }
+
+    /// Returns true if the peer has shown that it receives packets at this address.
+    fn has_validated(&self, _peer: SocketAddr) -> bool {
+        false
+    }
+
+    /// Returns the names that the peer has proved. For the bound address, those of this node.
+    fn authenticated_names(&self, _peer: SocketAddr) -> Option<Arc<[String]>> {
+        None
+    }
+
+    /// Signs a text under the names of this node.
+    fn sign(&self, _text: &[u8]) -> Option<Vec<u8>> {
+        None
+    }
+
+    /// Returns the names of the signer, if the signature is valid.
+    fn verify(&self, _text: &[u8], _signature: &[u8]) -> Option<Arc<[String]>> {
+        None
+    }
+}
+
+/// A transport that knows nothing about peers.
+pub(crate) struct Plain;
+
+impl TransportInfo for Plain {}
+
+/// A packet to send; from [`NodeCore::poll_transmit`](crate::NodeCore::poll_transmit).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Transmit {
+    /// The receiver.
+    pub to: SocketAddr,
+    /// The stream to open for the packet, or `None` for a datagram.
+    pub stream: Option<OutboundStream>,
+}
+
+/// Identifies a stream that a node has asked for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct StreamId(pub(crate) u64);
+
+/// A stream to open. Write the packet after its [header](swim_wire::encode_frame_header), and close
+/// the write half. Pass each answer to [`handle_answer`](crate::NodeCore::handle_answer), and then
+/// always call [`handle_stream_end`](crate::NodeCore::handle_stream_end).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct OutboundStream {
+    /// Identifies the stream in these calls.
+    pub id: StreamId,
+    /// Timeout for the first byte of an answer.
+    pub first_byte_timeout: Duration,
+    /// Timeout of the whole exchange.
+    pub timeout: Duration,
+    /// Whether the receiver may be an unknown peer, whose answers must not delay those of members.
+    pub is_unvalidated: bool,
+}
+
+/// The point at which a stream has failed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum FailureKind {
+    /// Nobody accepts connections at the address.
+    NoListener,
+    /// The connection was not accepted: the peer is silent or overloaded.
+    NotAccepted,
+    /// The peer accepted the connection and did not answer. It is overloaded or rejects this node.
+    Unanswered,
+    /// The answer shows that the peer rejects this node, or that it is no member.
+    Rejected,
+}
+
+impl FailureKind {
+    /// Returns whether the peer had accepted the connection.
+    pub(crate) fn was_connected(self) -> bool {
+        matches!(self, Self::Unanswered | Self::Rejected)
+    }
+
+    /// Returns whether another request can succeed soon.
+    pub(crate) fn is_temporary(self) -> bool {
+        matches!(self, Self::NotAccepted | Self::Unanswered)
+    }
+}
+
+/// Reason why a stream has failed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct StreamFailure {
+    pub(crate) kind: FailureKind,
+    pub(crate) reason: NoAnswer,
+}
+
+impl StreamFailure {
+    /// Creates a failure. Users see `why` and `error` in [`Unanswered`](crate::Unanswered).
+    pub fn new(kind: FailureKind, why: impl Into<String>, error: Option<ErrorKind>) -> Self {
+        Self { kind, reason: NoAnswer { why: why.into(), kind: error } }
+    }
+}

@@ -1,0 +1,8 @@
+//! Tests of whole nodes on virtual time, without a runtime.
+#![forbid(unsafe_code)]
+#![expect(clippy::disallowed_methods, reason = "tests need a first instant")]
+
+mod extensions;
+mod guard;
+mod joiner;
+mod support;
