@@ -1,5 +1,5 @@
-//! A replicated counter as an extension. Three members count, and each learns the sum. Arguments are
-//! further seeds: agents without the extension can be in the same cluster.
+//! A replicated counter as an extension. Three members count, and each learns the sum. Arguments
+//! are further seeds: agents without the extension can be in the same cluster.
 //!
 //! ```sh
 //! cargo run -p swim-cluster --example counter

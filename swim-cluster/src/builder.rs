@@ -305,8 +305,8 @@ impl<T: Transport, C: Codec> NodeBuilder<T, C> {
     }
 
     /// Adds an [extension](crate::extension): a protocol of your own that runs beside membership. A
-    /// node can have eight. A custom [`codec`](Self::codec) needs the methods for frames, or the node
-    /// does not start.
+    /// node can have eight. A custom [`codec`](Self::codec) needs the methods for frames, or the
+    /// node does not start.
     pub fn extension(mut self, extension: impl Extension) -> Self {
         self.settings.core.extensions.push(Box::new(extension));
         self

@@ -266,9 +266,9 @@ impl Node {
         while members.changed().await.is_ok() {}
     }
 
-    /// Calls a function with the [extension](NodeBuilder::extension) of type `E`, in the node's task.
-    /// The function must not block. Returns `None` if the node has no such extension, or if the
-    /// extension or the function has panicked.
+    /// Calls a function with the [extension](NodeBuilder::extension) of type `E`, in the node's
+    /// task. The function must not block. Returns `None` if the node has no such extension, or if
+    /// the extension or the function has panicked.
     ///
     /// # Errors
     /// The node has stopped.

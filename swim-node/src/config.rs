@@ -77,8 +77,8 @@ pub struct Config {
     pub host_name: Option<String>,
     /// Returns whether the host has an address, for the same purpose. Default: loopback addresses.
     pub is_local: fn(IpAddr) -> bool,
-    /// The clock for ages, such as [`MemberInfo::age`](crate::MemberInfo::age). Default: the time of
-    /// the latest input.
+    /// The clock for ages, such as [`MemberInfo::age`](crate::MemberInfo::age). Default: the time
+    /// of the latest input.
     pub monotonic_clock: Option<fn() -> Instant>,
     /// The clock for the times of events. Default: `started` plus the time since the start.
     pub system_clock: Option<fn() -> SystemTime>,

@@ -29,8 +29,8 @@ pub enum Event {
     /// A query to this node: [answer](crate::NodeCore::answer_query) or
     /// [decline](crate::NodeCore::decline_query) it.
     Query(IncomingQuery),
-    /// A query with patterns that the caller [matches itself](crate::Config::has_own_patterns). Pass
-    /// the result to [`handle_match`](crate::NodeCore::handle_match).
+    /// A query with patterns that the caller [matches itself](crate::Config::has_own_patterns).
+    /// Pass the result to [`handle_match`](crate::NodeCore::handle_match).
     MatchQuery(IncomingQuery),
     /// A query that reads or changes the keyring of an encrypting node.
     KeyQuery(IncomingQuery),

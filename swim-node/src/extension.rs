@@ -13,16 +13,7 @@
 //! - An extension that panics is stopped, and the node goes on.
 //! - An extension runs on the thread of its node. A call that blocks delays probes too.
 //!
-//! # Limits
-//!
-//! | limit | value |
-//! |---|---|
-//! | extensions of a node | 8 |
-//! | frame by datagram | [`Context::max_datagram_frame`]: about 1,150 bytes |
-//! | frame by stream | [`Context::MAX_STREAM_FRAME`]: 4 MiB |
-//! | datagrams of an extension | 1,000 a second to each member with bursts of 100, and twenty times that in all |
-//! | streams of an extension | 100 a second |
-//! | open streams of all extensions | 8 |
+//! A node has at most eight extensions. The methods of [`Context`] state the other limits.
 
 pub(crate) mod announcement;
 mod context;
@@ -50,8 +41,8 @@ pub trait Extension: Any + Send {
     /// Handles a change of any member. [`Context::members`] shows it already.
     fn on_member(&mut self, _cx: &mut Context<'_>, _event: &MemberEvent) {}
 
-    /// Appends a frame of at most `room` bytes to `out`, or nothing. The frame travels in a datagram
-    /// that goes to this member anyway. A longer frame is dropped.
+    /// Appends a frame of at most `room` bytes to `out`, or nothing. The frame travels in a
+    /// datagram that goes to this member anyway. A longer frame is dropped.
     fn fill(&mut self, _to: &MemberId, _room: usize, _out: &mut BytesMut) {}
 
     /// Does periodic work. It is called when the node starts, and then at the time that it has

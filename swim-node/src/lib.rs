@@ -2,8 +2,8 @@
 //!
 //! [`NodeCore`] has everything that decides what a member does: the protocol of `swim-core`, the
 //! codec, address validation, rate limits, encryption, signatures and joining. It has no sockets,
-//! no clock and no runtime. `swim-cluster` runs it on Tokio. Use this crate for another runtime, for
-//! none, or for a simulation.
+//! no clock and no runtime. `swim-cluster` runs it on Tokio. Use this crate for another runtime,
+//! for none, or for a simulation.
 //!
 //! ```
 //! use std::time::{Instant, SystemTime};

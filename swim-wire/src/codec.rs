@@ -130,8 +130,8 @@ pub trait Codec: Send + Sync + 'static {
     /// [`decode`](Self::decode) must skip frames.
     fn append_frame(&self, _frame: ExtensionFrame<'_>, _packet: &mut BytesMut) {}
 
-    /// Calls `each` with the frames of a packet that [`decode`](Self::decode) has accepted, in their
-    /// order. Malformed frames are skipped.
+    /// Calls `each` with the frames of a packet that [`decode`](Self::decode) has accepted, in
+    /// their order. Malformed frames are skipped.
     fn decode_frames(&self, _packet: &[u8], _each: &mut dyn FnMut(ExtensionFrame<'_>)) {}
 }
 

@@ -90,8 +90,8 @@ impl Channels {
         Self { inputs, commands, accepting, turn: 0 }
     }
 
-    /// Polls the sources in turn, so that none can starve another. `select!` would begin at a random
-    /// one, and equal seeds would not give equal runs.
+    /// Polls the sources in turn, so that none can starve another. `select!` would begin at a
+    /// random one, and equal seeds would not give equal runs.
     fn poll(
         &mut self,
         cx: &mut Context<'_>,

@@ -358,7 +358,8 @@ async fn insider_cannot_make_others_leave() {
     state(&agent, "n9", MemberState::Left).await;
 }
 
-/// A member that was reported dead returns and leaves at once. The others learn it from a third one.
+/// A member that was reported dead returns and leaves at once. The others learn it from a third
+/// one.
 #[tokio::test(start_paused = true)]
 async fn signed_leave_of_a_dead_member_is_accepted() {
     let network = Network::new();

@@ -26,8 +26,8 @@ pub enum ExtensionError {
     SameId(ExtensionId, ExtensionId),
     /// The codec has the default methods for frames.
     #[error(
-        "the extension {0} cannot run, because the codec has no frames: implement Codec::frame_len, \
-         Codec::append_frame and Codec::decode_frames"
+        "the extension {0} cannot run, because the codec has no frames: implement \
+         Codec::frame_len, Codec::append_frame and Codec::decode_frames"
     )]
     NoFrames(ExtensionId),
     /// A datagram has no room for both the metadata and the list of extensions.

@@ -132,7 +132,8 @@ impl Context<'_> {
         payload_room(&**self.outbox.codec(), self.slot.id, self.outbox.datagram_room())
     }
 
-    /// Sends a frame in a datagram of its own.
+    /// Sends a frame in a datagram of its own. An extension may send 1,000 a second to each member
+    /// with bursts of 100, and twenty times that in all.
     ///
     /// # Errors
     /// The receiver is no peer, or a limit is reached. Nothing was sent.
@@ -146,7 +147,8 @@ impl Context<'_> {
         Ok(())
     }
 
-    /// Sends a frame on a stream of its own. It arrives whole or not at all.
+    /// Sends a frame on a stream of its own. It arrives whole or not at all. An extension may open
+    /// 100 streams a second, and all extensions together may have eight open.
     ///
     /// # Errors
     /// The receiver is no peer, or a limit is reached. Nothing was sent.

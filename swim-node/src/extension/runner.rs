@@ -120,7 +120,8 @@ impl Extensions {
     }
 
     /// Passes on the frames in a packet. `sender` returns the member that has sent a frame with
-    /// this name. Returns true if there were frames, and all counted against the rate limit of frames.
+    /// this name. Returns true if there were frames, and all counted against the rate limit of
+    /// frames.
     pub(crate) fn handle_frames(
         &mut self,
         (env, outbox, members): Parts<'_>,
@@ -149,7 +150,8 @@ impl Extensions {
         has_frames && is_counted
     }
 
-    /// Lets the extensions add at most `room` bytes to a datagram, if it goes to one of their peers.
+    /// Lets the extensions add at most `room` bytes to a datagram, if it goes to one of their
+    /// peers.
     pub(crate) fn fill(
         &mut self,
         env: &mut Env,

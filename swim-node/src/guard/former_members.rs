@@ -68,8 +68,8 @@ impl FormerMembers {
         self.delayed.remove(position)
     }
 
-    /// Handles the answer of the agent `name` at an address, and whether it `was_there` as a member.
-    /// Returns the messages to send now, or `None` if none were delayed.
+    /// Handles the answer of the agent `name` at an address, and whether it `was_there` as a
+    /// member. Returns the messages to send now, or `None` if none were delayed.
     pub(super) fn release(
         &mut self,
         (at, name): (SocketAddr, &str),

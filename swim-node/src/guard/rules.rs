@@ -158,8 +158,9 @@ pub(crate) fn is_forced_leave(update: &UpdateRef<'_>) -> bool {
         })
 }
 
-/// Returns the updates in `message`, in their order: those that [`Messages::retain_updates`] visits.
-/// An update that is missing in one of the two would bypass admission and address validation.
+/// Returns the updates in `message`, in their order: those that [`Messages::retain_updates`]
+/// visits. An update that is missing in one of the two would bypass admission and address
+/// validation.
 pub(crate) fn updates(message: MessageRef<'_>) -> impl Iterator<Item = UpdateRef<'_>> {
     let updates = match message {
         MessageRef::Gossip { updates }

@@ -42,7 +42,8 @@ use seeds::SeedJoin;
 
 /// All joins of a node.
 ///
-/// Several methods ask whether the node `is_alone`: it has lost all other members, or never had any.
+/// Several methods ask whether the node `is_alone`: it has lost all other members, or never had
+/// any.
 pub(crate) struct Joiner {
     /// Whether a node has ever answered with all members.
     has_answer: bool,

@@ -43,8 +43,8 @@ impl NodeCore {
         self.input(now, |node| node.leave.send(&mut node.env, &mut node.joiner));
     }
 
-    /// Removes another member for good. With `prune`, it also disappears from all lists. Returns the
-    /// state that it had.
+    /// Removes another member for good. With `prune`, it also disappears from all lists. Returns
+    /// the state that it had.
     ///
     /// # Errors
     /// The name is unknown or that of this node, or the node is leaving. Nothing has changed.
@@ -84,7 +84,8 @@ impl NodeCore {
     /// [`Overlay`](crate::stored::Overlay) has changed.
     ///
     /// # Errors
-    /// The metadata would be too large, a key is reserved, or the node has left. Nothing has changed.
+    /// The metadata would be too large, a key is reserved, or the node has left. Nothing has
+    /// changed.
     pub fn change_metadata(
         &mut self,
         now: Instant,
@@ -106,8 +107,8 @@ impl NodeCore {
         self.input(now, |node| node.metadata.configure(&mut node.env, metadata))
     }
 
-    /// Sends a user event to all members. During a [join](Self::is_joining), only this node receives
-    /// it at once, and the other members after the join.
+    /// Sends a user event to all members. During a [join](Self::is_joining), only this node
+    /// receives it at once, and the other members after the join.
     ///
     /// # Errors
     /// The name or the size is out of bounds, the send queue is full, or the node is leaving.

@@ -42,8 +42,9 @@ use crate::view::View;
 use crate::wake_up::WakeUp;
 
 /// Reason of a request that brought no answer.
-const UNANSWERED: &str = "the peer closed the connection without an answer: if it is not overloaded, \
-    check that the cluster name and the encryption keys are equal, and that the peer accepts this agent";
+const UNANSWERED: &str = "the peer closed the connection without an answer: if it is not \
+    overloaded, check that the cluster name and the encryption keys are equal, and that the peer \
+    accepts this agent";
 
 /// A whole member, without I/O.
 ///

@@ -41,8 +41,8 @@ impl NodeCore {
             && self.protocol().local_member().state != MemberState::Left
     }
 
-    /// Returns whether a join is under way that may bring this node its first members. A query would
-    /// not reach them yet.
+    /// Returns whether a join is under way that may bring this node its first members. A query
+    /// would not reach them yet.
     pub fn is_joining(&self) -> bool {
         self.joiner.is_joining(&self.env)
     }

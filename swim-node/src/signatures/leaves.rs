@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use swim_core::{Incarnation, MemberId, Signature, Signed};
 
-/// Maximum number of signed leaves. Other members refuse a leave without its signature, and report the
-/// member as failed.
+/// Maximum number of signed leaves. Other members refuse a leave without its signature, and report
+/// the member as failed.
 const MAX_MEMBERS: usize = 1_024;
 
 /// The latest signed leave of each member. The oldest one makes room.

@@ -307,8 +307,8 @@ impl Members {
     /// Returns the live member with the lowest name among those that this node has seen live for
     /// `stable_for`. `None` if there is none, as after the start of this node. O(n).
     ///
-    /// To decide whether this node leads, call [`is_leader`](Self::is_leader), which also checks the
-    /// quorum.
+    /// To decide whether this node leads, call [`is_leader`](Self::is_leader), which also checks
+    /// the quorum.
     ///
     /// The result changes with time: call this regularly, each time on a new snapshot. No event
     /// reports that `stable_for` has passed.
