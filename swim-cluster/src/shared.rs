@@ -26,6 +26,7 @@ pub(crate) struct NodeContext {
     /// Compiles the metadata patterns of queries.
     pub(crate) patterns: Patterns,
     /// The encryption keys, if the node has any.
+    #[cfg_attr(not(feature = "seal"), expect(dead_code, reason = "there are never any"))]
     pub(crate) keys: Option<Arc<Keyholder>>,
 }
 

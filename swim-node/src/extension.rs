@@ -8,8 +8,9 @@
 //!
 //! - A node sends frames only to members that have announced the extension. Older agents and
 //!   members without it stay in the cluster, and receive none.
-//! - Frames have rate limits and stream slots of their own. A flood of them takes no room from
-//!   failure detection.
+//! - Frames have rate limits of their own, and leave the sender's streams for probes free.
+//! - Without certificates, a frame shows only the address of its sender, and by stream only the
+//!   host. Members on one host can then use each other's names.
 //! - An extension that panics is stopped, and the node goes on.
 //! - An extension runs on the thread of its node. A call that blocks delays probes too.
 //!
@@ -53,7 +54,7 @@ pub trait Extension: Any + Send {
 }
 
 /// Identifies an extension among the members, by a 32-bit hash of its name.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct ExtensionId {
     name: &'static str,
     number: u32,

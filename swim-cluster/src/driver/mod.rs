@@ -1,5 +1,5 @@
 //! The one task that runs a [`NodeCore`]. It moves bytes, sleeps, resolves names and passes changes
-//! to the disk. The core makes all decisions.
+//! to the disk. The core makes the decisions of the protocol.
 //!
 //! Its inputs are datagrams, reports of other tasks, commands and one timer. It handles each input
 //! to the end without waiting, and then passes on the outputs of the core.
@@ -126,6 +126,8 @@ struct Driver {
     packet: BytesMut,
     /// Whether the last datagram could not be sent, so that a broken transport is reported once.
     has_send_failed: bool,
+    /// Number and bytes of the datagrams that the core counts as sent, and the transport refused.
+    unsent: (u64, u64),
     /// Whether the driver handles no more input.
     is_over: bool,
 }
@@ -165,6 +167,7 @@ pub(crate) fn start(setup: Setup, bound: BoundTransport) -> Started {
         announcement,
         packet: BytesMut::new(),
         has_send_failed: false,
+        unsent: (0, 0),
         is_over: false,
     };
     runtime.spawn(
@@ -223,7 +226,8 @@ impl Driver {
             let handled = self.handle_waiting_datagrams(datagrams_left, sources, datagram).await;
             datagrams_left -= handled;
             let mut was_idle = handled == 0;
-            while let Ok(input) = sources.channels.inputs.try_recv() {
+            for _ in 0..MAX_INPUTS {
+                let Ok(input) = sources.channels.inputs.try_recv() else { break };
                 self.handle(Wake::Input(input), datagram);
                 was_idle = false;
             }
@@ -305,6 +309,8 @@ impl Driver {
             Command::Info(reply) => {
                 let mut info = Info::new(&self.context, core, now);
                 self.meter.add_to(&mut info.counters);
+                info.counters.datagrams_sent -= self.unsent.0;
+                info.counters.datagram_bytes_sent -= self.unsent.1;
                 info.net = self.transport.net_stats();
                 info.certificate_expiry = self.transport.certificate_expiry();
                 info.queries_open = queries.count_open();
@@ -355,6 +361,8 @@ impl Driver {
         let sent = self.transport.send_to(to, &self.packet);
         if let Err(error) = &sent {
             self.meter.transport_errors.one();
+            self.unsent.0 += 1;
+            self.unsent.1 += self.packet.len() as u64;
             if !self.has_send_failed {
                 tracing::warn!(%to, %error, "cannot send datagrams");
             }

@@ -10,7 +10,6 @@ use crate::env::Env;
 use crate::extension::ExtensionId;
 use crate::guard::rate_limit::{Bucket, Rate, SourceLimits};
 use crate::outbox::Outbox;
-use crate::outbox::streams::Purpose;
 use crate::random::{Random, Secret};
 use crate::view::members::Members;
 
@@ -148,14 +147,15 @@ impl Context<'_> {
     }
 
     /// Sends a frame on a stream of its own. It arrives whole or not at all. An extension may open
-    /// 100 streams a second, and all extensions together may have eight open.
+    /// 100 streams a second, and all extensions together may have eight open, two of them to one
+    /// member.
     ///
     /// # Errors
     /// The receiver is no peer, or a limit is reached. Nothing was sent.
     pub fn send_by_stream(&mut self, to: &MemberId, frame: &[u8]) -> Result<(), SendError> {
         let address = self.check(to, frame.len(), Self::MAX_STREAM_FRAME)?;
         let rate = Rate::new(STREAMS_PER_SECOND, Duration::from_secs(1));
-        if !self.outbox.streams.has_slot(Purpose::Frame)
+        if !self.outbox.streams.has_frame_slot(address)
             || !self.slot.streams.take(rate, self.env.now)
         {
             return Err(SendError::Busy);

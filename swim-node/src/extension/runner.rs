@@ -98,7 +98,7 @@ impl Extensions {
 
     /// Passes on the member events in the queue, from the position `first` on.
     pub(crate) fn handle_member_events(&mut self, (env, outbox, members): Parts<'_>, first: usize) {
-        let events = std::mem::take(&mut env.events);
+        let mut events = std::mem::take(&mut env.events);
         for running in &mut self.all {
             for event in events.iter().skip(first) {
                 let Event::Member(event) = event else { continue };
@@ -116,6 +116,7 @@ impl Extensions {
                     .call((env, outbox, members), |extension, cx| extension.on_member(cx, event));
             }
         }
+        events.append(&mut env.events);
         env.events = events;
     }
 

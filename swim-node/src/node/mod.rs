@@ -1,6 +1,6 @@
 //! The node: its inputs and outputs, and the order in which the mechanisms run.
 //!
-//! These files decide nothing themselves. [`receive`] has the steps of a packet, [`actions`] passes
+//! [`receive`] has the steps of a packet, [`actions`] passes
 //! the results of the protocol on, and [`commands`] and [`status`] serve the user.
 
 mod actions;
@@ -27,6 +27,7 @@ use crate::env::Env;
 use crate::event::Event;
 use crate::extension::runner::Extensions;
 use crate::guard::Guard;
+use crate::guard::decoder::PacketError;
 use crate::guard::packet::{Packet, Via};
 use crate::guard::stream_queue::StreamQueue;
 use crate::join::Joiner;
@@ -132,14 +133,17 @@ impl NodeCore {
             node.env.counters.datagrams_received += 1;
             node.env.counters.datagram_bytes_received += datagram.len() as u64;
             let packet = &mut Packet::new(Via::Datagram, from, datagram.len());
-            if let Err(error) = node.receive(packet, Carrier::Datagram, datagram) {
-                log!(DEBUG, %from, %error, "a datagram was rejected");
+            match node.receive(packet, Carrier::Datagram, datagram) {
+                // A flood is counted, but not logged.
+                Ok(()) | Err(PacketError::Source) => {}
+                Err(error) => log!(DEBUG, %from, %error, "a datagram was rejected"),
             }
         });
     }
 
     /// Handles the packet on a stream that a peer has opened. Returns the packet that goes back on
-    /// the stream, if any. Close the stream then.
+    /// the stream, if any. Close the stream then. The rate limit of streams is in
+    /// [`stream_queue`](Self::stream_queue).
     pub fn handle_request(
         &mut self,
         now: Instant,
@@ -295,7 +299,7 @@ impl NodeCore {
         self.guard.stream_queue(&self.env)
     }
 
-    /// Handles one input. Every input passes here, which sets the time and completes the outputs.
+    /// Handles an input that can cause outputs: sets the time before, and completes them after.
     fn input<R>(&mut self, now: Instant, handle: impl FnOnce(&mut Self) -> R) -> R {
         self.set_time(now);
         let result = handle(self);

@@ -22,6 +22,9 @@ const FOR_REQUESTS: usize = 16;
 /// Maximum further streams that validate addresses, and as many for extensions. They are separate,
 /// so that false addresses and extensions delay nothing else.
 const MAX_SEPARATE_STREAMS: usize = 8;
+/// Maximum streams with frames to one member, so that a frozen one does not occupy all of them. It
+/// also leaves the receiver slots for probes.
+const MAX_FRAMES_PER_MEMBER: usize = 2;
 /// Maximum packets that wait for a stream, and about the most bytes that they take.
 const MAX_WAITING: usize = 256;
 const MAX_WAITING_BYTES: usize = 4 * 1024 * 1024;
@@ -157,7 +160,13 @@ impl OutboundStreams {
         }
     }
 
-    pub(crate) fn has_slot(&self, purpose: Purpose) -> bool {
+    /// Returns whether a further frame can go to this member by stream. O(80).
+    pub(crate) fn has_frame_slot(&self, to: SocketAddr) -> bool {
+        let frames = self.open.values().filter(|it| it.purpose == Purpose::Frame && it.to == to);
+        self.has_slot(Purpose::Frame) && frames.count() < MAX_FRAMES_PER_MEMBER
+    }
+
+    fn has_slot(&self, purpose: Purpose) -> bool {
         let (set, limit) = purpose.slots();
         self.used[set] < limit
     }
@@ -215,6 +224,14 @@ mod tests {
         assert_eq!(streams.withheld, 250 - 80);
         (0..80).for_each(|id| _ = streams.end(StreamId(id), now));
         assert_eq!([Request, Probe].map(|it| send(streams, it, 50, now)), [48, 16]);
+    }
+
+    #[test]
+    fn frozen_member_occupies_two_frame_slots() {
+        let (streams, now) = (&mut OutboundStreams::default(), Instant::now());
+        send(streams, Purpose::Frame, MAX_FRAMES_PER_MEMBER, now);
+        let has_slot = |host| streams.has_frame_slot(([10, 0, 0, host], 7946).into());
+        assert_eq!([2, 3].map(has_slot), [false, true]);
     }
 
     #[test]

@@ -193,8 +193,9 @@ mod tests {
     fn each_field_of_a_query_changes_its_text() {
         let first = UserQuery { origin: "n1".into(), ..UserQuery::new("where") };
         let text = |query: UserQuery, ltime, after: &[Stamp], cluster| {
-            let said = Said::Whole(UserNotice::Query(query.into()));
-            let envelope = Notice { stamp: Stamp { ltime, id: 7 }, after: after.into(), said };
+            let body = Said::Whole(UserNotice::Query(query.into()));
+            let envelope =
+                Notice { stamp: Stamp { ltime, id: 7 }, after: after.into(), said: body };
             Statement::of_event(&envelope).expect("a query").text(cluster)
         };
         let pair = |key: &str, pattern: &str| vec![(key.to_owned(), pattern.to_owned())];

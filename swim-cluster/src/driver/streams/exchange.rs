@@ -12,7 +12,7 @@ use tokio::sync::{Semaphore, mpsc, oneshot};
 use crate::diagnostics::meter::Meter;
 use crate::driver::dyn_transport::BoxStream;
 use crate::driver::input::Input;
-use crate::driver::streams::frame::{self, ReadError};
+use crate::driver::streams::frame::{self, ReadError, Received};
 
 /// Timeout for opening a connection.
 pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -37,7 +37,7 @@ impl Exchange {
     /// Passes a received packet to the driver. Returns its reply, or `None` if it has ended.
     pub(super) async fn pass_on<R>(
         &self,
-        packet: BytesMut,
+        Received { packet, permit: _permit }: Received<'_>,
         input: impl FnOnce(BytesMut, oneshot::Sender<R>) -> Input,
     ) -> Option<R> {
         self.meter.stream_bytes_received.add(packet.len());

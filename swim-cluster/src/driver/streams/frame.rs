@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::{Buf, Bytes, BytesMut};
 use swim_wire::{FRAME_HEADER_LEN, FrameError, decode_frame_header, encode_frame_header};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::timeout;
 
 use crate::driver::streams::other_protocol::OtherProtocol;
@@ -34,6 +34,14 @@ pub(crate) enum ReadError {
     HeaderTimeout(Duration),
 }
 
+/// A packet that was read.
+#[derive(Debug)]
+pub(crate) struct Received<'a> {
+    pub(crate) packet: BytesMut,
+    /// The permit of a large packet. Keep it as long as the packet takes memory.
+    pub(crate) permit: Option<SemaphorePermit<'a>>,
+}
+
 /// Writes one packet with its length, and closes the write half. If the packet is too long for its
 /// readers, nothing is written.
 pub(crate) async fn write_last(
@@ -49,11 +57,11 @@ pub(crate) async fn write_last(
 /// Reads one packet, or returns `None` if the stream ends before it. Memory grows with the received
 /// bytes, not with the length in the header. `large` limits how many large packets are read
 /// concurrently. `header_timeout` is the timeout for the header.
-pub(crate) async fn read(
+pub(crate) async fn read<'a>(
     stream: &mut (impl AsyncRead + Unpin),
-    large: &Semaphore,
+    large: &'a Semaphore,
     header_timeout: Duration,
-) -> Result<Option<BytesMut>, ReadError> {
+) -> Result<Option<Received<'a>>, ReadError> {
     let header = timeout(header_timeout, read_header(stream)).await;
     let header = header.map_err(|_| ReadError::HeaderTimeout(header_timeout))?;
     let Some(header) = header? else { return Ok(None) };
@@ -61,8 +69,8 @@ pub(crate) async fn read(
         return Err(error.into());
     }
     let len = decode_frame_header(header, MAX_PACKET)?;
-    // Held until the packet is read. The semaphore is never closed.
-    let _permit = if len > LARGE { large.acquire().await.ok() } else { None };
+    // The semaphore is never closed.
+    let permit = if len > LARGE { large.acquire().await.ok() } else { None };
     let mut packet = BytesMut::with_capacity(len.min(INITIAL_CAPACITY));
     let mut rest = stream.take(len as u64);
     while packet.len() < len {
@@ -70,7 +78,7 @@ pub(crate) async fn read(
             return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
         }
     }
-    Ok(Some(packet))
+    Ok(Some(Received { packet, permit }))
 }
 
 async fn read_header(
@@ -100,7 +108,7 @@ mod tests {
             let packet = packet.clone();
             async move { write_last(&mut near, packet).await }
         });
-        assert_eq!(read(&mut far, &large, TIMEOUT).await.unwrap().unwrap(), packet);
+        assert_eq!(read(&mut far, &large, TIMEOUT).await.unwrap().unwrap().packet, packet);
         assert!(read(&mut far, &large, TIMEOUT).await.unwrap().is_none());
         written.await.unwrap().unwrap();
     }
