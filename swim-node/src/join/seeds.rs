@@ -74,6 +74,8 @@ pub(crate) struct SeedJoin {
     answered: VecDeque<SocketAddr>,
     is_resolving: bool,
     next_lookup: Option<Instant>,
+    /// Whether the lookup after a join is still to be scheduled, because another one was under way.
+    has_just_joined: bool,
     /// Earliest time of a lookup after a failed attempt.
     earliest_lookup: Instant,
     /// Pause after the next lookup, if no seed answers.
@@ -115,6 +117,7 @@ impl SeedJoin {
             answered: VecDeque::new(),
             is_resolving: false,
             next_lookup: has_seeds.then_some(now),
+            has_just_joined: false,
             earliest_lookup: now,
             pause: LOOKUP_PAUSES[0],
             progress: if has_seeds { Progress::Unresolved } else { Progress::Joined },
@@ -335,9 +338,9 @@ impl SeedJoin {
         }
         self.was_alone = is_alone;
         match (attempts, self.progress) {
-            (None, Progress::Asking | Progress::Merging) => self.handle_join(pause, now),
+            (None, Progress::Asking | Progress::Merging) => self.handle_join(pause),
             // Another member has joined this node, whose seeds have no address.
-            (None, Progress::Unresolved) if !is_alone => self.handle_join(pause, now),
+            (None, Progress::Unresolved) if !is_alone => self.handle_join(pause),
             (Some(attempts), Progress::Asking) if attempts > self.counted_attempts => {
                 self.counted_attempts = attempts;
                 self.handle_failed_attempt(now);
@@ -364,20 +367,19 @@ impl SeedJoin {
     }
 
     /// Ends the join, because this node is in a cluster. `pause` is the usual time between lookups.
-    fn handle_join(&mut self, pause: Duration, now: Instant) {
+    fn handle_join(&mut self, pause: Duration) {
         self.progress = Progress::Joined;
         self.addresses.handle_answer();
         self.failed_attempts = 0;
         self.pause = LOOKUP_PAUSES[0];
-        if pause <= LOOKUP_IN_CLUSTER {
-            self.schedule_lookup(LOOKUP_AFTER_JOIN, now);
-        }
+        self.has_just_joined = pause <= LOOKUP_IN_CLUSTER;
     }
 
     /// Schedules the next lookup of a node that has joined. A lookup that is due earlier stays.
     fn schedule_lookup(&mut self, pause: Duration, now: Instant) {
         if !self.addresses.seeds().is_empty() && !self.is_resolving {
-            let latest = now + pause;
+            let is_first = std::mem::take(&mut self.has_just_joined);
+            let latest = now + if is_first { pause.min(LOOKUP_AFTER_JOIN) } else { pause };
             self.next_lookup = Some(self.next_lookup.map_or(latest, |at| at.min(latest)));
         }
     }

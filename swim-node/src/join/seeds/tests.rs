@@ -404,3 +404,15 @@ fn newest_answering_address_is_remembered() {
     assert!(!join.handle_lookup(lookup(vec![newest]), true, false, nobody, now), "no new address");
     assert!(join.start_attempt().is_empty());
 }
+
+#[test]
+fn join_during_a_lookup_repeats_it_soon() {
+    let now = Instant::now();
+    let mut join = seed_join(now);
+    // Another member joins this node before the name of the seed turns out to have no address.
+    join.follow_attempts(None, false, now);
+    let missing = vec![Lookup::new("seeds:7946", Err("no such name".to_owned()))];
+    join.handle_lookup(missing, true, false, nobody, now);
+    join.follow_attempts(None, false, now);
+    assert_eq!(join.next_timeout(), Some(now + LOOKUP_AFTER_JOIN));
+}
