@@ -16,6 +16,7 @@ mod engine;
 mod frame;
 mod invariants;
 mod keyring_file;
+mod node;
 mod packet;
 mod sealed;
 mod source;
@@ -28,6 +29,7 @@ pub use config_file::config_file;
 pub use engine::engine;
 pub use frame::frame;
 pub use keyring_file::keyring_file;
+pub use node::node;
 pub use packet::packet;
 pub use sealed::sealed;
 pub use state_file::state_file;
@@ -46,5 +48,6 @@ pub const TARGETS: &[(&str, Target)] = &[
     ("sealed", sealed),
     ("engine", engine),
     ("cluster", cluster),
+    ("node", node),
     ("agent", agent),
 ];
