@@ -28,6 +28,15 @@ class Promise:
     types: str
     bounds: frozenset[str]
 
+    @property
+    def key(self) -> tuple[str, str]:
+        """What today's API must have too.
+
+        The types of an implementation identify it. rustdoc lists `impl From<A> for B` under `A`
+        only while both are in one crate.
+        """
+        return "" if ": impl " in self.item else self.item, self.types
+
 
 def children(api: Json, ids: list[int | None]) -> list[Json]:
     """Returns the items with these IDs."""
@@ -180,9 +189,9 @@ def changes(released: Json, today: Json) -> list[str]:
     items = public_items(released)
     offered = defaultdict(list)
     for promise in Reader(today, items).promises():
-        offered[promise.item, promise.types].append(promise.bounds)
+        offered[promise.key].append(promise.bounds)
     broken = set()
     for promise in Reader(released, items).promises():
-        if not any(bounds <= promise.bounds for bounds in offered[promise.item, promise.types]):
+        if not any(bounds <= promise.bounds for bounds in offered[promise.key]):
             broken.add(promise.item)
     return sorted(broken)
