@@ -25,7 +25,7 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 const MAX_SLEEP: Duration = Duration::from_millis(200);
 const MAX_INPUTS: usize = 256;
 
-/// What the threads that block on sockets pass to the one that owns the node.
+/// An input for the thread that owns the node, from the threads that block on sockets.
 enum Input {
     Datagram(SocketAddr, Vec<u8>),
     Accepted(TcpStream, SocketAddr),

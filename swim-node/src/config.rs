@@ -69,7 +69,7 @@ pub struct Config {
     /// The state from before the restart. If it is set, the node reports changes to it as
     /// [`Event::Store`](crate::Event::Store).
     pub stored: Option<Stored>,
-    /// What the transport knows about peers. Default: nothing, as with UDP and TCP.
+    /// The transport's information about peers. Default: none, as with UDP and TCP.
     pub transport: Arc<dyn TransportInfo>,
     /// The bound address, if it differs from `address`.
     pub bound: Option<SocketAddr>,

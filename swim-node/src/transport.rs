@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use crate::error::NoAnswer;
 
-/// What a transport knows about peers. The defaults are right for UDP and TCP. The methods are
+/// A transport's information about peers. The defaults are right for UDP and TCP. The methods are
 /// those of `swim_transport::Transport`, which has their full contracts.
 pub trait TransportInfo: Send + Sync + 'static {
     /// Returns the size limit of a datagram, in bytes.

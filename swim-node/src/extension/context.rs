@@ -1,4 +1,4 @@
-//! What an extension can read and do while it is called.
+//! The context of an extension: its view of the node, and its calls to send frames.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};

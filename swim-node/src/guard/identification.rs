@@ -25,7 +25,7 @@ use crate::outbox::origin::Origin;
 /// Number of repeats of a question that no packet caused.
 const MAX_REPEATS: u32 = 2;
 
-/// What the node does because an agent has answered a question.
+/// The next step after an agent has answered a question.
 pub(crate) enum Identified {
     /// It sends these delayed messages to a former member, each by stream or not.
     Send(SocketAddr, Vec<(GossipMessage, bool)>),

@@ -84,7 +84,7 @@ pub(crate) struct Guard {
     former_members: FormerMembers,
 }
 
-/// What the answer to a challenge has shown.
+/// The result of an answered challenge.
 pub(crate) enum Response {
     /// The addresses in these updates are right.
     Validated(Vec<PendingUpdate>),

@@ -23,7 +23,7 @@ pub(crate) enum Via {
     ValidatedAddress,
 }
 
-/// What the checks have found out about a packet so far.
+/// A received packet, with the results of its checks so far.
 pub(crate) struct Packet {
     pub(crate) via: Via,
     /// The address that the transport shows.

@@ -81,7 +81,7 @@ pub(crate) enum Delivery {
     Request,
 }
 
-/// What this node does besides sending a message.
+/// The further step that goes with sending a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum FollowUp {
     Nothing,

@@ -1,4 +1,4 @@
-//! What a user can read about a node.
+//! The methods that read a node's state.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

@@ -1,4 +1,4 @@
-//! What users see: the snapshot of the members, their events and history, and the log.
+//! The view for users: the snapshot of the members, their events and history, and the log.
 
 pub(crate) mod failed_members;
 mod history;

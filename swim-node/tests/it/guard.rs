@@ -1,4 +1,4 @@
-//! What packets of unknown peers may do.
+//! Tests of the checks that received packets pass.
 
 use swim_node::swim_core::{GossipMessage, MemberState, MemberUpdate};
 
