@@ -7,8 +7,9 @@
 #![expect(clippy::disallowed_methods, clippy::disallowed_types, reason = "this is the I/O")]
 
 use std::error::Error;
-use std::io::{self, Read as _, Write as _};
+use std::io::{self, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream, ToSocketAddrs as _, UdpSocket};
+use std::sync::Arc;
 use std::sync::mpsc::{self, SyncSender};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant, SystemTime};
@@ -28,7 +29,7 @@ const MAX_INPUTS: usize = 256;
 /// An input for the thread that owns the node, from the threads that block on sockets.
 enum Input {
     Datagram(SocketAddr, Vec<u8>),
-    Accepted(TcpStream, SocketAddr),
+    Accepted(Arc<TcpStream>, SocketAddr),
     Request(SocketAddr, Vec<u8>, SyncSender<Option<BytesMut>>),
     Answer(StreamId, Vec<u8>),
     StreamEnd(StreamId, Result<(), StreamFailure>),
@@ -68,14 +69,12 @@ fn main() -> Outcome {
                 }
                 Input::Answer(id, mut bytes) => _ = node.handle_answer(now, id, &mut bytes),
                 Input::StreamEnd(id, result) => node.handle_stream_end(now, id, result),
-                Input::Resolved(found) => node.handle_lookup(now, found, true),
+                Input::Resolved(found) => node.handle_lookup(now, found),
                 Input::Leave => node.leave(now),
             }
         }
-        streams.finish(JoinHandle::is_finished);
-        streams.serve(Instant::now(), |stream, from| {
-            spawn(&inputs, move |it| serve(stream, from, it))
-        });
+        streams.finish(|served: &Served| served.thread.is_finished());
+        streams.serve(Instant::now(), |stream, from| Served::start(stream, from, &inputs));
         node.handle_timeout(Instant::now());
     }
     Ok(())
@@ -137,7 +136,7 @@ fn listen(socket: UdpSocket, listener: TcpListener, inputs: &Inputs) {
     spawn(inputs, move |inputs| {
         loop {
             match listener.accept() {
-                Ok((stream, from)) => inputs.send(Input::Accepted(stream, from))?,
+                Ok((stream, from)) => inputs.send(Input::Accepted(stream.into(), from))?,
                 Err(_) => thread::sleep(MAX_SLEEP),
             }
         }
@@ -156,15 +155,34 @@ fn look_up(seeds: &[String], inputs: &Inputs) -> Outcome {
     Ok(inputs.send(Input::Resolved(seeds.iter().map(resolve).collect()))?)
 }
 
-/// Serves a stream that a peer has opened.
-fn serve(mut stream: TcpStream, from: SocketAddr, inputs: &Inputs) -> Outcome {
-    let Some(request) = read_packet(&mut stream, TIMEOUT)? else { return Ok(()) };
+/// A stream that a peer has opened, with its thread. The queue closes it by dropping this.
+struct Served {
+    stream: Arc<TcpStream>,
+    thread: JoinHandle<Outcome>,
+}
+
+impl Served {
+    fn start(stream: Arc<TcpStream>, from: SocketAddr, inputs: &Inputs) -> Self {
+        let shared = Arc::clone(&stream);
+        Self { stream, thread: spawn(inputs, move |inputs| serve(&shared, from, inputs)) }
+    }
+}
+
+impl Drop for Served {
+    fn drop(&mut self) {
+        let _ = self.stream.shutdown(Shutdown::Both);
+    }
+}
+
+fn serve(stream: &TcpStream, from: SocketAddr, inputs: &Inputs) -> Outcome {
+    let mut stream = TimedStream { stream, deadline: Instant::now() + TIMEOUT };
+    let Some(request) = read_packet(&mut stream, TIMEOUT)? else { return Ok(stream.close()?) };
     let (reply, answer) = mpsc::sync_channel(1);
     inputs.send(Input::Request(from, request, reply))?;
     if let Some(answer) = answer.recv()? {
-        write_packet(&mut stream, &answer)?;
+        stream.write_all(&with_header(&answer)?)?;
     }
-    Ok(())
+    Ok(stream.close()?)
 }
 
 /// Opens a stream that the node has asked for.
@@ -176,12 +194,14 @@ fn exchange(
 ) -> Result<(), StreamFailure> {
     let failure =
         |kind, error: io::Error| StreamFailure::new(kind, error.to_string(), Some(error.kind()));
-    let mut stream =
-        TcpStream::connect_timeout(&to, TIMEOUT).map_err(|error| match error.kind() {
-            io::ErrorKind::TimedOut => failure(FailureKind::NotAccepted, error),
-            _ => failure(FailureKind::NoListener, error),
-        })?;
-    let written = write_packet(&mut stream, packet);
+    let deadline = Instant::now() + wanted.timeout;
+    let stream = TcpStream::connect_timeout(&to, TIMEOUT).map_err(|error| match error.kind() {
+        io::ErrorKind::TimedOut => failure(FailureKind::NotAccepted, error),
+        _ => failure(FailureKind::NoListener, error),
+    })?;
+    let mut stream = TimedStream { stream: &stream, deadline };
+    let written =
+        with_header(packet).and_then(|it| stream.write_all(&it)).and_then(|()| stream.close());
     let answer = written.and_then(|()| read_packet(&mut stream, wanted.first_byte_timeout));
     if let Some(answer) = answer.map_err(|error| failure(FailureKind::Unanswered, error))? {
         let _ = inputs.send(Input::Answer(wanted.id, answer));
@@ -189,17 +209,49 @@ fn exchange(
     Ok(())
 }
 
-fn write_packet(stream: &mut TcpStream, packet: &[u8]) -> io::Result<()> {
-    let header = encode_frame_header(packet.len()).map_err(io::Error::other)?;
-    stream.set_write_timeout(Some(TIMEOUT))?;
-    stream.write_all(&[&header, packet].concat())?;
-    stream.shutdown(Shutdown::Write)
+/// A stream with a deadline, so that a peer cannot keep it open by sending byte after byte.
+struct TimedStream<'a> {
+    stream: &'a TcpStream,
+    deadline: Instant,
+}
+
+impl TimedStream<'_> {
+    fn time_left(&self) -> io::Result<Duration> {
+        let left = self.deadline.saturating_duration_since(Instant::now());
+        if left.is_zero() { Err(io::ErrorKind::TimedOut.into()) } else { Ok(left) }
+    }
+
+    fn close(&self) -> io::Result<()> {
+        self.stream.shutdown(Shutdown::Write)
+    }
+}
+
+impl Read for TimedStream<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        self.stream.set_read_timeout(Some(self.time_left()?))?;
+        self.stream.read(buffer)
+    }
+}
+
+impl Write for TimedStream<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.stream.set_write_timeout(Some(self.time_left()?))?;
+        self.stream.write(bytes)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+fn with_header(packet: &[u8]) -> io::Result<Vec<u8>> {
+    Ok([&encode_frame_header(packet.len()).map_err(io::Error::other)?, packet].concat())
 }
 
 /// Returns `None` if the stream ends without a packet.
-fn read_packet(stream: &mut TcpStream, timeout: Duration) -> io::Result<Option<Vec<u8>>> {
-    stream.set_read_timeout(Some(timeout))?;
-    if stream.peek(&mut [0])? == 0 {
+fn read_packet(stream: &mut TimedStream<'_>, first_byte: Duration) -> io::Result<Option<Vec<u8>>> {
+    stream.stream.set_read_timeout(Some(first_byte.min(stream.time_left()?)))?;
+    if stream.stream.peek(&mut [0])? == 0 {
         return Ok(None);
     }
     let mut header = [0; FRAME_HEADER_LEN];

@@ -147,10 +147,9 @@ impl Config {
         Ok(())
     }
 
-    /// Checks that an address is in the allowed networks.
-    ///
-    /// # Errors
-    /// Returns these networks as text.
+    /// Checks that an address is in the allowed networks. The error is a part of a message of
+    /// `swim-cluster`.
+    #[doc(hidden)]
     pub fn check_allowed(&self, address: SocketAddr) -> Result<(), String> {
         let allowed = Allowed::new(&self.allow);
         if allowed.has(&address) { Ok(()) } else { Err(allowed.outside()) }

@@ -39,11 +39,13 @@ pub trait Extension: Any + Send {
     /// Handles a frame of another member. The bytes can be anything.
     fn on_frame(&mut self, cx: &mut Context<'_>, from: &MemberId, frame: &[u8]);
 
-    /// Handles a change of any member. [`Context::members`] shows it already.
+    /// Handles a change of any member. [`Context::members`] shows it already. The start of this node
+    /// itself is no change.
     fn on_member(&mut self, _cx: &mut Context<'_>, _event: &MemberEvent) {}
 
     /// Appends a frame of at most `room` bytes to `out`, or nothing. The frame travels in a
-    /// datagram that goes to this member anyway. A longer frame is dropped.
+    /// datagram that goes to this member anyway. A longer frame is dropped. Several extensions take
+    /// turns at being first.
     fn fill(&mut self, _to: &MemberId, _room: usize, _out: &mut BytesMut) {}
 
     /// Does periodic work. It is called when the node starts, and then at the time that it has

@@ -18,7 +18,7 @@
 //!
 //! // The caller resolves names, and moves packets.
 //! let Some(Event::LookUp(seeds)) = web.poll_event() else { panic!("no lookup") };
-//! web.handle_lookup(now, vec![Lookup::new(&seeds[0], Ok(vec![seed]))], true);
+//! web.handle_lookup(now, vec![Lookup::new(&seeds[0], Ok(vec![seed]))]);
 //! let mut packet = BytesMut::new();
 //! let stream = web.poll_transmit(&mut packet).and_then(|it| it.stream).expect("a join request");
 //! let mut answer = db.handle_request(now, address, &mut packet).expect("an answer");

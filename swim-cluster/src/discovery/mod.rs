@@ -194,21 +194,12 @@ impl Resolver {
         // of others.
         let permit = if by_system { self.system.take().await } else { None };
         let found = timeout(LOOKUP_TIMEOUT, self.find(seed, permit)).await;
-        let mut lookup = Lookup::new(given, Err("its name has no address".to_owned()));
-        match found.unwrap_or_else(|_| timeout_error()) {
+        let lookup = match found.unwrap_or_else(|_| timeout_error()) {
             Ok(FoundAddresses { priorities, failed }) => {
-                lookup.fallbacks = priorities.into();
-                lookup.fallbacks.retain(|addresses| !addresses.is_empty());
-                // One target with an address is enough to join through.
-                if !lookup.add_fallback()
-                    && let Some(why) = &failed
-                {
-                    lookup.addresses = Err(unresolved(why));
-                }
-                lookup.failed = failed.as_deref().map(unresolved);
+                Lookup::by_priority(given, priorities, failed.as_deref().map(unresolved))
             }
-            Err(why) => lookup.addresses = Err(why),
-        }
+            Err(why) => Lookup::new(given, Err(why)),
+        };
         match &lookup.addresses {
             Ok(addresses) => tracing::debug!("{name} has the addresses {addresses:?}"),
             Err(why) => tracing::debug!("{name} has no address: {why}"),

@@ -298,7 +298,8 @@ impl Driver {
             Input::StreamEnd(id, result) => core.handle_stream_end(now, id, result),
             Input::Matched(query, Ok(is_match)) => core.handle_match(now, query, is_match),
             Input::Matched(query, Err(why)) => core.decline_query(now, &query, why),
-            Input::Resolved { found, is_last } => core.handle_lookup(now, found, is_last),
+            Input::Resolved { found, is_last: true } => core.handle_lookup(now, found),
+            Input::Resolved { found, .. } => core.handle_partial_lookup(now, found),
         }
     }
 
@@ -317,7 +318,8 @@ impl Driver {
                 callers.reply(reply_with(reply, info));
             }
             Command::Join { targets, all, reply } => {
-                callers.joining.insert(core.join(now, targets, all), reply);
+                let id = if all { core.join_all(now, targets) } else { core.join(now, targets) };
+                callers.joining.insert(id, reply);
             }
             Command::Save(reply) => {
                 callers.reply(reply_with(reply, self.writer.as_mut().map(StateWriter::save)));

@@ -60,6 +60,8 @@ pub(crate) struct Extensions {
     codec: Arc<dyn Codec>,
     /// The frame that an extension fills; kept to reuse its memory.
     filled: BytesMut,
+    /// The extension that gets all the room of the next datagram.
+    first_to_fill: usize,
 }
 
 impl Extensions {
@@ -73,7 +75,8 @@ impl Extensions {
             slot: Slot::new(extension.id(), env, secret),
             extension: Some(extension),
         };
-        Self { all: all.into_iter().map(start).collect(), codec, filled: BytesMut::new() }
+        let all = all.into_iter().map(start).collect();
+        Self { all, codec, filled: BytesMut::new(), first_to_fill: 0 }
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -160,7 +163,10 @@ impl Extensions {
         mut room: usize,
         packet: &mut BytesMut,
     ) {
-        for running in &mut self.all {
+        let (first, count) = (self.first_to_fill, self.all.len());
+        let mut first_filled = None;
+        for index in (first..count).chain(0..first) {
+            let running = &mut self.all[index];
             let Running { extension: Some(extension), slot } = running else { continue };
             let Some(member) = env.protocol.member_at(&to) else { return };
             let limit = payload_room(&*self.codec, slot.id, room);
@@ -179,7 +185,11 @@ impl Extensions {
                     .append_frame(ExtensionFrame::new(slot.id.number, "", &self.filled), packet);
                 room = room.saturating_sub(packet.len() - before);
                 env.counters.frames_sent += 1;
+                first_filled.get_or_insert(index);
             }
+        }
+        if let Some(index) = first_filled {
+            self.first_to_fill = (index + 1) % count;
         }
     }
 

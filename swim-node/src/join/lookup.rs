@@ -14,9 +14,9 @@ pub struct Lookup {
     /// Its addresses, or the reason why it has none.
     pub addresses: Result<Vec<SocketAddr>, String>,
     /// Addresses of SRV targets with lower priorities, the best priority first.
-    pub fallbacks: VecDeque<Vec<SocketAddr>>,
+    pub(crate) fallbacks: VecDeque<Vec<SocketAddr>>,
     /// Why one of its SRV targets has no address.
-    pub failed: Option<String>,
+    pub(crate) failed: Option<String>,
 }
 
 impl Lookup {
@@ -25,8 +25,23 @@ impl Lookup {
         Self { seed: seed.to_owned(), addresses, fallbacks: VecDeque::new(), failed: None }
     }
 
+    /// Creates the result for a seed whose addresses have priorities, as SRV targets do. The best
+    /// priority comes first. `failed` says why one of the targets has no address.
+    pub fn by_priority(
+        seed: &str,
+        addresses: Vec<Vec<SocketAddr>>,
+        failed: Option<String>,
+    ) -> Self {
+        let why = failed.clone().unwrap_or_else(|| "its name has no address".to_owned());
+        let fallbacks = addresses.into_iter().filter(|it| !it.is_empty()).collect();
+        let mut lookup = Self { fallbacks, failed, ..Self::new(seed, Err(why)) };
+        // One target with an address is enough to join through.
+        lookup.add_fallback();
+        lookup
+    }
+
     /// Adds the SRV targets of the next priority to the addresses. Returns false if there are none.
-    pub fn add_fallback(&mut self) -> bool {
+    pub(crate) fn add_fallback(&mut self) -> bool {
         let Some(fallback) = self.fallbacks.pop_front() else { return false };
         match &mut self.addresses {
             Ok(addresses) => addresses.extend(fallback),

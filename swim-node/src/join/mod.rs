@@ -210,10 +210,10 @@ impl Joiner {
 
     /// Handles the timers of all joins.
     pub(crate) fn handle_timeout(&mut self, env: &mut Env, outbox: &mut Outbox, is_alone: bool) {
-        if self.calls.expire(env.now) {
-            self.send_requests(env, None);
-        }
-        if self.rejoin.handle_timeout(env) {
+        let has_ended_call = self.calls.expire(env.now);
+        // Requests are checked against the addresses that `rejoin` has when they are sent. So none
+        // may be queued before it chooses the next ones.
+        if self.rejoin.handle_timeout(env) || has_ended_call {
             self.send_requests(env, None);
         }
         self.follow_attempts(env, is_alone);

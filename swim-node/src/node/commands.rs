@@ -18,10 +18,18 @@ use crate::view::failed_members::send_removal;
 
 /// Commands. Each is an input, so poll the outputs after it.
 impl NodeCore {
-    /// Joins through these seeds, for at most five seconds. The call ends with
-    /// [`Event::JoinEnded`](crate::Event::JoinEnded): after the first answer, or if it
-    /// `waits_for_all`, when each seed has answered or failed.
-    pub fn join(&mut self, now: Instant, seeds: Vec<Lookup>, waits_for_all: bool) -> JoinId {
+    /// Joins through these seeds, for at most five seconds. The call ends after the first answer,
+    /// with [`Event::JoinEnded`](crate::Event::JoinEnded).
+    pub fn join(&mut self, now: Instant, seeds: Vec<Lookup>) -> JoinId {
+        self.start_join(now, seeds, false)
+    }
+
+    /// Like [`join`](Self::join), but ends when each seed has answered or failed.
+    pub fn join_all(&mut self, now: Instant, seeds: Vec<Lookup>) -> JoinId {
+        self.start_join(now, seeds, true)
+    }
+
+    fn start_join(&mut self, now: Instant, seeds: Vec<Lookup>, waits_for_all: bool) -> JoinId {
         self.input(now, |node| {
             node.joiner.add_call(&mut node.env, (seeds, waits_for_all), node.leave.is_asked())
         })

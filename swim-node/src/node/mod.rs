@@ -49,7 +49,7 @@ const UNANSWERED: &str = "the peer closed the connection without an answer: if i
 
 /// A whole member, without I/O.
 ///
-/// Each input takes the current time, which must not go back. After an input, call
+/// Each input takes the current time, which must not go back. After the start and each input, call
 /// [`poll_transmit`](Self::poll_transmit) and [`poll_event`](Self::poll_event) until they return
 /// `None`: the node keeps its outputs until then. Call [`handle_timeout`](Self::handle_timeout) at
 /// [`next_timeout`](Self::next_timeout). No packet makes the node panic.
@@ -230,8 +230,18 @@ impl NodeCore {
         self.tidy_contacts();
     }
 
-    /// Handles the addresses of some seeds, after [`Event::LookUp`]. `is_last` ends the lookup.
-    pub fn handle_lookup(&mut self, now: Instant, found: Vec<Lookup>, is_last: bool) {
+    /// Handles the addresses of the seeds after [`Event::LookUp`], and ends that lookup.
+    pub fn handle_lookup(&mut self, now: Instant, found: Vec<Lookup>) {
+        self.add_seed_addresses(now, found, true);
+    }
+
+    /// Handles the addresses of some seeds, so that a slow name does not delay the join. Pass the
+    /// last ones to [`handle_lookup`](Self::handle_lookup).
+    pub fn handle_partial_lookup(&mut self, now: Instant, found: Vec<Lookup>) {
+        self.add_seed_addresses(now, found, false);
+    }
+
+    fn add_seed_addresses(&mut self, now: Instant, found: Vec<Lookup>, is_last: bool) {
         self.input(now, |node| {
             let is_alone = node.is_alone();
             node.joiner.handle_lookup(&mut node.env, found, is_last, is_alone);
@@ -350,6 +360,8 @@ impl NodeCore {
         if was_single_node && !env.is_single_node {
             outbox.flush();
             joiner.handle_first_member(env);
+            // A query that has waited for the first member must not overtake the events.
+            joiner.send_delayed_events(env);
             self.execute_queued();
         }
     }

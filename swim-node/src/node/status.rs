@@ -116,7 +116,8 @@ impl NodeCore {
     }
 
     /// Returns the members that may come back although they are not in the member table, each with
-    /// the reason of its absence in words.
+    /// the reason of its absence in the words of `swim-cluster`'s report on keys.
+    #[doc(hidden)]
     pub fn absent(&self) -> BTreeMap<String, &'static str> {
         self.joiner.expected.reasons()
     }

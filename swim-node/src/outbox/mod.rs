@@ -66,7 +66,7 @@ pub(crate) struct Outbox {
     datagrams: VecDeque<Datagram>,
     /// Buffers of sent datagrams, kept to reuse their memory.
     spare: Vec<BytesMut>,
-    /// Receivers of requests for which no stream was free.
+    /// Receivers of requests that were not sent, mostly because no stream was free.
     pub(crate) unsent_requests: Vec<SocketAddr>,
     /// The counters of the same names.
     pub(crate) answers_withheld: u64,
@@ -476,7 +476,9 @@ impl Outbox {
                 *out = packet;
                 return Some(Transmit { to: open.to, stream: Some(stream) });
             }
-            self.streams.end(stream.id, env.now);
+            let unsent = self.streams.end(stream.id, env.now);
+            self.unsent_requests
+                .extend(unsent.filter(|it| it.purpose == Purpose::Request).map(|it| it.to));
         }
         None
     }

@@ -186,3 +186,35 @@ fn unusable_extensions_are_explained() {
     assert_eq!(many, "9 extensions are above the limit of 8");
     assert!(error(|it| it.options.metadata_limit = 720).ends_with("lower metadata_limit"));
 }
+
+/// A probe with another ID.
+struct Second(Probe);
+
+impl Extension for Second {
+    fn id(&self) -> ExtensionId {
+        ExtensionId::new("second")
+    }
+
+    fn on_frame(&mut self, cx: &mut Context<'_>, from: &MemberId, frame: &[u8]) {
+        self.0.on_frame(cx, from, frame);
+    }
+
+    fn fill(&mut self, to: &MemberId, room: usize, out: &mut BytesMut) {
+        self.0.fill(to, room, out);
+    }
+}
+
+#[test]
+fn extensions_take_turns_to_fill_datagrams() {
+    let mut cluster = Cluster::new((0..2).map(|number| {
+        let mut config = with_probe(number, Habit::Fills);
+        let second = Second(Probe { habit: Habit::Fills, received: Vec::new() });
+        config.extensions.push(Box::new(second));
+        config
+    }));
+    cluster.run(10 * SECOND);
+    let count = |it: &mut Second, _: &mut Context<'_>| it.0.received.len();
+    let second = cluster.nodes[0].with_extension(cluster.now, count).unwrap();
+    let first = received(&mut cluster, 0).len();
+    assert!(second > 5 && first.abs_diff(second) <= 1, "{first} and {second} frames");
+}

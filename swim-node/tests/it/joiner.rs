@@ -1,14 +1,16 @@
 //! Joins, leaves and restarts.
 
-use swim_node::stored::{Change, Stored};
-use swim_node::{Event, JoinError, Lookup};
+use swim_node::stored::{Change, Place, Standing, Stored};
+use swim_node::{
+    BytesMut, Event, FailureKind, JoinError, Lookup, NodeCore, StreamFailure, Transmit,
+};
 
 use crate::support::{Cluster, SECOND, addr, config};
 
 #[test]
 fn join_call_ends_with_the_reason() {
     let mut cluster = Cluster::new([config(0)]);
-    let id = cluster.nodes[0].join(cluster.now, vec![Lookup::new("a:1", Ok(vec![addr(7)]))], false);
+    let id = cluster.nodes[0].join(cluster.now, vec![Lookup::new("a:1", Ok(vec![addr(7)]))]);
     cluster.run(SECOND);
     let Some((_, Event::JoinEnded(ended, Err(JoinError::Unanswered(seeds))))) =
         cluster.events.pop()
@@ -44,4 +46,60 @@ fn equal_secrets_give_equal_packets() {
         cluster.sent
     };
     assert!(run() == run());
+}
+
+#[test]
+fn former_members_get_no_request_before_a_challenge() {
+    let mut stored = Stored::default();
+    for number in 1..=9 {
+        stored.members.insert(format!("n{number}"), Place::new(addr(number), Standing::Left, 90));
+    }
+    let mut first = config(0);
+    first.stored = Some(stored);
+    // The next attempt to rejoin and the end of a call are due in the same timeout.
+    let Cluster { mut nodes, now, .. } = Cluster::new([first]);
+    let node = &mut nodes[0];
+    let id = node.join(now, vec![Lookup::new("a:1", Ok(vec![addr(20)]))]);
+    node.cancel_join(now, id);
+    node.handle_timeout(now);
+    while let Some(Transmit { to, stream, .. }) = node.poll_transmit(&mut BytesMut::new()) {
+        assert!(to == addr(20) || stream.is_none_or(|it| it.is_unvalidated), "a request to {to}");
+    }
+}
+
+#[test]
+fn ended_stream_takes_no_further_input() {
+    let mut cluster = Cluster::new((0..2).map(config));
+    let request = cluster.sent.iter().find_map(|(from, it, _)| it.stream.filter(|_| *from == 1));
+    let id = request.unwrap().id;
+    assert!(!cluster.nodes[1].handle_answer(cluster.now, id, &mut [0xff; 9]));
+    cluster.nodes[1].handle_stream_end(cluster.now, id, Ok(()));
+    assert_eq!(cluster.nodes[1].status(cluster.now).counters.streams_failed, 0);
+}
+
+#[test]
+fn query_does_not_overtake_delayed_events() {
+    let Cluster { mut nodes, now, .. } = Cluster::new([config(0)]);
+    let first = &mut nodes[0];
+    first.join(now, vec![Lookup::new("a:1", Ok(vec![addr(20)]))]);
+    first.send_event(now, "earlier".to_owned(), Vec::new()).unwrap();
+    // The call has not ended when another node joins through this one.
+    let mut packet = BytesMut::new();
+    let request = first.poll_transmit(&mut packet).and_then(|it| it.stream).unwrap();
+    let failure = StreamFailure::new(FailureKind::NotAccepted, "silent", None);
+    first.handle_stream_end(now, request.id, Err(failure));
+    let mut second = NodeCore::new(config(1), now).unwrap();
+    second.join(now, vec![Lookup::new("b:1", Ok(vec![addr(0)]))]);
+    second.poll_transmit(&mut packet).unwrap();
+    first.handle_request(now, addr(1), &mut packet).unwrap();
+    while first.members().live_count() < 2 {
+        let challenge = first.poll_transmit(&mut packet).unwrap();
+        if challenge.to == addr(1) && challenge.stream.is_none() {
+            second.handle_datagram(now, addr(0), &mut packet);
+            second.poll_transmit(&mut packet).unwrap();
+            first.handle_datagram(now, addr(1), &mut packet);
+        }
+    }
+    assert!(!first.is_joining(), "a caller would send its query now");
+    assert_eq!(first.protocol().delayed_events(), 0);
 }

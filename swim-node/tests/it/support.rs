@@ -72,7 +72,7 @@ impl Cluster {
         if let Some(event) = self.nodes[number].poll_event() {
             if let Event::LookUp(seeds) = &event {
                 let found = seeds.iter().map(|it| Lookup::new(it, Ok(vec![it.parse().unwrap()])));
-                self.nodes[number].handle_lookup(now, found.collect(), true);
+                self.nodes[number].handle_lookup(now, found.collect());
             }
             self.events.push((number, event));
             return true;
