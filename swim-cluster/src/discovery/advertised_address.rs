@@ -98,9 +98,9 @@ fn outbound_ip(bound: IpAddr, seeds: &[SocketAddr]) -> Option<IpAddr> {
     let routed = destinations.into_iter().filter_map(source_towards).find(is_reachable);
     routed.or_else(|| {
         let fits = |ip: &IpAddr| bound.is_ipv6() || ip.is_ipv4();
-        let mut held: Vec<IpAddr> = interfaces().into_iter().map(|(_, ip)| ip).collect();
-        held.sort_by_key(|ip| ip.is_ipv6() != bound.is_ipv6());
-        held.into_iter().filter(fits).find(is_reachable)
+        let mut local: Vec<IpAddr> = interfaces().into_iter().map(|(_, ip)| ip).collect();
+        local.sort_by_key(|ip| ip.is_ipv6() != bound.is_ipv6());
+        local.into_iter().filter(fits).find(is_reachable)
     })
 }
 
@@ -123,9 +123,9 @@ fn source_towards_seeds(bound: IpAddr, seeds: &[SocketAddr]) -> Option<IpAddr> {
 /// only a link-local source.
 fn source_on_link(bound: IpAddr, seed: &SocketAddr) -> Option<IpAddr> {
     let SocketAddr::V6(seed) = seed else { return None };
-    let held = if_addrs::get_if_addrs().unwrap_or_default().into_iter();
-    let on_link = held.filter(|held| seed.scope_id() > 0 && held.index == Some(seed.scope_id()));
-    let mut ips: Vec<IpAddr> = on_link.map(|held| held.ip()).filter(is_reachable).collect();
+    let local = if_addrs::get_if_addrs().unwrap_or_default().into_iter();
+    let on_link = local.filter(|it| seed.scope_id() > 0 && it.index == Some(seed.scope_id()));
+    let mut ips: Vec<IpAddr> = on_link.map(|it| it.ip()).filter(is_reachable).collect();
     ips.retain(|ip| bound.is_ipv6() || ip.is_ipv4());
     ips.sort_by_key(|ip| ip.is_ipv6() != bound.is_ipv6());
     ips.first().copied()
@@ -164,7 +164,7 @@ pub(crate) async fn resolve_address(
             (name, port.parse().map_err(|_| wrong.to_owned())?)
         }
     };
-    let interfaces = interfaces().into_iter().filter(|(held, _)| held == name);
+    let interfaces = interfaces().into_iter().filter(|(own, _)| own == name);
     let mut found: Vec<IpAddr> = interfaces.map(|(_, ip)| ip).collect();
     let what = if found.is_empty() { "host" } else { "interface" };
     if found.is_empty() {
@@ -247,9 +247,9 @@ mod tests {
     fn seed_on_this_host_decides_last() {
         let bound = addr("0.0.0.0:7000");
         let chosen = |seeds: &[SocketAddr]| choose_address(bound, None, seeds).ok();
-        for (_, held) in interfaces().into_iter().filter(|(_, ip)| ip.is_ipv4() && is_reachable(ip))
+        for (_, own) in interfaces().into_iter().filter(|(_, ip)| ip.is_ipv4() && is_reachable(ip))
         {
-            let here = SocketAddr::from((held, 7000));
+            let here = SocketAddr::from((own, 7000));
             assert_eq!(chosen(&[addr("127.0.1.1:7000"), here]), Some(here));
             // Only hosts with a default route have a way to this address.
             let elsewhere = addr("192.0.2.1:7000");
@@ -299,8 +299,8 @@ mod tests {
         assert_eq!(resolve("10.1.2.3").await, Ok(addr("10.1.2.3:0")));
         assert_eq!(resolve("10.1.2.3:5").await, Ok(addr("10.1.2.3:5")));
         assert_eq!(resolve("localhost:5").await, Ok(addr("127.0.0.1:5")));
-        let held = interfaces();
-        let (loopback, _) = held.iter().find(|(_, ip)| ip.is_loopback()).expect("loopback");
+        let local = interfaces();
+        let (loopback, _) = local.iter().find(|(_, ip)| ip.is_loopback()).expect("loopback");
         assert_eq!(resolve(loopback).await, Ok(addr("127.0.0.1:0")));
         for wrong in ["", "no such", "eth0:port", "no.such.host.invalid"] {
             assert!(resolve(wrong).await.is_err(), "{wrong}");

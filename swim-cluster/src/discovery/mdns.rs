@@ -44,12 +44,12 @@ impl Segment {
     /// # Errors
     /// Returns the reason as text if there is no such interface.
     pub(crate) fn interface(&self) -> Result<(String, IpAddr), String> {
-        let held = if_addrs::get_if_addrs().map_err(|error| error.to_string())?;
+        let interfaces = if_addrs::get_if_addrs().map_err(|error| error.to_string())?;
         let given = self.interface.as_ref();
-        let wanted = || held.iter().filter(|held| given.is_none_or(|name| held.name == *name));
+        let wanted = || interfaces.iter().filter(|it| given.is_none_or(|name| it.name == *name));
         let ips = [self.own.ip(), self.bound.ip()];
-        let exact = ips.iter().find_map(|ip| wanted().find(|held| held.ip() == *ip));
-        let near = || ips.iter().find_map(|ip| wanted().find(|held| is_on_network(held, *ip)));
+        let exact = ips.iter().find_map(|ip| wanted().find(|it| it.ip() == *ip));
+        let near = || ips.iter().find_map(|ip| wanted().find(|it| is_on_network(it, *ip)));
         let Some(found) = exact.or_else(near).or_else(|| given.and_then(|_| wanted().next()))
         else {
             return Err(match given {
@@ -124,7 +124,7 @@ struct Daemon(ServiceDaemon);
 impl Daemon {
     fn on(interface: &str, ip: IpAddr) -> Result<Self, String> {
         let name = interface.to_owned();
-        let only = move |held: &Interface| held.name == name && held.ip().is_ipv6() == ip.is_ipv6();
+        let only = move |it: &Interface| it.name == name && it.ip().is_ipv6() == ip.is_ipv6();
         let start = move || {
             let daemon = Self(ServiceDaemon::new()?);
             // An interface that comes up now is used within a second, during this lookup.
@@ -151,10 +151,10 @@ impl Drop for Daemon {
 }
 
 /// Returns whether `ip` is on the network of an interface.
-fn is_on_network(held: &Interface, ip: IpAddr) -> bool {
-    match (&held.addr, ip) {
-        (IfAddr::V4(held), IpAddr::V4(ip)) => held.ip & held.netmask == ip & held.netmask,
-        (IfAddr::V6(held), IpAddr::V6(ip)) => held.ip & held.netmask == ip & held.netmask,
+fn is_on_network(interface: &Interface, ip: IpAddr) -> bool {
+    match (&interface.addr, ip) {
+        (IfAddr::V4(own), IpAddr::V4(ip)) => own.ip & own.netmask == ip & own.netmask,
+        (IfAddr::V6(own), IpAddr::V6(ip)) => own.ip & own.netmask == ip & own.netmask,
         _ => false,
     }
 }
@@ -187,8 +187,8 @@ mod tests {
 
     #[test]
     fn interface_is_found_by_address_or_name() {
-        let held = if_addrs::get_if_addrs().unwrap();
-        let loopback = held.iter().find(|held| held.is_loopback()).expect("loopback");
+        let interfaces = if_addrs::get_if_addrs().unwrap();
+        let loopback = interfaces.iter().find(|it| it.is_loopback()).expect("loopback");
         let segment = |interface: Option<&str>, bound, own| {
             let (bound, own) = (addr(bound), addr(own));
             Segment { interface: interface.map(str::to_owned), bound, own }.interface()

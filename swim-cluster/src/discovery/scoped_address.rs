@@ -34,9 +34,9 @@ pub(crate) fn parse(text: &str) -> Option<(SocketAddrV6, &str)> {
 /// # Errors
 /// This host has no such interface. The reason is returned as text.
 pub(crate) fn with_scope(mut address: SocketAddrV6, interface: &str) -> Result<SocketAddr, String> {
-    let held = if_addrs::get_if_addrs().map_err(|error| error.to_string())?;
-    let named = held.iter().find(|held| held.name == interface);
-    let index = named.and_then(|held| held.index);
+    let interfaces = if_addrs::get_if_addrs().map_err(|error| error.to_string())?;
+    let named = interfaces.iter().find(|it| it.name == interface);
+    let index = named.and_then(|it| it.index);
     let index =
         index.ok_or_else(|| format!("this host has no interface {interface:?} with an address"))?;
     if address.ip().is_unicast_link_local() {
@@ -51,8 +51,8 @@ mod tests {
 
     #[test]
     fn interface_name_becomes_scope() {
-        let held = if_addrs::get_if_addrs().unwrap();
-        let loopback = held.iter().find(|held| held.is_loopback()).expect("loopback");
+        let interfaces = if_addrs::get_if_addrs().unwrap();
+        let loopback = interfaces.iter().find(|it| it.is_loopback()).expect("loopback");
         let (name, index) = (&loopback.name, loopback.index.expect("an index"));
         let parsed = |ip: &str| parse_socket_addr(&format!("[{ip}%{name}]:0")).unwrap();
         assert_eq!(parsed("fe80::1").to_string(), format!("[fe80::1%{index}]:0"));

@@ -18,7 +18,7 @@ use crate::keys::{Keys, file};
 pub(crate) struct Keyholder {
     seal: Arc<Seal>,
     file: Option<PathBuf>,
-    /// Held during a change, so that changes run one after another.
+    /// Locked during a change, so that changes run one after another.
     change_lock: Mutex<()>,
     /// Task of the last request by a member.
     last_request: std::sync::Mutex<Option<JoinHandle<()>>>,
@@ -100,9 +100,9 @@ impl Keyholder {
             return Ok(false);
         }
         if let Some(path) = self.file.clone() {
-            let (held, text) = (self.seal.keyring().to_text(), ring.to_text());
+            let (current, text) = (self.seal.keyring().to_text(), ring.to_text());
             let write = move || {
-                if is_edited(&path, [&held, &text]) {
+                if is_edited(&path, [&current, &text]) {
                     return Err(KeysError::Edited { path });
                 }
                 file::write_private(&path, text.as_bytes())

@@ -67,12 +67,12 @@ impl MemberKeys {
 
     /// Returns whether the member can decrypt with this key.
     pub fn holds(&self, id: KeyId) -> bool {
-        self.keys.iter().any(|(held, _)| *held == id)
+        self.keys.iter().any(|(key, _)| *key == id)
     }
 
     /// Returns whether the member encrypts with this key.
     pub fn uses(&self, id: KeyId) -> bool {
-        self.keys.first().is_some_and(|(held, _)| *held == id)
+        self.keys.first().is_some_and(|(key, _)| *key == id)
     }
 
     /// Encodes the answer: the mode, a line for each key, and the reason for a rejection.

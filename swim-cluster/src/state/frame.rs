@@ -70,10 +70,10 @@ pub(super) fn scan(bytes: &[u8], mut each: impl FnMut(u8, &[u8])) -> Damage {
 fn read_frame(bytes: &[u8]) -> Option<(u8, &[u8])> {
     let (head, rest) = bytes.split_at_checked(OVERHEAD)?;
     let length: [u8; 4] = head[2..6].try_into().ok()?;
-    let held: [u8; 4] = head[6..].try_into().ok()?;
+    let stored: [u8; 4] = head[6..].try_into().ok()?;
     let payload = usize::try_from(u32::from_le_bytes(length)).ok()?;
     let payload = rest.get(..payload).filter(|payload| payload.len() <= MAX_PAYLOAD)?;
-    (checksum(head[1], length, payload) == u32::from_le_bytes(held)).then_some((head[1], payload))
+    (checksum(head[1], length, payload) == u32::from_le_bytes(stored)).then_some((head[1], payload))
 }
 
 #[cfg(test)]

@@ -266,18 +266,18 @@ pub(super) fn compacted(state: &State) -> Vec<u8> {
 /// Checks that the directory is new or belongs to the node `owner`.
 fn check_owner(
     directory: &Path,
-    held: Option<&(String, String)>,
+    stored: Option<&(String, String)>,
     owner: Owner<'_>,
 ) -> Result<(), StateError> {
-    let Some((held_name, held_cluster)) = held else { return Ok(()) };
-    let name = if owner.has_default_name { held_name } else { owner.name };
-    if held_name == name && held_cluster == owner.cluster {
+    let Some((stored_name, stored_cluster)) = stored else { return Ok(()) };
+    let name = if owner.has_default_name { stored_name } else { owner.name };
+    if stored_name == name && stored_cluster == owner.cluster {
         return Ok(());
     }
     let node = |name: &str, cluster: &str| format!("{name:?} of cluster {cluster:?}");
     Err(StateError::Another {
         path: directory.to_owned(),
-        held: node(held_name, held_cluster),
+        held: node(stored_name, stored_cluster),
         given: node(name, owner.cluster),
     })
 }

@@ -104,16 +104,16 @@ fn truncated_file_keeps_earlier_records() {
     let directory = Directory::new("cut");
     let records = filled(&directory);
     let whole = fs::read(directory.file()).unwrap();
-    let mut held = 0;
+    let mut restored = 0;
     for end in 0..=whole.len() {
         fs::write(directory.file(), &whole[..end]).unwrap();
         let (state, damage) = read(&directory.file()).unwrap();
         assert_eq!(damage.stretches, [], "cut at {end}");
         if state.epoch == 5 {
-            while held < records.len() && state != after(&records[..held]) {
-                held += 1;
+            while restored < records.len() && state != after(&records[..restored]) {
+                restored += 1;
             }
-            assert_eq!(state, after(&records[..held]), "cut at {end}");
+            assert_eq!(state, after(&records[..restored]), "cut at {end}");
         } else {
             assert_eq!((state.members.len(), state.clock), (0, 0), "cut at {end}");
         }
@@ -121,7 +121,7 @@ fn truncated_file_keeps_earlier_records() {
             assert_eq!(directory.open(6).state().epoch, 6);
         }
     }
-    assert_eq!(held, records.len());
+    assert_eq!(restored, records.len());
 }
 
 #[test]
