@@ -89,6 +89,7 @@
 //!
 //! The messages come from [`RandomMessages`], always with the same seeds.
 
+mod frames;
 mod messages;
 
 use std::collections::BTreeMap;
@@ -103,6 +104,7 @@ use crate::error::DecodeError;
 use crate::limits::CLUSTER_BYTES;
 use crate::messages::Messages;
 
+pub use frames::frames_arrive_beside_messages;
 pub use messages::RandomMessages;
 
 /// Maximum bytes of an envelope. Encryption adds 37 bytes, and the protocol allows 128.
@@ -136,6 +138,7 @@ pub fn run_all<C: Codec>(make: impl Fn(&str) -> C) {
     invalid_members_are_rejected(&make);
     damaged_packets_are_rejected_or_decoded(&make);
     borrowed_messages_arrive_unchanged(&make);
+    frames_arrive_beside_messages(&make);
 }
 
 /// The methods for borrowed messages, which nodes use, agree with those for owned ones.

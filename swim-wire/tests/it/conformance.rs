@@ -9,7 +9,7 @@ use swim_core::{
     GossipMessage, Member, MemberId, MemberState, MemberUpdate, MessageRef, Notice, Said, Stamp,
     UserNotice, UserQuery,
 };
-use swim_wire::{Codec, DecodeError, Decoded, ProtobufCodec, conformance};
+use swim_wire::{Codec, DecodeError, Decoded, ExtensionFrame, ProtobufCodec, conformance};
 
 #[derive(Debug, Clone, Copy, PartialEq)]
 enum Fault {
@@ -26,6 +26,7 @@ enum Fault {
     KeepsMessagesAfterError,
     PanicsOnError,
     ReturnsWrongBorrowedLen,
+    LosesFrames,
 }
 
 /// The protobuf codec with a fault.
@@ -88,6 +89,14 @@ impl Codec for Faulty {
         }
     }
 
+    fn frame_len(&self, frame: ExtensionFrame<'_>) -> Option<usize> {
+        self.codec.frame_len(frame).filter(|_| self.fault == Fault::LosesFrames)
+    }
+
+    fn append_frame(&self, frame: ExtensionFrame<'_>, packet: &mut BytesMut) {
+        self.codec.append_frame(frame, packet);
+    }
+
     fn decode(
         &self,
         packet: &[u8],
@@ -144,6 +153,7 @@ fn each_fault_is_found_by_its_rule() {
         (Fault::KeepsMessagesAfterError, "damaged_packets_are_rejected_or_decoded"),
         (Fault::PanicsOnError, "damaged_packets_are_rejected_or_decoded"),
         (Fault::ReturnsWrongBorrowedLen, "borrowed_messages_arrive_unchanged"),
+        (Fault::LosesFrames, "frames_arrive_beside_messages"),
     ] {
         let text = verdict(fault);
         assert!(text.contains(rule), "{fault:?}: {text}");

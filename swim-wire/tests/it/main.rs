@@ -4,6 +4,7 @@ mod common;
 mod compatibility;
 #[cfg(feature = "conformance")]
 mod conformance;
+mod extension_frames;
 mod generated;
 mod golden;
 mod hostile;
