@@ -13,7 +13,7 @@ use crate::contender::{NAMES, Profile};
 use crate::report::{Report, ReportError, Table};
 use crate::scenarios::{self, Request, Settings, UsageError};
 
-/// Deterministic simulator of SWIM clusters: real engines, virtual time, no sockets.
+/// Deterministic simulator of SWIM clusters: whole nodes, virtual time, no sockets.
 ///
 /// Equal arguments give equal reports, apart from wall times.
 #[derive(Debug, Parser)]

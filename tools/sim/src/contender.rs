@@ -8,6 +8,7 @@ use crate::network::{Latency, Network};
 use crate::node::Node;
 use crate::nodes::foca::FocaNode;
 use crate::nodes::swim::{Setup, SwimNode};
+use crate::nodes::whole::WholeNode;
 
 /// Implementation with its configuration.
 #[derive(Debug, Clone)]
@@ -19,7 +20,10 @@ pub struct Contender {
 
 #[derive(Debug, Clone)]
 enum Kind {
-    Swim(Box<Setup>),
+    /// Whole nodes with these options.
+    Whole(Box<Options>),
+    /// The bare engine.
+    Engine(Box<Setup>),
     /// The crate foca, configured for a cluster of this size.
     Foca(u32),
 }
@@ -38,10 +42,17 @@ pub trait Experiment: Sync {
     ) -> Self::Outcome;
 }
 
+/// Name of the shipped configuration with whole nodes.
+pub const WHOLE: &str = "swim";
+/// Name of the shipped configuration on the bare engine.
+pub const ENGINE: &str = "swim-engine";
+
 /// Names of the contenders. There are two more kinds: `lifeguard-a2b4` is Lifeguard with other
-/// factors of the suspicion timeout, and `swim-without-quiet` is `swim` without one mechanism.
-pub const NAMES: [&str; 9] = [
-    "swim",
+/// factors of the suspicion timeout, and `swim-without-quiet` is `swim-engine` without one
+/// mechanism.
+pub const NAMES: [&str; 10] = [
+    WHOLE,
+    ENGINE,
     "swim2002",
     "lifeguard-baseline",
     "lha-probe",
@@ -55,16 +66,21 @@ pub const NAMES: [&str; 9] = [
 /// Prefix of the names of contenders without one mechanism.
 pub(crate) const WITHOUT: &str = "swim-without-";
 
+/// Maximum cluster size for whole nodes, which then take about 3 GB. Larger clusters run on the
+/// bare engine.
+pub const MAX_WHOLE_NODES: u32 = 2_000;
+
 /// Maximum cluster size for foca. To know n members costs it O(n^2) steps per node.
 const MAX_FOCA_NODES: u32 = 3_000;
 
 impl Contender {
-    /// Returns the contender with this name, for a cluster of about `n` nodes.
+    /// Returns the contender with this name, for a cluster of about `n` nodes. For a cluster that is
+    /// too large for `swim`, that is `swim-engine`.
     pub fn named(name: &str, n: u32) -> Option<Self> {
         let base = Setup::memberlist_base();
         let family = |mechanisms| Setup::lifeguard_family(5, 1, mechanisms);
         let setup = match name {
-            "swim" => Setup::product(),
+            WHOLE | ENGINE => return Self::shipped(name, n, Profile::Lan),
             "swim2002" => Setup::swim2002(),
             "lifeguard-baseline" => Setup::lifeguard_baseline(),
             "lha-probe" => {
@@ -85,18 +101,34 @@ impl Contender {
                 }
             },
         };
-        Some(Self::swim(name, setup))
+        Some(Self::engine(name, setup))
     }
 
-    /// Creates a contender from the `swim` engine in some configuration.
-    pub fn swim(name: &str, setup: Setup) -> Self {
-        Self { name: name.to_owned(), kind: Kind::Swim(Box::new(setup)) }
+    /// Like [`named`](Self::named) for `swim` and `swim-engine`, with any profile.
+    pub fn shipped(name: &str, n: u32, profile: Profile) -> Option<Self> {
+        match name {
+            WHOLE if n <= MAX_WHOLE_NODES => {
+                Some(Self { name: name.to_owned(), kind: Kind::Whole(Box::new(profile.options())) })
+            }
+            WHOLE | ENGINE => Some(Self::engine(ENGINE, Setup::of(profile.options()))),
+            _ => None,
+        }
+    }
+
+    fn engine(name: &str, setup: Setup) -> Self {
+        Self { name: name.to_owned(), kind: Kind::Engine(Box::new(setup)) }
+    }
+
+    /// Returns about the bytes of memory that a cluster of this size takes.
+    pub fn memory(&self, n: u32) -> u64 {
+        let per_record = if matches!(self.kind, Kind::Whole(_)) { 750 } else { 100 };
+        per_record * u64::from(n) * u64::from(n)
     }
 
     /// Returns true if a cluster of this size runs in reasonable time.
     pub fn is_feasible(&self, n: u32) -> bool {
         match self.kind {
-            Kind::Swim(_) => true,
+            Kind::Whole(_) | Kind::Engine(_) => true,
             Kind::Foca(_) => n <= MAX_FOCA_NODES,
         }
     }
@@ -109,7 +141,11 @@ impl Contender {
     /// Runs an experiment.
     pub fn run<E: Experiment>(&self, experiment: &E, seed: u64) -> E::Outcome {
         match &self.kind {
-            Kind::Swim(setup) => {
+            Kind::Whole(options) => {
+                let options = options.clone();
+                experiment.run(move |me, boot, seed| WholeNode::new(&options, me, boot, seed), seed)
+            }
+            Kind::Engine(setup) => {
                 let setup = setup.clone();
                 experiment.run(move |me, boot, seed| SwimNode::new(&setup, me, boot, seed), seed)
             }
@@ -183,6 +219,12 @@ mod tests {
         for name in NAMES.iter().copied().chain(["lifeguard-a2b4"]) {
             assert_eq!(Contender::named(name, 10).map(|it| it.name).as_deref(), Some(name));
         }
+    }
+
+    #[test]
+    fn large_cluster_is_reported_as_bare_engine() {
+        let name = |n| Contender::named(WHOLE, n).unwrap().name;
+        assert_eq!([MAX_WHOLE_NODES, MAX_WHOLE_NODES + 1].map(name), [WHOLE, ENGINE]);
     }
 
     #[test]

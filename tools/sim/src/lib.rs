@@ -1,11 +1,11 @@
 //! Deterministic simulator of SWIM clusters.
 //!
 //! A [`World`](world::World) runs nodes in a [`Network`](network::Network), in virtual time. A
-//! [`node::Node`] is the `swim` engine in any configuration, or the crate foca. An
-//! [experiment](experiments) changes a world and measures the effects; its result is a function of
-//! the seed. A [scenario](scenarios) runs experiments for many seeds and [contenders](contender),
-//! and makes a [report] from the results. The [command line](cli) runs scenarios: start with
-//! `swim-sim list`.
+//! [`node::Node`] is a whole member as agents run it, the bare engine in any configuration, or the
+//! crate foca. An [experiment](experiments) changes a world and measures the effects; its result is
+//! a function of the seed. A [scenario](scenarios) runs experiments for many seeds and
+//! [contenders](contender), and makes a [report] from the results. The [command line](cli) runs
+//! scenarios: start with `swim-sim list`.
 #![forbid(unsafe_code)]
 
 pub mod cli;
@@ -18,7 +18,9 @@ pub mod nodes {
     //! Implementations of SWIM that the simulator runs.
 
     pub mod foca;
+    mod identity;
     pub mod swim;
+    pub mod whole;
 }
 pub mod oracle;
 mod queue;

@@ -98,6 +98,16 @@ pub trait Node {
         io: &mut Io<Self::Packet>,
     );
 
+    /// Handles a stream of this node that got no connection. `packet` was to be sent on it.
+    fn handle_connect_timeout(
+        &mut self,
+        now: Time,
+        packet: &Self::Packet,
+        io: &mut Io<Self::Packet>,
+    ) {
+        let _ = (now, packet, io);
+    }
+
     /// Adds all of `members`, as `(index, boot number)`, as known and alive, as after a join long
     /// ago.
     fn preload(&mut self, now: Time, members: &[(MemberIdx, u32)], io: &mut Io<Self::Packet>);
@@ -139,7 +149,7 @@ pub trait Node {
     }
 
     /// Blocks the node at its first send, as the Lifeguard paper does with agents: loops stop,
-    /// suspicion timers go on.
+    /// suspicion timers go on. A node without separate loops keeps running all its timers.
     fn block(&mut self) {}
 
     /// Continues after a block that began at `since`.

@@ -10,7 +10,7 @@ use swim_core::{MemberIdx, Time};
 
 pub use loss::Bursts;
 pub use streams::{Blocked, Streams};
-pub(crate) use streams::{answer_overhead, overhead};
+pub(crate) use streams::{DIAL_LIMIT, answer_overhead, overhead};
 
 use crate::node::Via;
 use crate::rng::SimRng;

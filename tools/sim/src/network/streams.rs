@@ -47,7 +47,8 @@ const SEGMENT: u32 = 1_460;
 const HEADER: u32 = 52;
 /// Segments without payload in one exchange: handshake, close, last acknowledgements.
 const BARE_SEGMENTS: u32 = 8;
-const DIAL_LIMIT: Duration = Duration::from_secs(5);
+/// Time after which an agent gives up connecting.
+pub(crate) const DIAL_LIMIT: Duration = Duration::from_secs(5);
 const FIRST_SYN_AGAIN: Duration = Duration::from_secs(1);
 const FIRST_SEGMENT_AGAIN: Duration = Duration::from_millis(200);
 const MOST_ROUNDS: u32 = 8;

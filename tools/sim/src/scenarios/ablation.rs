@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::trial::{Trial, mean, or_never, pooled, run_all, sample};
 use super::{Defaults, Flag, Scenario, Settings};
-use crate::contender::{Contender, WITHOUT};
+use crate::contender::{Contender, ENGINE, WITHOUT};
 use crate::experiments::{
     Anomalies, Churn, Crash, Fault, Held, Loss, Partition, Rapid, UdpBlocked,
 };
@@ -34,7 +34,7 @@ fn network() -> Network {
 
 fn contenders(nodes: u32) -> Vec<Contender> {
     let without = MECHANISMS.iter().map(|(name, _)| format!("{WITHOUT}{name}"));
-    let names = std::iter::once("swim".to_owned()).chain(without);
+    let names = std::iter::once(ENGINE.to_owned()).chain(without);
     names.filter_map(|name| Contender::named(&name, nodes)).collect()
 }
 

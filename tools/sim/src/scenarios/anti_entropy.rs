@@ -42,6 +42,8 @@ fn bytes(outcome: &AntiEntropyOutcome) -> f64 {
 }
 
 fn anti_entropy(settings: &Settings) -> Report {
+    // A whole node has no command that starts an exchange.
+    let settings = &settings.on_bare_engine();
     let of_cluster = |(nodes, contender): (u32, crate::contender::Contender)| {
         exchanges(nodes).map(move |exchange| Trial::new(nodes, contender.clone(), exchange))
     };

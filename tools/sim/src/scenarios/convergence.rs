@@ -2,6 +2,7 @@
 
 use super::trial::{Trial, mean, or_never, run_all, sample};
 use super::{Defaults, Flag, Scenario, Settings};
+use crate::contender::MAX_WHOLE_NODES;
 use crate::experiments::{Dissemination, DisseminationOutcome, Reach};
 use crate::report::{Cell, Plot, Report, Series, Table};
 use crate::statistics::Fit;
@@ -32,6 +33,9 @@ const FIGURES: [(&str, Figure); 4] = [
 ];
 
 fn convergence(settings: &Settings) -> Report {
+    // All points of a fitted line must come from the same kind of node.
+    let fits_whole = settings.nodes.iter().all(|nodes| *nodes <= MAX_WHOLE_NODES);
+    let settings = &if fits_whole { settings.clone() } else { settings.on_bare_engine() };
     let trial = |(nodes, contender)| {
         let (network, limit) = (settings.network(), settings.length);
         Trial::new(nodes, contender, Dissemination { nodes, network, limit })

@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use super::Scenario;
-use crate::contender::{Contender, NAMES, Profile};
+use crate::contender::{Contender, ENGINE, NAMES, Profile, WHOLE};
 use crate::network::Network;
 use crate::report::Table;
 
@@ -169,11 +169,15 @@ impl Settings {
 
     /// Returns the contender with this name for a cluster of `n` nodes.
     pub fn contender(&self, name: &str, n: u32) -> Option<Contender> {
-        if name == "swim" && self.profile != Profile::Lan {
-            let setup = crate::nodes::swim::Setup::of(self.profile.options());
-            return Some(Contender::swim(name, setup));
-        }
-        Contender::named(name, n)
+        Contender::shipped(name, n, self.profile).or_else(|| Contender::named(name, n))
+    }
+
+    /// Returns the same settings with the bare engine in place of whole nodes.
+    pub fn on_bare_engine(&self) -> Self {
+        let others =
+            self.contenders.iter().filter(|name| ![WHOLE, ENGINE].contains(&name.as_str()));
+        let contenders = std::iter::once(ENGINE.to_owned()).chain(others.cloned()).collect();
+        Self { contenders, ..self.clone() }
     }
 
     /// Returns every contender that can run `n` nodes.
@@ -222,7 +226,7 @@ fn contenders(
     defaults: &[&str],
     profile: Profile,
 ) -> Result<Vec<String>, UsageError> {
-    let mut names = vec!["swim".to_owned()];
+    let mut names = vec![WHOLE.to_owned()];
     if let Some(name) = requested.iter().find(|name| Contender::named(name, 2).is_none()) {
         return Err(UsageError::Contender { name: name.clone() });
     }
@@ -233,7 +237,7 @@ fn contenders(
         if names.contains(&name) {
             continue;
         }
-        if lan {
+        if lan || name == ENGINE {
             names.push(name);
         } else if explicit {
             return Err(UsageError::NoProfile { name, profile });

@@ -49,7 +49,7 @@ pub(super) fn run_all<E: Experiment>(
     let outcomes = run_seeds(&pairs, label, settings.quiet, |pair| {
         let trial = &trials[(pair / per_trial) as usize];
         let seed = seeds[(pair % per_trial) as usize];
-        let _reservation = limit.reserve(u64::from(trial.nodes) * u64::from(trial.nodes));
+        let _reservation = limit.reserve(trial.contender.memory(trial.nodes));
         trial
             .contender
             .run(&trial.experiment, seed.wrapping_add(trial.salt.wrapping_mul(SALT_DISTANCE)))
@@ -58,38 +58,35 @@ pub(super) fn run_all<E: Experiment>(
     trials.iter().map(|_| outcomes.by_ref().take(seeds.len()).collect()).collect()
 }
 
-/// Maximum number of records in memory, one for each pair of node and member. It limits how many
-/// large runs are active at once.
-const MAX_RECORDS: u64 = 120_000_000;
+/// Maximum memory of all active runs, in bytes.
+const MAX_BYTES: u64 = 12_000_000_000;
 
 #[derive(Debug, Default)]
 struct MemoryLimit {
-    records_in_use: Mutex<u64>,
+    bytes_in_use: Mutex<u64>,
     released: Condvar,
 }
 
 struct Reservation<'a> {
     limit: &'a MemoryLimit,
-    records: u64,
+    bytes: u64,
 }
 
 impl MemoryLimit {
     /// Waits until there is room. A run always has room if no other is active.
-    fn reserve(&self, records: u64) -> Reservation<'_> {
-        let records_in_use = self.records_in_use.lock().unwrap_or_else(PoisonError::into_inner);
-        let full = |records_in_use: &mut u64| {
-            *records_in_use > 0 && *records_in_use + records > MAX_RECORDS
-        };
-        let mut records_in_use =
-            self.released.wait_while(records_in_use, full).unwrap_or_else(PoisonError::into_inner);
-        *records_in_use += records;
-        Reservation { limit: self, records }
+    fn reserve(&self, bytes: u64) -> Reservation<'_> {
+        let bytes_in_use = self.bytes_in_use.lock().unwrap_or_else(PoisonError::into_inner);
+        let full = |bytes_in_use: &mut u64| *bytes_in_use > 0 && *bytes_in_use + bytes > MAX_BYTES;
+        let mut bytes_in_use =
+            self.released.wait_while(bytes_in_use, full).unwrap_or_else(PoisonError::into_inner);
+        *bytes_in_use += bytes;
+        Reservation { limit: self, bytes }
     }
 }
 
 impl Drop for Reservation<'_> {
     fn drop(&mut self) {
-        *self.limit.records_in_use.lock().unwrap_or_else(PoisonError::into_inner) -= self.records;
+        *self.limit.bytes_in_use.lock().unwrap_or_else(PoisonError::into_inner) -= self.bytes;
         self.limit.released.notify_all();
     }
 }

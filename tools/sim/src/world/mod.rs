@@ -15,7 +15,7 @@ pub use slot::Cpu;
 pub use traffic::Traffic;
 pub use truth::{Condition, Truth, TruthOf};
 
-use crate::network::Network;
+use crate::network::{DIAL_LIMIT, Network};
 use crate::node::{Io, Node, Sent, Via};
 use crate::queue::EventQueue;
 use crate::rng::SimRng;
@@ -28,6 +28,8 @@ enum Event {
     Wake(MemberIdx),
     /// Arrival of a packet.
     Arrive(u32),
+    /// End of the attempt to connect, for a packet that never arrives.
+    ConnectTimeout(u32),
     /// End of the work on a packet at a node with a slow processor.
     Ready(MemberIdx),
 }
@@ -39,6 +41,7 @@ struct Flight<P> {
     to: MemberIdx,
     via: Via,
     bytes: u32,
+    sent: Time,
     packet: P,
 }
 
@@ -174,6 +177,7 @@ impl<N: Node, W: Observer<N>> World<N, W> {
         match event {
             Event::Wake(node) => self.wake(node),
             Event::Arrive(flight) => self.arrive(flight),
+            Event::ConnectTimeout(flight) => self.report_connect_timeout(flight),
             Event::Ready(node) => self.finish_packet(node),
         }
     }
@@ -220,8 +224,12 @@ impl<N: Node, W: Observer<N>> World<N, W> {
     /// Handles the arrival of a packet.
     fn arrive(&mut self, flight: u32) {
         let Some(held) = &self.flights[flight as usize] else { return };
-        let (to, bytes) = (held.to, held.bytes);
+        let (to, via, bytes) = (held.to, held.via, held.bytes);
         match self.truth.of(to).condition {
+            Condition::Down if via == Via::Stream => {
+                let at = (held.sent + DIAL_LIMIT).max(self.now);
+                self.events.schedule(at, Event::ConnectTimeout(flight));
+            }
             Condition::Down => self.drop_flight(flight),
             Condition::Frozen | Condition::Held | Condition::Blocked => {
                 self.slots[to.0 as usize].inbox.push_back(flight);
@@ -279,6 +287,19 @@ impl<N: Node, W: Observer<N>> World<N, W> {
         self.io.give_back(held.packet);
     }
 
+    /// Reports to its sender that a stream got no connection. A frozen sender finds out by its own
+    /// timeout.
+    fn report_connect_timeout(&mut self, flight: u32) {
+        let Some(failed) = self.flights[flight as usize].take() else { return };
+        self.free_flights.push(flight);
+        if self.truth.of(failed.from).condition != Condition::Frozen {
+            self.call(failed.from, |node, now, io| {
+                node.handle_connect_timeout(now, &failed.packet, io);
+            });
+        }
+        self.io.give_back(failed.packet);
+    }
+
     /// Removes a packet that was dropped.
     fn drop_flight(&mut self, flight: u32) {
         if let Some(held) = self.flights[flight as usize].take() {
@@ -314,24 +335,27 @@ impl<N: Node, W: Observer<N>> World<N, W> {
         let Sent { to, via, bytes, after, packet } = sent;
         self.traffic[from.0 as usize].count(via, bytes);
         let fate = self.network.carry(self.now, (from, to), via, bytes, &mut self.rng);
+        let sent = self.now + after;
         if let Some(delay) = fate.again {
-            let packet = packet.clone();
-            self.schedule_arrival(Flight { from, to, via, bytes, packet }, after + delay);
+            let again = Flight { from, to, via, bytes, sent, packet: packet.clone() };
+            self.schedule(again, sent + delay, Event::Arrive);
         }
+        let flight = Flight { from, to, via, bytes, sent, packet };
         match fate.first {
-            Some(delay) => {
-                self.schedule_arrival(Flight { from, to, via, bytes, packet }, after + delay);
+            Some(delay) => self.schedule(flight, sent + delay, Event::Arrive),
+            None if via == Via::Stream => {
+                self.schedule(flight, sent + DIAL_LIMIT, Event::ConnectTimeout);
             }
-            None => self.io.give_back(packet),
+            None => self.io.give_back(flight.packet),
         }
     }
 
-    fn schedule_arrival(&mut self, flight: Flight<N::Packet>, delay: Duration) {
-        let at = self.free_flights.pop().unwrap_or_else(|| {
+    fn schedule(&mut self, flight: Flight<N::Packet>, at: Time, event: fn(u32) -> Event) {
+        let index = self.free_flights.pop().unwrap_or_else(|| {
             self.flights.push(None);
             self.flights.len() as u32 - 1
         });
-        self.flights[at as usize] = Some(flight);
-        self.events.schedule(self.now + delay, Event::Arrive(at));
+        self.flights[index as usize] = Some(flight);
+        self.events.schedule(at, event(index));
     }
 }

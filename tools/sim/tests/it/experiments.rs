@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use swim_core::MemberIdx;
-use swim_sim::contender::{Contender, Experiment};
+use swim_sim::contender::{Contender, ENGINE, Experiment};
 use swim_sim::experiments::{
     Agreement, Anomalies, AntiEntropy, Boot, Churn, Cluster, Difference, Dissemination, Events,
     Fault, Join, Load, Machines, Partition, Rapid, Rolling,
@@ -158,11 +158,11 @@ fn exchange_of_views_removes_all_differences() {
     let exchange = |name, differences, difference, seed| {
         run_with(name, &AntiEntropy { nodes: 40, differences, difference }, seed)
     };
-    let in_sync = exchange("swim", 0, Difference::Restarts, 0);
+    let in_sync = exchange(ENGINE, 0, Difference::Restarts, 0);
     assert_eq!((in_sync.packets, in_sync.agreed), (1, true));
     assert!(in_sync.bytes.is_some_and(|bytes| bytes <= 64), "{in_sync:?}");
     for difference in [Difference::Restarts, Difference::Newcomers] {
-        for (name, seed) in [("swim", 0), ("swim", 1), ("memberlist", 0), ("memberlist", 1)] {
+        for (name, seed) in [(ENGINE, 0), (ENGINE, 1), ("memberlist", 0), ("memberlist", 1)] {
             let outcome = exchange(name, 10, difference, seed);
             assert!(outcome.agreed, "{name} {difference:?} {seed}: {outcome:?}");
         }

@@ -9,3 +9,4 @@ mod invariants;
 mod reached;
 mod sizes;
 mod storm;
+mod whole_nodes;

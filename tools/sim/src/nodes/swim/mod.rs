@@ -18,6 +18,7 @@ pub use packet::{Item, Mark, NoticeItem, SwimPacket};
 pub(crate) use setup::MECHANISMS;
 pub use setup::Setup;
 
+use super::identity::{epoch, incarnation};
 use crate::node::{Io, Node, Via};
 use crate::size;
 use blocked::Blocked;
@@ -36,15 +37,6 @@ pub struct SwimNode {
     push_pull: Option<PushPull>,
     /// Reused buffer for the updates of one message.
     updates: Vec<Update<Mark>>,
-}
-
-/// Returns a realistic boot epoch: nodes start at different seconds of a year.
-fn epoch(member: MemberIdx, boot: u32) -> u32 {
-    1_790_000_000 + member.0.wrapping_mul(7_919) % 30_000_000 + boot
-}
-
-fn incarnation(member: MemberIdx, boot: u32) -> Incarnation {
-    u64::from(epoch(member, boot)) << 32
 }
 
 impl SwimNode {

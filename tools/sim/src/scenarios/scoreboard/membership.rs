@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use super::super::trial::or_never;
-use super::{Board, Goal, Outcomes};
+use super::{Board, Goal, ON_ENGINE, Outcomes};
 use crate::experiments::{
     AntiEntropy, Boot, Difference, Fault, Join, Partition, Rapid, RapidOutcome,
 };
@@ -110,8 +110,9 @@ fn partition(board: &mut Board<'_>) {
 fn anti_entropy(board: &mut Board<'_>) {
     let nodes = board.nodes(2_000);
     let experiment = AntiEntropy { nodes, differences: 0, difference: Difference::Restarts };
-    let runs = board.run("scoreboard: anti-entropy", nodes, &experiment);
-    let what = format!("an exchange of views in sync, n = {nodes}");
+    // A whole node has no command that starts an exchange.
+    let runs = board.run_on_engine("scoreboard: anti-entropy", nodes, &experiment);
+    let what = format!("an exchange of views in sync, n = {nodes} {ON_ENGINE}");
     let bytes = (&*what, "payload of both directions, B");
     board
         .add(bytes, (Goal::AtMost(64.0), 0), &runs, |it| it.bytes.map_or(f64::NAN, |it| it as f64));

@@ -9,7 +9,7 @@ mod traffic;
 
 use super::trial::{Trial, run_all};
 use super::{Defaults, Flag, Scenario, Settings};
-use crate::contender::{Contender, Experiment};
+use crate::contender::{Contender, ENGINE, Experiment};
 use crate::network::Network;
 use crate::report::{Cell, Report, Table};
 use crate::statistics::Sample;
@@ -58,6 +58,9 @@ impl Goal {
 /// The papers that rows cite.
 const PAPERS: &str = "Lifeguard: Dadgar, Phillips and Currey 2018, tables IV to VI. Rapid: Suresh et \
                       al. 2018, read from the figures of section 7. Both measured real processes.";
+
+/// End of the rows in which `swim` is not a whole node.
+const ON_ENGINE: &str = "(bare engine)";
 
 /// One figure of the scoreboard.
 struct Row {
@@ -113,6 +116,18 @@ impl Board<'_> {
         let mut settings = self.settings.clone();
         let count = settings.seeds.end - settings.seeds.start;
         settings.seeds.end = settings.seeds.start.saturating_add(OFTEN * count);
+        self.run_with(&settings, label, nodes, what)
+    }
+
+    /// Runs an experiment with the bare engine in the column of `swim`.
+    fn run_on_engine<E: Experiment + Clone>(
+        &self,
+        label: &str,
+        nodes: u32,
+        what: &E,
+    ) -> Outcomes<E> {
+        let mut settings = self.settings.clone();
+        settings.contenders[0] = ENGINE.to_owned();
         self.run_with(&settings, label, nodes, what)
     }
 
@@ -193,6 +208,7 @@ fn scoreboard(settings: &Settings) -> Report {
         settings.runs(),
         board.rows.len()
     ));
+    table.note(format!("swim runs as whole nodes, except in rows that end with \"{ON_ENGINE}\"."));
     table.note(PAPERS);
     Report { tables: vec![table], ..Report::new("scoreboard") }
 }

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use super::{Board, Goal};
+use super::{Board, Goal, ON_ENGINE};
 use crate::experiments::Loss;
 use crate::network::{Network, Streams};
 use crate::statistics::Sample;
@@ -15,7 +15,8 @@ pub(super) fn rows(board: &mut Board<'_>) {
     if let Some(nodes) = board.more_nodes(1_000, 100) {
         under_loss(board, nodes, 0.2, Some(1_200.0));
     }
-    steady(board);
+    steady(board, &[32, 100, 1_000], "");
+    steady(board, &[10_000], ON_ENGINE);
 }
 
 /// Returns a network with this loss rate, for streams too.
@@ -39,11 +40,8 @@ fn under_loss(board: &mut Board<'_>, nodes: u32, loss: f64, most_bytes: Option<f
     }
 }
 
-/// Sizes of idle clusters.
-const STEADY: [u32; 4] = [32, 100, 1_000, 10_000];
-
-fn steady(board: &mut Board<'_>) {
-    let sizes: Vec<u32> = STEADY.into_iter().filter(|n| *n <= board.most()).collect();
+fn steady(board: &mut Board<'_>, sizes: &[u32], label: &str) {
+    let sizes: Vec<u32> = sizes.iter().copied().filter(|n| *n <= board.most()).collect();
     let (mut datagrams, mut bytes) = (Vec::new(), Vec::new());
     for &nodes in &sizes {
         let length = board.settings.length.min(Duration::from_secs(60));
@@ -58,11 +56,15 @@ fn steady(board: &mut Board<'_>) {
         datagrams.push(mean(|it| it.datagrams()));
         bytes.push(mean(|it| it.bytes()));
     }
-    let (Some(least), Some(most)) = (sizes.first(), sizes.last()) else { return };
-    let what = format!("idle, n = {least} to {most}, at most");
-    let figure = (&*what, "datagrams, 1/s/node");
+    let what = match sizes[..] {
+        [] => return,
+        [nodes] => format!("idle, n = {nodes} {label}"),
+        [least, .., most] => format!("idle, n = {least} to {most}, at most {label}"),
+    };
+    let what = what.trim_end();
+    let figure = (what, "datagrams, 1/s/node");
     board.add_samples(figure, (Goal::AtMost(2.1), 2), greatest(datagrams));
-    let figure = (&*what, "sent, B/s/node");
+    let figure = (what, "sent, B/s/node");
     board.add_samples(figure, (Goal::AtMost(150.0), 0), greatest(bytes));
 }
 
@@ -90,8 +92,8 @@ pub(super) fn speed_rows(board: &mut Board<'_>) {
 
 fn speed(board: &mut Board<'_>, nodes: u32, least: f64) {
     let experiment = Loss { nodes, network: board.network(), length: Duration::from_secs(60) };
-    let runs = board.run("scoreboard: speed", nodes, &experiment);
-    let what = format!("simulating n = {nodes}");
+    let runs = board.run_on_engine("scoreboard: speed", nodes, &experiment);
+    let what = format!("simulating n = {nodes} {ON_ENGINE}");
     let figure = (&*what, "node-seconds per second and core");
     board.add(figure, (Goal::AtLeast(least), 0), &runs, |it| it.node_seconds / it.wall);
 }
@@ -101,7 +103,7 @@ fn largest(board: &mut Board<'_>) {
     let mut network = board.network();
     network.loss = 0.01;
     let runs = board.run("scoreboard: n = 10,000", nodes, &Loss { nodes, network, length });
-    let what = "simulating 60 s of n = 10,000 at 1 % loss";
+    let what = &*format!("simulating 60 s of n = 10,000 at 1 % loss {ON_ENGINE}");
     let figure = (what, "wall time, s");
     board.add(figure, (Goal::AtMost(60.0), 0), &runs, |it| it.wall);
     // Largest run of all, so its memory is the maximum of the process.

@@ -1,0 +1,38 @@
+//! Names, addresses and incarnations of simulated members.
+
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+
+use swim_core::{Incarnation, MemberIdx};
+
+/// Address of the first member. Each member has a host of its own.
+const FIRST_HOST: Ipv4Addr = Ipv4Addr::new(10, 0, 0, 1);
+const PORT: u16 = 7946;
+const NAME_PREFIX: &str = "node-";
+
+pub(super) fn name(member: MemberIdx) -> String {
+    format!("{NAME_PREFIX}{:06}", member.0)
+}
+
+pub(super) fn member_named(name: &str) -> MemberIdx {
+    let number = name.strip_prefix(NAME_PREFIX).and_then(|number| number.parse().ok());
+    MemberIdx(number.expect("only simulated members send packets"))
+}
+
+pub(super) fn address(member: MemberIdx) -> SocketAddr {
+    (Ipv4Addr::from_bits(FIRST_HOST.to_bits() + member.0), PORT).into()
+}
+
+pub(super) fn member_at(address: SocketAddr) -> MemberIdx {
+    let IpAddr::V4(host) = address.ip() else { panic!("{address} is no simulated member") };
+    MemberIdx(host.to_bits() - FIRST_HOST.to_bits())
+}
+
+/// Returns a realistic boot epoch: nodes start at different seconds of a year.
+pub(super) fn epoch(member: MemberIdx, boot: u32) -> u32 {
+    1_790_000_000 + member.0.wrapping_mul(7_919) % 30_000_000 + boot
+}
+
+/// Returns the first incarnation of a run.
+pub(super) fn incarnation(member: MemberIdx, boot: u32) -> Incarnation {
+    u64::from(epoch(member, boot)) << 32
+}

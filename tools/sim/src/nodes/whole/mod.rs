@@ -1,0 +1,208 @@
+//! A whole member in the simulator: the [`NodeCore`] that agents run, with the real codec.
+//!
+//! This module takes the place of `swim-cluster`. It moves bytes and keeps the timeouts of streams.
+
+mod events;
+mod preload;
+mod streams;
+
+use std::net::SocketAddr;
+use std::time::{Duration, Instant, UNIX_EPOCH};
+
+use swim_core::{Member, MemberIdx, MemberState, Options, Stamp, Time};
+use swim_node::{BytesMut, Config, FailureKind, Lookup, NodeCore, StreamFailure, StreamQueue};
+
+use super::identity::{address, epoch, member_at, name};
+use crate::node::{Io, Node, Sent, Via};
+use streams::{OpenStreams, StreamTag};
+
+/// Source port of streams. As with TCP, it is not the port that the member listens on.
+const EPHEMERAL_PORT: u16 = 50_000;
+
+/// Encoded packet. An answer without bytes closes its stream.
+#[derive(Debug, Clone, Default)]
+pub struct WirePacket {
+    /// Bytes on the wire.
+    pub bytes: BytesMut,
+    stream: Option<StreamTag>,
+}
+
+/// One whole member.
+#[derive(Debug)]
+pub struct WholeNode {
+    core: NodeCore,
+    me: MemberIdx,
+    /// The start of the node on the clock of `core`. No decision depends on its value.
+    origin: Instant,
+    /// The same moment on the simulated clock. The first call sets it.
+    started: Option<Time>,
+    outbound: OpenStreams,
+    inbound: StreamQueue<(), ()>,
+    sent_events: u32,
+}
+
+impl WholeNode {
+    /// Creates a node without members.
+    pub fn new(options: &Options, me: MemberIdx, boot: u32, seed: u64) -> Self {
+        let started = UNIX_EPOCH + Duration::from_secs(epoch(me, boot).into());
+        let mut config = Config::new(name(me), address(me), started);
+        config.options = options.clone();
+        config.secret = Some(u128::from(seed).to_le_bytes());
+        let origin = Instant::now();
+        let core = NodeCore::new(config, origin).expect("valid options");
+        let (outbound, inbound) = (OpenStreams::new(boot), core.stream_queue());
+        Self { core, me, origin, started: None, outbound, inbound, sent_events: 0 }
+    }
+
+    /// Returns the member, for its counters and its view.
+    pub fn core(&self) -> &NodeCore {
+        &self.core
+    }
+
+    fn instant(&mut self, now: Time) -> Instant {
+        self.origin + now.since(*self.started.get_or_insert(now))
+    }
+
+    /// Passes all outputs of the member to the world.
+    fn pass_on_outputs(&mut self, now: Instant, io: &mut Io<WirePacket>) {
+        while let Some(event) = self.core.poll_event() {
+            events::report(event, self.me, io);
+        }
+        loop {
+            let mut packet = io.packet();
+            let Some(transmit) = self.core.poll_transmit(&mut packet.bytes) else {
+                return io.give_back(packet);
+            };
+            packet.stream = transmit.stream.map(|stream| self.outbound.open(stream, now));
+            let via = if packet.stream.is_some() { Via::Stream } else { Via::Datagram };
+            send(io, member_at(transmit.to), via, packet);
+        }
+    }
+
+    /// Serves a stream at once, unless the rate limit of its host forbids that, and closes it.
+    fn serve(&mut self, now: Instant, from: MemberIdx, request: &mut BytesMut) -> BytesMut {
+        let source = SocketAddr::new(address(from).ip(), EPHEMERAL_PORT);
+        let mut answer = None;
+        self.inbound.add((), source, now);
+        self.inbound.serve(now, |(), _| answer = self.core.handle_request(now, source, request));
+        self.inbound.finish(|()| true);
+        answer.unwrap_or_default()
+    }
+
+    fn handle_answer(&mut self, now: Instant, answer: &mut WirePacket) {
+        let Some(id) = answer.stream.and_then(|tag| self.outbound.close(tag)) else { return };
+        if !answer.bytes.is_empty() {
+            self.core.handle_answer(now, id, &mut answer.bytes);
+        }
+        self.core.handle_stream_end(now, id, Ok(()));
+    }
+
+    fn member(&self, member: MemberIdx) -> Option<&Member> {
+        self.core.protocol().member_named(&name(member))
+    }
+}
+
+fn send(io: &mut Io<WirePacket>, to: MemberIdx, via: Via, packet: WirePacket) {
+    let bytes = packet.bytes.len() as u32;
+    io.sent.push(Sent { to, via, bytes, after: Duration::ZERO, packet });
+}
+
+fn lookup(seed: MemberIdx) -> Lookup {
+    Lookup::new(&name(seed), Ok(vec![address(seed)]))
+}
+
+impl Node for WholeNode {
+    type Packet = WirePacket;
+
+    fn next_timeout(&self) -> Option<Time> {
+        let due = self.core.next_timeout().into_iter().chain(self.outbound.next_timeout()).min()?;
+        // Rounded up, because the node would wake too early for its timer again and again.
+        let micros = due.saturating_duration_since(self.origin).as_nanos().div_ceil(1_000);
+        Some(self.started? + Duration::from_micros(micros as u64))
+    }
+
+    fn handle_timeout(&mut self, now: Time, io: &mut Io<WirePacket>) {
+        let now = self.instant(now);
+        while let Some(id) = self.outbound.close_expired(now) {
+            let failure = StreamFailure::new(FailureKind::Unanswered, "no answer", None);
+            self.core.handle_stream_end(now, id, Err(failure));
+        }
+        self.core.handle_timeout(now);
+        self.pass_on_outputs(now, io);
+    }
+
+    fn handle_packet(
+        &mut self,
+        now: Time,
+        from: MemberIdx,
+        via: Via,
+        packet: &mut WirePacket,
+        io: &mut Io<WirePacket>,
+    ) {
+        let now = self.instant(now);
+        match via {
+            Via::Datagram => self.core.handle_datagram(now, address(from), &mut packet.bytes),
+            Via::Stream => {
+                let bytes = self.serve(now, from, &mut packet.bytes);
+                send(io, from, Via::Answer, WirePacket { bytes, stream: packet.stream });
+            }
+            Via::Answer => self.handle_answer(now, packet),
+        }
+        self.pass_on_outputs(now, io);
+    }
+
+    fn handle_connect_timeout(&mut self, now: Time, packet: &WirePacket, io: &mut Io<WirePacket>) {
+        let now = self.instant(now);
+        let Some(id) = packet.stream.and_then(|tag| self.outbound.close(tag)) else { return };
+        let failure = StreamFailure::new(FailureKind::NotAccepted, "no connection", None);
+        self.core.handle_stream_end(now, id, Err(failure));
+        self.pass_on_outputs(now, io);
+    }
+
+    fn preload(&mut self, now: Time, members: &[(MemberIdx, u32)], _: &mut Io<WirePacket>) {
+        let now = self.instant(now);
+        preload::add_members(&mut self.core, now, self.me, members);
+    }
+
+    fn join(&mut self, now: Time, seeds: &[MemberIdx], io: &mut Io<WirePacket>) {
+        let now = self.instant(now);
+        self.core.join(now, seeds.iter().copied().map(lookup).collect());
+        self.pass_on_outputs(now, io);
+    }
+
+    fn leave(&mut self, now: Time, io: &mut Io<WirePacket>) {
+        let now = self.instant(now);
+        self.core.leave(now);
+        self.pass_on_outputs(now, io);
+    }
+
+    fn send_event(&mut self, now: Time, bytes: u32, io: &mut Io<WirePacket>) -> Option<Stamp> {
+        let now = self.instant(now);
+        self.sent_events += 1;
+        let id = u64::from(self.me.0) << 32 | u64::from(self.sent_events);
+        let sent = self.core.send_event(now, events::NAME.to_owned(), events::payload(id, bytes));
+        let stamp = Stamp { ltime: self.core.protocol().event_clock(), id };
+        self.pass_on_outputs(now, io);
+        sent.ok().map(|()| stamp)
+    }
+
+    fn state(&self, member: MemberIdx) -> Option<MemberState> {
+        self.member(member).map(|member| member.state)
+    }
+
+    fn live_count(&self) -> usize {
+        self.core.members().live_count()
+    }
+
+    fn queue_len(&self) -> usize {
+        self.core.protocol().queue_len()
+    }
+
+    fn view_hash(&self) -> u64 {
+        self.core.protocol().view_hash()
+    }
+
+    fn is_degraded(&self, member: MemberIdx) -> bool {
+        self.member(member).is_some_and(Member::is_degraded)
+    }
+}

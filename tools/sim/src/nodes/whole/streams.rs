@@ -1,0 +1,51 @@
+//! The streams that a whole node has opened, with their timeouts.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use swim_node::{OutboundStream, StreamId};
+
+/// Time that an agent has spent on connecting when it starts to wait for an answer.
+const HANDSHAKE: Duration = Duration::from_millis(2);
+
+/// Identifies a stream in its request and its answer. A restarted node uses the same IDs again.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct StreamTag {
+    boot: u32,
+    id: StreamId,
+}
+
+/// Streams that wait for an answer. A node has at most 80.
+#[derive(Debug)]
+pub(super) struct OpenStreams {
+    boot: u32,
+    deadlines: BTreeMap<StreamId, Instant>,
+}
+
+impl OpenStreams {
+    pub(super) fn new(boot: u32) -> Self {
+        Self { boot, deadlines: BTreeMap::new() }
+    }
+
+    pub(super) fn open(&mut self, stream: OutboundStream, now: Instant) -> StreamTag {
+        let timeout = stream.timeout.min(HANDSHAKE + stream.first_byte_timeout);
+        self.deadlines.insert(stream.id, now + timeout);
+        StreamTag { boot: self.boot, id: stream.id }
+    }
+
+    /// Returns `None` if the stream has timed out, or belongs to an earlier run of the node.
+    pub(super) fn close(&mut self, tag: StreamTag) -> Option<StreamId> {
+        let was_open = tag.boot == self.boot && self.deadlines.remove(&tag.id).is_some();
+        was_open.then_some(tag.id)
+    }
+
+    pub(super) fn close_expired(&mut self, now: Instant) -> Option<StreamId> {
+        let (&id, _) = self.deadlines.iter().find(|(_, deadline)| **deadline <= now)?;
+        self.deadlines.remove(&id);
+        Some(id)
+    }
+
+    pub(super) fn next_timeout(&self) -> Option<Instant> {
+        self.deadlines.values().copied().min()
+    }
+}
