@@ -1,5 +1,8 @@
 //! Whole nodes without a runtime. The input delivers their packets, changes them, and adds its own.
 
+mod security;
+
+use std::io::ErrorKind;
 use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
@@ -9,6 +12,7 @@ use swim_node::stored::Stored;
 use swim_node::{BytesMut, Config, Event, FailureKind, Lookup, NodeCore, StreamFailure, Transmit};
 
 use crate::source::Source;
+use security::Security;
 
 const NODES: usize = 3;
 const MAX_STEPS: usize = 200;
@@ -73,7 +77,7 @@ pub fn node(bytes: &[u8]) {
 
 impl Cluster {
     fn new(source: &mut Source<'_>) -> Self {
-        let now = Instant::now();
+        let (now, security) = (Instant::now(), Security::choose(source));
         let start = |node: usize| {
             let started = UNIX_EPOCH + Duration::from_secs(100);
             let mut config = Config::new(format!("n{node}"), address(node), started);
@@ -84,6 +88,7 @@ impl Cluster {
             if source.flag() {
                 config.extensions.push(Box::new(Echo));
             }
+            security.apply(&mut config, source);
             NodeCore::new(config, now).expect("valid settings")
         };
         let nodes = (0..NODES).map(start).collect();
@@ -168,15 +173,15 @@ impl Cluster {
                 if let Some(mut answer) =
                     self.nodes[to].handle_request(now, address(from), &mut bytes)
                 {
-                    self.change(&mut answer, source);
-                    self.nodes[from].handle_answer(now, stream.id, &mut answer);
+                    self.change(&mut answer.packet, source);
+                    self.nodes[from].handle_answer(now, stream.id, &mut answer.packet);
                 }
                 self.nodes[from].handle_stream_end(now, stream.id, Ok(()));
             }
             (None, Some(stream)) => {
                 let kind =
                     if source.flag() { FailureKind::NoListener } else { FailureKind::Unanswered };
-                let failure = StreamFailure::new(kind, "lost", None);
+                let failure = StreamFailure::new(kind, "lost", Some(ErrorKind::ConnectionRefused));
                 self.nodes[from].handle_stream_end(now, stream.id, Err(failure));
             }
             (None, None) => {}
@@ -200,11 +205,7 @@ impl Cluster {
             }
             match node.poll_event() {
                 Some(Event::LookUp(seeds)) => {
-                    node.handle_lookup(
-                        now,
-                        vec![Lookup::new(&seeds[0], Ok(vec![address(0)]))],
-                        true,
-                    );
+                    node.handle_lookup(now, vec![Lookup::new(&seeds[0], Ok(vec![address(0)]))]);
                 }
                 Some(Event::Query(query)) => _ = node.answer_query(now, &query, b"answer"),
                 Some(_) => {}
@@ -222,7 +223,10 @@ fn command(node: &mut NodeCore, now: Instant, source: &mut Source<'_>) {
         0..=3 => _ = node.send_event(now, "e".to_owned(), vec![0; 8 * source.below(256)]),
         4..=6 => _ = node.start_query(now, UserQuery::new("q")),
         7 | 8 => _ = node.change_metadata(now, [("k".to_owned(), "v".repeat(other))].into(), &[]),
-        9 => _ = node.join(now, vec![Lookup::new("a", Ok(vec![address(other)]))], source.flag()),
+        9 => {
+            let seeds = vec![Lookup::new("a", Ok(vec![address(other)]))];
+            _ = if source.flag() { node.join_all(now, seeds) } else { node.join(now, seeds) };
+        }
         10 => _ = node.force_leave(now, &MemberId(format!("n{other}")), source.flag()),
         _ => node.leave(now),
     }
