@@ -329,6 +329,26 @@ impl<T: Transport, C: Codec> NodeBuilder<T, C> {
         self
     }
 
+    /// Sets how long a member may be silent without being reported dead, at most a day. Default:
+    /// five probe intervals, which is 5 s in a LAN. Zero leaves only the suspicion timeout.
+    ///
+    /// The guarantee holds at any size of the cluster, if all members have the same value. A failed
+    /// host is reported that much later. A [crash](Self::crash_evidence) is still reported at once.
+    pub fn tolerate_pause(mut self, pause: Duration) -> Self {
+        self.settings.core.tolerate_pause = Some(pause);
+        self
+    }
+
+    /// Sets whether a refused connection is evidence of a crash. Default: true, if the transport
+    /// [reports crashes](swim_transport::Transport::reports_crashes).
+    ///
+    /// Turn it off on all members if a firewall can start to reject connections to running ones.
+    /// A crash is then reported after the [tolerated pause](Self::tolerate_pause).
+    pub fn crash_evidence(mut self, is_used: bool) -> Self {
+        self.settings.core.crash_evidence = is_used;
+        self
+    }
+
     /// Sets how long a member that died stays in [`Members::failed`](crate::Members::failed).
     /// Default: 24 hours, counted from its death. Zero turns the list off. It does not affect the
     /// protocol.

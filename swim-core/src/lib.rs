@@ -109,9 +109,9 @@ pub mod wire_size;
 pub use config::{AdvancedGossipConfig, Config, GossipConfig, Mechanisms, Options, Timers};
 pub use coordinate::{Coordinate, RoundTripEstimate};
 pub use engine::{
-    Accusers, Answer, Cause, Change, Dest, DigestRef, Engine, FailedProbe, Incoming, MemberIdx,
-    Message, NoticeMessage, Outgoing, Output, Profile, Reason, Removal, Response, Rumor, Source,
-    Timer, Update, accepts_boot_epoch, has_restarted,
+    Accusers, Answer, Cause, Change, Connection, Dest, DigestRef, Engine, FailedProbe, Incoming,
+    MemberIdx, Message, NoticeMessage, Outgoing, Output, Profile, Reason, Removal, Response, Rumor,
+    Source, Timer, Update, accepts_boot_epoch, has_restarted,
 };
 pub use error::{ConfigError, EventError, MetadataError, RemovalError};
 pub use event_envelope::{Body, Notice, Recent, Said, Stamp};

@@ -17,7 +17,8 @@ use std::time::{Duration, Instant, SystemTime};
 use swim_node::swim_core::Decline;
 use swim_node::swim_wire::{FRAME_HEADER_LEN, decode_frame_header, encode_frame_header};
 use swim_node::{
-    BytesMut, Config, Event, FailureKind, Lookup, NodeCore, OutboundStream, StreamFailure, StreamId,
+    Answer, BytesMut, Config, Event, FailureKind, Lookup, NodeCore, OutboundStream, StreamFailure,
+    StreamId,
 };
 
 const MAX_PACKET: usize = 16 * 1024 * 1024;
@@ -30,7 +31,7 @@ const MAX_INPUTS: usize = 256;
 enum Input {
     Datagram(SocketAddr, Vec<u8>),
     Accepted(Arc<TcpStream>, SocketAddr),
-    Request(SocketAddr, Vec<u8>, SyncSender<Option<BytesMut>>),
+    Request(SocketAddr, Vec<u8>, SyncSender<Option<Answer>>),
     Answer(StreamId, Vec<u8>),
     StreamEnd(StreamId, Result<(), StreamFailure>),
     Resolved(Vec<Lookup>),
@@ -49,6 +50,8 @@ fn main() -> Outcome {
     let socket = UdpSocket::bind(listener.local_addr()?)?;
     let mut config = Config::new(name, socket.local_addr()?, SystemTime::now());
     config.seeds = seeds.to_vec();
+    // Without this, streams that watch members would stay open; see `OutboundStream::is_watch`.
+    config.crash_evidence = false;
     let mut node = NodeCore::new(config, Instant::now())?;
     let mut streams = node.stream_queue();
     let (inputs, received) = mpsc::sync_channel(MAX_INPUTS);
@@ -180,7 +183,7 @@ fn serve(stream: &TcpStream, from: SocketAddr, inputs: &Inputs) -> Outcome {
     let (reply, answer) = mpsc::sync_channel(1);
     inputs.send(Input::Request(from, request, reply))?;
     if let Some(answer) = answer.recv()? {
-        stream.write_all(&with_header(&answer)?)?;
+        stream.write_all(&with_header(&answer.packet)?)?;
     }
     Ok(stream.close()?)
 }

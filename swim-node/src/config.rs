@@ -44,6 +44,10 @@ pub struct Config {
     pub metadata: BTreeMap<String, String>,
     /// The options of the protocol. The node sets `timers`, `events` and `envelope` itself.
     pub options: Options,
+    /// How long a member may be silent without being reported dead. Default: five probe intervals.
+    pub tolerate_pause: Option<Duration>,
+    /// Whether a refused connection is evidence of a crash. Default: true.
+    pub crash_evidence: bool,
     /// The wire format. Default: [`ProtobufCodec`] for `cluster`.
     pub codec: Option<Arc<dyn Codec>>,
     /// Encrypts packets. Default: none. Needs the feature `seal`.
@@ -116,6 +120,8 @@ impl Config {
             seeds: Vec::new(),
             metadata: BTreeMap::new(),
             options: Options::default(),
+            tolerate_pause: None,
+            crash_evidence: true,
             codec: None,
             #[cfg(feature = "seal")]
             seal: None,
@@ -176,6 +182,13 @@ impl Config {
         }
     }
 
+    /// Returns true if the node looks for evidence of crashes. The protocols of the papers do not.
+    pub(crate) fn uses_crash_evidence(&self) -> bool {
+        let mechanisms = self.options.mechanisms;
+        let has_mechanisms = mechanisms.verify && mechanisms.stream_ping;
+        self.crash_evidence && has_mechanisms && self.transport.reports_crashes()
+    }
+
     pub(crate) fn encryption(&self) -> Encryption {
         #[cfg(feature = "seal")]
         return Encryption::new(self.seal.clone());
@@ -215,7 +228,10 @@ impl Config {
         let has_own_epoch = self.options.boot_epoch != 0;
         let boot_nanos = if has_own_epoch { 0 } else { self.unix_time().subsec_nanos() };
         let builder = GossipProtocol::builder(self.name.as_str().into(), self.address);
-        let builder = builder.options(options).boot_nanos(boot_nanos).extensions(extensions);
+        let mut builder = builder.options(options).boot_nanos(boot_nanos).extensions(extensions);
+        if let Some(pause) = self.tolerate_pause {
+            builder = builder.tolerate_pause(pause);
+        }
         Ok(builder.metadata(metadata.into_iter().collect()))
     }
 }

@@ -22,7 +22,7 @@
 //! let mut packet = BytesMut::new();
 //! let stream = web.poll_transmit(&mut packet).and_then(|it| it.stream).expect("a join request");
 //! let mut answer = db.handle_request(now, address, &mut packet).expect("an answer");
-//! web.handle_answer(now, stream.id, &mut answer);
+//! web.handle_answer(now, stream.id, &mut answer.packet);
 //! web.handle_stream_end(now, stream.id, Ok(()));
 //! assert_eq!((web.members().live_count(), db.members().live_count()), (2, 2));
 //! # Ok::<(), Box<dyn std::error::Error>>(())
@@ -61,6 +61,7 @@ pub mod stored;
 mod transport;
 mod view;
 mod wake_up;
+mod watcher;
 
 pub use bytes::BytesMut;
 pub use config::{Config, StartError};
@@ -71,7 +72,7 @@ pub use guard::stream_queue::StreamQueue;
 pub use join::lookup::Lookup;
 pub use node::NodeCore;
 pub use transport::{
-    FailureKind, OutboundStream, StreamFailure, StreamId, Transmit, TransportInfo,
+    Answer, FailureKind, OutboundStream, StreamFailure, StreamId, Transmit, TransportInfo,
 };
 pub use view::members::{MemberInfo, Members};
 /// Used by `swim-cluster`, which judges addresses and calls code of users in the same way.

@@ -5,6 +5,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::BytesMut;
+
 use crate::error::NoAnswer;
 
 /// A transport's information about peers. The defaults are right for UDP and TCP. The methods are
@@ -23,6 +25,11 @@ pub trait TransportInfo: Send + Sync + 'static {
     /// Returns true if the peer has shown that it receives packets at this address.
     fn has_validated(&self, _peer: SocketAddr) -> bool {
         false
+    }
+
+    /// Returns true if the host of a process that has ended closes its streams and refuses new ones.
+    fn reports_crashes(&self) -> bool {
+        true
     }
 
     /// Returns the names that the peer has proved. For the bound address, those of this node.
@@ -74,13 +81,31 @@ pub struct OutboundStream {
     pub timeout: Duration,
     /// Whether the receiver may be an unknown peer, whose answers must not delay those of members.
     pub is_unvalidated: bool,
+    /// Whether the stream stays open, so that its end shows a crash of the receiver. Leave its write
+    /// half open. If `handle_answer` returns true, wait for the end of the stream until `timeout`.
+    /// A watch replaces the one before it: close that one, without a further call.
+    pub is_watch: bool,
+}
+
+/// The answer on a stream that a peer has opened; from
+/// [`NodeCore::handle_request`](crate::NodeCore::handle_request).
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Answer {
+    /// The packet to write.
+    pub packet: BytesMut,
+    /// Set if the peer watches this node. Leave both halves of the stream open until the peer closes
+    /// it, at most for this time, and pass it to
+    /// [`keep_watch`](crate::StreamQueue::keep_watch).
+    pub watch: Option<Duration>,
 }
 
 /// The point at which a stream has failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum FailureKind {
-    /// Nobody accepts connections at the address.
+    /// Nobody accepts connections at the address. With the error `ConnectionRefused`, this is
+    /// evidence of a crash.
     NoListener,
     /// The connection was not accepted: the peer is silent or overloaded.
     NotAccepted,
@@ -113,5 +138,11 @@ impl StreamFailure {
     /// Creates a failure. Users see `why` and `error` in [`Unanswered`](crate::Unanswered).
     pub fn new(kind: FailureKind, why: impl Into<String>, error: Option<ErrorKind>) -> Self {
         Self { kind, reason: NoAnswer { why: why.into(), kind: error } }
+    }
+
+    /// Returns true if a host has answered that nothing listens at the address.
+    pub(crate) fn is_refusal(&self) -> bool {
+        self.kind == FailureKind::NoListener
+            && self.reason.kind == Some(ErrorKind::ConnectionRefused)
     }
 }

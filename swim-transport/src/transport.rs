@@ -151,6 +151,16 @@ pub trait Transport: Send + Sync + 'static {
         None
     }
 
+    /// Returns true if the host of a process that has ended closes its streams and refuses new ones
+    /// with [`ConnectionRefused`](io::ErrorKind::ConnectionRefused), as with TCP. Nodes then keep
+    /// one idle stream open, and report a crash within a second.
+    ///
+    /// The default returns false. A crashed member then looks like a paused one, and is reported
+    /// after the tolerated pause.
+    fn reports_crashes(&self) -> bool {
+        false
+    }
+
     /// Returns counters of the network traffic. The default returns `None`: nothing is counted.
     fn net_stats(&self) -> Option<NetStats> {
         None
@@ -181,6 +191,7 @@ pub trait Transport: Send + Sync + 'static {
     }
 }
 
+#[deny(clippy::missing_trait_methods, reason = "a wrapper must forward every method")]
 impl<T: Transport> Transport for Arc<T> {
     type Stream = T::Stream;
 
@@ -218,6 +229,10 @@ impl<T: Transport> Transport for Arc<T> {
 
     fn authenticated_names(&self, peer: SocketAddr) -> Option<Arc<[String]>> {
         (**self).authenticated_names(peer)
+    }
+
+    fn reports_crashes(&self) -> bool {
+        (**self).reports_crashes()
     }
 
     fn net_stats(&self) -> Option<NetStats> {

@@ -85,6 +85,8 @@ pub struct Info {
     pub probe_interval: Duration,
     /// Current timeout of an unconfirmed suspicion.
     pub suspicion_timeout: Duration,
+    /// How long a member may be silent without being reported dead.
+    pub tolerate_pause: Duration,
     /// Network coordinate of the node; `None` if coordinates are switched off.
     pub coordinate: Option<Coordinate>,
     /// Hash of the live members. Nodes with equal views have equal hashes.
@@ -135,6 +137,7 @@ impl Info {
             unreached: status.unreached,
             probe_interval: protocol.probe_interval(),
             suspicion_timeout: protocol.suspicion_timeout(),
+            tolerate_pause: protocol.tolerated_pause(),
             coordinate: protocol.coordinate(),
             view_hash: protocol.view_hash(),
             standstill: status.standstill,

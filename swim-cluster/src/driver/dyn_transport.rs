@@ -70,6 +70,7 @@ impl<T: Transport> DynTransport for Erased<T> {
     }
 }
 
+#[deny(clippy::missing_trait_methods, reason = "a wrapper must forward every method")]
 impl<T: Transport> TransportInfo for Erased<T> {
     fn max_datagram(&self) -> usize {
         self.0.max_datagram()
@@ -81,6 +82,10 @@ impl<T: Transport> TransportInfo for Erased<T> {
 
     fn has_validated(&self, peer: SocketAddr) -> bool {
         self.0.has_validated(peer)
+    }
+
+    fn reports_crashes(&self) -> bool {
+        self.0.reports_crashes()
     }
 
     fn authenticated_names(&self, peer: SocketAddr) -> Option<Arc<[String]>> {

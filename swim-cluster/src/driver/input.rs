@@ -4,13 +4,13 @@ use std::net::SocketAddr;
 
 use bytes::BytesMut;
 use swim_core::Decline;
-use swim_node::{IncomingQuery, Lookup, StreamFailure, StreamId};
+use swim_node::{Answer, IncomingQuery, Lookup, StreamFailure, StreamId};
 use tokio::sync::oneshot;
 
 /// Input of the driver besides datagrams and commands.
 pub(crate) enum Input {
     /// The packet of an inbound stream. The reply is the packet that answers it.
-    Request { from: SocketAddr, packet: BytesMut, reply: oneshot::Sender<Option<BytesMut>> },
+    Request { from: SocketAddr, packet: BytesMut, reply: oneshot::Sender<Option<Answer>> },
     /// A packet on a stream that this node opened. The reply says whether to read another one.
     Answer { id: StreamId, packet: BytesMut, reply: oneshot::Sender<bool> },
     /// A stream that this node opened has ended.

@@ -26,7 +26,7 @@ fn count(agent: &Node, state: MemberState) -> usize {
 }
 
 #[tokio::test(start_paused = true)]
-async fn survivor_of_five_is_isolated_within_seconds() {
+async fn cut_off_member_is_isolated_within_seconds() {
     let network = Network::new();
     let mut agents = Vec::new();
     for number in 1..=5 {
@@ -38,17 +38,15 @@ async fn survivor_of_five_is_isolated_within_seconds() {
     }
     sleep(Duration::from_secs(120)).await;
     assert_eq!(isolation(&agents[0]).await, None);
-    for agent in agents.drain(1..) {
-        agent.abort().await;
-    }
+    (2..=5).for_each(|number| network.cut(addr(1), addr(number)));
     sleep(Duration::from_secs(30)).await;
-    let survivor = &agents[0];
-    let isolation = isolation(survivor).await.expect("it is isolated");
+    let first = &agents[0];
+    let isolation = isolation(first).await.expect("it is isolated");
     assert!(isolation.lasted > Duration::from_secs(25), "{isolation:?}");
     sleep(Duration::from_secs(120)).await;
-    assert_eq!(count(survivor, MemberState::Suspect), 4, "it cannot know which side was cut off");
-    assert!(unreachable_for(survivor, "n2").await.is_some());
-    assert_eq!(unreachable_for(survivor, "n1").await, None, "the agent reaches itself");
+    assert_eq!(count(first, MemberState::Suspect), 4, "it cannot know which side was cut off");
+    assert!(unreachable_for(first, "n2").await.is_some());
+    assert_eq!(unreachable_for(first, "n1").await, None, "the agent reaches itself");
 }
 
 #[tokio::test(start_paused = true)]

@@ -39,4 +39,5 @@ mod support;
 mod transport_identity;
 mod unknown_peers;
 mod user_events;
+mod verdicts;
 mod withheld_views;

@@ -290,7 +290,7 @@ async fn slowly_read_stream_is_closed() {
     // Probes are so rare that the agent opens no stream of its own that could fail.
     let mut quiet = options(1);
     quiet.gossip.base.probe_interval = 600_000;
-    let agent = builder(&network, 1).options(quiet).spawn().await.unwrap();
+    let agent = builder(&network, 1).options(quiet).crash_evidence(false).spawn().await.unwrap();
     let raw = Raw::new(&network, 99);
     for part in crowd(20_000).chunks(5_000) {
         raw.ask(1, &[GossipMessage::Sync { members: part.to_vec() }]).await;

@@ -10,7 +10,7 @@ use swim_cluster::{EventItem, EventStream, Node};
 use swim_core::{GossipMessage, MemberState};
 use swim_transport::{Faulty, Network, Transport};
 
-use crate::support::{Raw, addr, alive, crowd, spawn, until};
+use crate::support::{Raw, addr, alive, builder, crowd, spawn, until};
 
 /// Sends user events with these names.
 async fn send_events(agent: &Node, names: &[&str]) {
@@ -166,7 +166,8 @@ async fn datagram_flood_delays_neither_timers_nor_users() {
 async fn late_wakeup_reads_packets_before_suspecting() {
     const PAUSES: usize = 40;
     let network = Network::new();
-    let agent = spawn(&network, 1).await;
+    // All pings by stream then belong to probes.
+    let agent = builder(&network, 1).crash_evidence(false).spawn().await.unwrap();
     let raw = Raw::new(&network, 98);
     let peer = Faulty::new(network.bind(addr(99)).unwrap(), 1);
     peer.faults().set_delay(Duration::from_millis(1)..=Duration::from_millis(1));

@@ -12,6 +12,7 @@ pub struct Config {
     pub(crate) probe_timeout: Duration,
     pub(crate) indirect_probes: usize,
     pub(crate) suspicion_multiplier: u32,
+    pub(crate) tolerate_pause: Duration,
     pub(crate) fanout: usize,
     pub(crate) max_piggyback: usize,
     pub(crate) sync_interval: Option<Duration>,
@@ -35,14 +36,29 @@ pub struct Config {
     pub(crate) timers: Timers,
 }
 
+/// Default of the tolerated pause, in probe intervals.
+const TOLERATED_INTERVALS: u32 = 5;
+
+impl Config {
+    /// Sets the tolerated pause; see [`Builder::tolerate_pause`](crate::Builder::tolerate_pause).
+    #[must_use]
+    pub fn tolerate_pause(self, tolerate_pause: Duration) -> Self {
+        Self { tolerate_pause, ..self }
+    }
+}
+
 impl From<Options> for Config {
     /// Clamps values that are out of range; see [`Options::clamped`].
     fn from(options: Options) -> Self {
         let options = options.clamped();
         let base = &options.gossip.base;
         let interval = options.gossip.anti_entropy_interval;
+        let probe_interval = Duration::from_millis(base.probe_interval);
+        // The prototype and the protocols of the papers keep their timing.
+        let tolerates_pauses = options.timers == Timers::Owned && options.mechanisms.verify;
         Self {
-            probe_interval: Duration::from_millis(base.probe_interval),
+            probe_interval,
+            tolerate_pause: probe_interval * TOLERATED_INTERVALS * u32::from(tolerates_pauses),
             probe_timeout: Duration::from_millis(base.probe_timeout),
             indirect_probes: base.indirect_probes,
             suspicion_multiplier: base.suspicion_multiplier,

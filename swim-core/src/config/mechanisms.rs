@@ -44,10 +44,12 @@ pub struct Mechanisms {
     pub anti_entropy: bool,
     /// Tries to reconnect to failed members and seeds at a low rate.
     pub healing: bool,
-    /// A node that receives nothing marks no member dead.
+    /// A node that receives nothing marks no member dead. Silent relays do not count against a node
+    /// that reaches others.
     pub deaf_guard: bool,
     /// Probes members that others suspect. Each node does so before it marks a member dead. If
-    /// confirmations are missing, some nodes do so at once.
+    /// confirmations are missing, some nodes do so at once. A node also checks doubtful deaths that
+    /// others gossip, and tolerates pauses by default.
     pub verify: bool,
     /// Gossips a suspicion only after a second failed probe.
     pub quiet: bool,

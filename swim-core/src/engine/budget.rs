@@ -5,18 +5,33 @@
 const CORRECTIONS: u32 = 64;
 /// Maximum number of immediate probes in a period of members that others report as failed.
 const REPORTED_PROBES: u32 = 4;
+/// Maximum number of immediate probes in a period after a gossiped death or a lost connection.
+const CHECKS: u32 = 64;
+/// Maximum number of failures in a period that start a search for further ones.
+const SEARCHES: u32 = 8;
+/// Maximum number of streams in a period that this node opens as a relay.
+const RELAY_STREAMS: u32 = 32;
 
 /// The unused limits of this protocol period.
 #[derive(Debug, Clone)]
 pub(crate) struct Budget {
     corrections: u32,
     reported_probes: u32,
+    checks: u32,
+    searches: u32,
+    relay_streams: u32,
 }
 
 impl Budget {
     /// Returns the limits of a whole period.
     pub(crate) fn new() -> Self {
-        Self { corrections: CORRECTIONS, reported_probes: REPORTED_PROBES }
+        Self {
+            corrections: CORRECTIONS,
+            reported_probes: REPORTED_PROBES,
+            checks: CHECKS,
+            searches: SEARCHES,
+            relay_streams: RELAY_STREAMS,
+        }
     }
 
     /// Takes one correction. Returns false when none is left.
@@ -28,6 +43,18 @@ impl Budget {
     /// is left.
     pub(crate) fn take_reported_probe(&mut self) -> bool {
         take(&mut self.reported_probes)
+    }
+
+    pub(crate) fn take_check(&mut self) -> bool {
+        take(&mut self.checks)
+    }
+
+    pub(crate) fn take_search(&mut self) -> bool {
+        take(&mut self.searches)
+    }
+
+    pub(crate) fn take_relay_stream(&mut self) -> bool {
+        take(&mut self.relay_streams)
     }
 }
 

@@ -111,6 +111,11 @@ impl<P: Profile> Context<P> {
         self.config.mechanisms.deaf_guard && self.table.others() >= MIN_OTHERS
     }
 
+    /// Returns true if this node checks gossiped deaths, and remembers useful relays.
+    pub(crate) fn checks_verdicts(&self) -> bool {
+        self.config.timers == Timers::Owned && self.config.mechanisms.verify
+    }
+
     /// Returns true if this node tries streams where datagrams get no answer.
     pub(crate) fn tries_streams(&self) -> bool {
         self.config.mechanisms.by_stream && self.config.mechanisms.stream_ping

@@ -33,6 +33,7 @@ mod vivaldi;
 
 use std::time::Duration;
 
+pub use detection::crash::Connection;
 pub(crate) use membership::incarnation::first_incarnation;
 pub use membership::incarnation::has_restarted;
 pub use membership::incarnation_limit::accepts_boot_epoch;
@@ -160,7 +161,7 @@ impl<P: Profile> Engine<P> {
             self.detection.receive_clock.record_message(now, self.cx.config.probe_interval);
         }
         match message {
-            Message::Ping { seq } => self.handle_ping(&source, seq, out),
+            Message::Ping { seq } => self.handle_ping(now, &source, seq, out),
             Message::Ack { seq, member, coordinate } => {
                 self.prober(out).handle_ack(now, &source, seq, member, coordinate);
             }
@@ -198,6 +199,25 @@ impl<P: Profile> Engine<P> {
                 self.suspector(out).handle_accusers(now, source.member, member, &accusers);
             }
         }
+    }
+
+    /// Handles the result of a stream to a member. It may be evidence of a crash.
+    pub fn handle_connection<O: Output<P>>(
+        &mut self,
+        now: Time,
+        member: MemberIdx,
+        connection: Connection,
+        out: &mut O,
+    ) {
+        self.start(now, out);
+        if !self.cx.config.mechanisms.stream_ping {
+            return;
+        }
+        if self.prober(out).record_connection(now, member, connection) {
+            self.probe(now, member, out);
+        }
+        let room = self.room_beside(0, true);
+        self.prober(out).follow_connection(now, member, connection, room);
     }
 
     /// Fires every timer that is due at `now`.
@@ -253,7 +273,9 @@ impl<P: Profile> Engine<P> {
             Timer::Leave => self.leave_timed_out(now, out),
             Timer::Probe(member) => {
                 let room = self.room_beside(0, true);
-                self.prober(out).probe_timed_out(now, member, room);
+                if self.prober(out).probe_timed_out(now, member, room) {
+                    self.search_for_failures(now, out);
+                }
             }
             Timer::PingAgain(member) => self.prober(out).ping_again(now, member),
             Timer::Suspicion(member) => {
@@ -262,7 +284,7 @@ impl<P: Profile> Engine<P> {
                 }
             }
             Timer::Verify(member) => {
-                if self.suspector(out).reprobe_timed_out(member) {
+                if self.suspector(out).reprobe_timed_out(now, member) {
                     self.probe(now, member, out);
                 }
             }
@@ -346,6 +368,11 @@ impl<P: Profile> Engine<P> {
     /// `probe_timeout * suspicion_multiplier * max(1, log10 n)`.
     pub fn suspicion_timeout(&self) -> Duration {
         self.cx.suspicion_max()
+    }
+
+    /// How long a member may be silent without being reported dead.
+    pub fn tolerated_pause(&self) -> Duration {
+        self.cx.config.tolerate_pause
     }
 
     /// When the last message of another node arrived.

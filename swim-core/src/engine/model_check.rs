@@ -47,6 +47,10 @@ impl<P: Profile> Engine<P> {
         hash_text(&(&membership.reconnect, &membership.join, &membership.leave), to);
         hash_text(&(&membership.forced_leaves, &membership.name_conflicts), to);
         hash_text(&(&self.cx.budget, &self.anti_entropy, self.started), to);
+        if self.cx.checks_verdicts() {
+            detection.contacts.fingerprint(now).hash(to);
+        }
+        hash_text(&detection.listeners, to);
         detection.path_health.fingerprint(now).hash(to);
         // Silence counts up to one period.
         detection.receive_clock.gap(now, self.cx.config.probe_interval).hash(to);
@@ -86,7 +90,10 @@ impl<P: Profile> Engine<P> {
         for probe in &probes.open {
             (probe.member, probe.seq, probe.pings, probe.measurable).hash(to);
             (probe.asked_relays(), probe.nacked, probe.tried).hash(to);
-            (probe.reached, probe.stream_pings).hash(to);
+            (probe.reached, probe.stream_pings, probe.refused, probe.relay_refused).hash(to);
+            if !self.cx.config.tolerate_pause.is_zero() {
+                now.since(probe.sent[0]).hash(to);
+            }
             (now.since(probe.asked_at), probe.messages_before == messages).hash(to);
             hash_text(&probe.stage, to);
             if self.measures() {
@@ -94,7 +101,7 @@ impl<P: Profile> Engine<P> {
             }
         }
         for relay in &self.detection.relays.open {
-            (relay.seq, relay.target, relay.asker_seq, relay.nacked).hash(to);
+            (relay.seq, relay.target, relay.asker_seq, relay.nacked, relay.refused).hash(to);
             hash_text(&relay.asker, to);
             if self.measures() {
                 now.since(relay.sent).hash(to);
@@ -114,10 +121,18 @@ impl<P: Profile> Engine<P> {
                 suspicion.messages_before == messages,
             )
                 .hash(to);
+            let pause_end = suspicion.silent_since + self.cx.config.tolerate_pause;
+            (pause_end.since(now), suspicion.quick_reprobes).hash(to);
+            if pause_end > now {
+                now.since(suspicion.last_failure).hash(to);
+            }
             received.saturating_sub(suspicion.received_at_start).hash(to);
             let last_presumed = suspicion.last_presumed.as_ref();
             let last_presumed = last_presumed.map(|(sender, before)| (sender, before.is_some()));
             hash_text(&(suspicion.accusers, suspicion.presumed, last_presumed), to);
+        }
+        for (member, report) in &self.detection.suspicions.reports {
+            (member, report.is_confirmed).hash(to);
         }
         for (member, alive) in &self.detection.suspicions.confirmed_alive {
             (member, alive.incarnation).hash(to);

@@ -194,6 +194,9 @@ pub enum Reason {
     Removed,
     /// The member was forced to leave and is not shown any more.
     Pruned,
+    /// The member's host refuses connections, so its process has ended. A death for any other
+    /// reason means that the member went silent.
+    Crashed,
 }
 
 impl Reason {
@@ -212,6 +215,7 @@ impl Reason {
             Self::Conflict => "conflict",
             Self::Removed => "removed",
             Self::Pruned => "pruned",
+            Self::Crashed => "crashed",
         }
     }
 

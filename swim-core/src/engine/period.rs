@@ -30,6 +30,9 @@ impl<P: Profile> Engine<P> {
         if is_leaving {
             return;
         }
+        if !self.detection.suspicions.suspects.is_empty() && self.cx.config.mechanisms.buddy {
+            self.suspector(out).remind_suspects(now);
+        }
         let Some(member) = self.cx.table.next_target(&mut self.cx.rng) else { return };
         let carried_updates = self.probe(now, member, out);
         if !carried_updates {

@@ -7,7 +7,30 @@ use crate::member::MemberState;
 use crate::time::Time;
 use crate::wire_size;
 
+/// Number of further members that are probed after each new failure, while many may have failed.
+/// The search grows if more than half of the members are gone, and ends by itself otherwise.
+const SEARCH_FANOUT: usize = 2;
+/// Number of places in the probe order within which the search looks for them.
+const SEARCH_PLACES: usize = 16;
+
 impl<P: Profile> Engine<P> {
+    /// Probes the next Alive members before their periods. At one probe a period, the last of many
+    /// failed members would be found much later than the first.
+    pub(super) fn search_for_failures<O: Output<P>>(&mut self, now: Time, out: &mut O) {
+        let mut started = 0;
+        for _ in 0..SEARCH_PLACES {
+            let Some(member) = self.cx.table.next_target(&mut self.cx.rng) else { return };
+            let is_alive = self.cx.table.state(member) == Some(MemberState::Alive);
+            if is_alive && !self.detection.probes.is_open(member) {
+                self.probe(now, member, out);
+                started += 1;
+            }
+            if started == SEARCH_FANOUT {
+                return;
+            }
+        }
+    }
+
     /// Probes a live member. Returns true if the ping carried updates.
     pub(crate) fn probe<O: Output<P>>(
         &mut self,
@@ -54,12 +77,15 @@ impl<P: Profile> Engine<P> {
     /// Answers a ping, and adds waiting gossip to the ack.
     pub(super) fn handle_ping<O: Output<P>>(
         &mut self,
+        now: Time,
         source: &Source<P::Address>,
         seq: u64,
         out: &mut O,
     ) {
         let coordinate = self.coordinates.as_mut().and_then(|own| own.for_ack(&self.cx, source));
-        let Some(member) = self.prober(out).answer_ping(source, seq, coordinate) else { return };
+        let Some(member) = self.prober(out).answer_ping(now, source, seq, coordinate) else {
+            return;
+        };
         // Another host could use the member's name to divert updates, so they go only to the
         // member's own address.
         if self.has_gossip() && source.address == self.cx.table.address(member) {

@@ -32,7 +32,7 @@ pub enum Timer {
     PingAgain(MemberIdx),
     /// Marks a suspect that has not refuted as dead.
     Suspicion(MemberIdx),
-    /// Probes a suspect again.
+    /// Probes a suspect again, or a member whose death was gossiped.
     Verify(MemberIdx),
     /// Accepts gossiped suspicions of a member again. They were ignored because the member had
     /// answered this node.

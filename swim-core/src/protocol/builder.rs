@@ -3,16 +3,19 @@
 use std::collections::HashMap;
 use std::fmt;
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use super::GossipProtocol;
 use super::clock::{Clock, SystemClock};
-use crate::config::{AdvancedGossipConfig, Options};
+use crate::config::{AdvancedGossipConfig, Config, Options};
 use crate::error::ConfigError;
 use crate::member::{Member, MemberId};
 use crate::wire_size::metadata_len;
 
 /// Maximum nanoseconds within a second. The first incarnation leaves room above for refutations.
 const MAX_NANOS: u32 = 999_999_999;
+/// Maximum of the tolerated pause.
+const MAX_PAUSE: Duration = Duration::from_secs(24 * 3_600);
 
 /// Builds a [`GossipProtocol`]. Create it with [`GossipProtocol::builder`].
 pub struct Builder {
@@ -21,6 +24,7 @@ pub struct Builder {
     metadata: HashMap<String, String>,
     extensions: String,
     options: Options,
+    tolerate_pause: Option<Duration>,
     boot_nanos: u32,
     clock: Box<dyn Clock>,
 }
@@ -42,7 +46,16 @@ impl Builder {
     pub(super) fn new(id: MemberId, address: SocketAddr) -> Self {
         let (metadata, options) = (HashMap::new(), Options::default());
         let (extensions, clock) = (String::new(), Box::new(SystemClock));
-        Self { id, address, metadata, extensions, options, boot_nanos: 0, clock }
+        Self {
+            id,
+            address,
+            metadata,
+            extensions,
+            options,
+            tolerate_pause: None,
+            boot_nanos: 0,
+            clock,
+        }
     }
 
     /// Sets all options.
@@ -56,6 +69,22 @@ impl Builder {
     #[must_use]
     pub fn config(mut self, config: AdvancedGossipConfig) -> Self {
         self.options.gossip = config;
+        self
+    }
+
+    /// Sets how long a member may be silent without being reported dead, at most a day. The time
+    /// counts from the first unanswered ping. The guarantee holds at any size of the cluster, if all
+    /// members have the same value.
+    ///
+    /// A failed host is reported that much later. A crash is reported at once, if the driver calls
+    /// [`handle_connection`](GossipProtocol::handle_connection).
+    ///
+    /// The default is five probe intervals. It is zero with named timers, and without
+    /// [`Mechanisms::verify`](crate::Mechanisms::verify). With zero, only the suspicion timeout
+    /// applies.
+    #[must_use]
+    pub fn tolerate_pause(mut self, pause: Duration) -> Self {
+        self.tolerate_pause = Some(pause);
         self
     }
 
@@ -113,10 +142,19 @@ impl Builder {
             let (name, value) = ("boot_nanos", self.boot_nanos.into());
             return Err(ConfigError::OutOfRange { name, value, range: "0 to 999999999" });
         }
-        let Self { id, address, mut metadata, extensions, options, boot_nanos, clock } = self;
+        let mut config = Config { boot_nanos: self.boot_nanos, ..self.options.clone().into() };
+        if let Some(pause) = self.tolerate_pause {
+            if pause > MAX_PAUSE {
+                let (name, range) = ("tolerate_pause", "0 to 86400000 ms");
+                let value = u64::try_from(pause.as_millis()).unwrap_or(u64::MAX);
+                return Err(ConfigError::OutOfRange { name, value, range });
+            }
+            config = config.tolerate_pause(pause);
+        }
+        let Self { id, address, mut metadata, extensions, options, clock, .. } = self;
         if !extensions.is_empty() {
             metadata.insert(Member::EXTENSIONS.to_owned(), extensions);
         }
-        Ok(GossipProtocol::assemble(id, address, metadata, (options, boot_nanos), clock))
+        Ok(GossipProtocol::assemble(id, address, metadata, (&options, config), clock))
     }
 }

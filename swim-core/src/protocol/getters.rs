@@ -121,6 +121,12 @@ impl GossipProtocol {
         self.engine.suspicion_timeout()
     }
 
+    /// How long a member may be silent without being reported dead; see
+    /// [`Builder::tolerate_pause`](crate::Builder::tolerate_pause).
+    pub fn tolerated_pause(&self) -> Duration {
+        self.engine.tolerated_pause()
+    }
+
     /// Returns how fast updates spread, measured from this node's traffic; 0.0 if there is no data.
     pub fn convergence_stats(&self) -> ConvergenceStats {
         self.engine.stats().convergence()

@@ -33,7 +33,7 @@ use pending_replies::PendingReplies;
 use profile::Card;
 
 use crate::config::{AdvancedGossipConfig, Config, GossipConfig, Options, Timers};
-use crate::engine::{Engine, MemberIdx, Profile as _, Update, first_incarnation};
+use crate::engine::{Connection, Engine, MemberIdx, Profile as _, Update, first_incarnation};
 use crate::error::MetadataError;
 use crate::member::{Member, MemberId, MemberState};
 use crate::time::{Time, micros};
@@ -106,7 +106,14 @@ impl GossipProtocol {
         options.mechanisms.stream_ping = false;
         // Callers of this constructor expect plain `Ack`s.
         options.coordinates = false;
-        Self::assemble(self_id, self_addr, HashMap::new(), (options, 0), Box::new(SystemClock))
+        let config = options.clone().into();
+        Self::assemble(
+            self_id,
+            self_addr,
+            HashMap::new(),
+            (&options, config),
+            Box::new(SystemClock),
+        )
     }
 
     /// Returns a builder for a node with any options. It checks them, and uses owned timers by
@@ -119,7 +126,7 @@ impl GossipProtocol {
         id: MemberId,
         address: SocketAddr,
         metadata: HashMap<String, String>,
-        (options, boot_nanos): (Options, u32),
+        (options, config): (&Options, Config),
         clock: Box<dyn Clock>,
     ) -> Self {
         let origin = clock.now();
@@ -127,11 +134,10 @@ impl GossipProtocol {
         let events = options.events;
         let metadata_limit = options.metadata_limit;
         let event_limit = options.event_limit;
-        let config = Config { boot_nanos, ..Config::from(options) };
         let named_timers = config.timers == Timers::Named;
         let mut directory = Directory::new();
         let me = directory.intern(&[], &mut Newcomers::default(), &id.0);
-        let incarnation = first_incarnation(config.boot_epoch, boot_nanos);
+        let incarnation = first_incarnation(config.boot_epoch, config.boot_nanos);
         let card = Card(Some(Member {
             id,
             address,
@@ -204,6 +210,20 @@ impl GossipProtocol {
     /// Like [`handle_timeout`](Self::handle_timeout), but passes each action to `act`.
     pub fn handle_timeout_ref(&mut self, now: Instant, act: &mut dyn FnMut(ActionRef<'_>)) {
         self.drive_ref((now, act), |engine, now, out| engine.handle_timeout(now, out));
+    }
+
+    /// Handles the result of a stream to the member at `address`. With these reports, a crashed
+    /// process is known within a second, and not only after the [tolerated
+    /// pause](Builder::tolerate_pause). Report each stream that was refused or answered.
+    pub fn handle_connection(
+        &mut self,
+        address: SocketAddr,
+        connection: Connection,
+    ) -> Vec<GossipAction> {
+        let Some(member) = self.directory.at(self.engine.profiles(), &address) else {
+            return Vec::new();
+        };
+        self.drive(|engine, now, out| engine.handle_connection(now, member, connection, out))
     }
 
     /// Starts a comparison of views with a random member.

@@ -205,8 +205,8 @@ fn accusation_at_highest_incarnation_is_refuted() {
             .collect();
         assert_eq!(
             accepted_by.len(),
-            1,
-            "{state}: only the node that received the forgery may accept it"
+            usize::from(state != MemberState::Dead),
+            "{state}: only the node that received the forgery may accept it, and it checks a death"
         );
         assert!(cluster.node(5).local_member().incarnation < 1 << 40);
     }

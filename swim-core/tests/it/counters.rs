@@ -3,6 +3,7 @@
 use crate::support::events::{event, receive_events};
 use crate::support::id;
 use crate::support::lone::{Lone, accusation, alive, claim, ping};
+use crate::support::unchecked;
 use swim_core::{Digest, GossipMessage, MemberState, Options, Stats};
 
 /// Returns how much a counter grows while `meanwhile` runs.
@@ -40,7 +41,7 @@ fn syncs_started_and_differing_are_counted() {
 
 #[test]
 fn reconnect_attempts_continue_during_failures() {
-    let mut lone = Lone::settled(30, Options::default());
+    let mut lone = Lone::settled(30, unchecked());
     let attempts = growth(
         &mut lone,
         |it| it.healing_attempts,
@@ -142,7 +143,7 @@ fn each_received_message_is_counted_once() {
 
 #[test]
 fn each_death_is_counted_once() {
-    let mut lone = Lone::settled(8, Options::default());
+    let mut lone = Lone::settled(8, unchecked());
     let before = lone.protocol.stats().deaths;
     for (member, state) in [
         (5, MemberState::Dead),

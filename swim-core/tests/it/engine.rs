@@ -51,7 +51,7 @@ fn counts_and_accusers_include_known_members_only() {
         (0..=5).all(|member| !engine.is_degraded(MemberIdx(member))),
         "no member has marked itself"
     );
-    receive(&mut engine, 1, &[rumor(4, MemberState::Dead, &[])]);
+    receive(&mut engine, 1, &[rumor(4, MemberState::Left, &[])]);
     assert_eq!((engine.live_count(), engine.alive_count()), (5, 4));
 }
 

@@ -5,6 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use crate::support::lone::{Lone, alive, claim};
+use crate::support::unchecked;
 use crate::support::{Cluster, addr, id};
 use rand::{RngExt as _, SeedableRng as _};
 use rand_pcg::Pcg32;
@@ -342,7 +343,7 @@ fn estimate_needs_measured_round_trips() {
 
 #[test]
 fn dead_member_gets_no_coordinate() {
-    let options = Options { coordinates: true, ..Options::default() };
+    let options = Options { coordinates: true, ..unchecked() };
     let mut lone = Lone::settled(3, options);
     let mut located = |state: MemberState| {
         lone.gossip(2, vec![claim(1, state)]);

@@ -11,6 +11,7 @@ use swim_wire::Messages;
 use crate::env::Env;
 use crate::join::reachability::PING_SEQ;
 use crate::outbox::origin::Origin;
+use crate::watcher;
 
 /// Shortest lifetime of a session. Other members remember the IDs of all sessions to detect
 /// replays.
@@ -59,10 +60,12 @@ impl SessionRenewal {
     }
 
     /// Starts a new session if a ping was answered by stream, because its datagrams were lost or
-    /// dropped. The ping of a joining node always goes by stream.
+    /// dropped. The pings of a joining node and of the watcher always go by stream.
     pub(crate) fn after_stream_answer(&mut self, env: &Env, messages: &Messages<'_>) {
         let shows_loss = |message: MessageRef<'_>| match message {
-            MessageRef::Ack { seq, .. } | MessageRef::LocatedAck { seq, .. } => seq != PING_SEQ,
+            MessageRef::Ack { seq, .. } | MessageRef::LocatedAck { seq, .. } => {
+                seq != PING_SEQ && !watcher::is_own_seq(seq)
+            }
             _ => false,
         };
         if messages.iter().any(shows_loss) {

@@ -21,6 +21,7 @@ use crate::guard::rules::{Sources, all_updates, rule, sender};
 use crate::join::Joiner;
 use crate::outbox::Outbox;
 use crate::outbox::origin::Origin;
+use crate::outbox::streams::Purpose;
 
 /// Number of repeats of a question that no packet caused.
 const MAX_REPEATS: u32 = 2;
@@ -278,7 +279,7 @@ pub(super) fn advance(
         return None;
     }
     outbox.send(address, cookie::ping(cookie, 0));
-    outbox.ping_by_stream(address, cookie::ping(cookie, 0));
+    outbox.ping_by_stream(address, cookie::ping(cookie, 0), Purpose::Validate);
     Some(question.due())
 }
 

@@ -22,6 +22,7 @@ use crate::guard::unreached_members::UnreachedMembers;
 use crate::join::own_address::is_host_address;
 use crate::outbox::Outbox;
 use crate::outbox::origin::Origin;
+use crate::outbox::streams::Purpose;
 use crate::random::Secret;
 
 /// Maximum pings that one inbound stream can cause. An unknown peer may have a large view of its
@@ -154,7 +155,9 @@ impl NewAddresses {
             Some(ValidationStep::Stream { reporters }) => {
                 let is_sent = reporters.iter().any(|reporter| env.is_validated(reporter))
                     && self.streams.take(Rate::new(MAX_STREAMS, STREAM_BURST), now)
-                    && outbox.ping_by_stream(to, cookie::ping(cookie, 0));
+                    && outbox
+                        .ping_by_stream(to, cookie::ping(cookie, 0), Purpose::Validate)
+                        .is_some();
                 if !is_sent {
                     challenges.reschedule(cookie, Some(now));
                 }

@@ -39,6 +39,8 @@ pub(crate) struct Packet {
     pub(crate) quota: PacketQuota,
     /// Whether the packet answers the join of a single-node cluster with other members.
     pub(crate) has_first_members: bool,
+    /// Whether this node has agreed to leave the stream of the packet open.
+    pub(crate) is_watch: bool,
 }
 
 impl Packet {
@@ -52,6 +54,7 @@ impl Packet {
             origin: Origin::Validated,
             quota: PacketQuota::default(),
             has_first_members: false,
+            is_watch: false,
         }
     }
 }

@@ -15,6 +15,7 @@ use crate::guard::challenge::joining_node::{Check, PingResult};
 use crate::guard::challenge::{Challenge, Challenges, Quota, State, Target, cookie};
 use crate::join::own_address::is_host_address;
 use crate::outbox::Outbox;
+use crate::outbox::streams::Purpose;
 
 /// Answers joining nodes that ask whether this node lists and reaches them.
 pub(crate) struct ReachabilityCheck<'a> {
@@ -127,7 +128,7 @@ pub(super) fn advance(
         outbox.send(address, ping);
         // The first ping was not answered, so a stream is tried too.
         if number == 2 && env.live_address(node.as_str()) == Some(address) {
-            outbox.ping_by_stream(address, ping);
+            outbox.ping_by_stream(address, ping, Purpose::Validate);
         }
     }
     next

@@ -13,6 +13,7 @@ use crate::guard::member_hosts::Hosts;
 use crate::guard::peer_log::PeerLog;
 use crate::guard::rate_limit::{Rate, SourceLimits, network, source};
 use crate::random::Secret;
+use crate::watcher::NEIGHBOURS;
 
 /// Streams that are served at a time.
 const MAX_SERVED: usize = 64;
@@ -119,6 +120,8 @@ struct ServedStream<T> {
 pub struct StreamQueue<S, T> {
     served: Vec<ServedStream<T>>,
     waiting: VecDeque<WaitingStream<S>>,
+    /// The tasks that keep the streams of watching members open, the oldest first.
+    watches: VecDeque<T>,
     /// Limits how many streams unknown peers open.
     unknown_rate: SourceLimits,
     member_hosts: Arc<Hosts>,
@@ -135,6 +138,7 @@ impl<S, T> StreamQueue<S, T> {
         Self {
             served: Vec::new(),
             waiting: VecDeque::new(),
+            watches: VecDeque::new(),
             unknown_rate: SourceLimits::new(Rate::new(rate, BURST), key),
             member_hosts,
             allowed,
@@ -196,6 +200,16 @@ impl<S, T> StreamQueue<S, T> {
     /// Frees the slots of the tasks that have ended.
     pub fn finish(&mut self, has_ended: impl Fn(&T) -> bool) {
         self.served.retain(|served| !has_ended(&served.task));
+        self.watches.retain(|task| !has_ended(task));
+    }
+
+    /// Keeps the task that leaves the stream of a [watching](crate::Answer::watch) member open. It
+    /// takes no slot. Beyond 16 such tasks, the oldest one is dropped.
+    pub fn keep_watch(&mut self, task: T) {
+        if self.watches.len() == NEIGHBOURS {
+            self.watches.pop_front();
+        }
+        self.watches.push_back(task);
     }
 
     fn host_of(&self, from: SocketAddr) -> StreamHost {

@@ -172,6 +172,13 @@ impl NodeCore {
         if event.kind == EventKind::Joined || event.reason == Reason::Restarted {
             self.guard.contacts.forget_failure(&event.address);
         }
+        let is_new_run =
+            matches!(event.kind, EventKind::Joined | EventKind::Died | EventKind::Left)
+                || event.reason == Reason::Restarted
+                || event.old_address.is_some();
+        if let Some(watcher) = self.watcher.as_mut().filter(|_| is_new_run) {
+            watcher.note_change(self.env.now);
+        }
         self.renewal.after_refutation(&self.env, &event);
         self.view.handle_event(&mut self.env, event);
     }

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::BytesMut;
-use swim_core::GossipAction;
+use swim_core::{Connection, GossipAction};
 use swim_wire::Messages;
 
 use crate::access::Allowed;
@@ -35,12 +35,13 @@ use crate::join::lookup::Lookup;
 use crate::leave::Leave;
 use crate::metadata::LocalMetadata;
 use crate::outbox::Outbox;
-use crate::outbox::origin::{Answer, Origin};
-use crate::outbox::streams::Purpose;
+use crate::outbox::origin::{AnswerPacket, Origin};
+use crate::outbox::streams::{Purpose, WATCH_LIFETIME};
 use crate::random::{Random, Secret};
-use crate::transport::{FailureKind, StreamFailure, StreamId, Transmit};
+use crate::transport::{Answer, FailureKind, StreamFailure, StreamId, Transmit};
 use crate::view::View;
 use crate::wake_up::WakeUp;
+use crate::watcher::Watcher;
 
 /// Reason of a request that brought no answer.
 const UNANSWERED: &str = "the peer closed the connection without an answer: if it is not \
@@ -64,6 +65,8 @@ pub struct NodeCore {
     renewal: SessionRenewal,
     wake_up: WakeUp,
     leave: Leave,
+    /// `None` if the node does not look for evidence of crashes.
+    watcher: Option<Watcher>,
     has_own_patterns: bool,
     /// The messages of the packet at hand, and the actions that follow from one of them; kept to
     /// reuse their memory.
@@ -100,6 +103,7 @@ impl NodeCore {
         };
         let outbox = config.outbox(Arc::clone(&codec), clock);
         let mut node = Self {
+            watcher: config.uses_crash_evidence().then(Watcher::default),
             guard: Guard::new(&mut config, &outbox, secret.derive("guard"), now),
             joiner: Joiner::new(&config, &mut env),
             view: View::new(&config, &env),
@@ -141,19 +145,19 @@ impl NodeCore {
         });
     }
 
-    /// Handles the packet on a stream that a peer has opened. Returns the packet that goes back on
-    /// the stream, if any. Close the stream then. The rate limit of streams is in
+    /// Handles the packet on a stream that a peer has opened. Returns what goes back on the stream,
+    /// if anything. Close the stream then, unless it is a watch. The rate limit of streams is in
     /// [`stream_queue`](Self::stream_queue).
     pub fn handle_request(
         &mut self,
         now: Instant,
         from: SocketAddr,
         request: &mut [u8],
-    ) -> Option<BytesMut> {
+    ) -> Option<Answer> {
         self.input(now, |node| {
             let carrier = Carrier::answer_to(request);
             let mut packet = Packet::new(Via::Request, from, request.len());
-            packet.origin = Origin::Stream { from, answer: Answer::default() };
+            packet.origin = Origin::Stream { from, answer: AnswerPacket::default() };
             let received = node.receive(&mut packet, Carrier::Stream, request);
             let Self { env, guard, joiner, .. } = node;
             if let Err(error) = received {
@@ -166,7 +170,9 @@ impl NodeCore {
             }
             let Origin::Stream { answer, .. } = packet.origin else { return None };
             let mut answer = answer.finish()?;
-            env.encryption.encrypt(carrier, &mut answer, &mut env.counters).then_some(answer)
+            let is_encrypted = env.encryption.encrypt(carrier, &mut answer, &mut env.counters);
+            let watch = packet.is_watch.then_some(WATCH_LIFETIME);
+            is_encrypted.then_some(Answer { packet: answer, watch })
         })
     }
 
@@ -177,24 +183,36 @@ impl NodeCore {
             let Some(stream) = node.outbox.streams.get_mut(id) else { return false };
             stream.answers += 1;
             let stream = *stream;
-            let is_challenge = stream.purpose == Purpose::Validate;
+            let is_challenge = stream.purpose.is_challenge();
             let packet = &mut Packet::new(Via::Answer { is_challenge }, stream.to, answer.len());
-            let failure = match stream.purpose {
-                // Nothing answers a frame on its stream.
-                Purpose::Frame => None,
-                _ => match node.receive(packet, stream.answer_carrier, answer) {
-                    Ok(()) if stream.has_room() => return true,
-                    received => {
-                        received.err().map(|error| format!("a packet was rejected: {error}"))
+            // Nothing answers a frame on its stream.
+            let mut failure = None;
+            if stream.purpose != Purpose::Frame {
+                match node.receive(packet, stream.answer_carrier, answer) {
+                    Ok(()) => node.report_connection(stream.to, Connection::Accepted),
+                    Err(error) => {
+                        let why = format!("a packet was rejected: {error}");
+                        failure = Some(StreamFailure::new(FailureKind::Rejected, why, None));
                     }
-                },
-            };
-            node.end_stream(
-                id,
-                failure.map(|why| StreamFailure::new(FailureKind::Rejected, why, None)),
-            );
+                }
+                if failure.is_none() && stream.has_room() || node.is_watch(id) {
+                    return true;
+                }
+            }
+            node.end_stream(id, failure);
             false
         })
+    }
+
+    /// Returns true if a member has agreed to leave this stream open.
+    fn is_watch(&self, id: StreamId) -> bool {
+        self.watcher.as_ref().is_some_and(|watcher| watcher.is_granted(id))
+    }
+
+    fn report_connection(&mut self, to: SocketAddr, connection: Connection) {
+        if self.watcher.is_some() {
+            self.env.actions.extend(self.env.protocol.handle_connection(to, connection));
+        }
     }
 
     /// Handles the end of a stream that this node has asked for.
@@ -208,8 +226,16 @@ impl NodeCore {
     }
 
     fn end_stream(&mut self, id: StreamId, mut failure: Option<StreamFailure>) {
-        let Self { env, guard, joiner, outbox, .. } = self;
-        let Some(stream) = outbox.streams.end(id, env.now) else { return };
+        let Some(stream) = self.outbox.streams.end(id, self.env.now) else { return };
+        let is_refused = failure.as_ref().is_some_and(StreamFailure::is_refusal);
+        if self.is_watch(id) {
+            // A watch ends in many ways, and none is a failure of the stream.
+            failure = None;
+            self.report_connection(stream.to, Connection::Closed);
+        } else if is_refused {
+            self.report_connection(stream.to, Connection::Refused);
+        }
+        let Self { env, guard, joiner, outbox, watcher, .. } = self;
         if stream.purpose == Purpose::Request && stream.answers == 0 {
             failure.get_or_insert_with(|| {
                 StreamFailure::new(FailureKind::Unanswered, UNANSWERED, None)
@@ -222,7 +248,10 @@ impl NodeCore {
         if stream.purpose == Purpose::Frame {
             return;
         }
-        if failure.is_some() {
+        if let (Purpose::Check | Purpose::Watch, Some(watcher)) = (stream.purpose, watcher) {
+            return watcher.handle_stream_end(id, stream.to, env.now);
+        }
+        if failure.is_some() && !is_refused {
             self.renewal.after_failed_stream(env);
         }
         joiner.handle_stream_end(env, outbox, stream.to, failure.as_ref());
@@ -259,7 +288,10 @@ impl NodeCore {
             joiner.handle_timeout(env, outbox, is_alone);
             guard.admission.log_ignored_incarnations(env);
             node.execute_queued();
-            let Self { env, outbox, extensions, view, .. } = node;
+            let Self { env, outbox, extensions, view, watcher, .. } = node;
+            if let Some(watcher) = watcher {
+                watcher.handle_timeout(env, outbox, view.members());
+            }
             extensions.handle_timeout((env, outbox, view.members()));
         });
     }
@@ -272,6 +304,7 @@ impl NodeCore {
             self.guard.next_timeout(),
             self.extensions.next_timeout(),
             self.leave.next_timeout(),
+            self.watcher.as_ref().and_then(Watcher::next_timeout),
         ];
         timeouts.into_iter().flatten().min()
     }

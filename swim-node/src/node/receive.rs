@@ -15,6 +15,7 @@ use crate::join::view_check;
 use crate::node::NodeCore;
 use crate::outbox::origin::Origin;
 use crate::transport::FailureKind;
+use crate::watcher::{self, GRANT_SEQ, WATCH_SEQ};
 
 impl NodeCore {
     /// Reads a packet, and handles its messages and frames.
@@ -98,12 +99,26 @@ impl NodeCore {
 
     /// Handles one message that has passed the checks of its packet.
     fn handle_message(&mut self, packet: &mut Packet, message: MessageRef<'_>) {
-        let Self { env, guard, joiner, outbox, .. } = self;
+        let Self { env, guard, joiner, outbox, watcher, .. } = self;
         if !guard.check_message(env, packet, message) {
             return;
         }
         match (cookie::parse_ack(message), message) {
             (Some((PING_SEQ, _)), _) => joiner.reachability.handle_ack(env, packet.from),
+            (Some((seq, _)), _) if watcher::is_own_seq(seq) => {
+                if let (Some(watcher), Via::Answer { .. }) = (watcher, packet.via) {
+                    watcher.handle_ack(packet.from, seq);
+                }
+            }
+            (_, MessageRef::Ping { seq: WATCH_SEQ, .. })
+                if packet.via == Via::Request
+                    && watcher.is_some()
+                    && env.is_member_stream(packet.from) =>
+            {
+                packet.is_watch = true;
+                let grant = MessageRef::Ack { seq: GRANT_SEQ, from: env.own_name() };
+                outbox.reply(packet.from, grant, &mut packet.origin);
+            }
             (Some((cookie, name)), _) => {
                 if let Some(response) = guard.handle_response((env, joiner, outbox), cookie, name) {
                     self.handle_response(response);

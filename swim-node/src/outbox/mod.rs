@@ -21,7 +21,7 @@ use crate::env::Env;
 use crate::guard::amplification::{AnswerBudget, AnswerRoute, without_metadata, without_updates};
 use crate::guard::rules::{Delivery, is_urgent, rule};
 use crate::signatures::Signatures;
-use crate::transport::{Transmit, TransportInfo};
+use crate::transport::{StreamId, Transmit, TransportInfo};
 use open_packet::OpenPacket;
 use origin::Origin;
 use streams::{OutboundStreams, Purpose};
@@ -421,13 +421,18 @@ impl Outbox {
         }
     }
 
-    /// Pings an unvalidated address by stream, on which only the ack is accepted. Returns false if
-    /// no stream can be opened.
-    pub(crate) fn ping_by_stream(&mut self, to: SocketAddr, ping: MessageRef<'_>) -> bool {
+    /// Sends the ping of a challenge on a stream of its own. Returns `None` if no stream can be
+    /// opened.
+    pub(crate) fn ping_by_stream(
+        &mut self,
+        to: SocketAddr,
+        ping: MessageRef<'_>,
+        purpose: Purpose,
+    ) -> Option<StreamId> {
         let mut packet = self.new_packet();
         self.codec.append_ref(ping, &mut packet);
-        let now = self.clock.now();
-        self.check_destination(&to) && self.streams.send(to, packet, Purpose::Validate, now)
+        let (id, now) = (self.streams.next_id(), self.clock.now());
+        (self.check_destination(&to) && self.streams.send(to, packet, purpose, now)).then_some(id)
     }
 
     /// Sends the frame of an extension to a member, in a packet of its own. A frame with the name

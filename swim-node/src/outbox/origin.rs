@@ -27,7 +27,7 @@ pub(crate) enum Origin {
         remembered: bool,
     },
     /// An inbound stream. Messages to `from` are sent back on it.
-    Stream { from: SocketAddr, answer: Answer },
+    Stream { from: SocketAddr, answer: AnswerPacket },
 }
 
 impl Origin {
@@ -39,12 +39,12 @@ impl Origin {
 
 /// The packet that goes back on an inbound stream.
 #[derive(Debug, Default)]
-pub(crate) struct Answer {
+pub(crate) struct AnswerPacket {
     packet: BytesMut,
     messages: usize,
 }
 
-impl Answer {
+impl AnswerPacket {
     pub(super) fn add(&mut self, codec: &dyn Codec, message: MessageRef<'_>) {
         if self.messages == 0 {
             codec.start(&mut self.packet);

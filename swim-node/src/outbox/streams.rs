@@ -10,6 +10,8 @@ use crate::encryption::Carrier;
 use crate::guard::challenge::address::STREAM_TIMEOUT;
 use crate::transport::{OutboundStream, StreamId};
 
+/// Age at which both ends close a watch that was not replaced.
+pub(crate) const WATCH_LIFETIME: Duration = Duration::from_secs(200);
 /// Maximum streams that this node opens at a time. Packets beyond that are dropped, except for
 /// [`Purpose::Transfer`]. Authors of transports read this number, the timeouts and
 /// `MAX_SEPARATE_STREAMS` in the documentation of `swim-transport`.
@@ -19,8 +21,8 @@ const FOR_PROBES: usize = 16;
 /// Number of further streams that gossip and transfers must leave free for requests, so that they
 /// delay no join. Lost gossip is repeated by the next comparison of views, and transfers wait.
 const FOR_REQUESTS: usize = 16;
-/// Maximum further streams that validate addresses, and as many for extensions. They are separate,
-/// so that false addresses and extensions delay nothing else.
+/// Maximum further streams that validate addresses, and as many for extensions and for neighbours.
+/// They are separate, so that they delay nothing else.
 const MAX_SEPARATE_STREAMS: usize = 8;
 /// Maximum streams with frames to one member, so that a frozen one does not occupy all of them. It
 /// also leaves the receiver slots for probes.
@@ -54,6 +56,10 @@ pub(crate) enum Purpose {
     Validate,
     /// Sends the frame of an extension.
     Frame,
+    /// Pings a neighbour, to learn that it accepts streams.
+    Check,
+    /// Stays open, so that its end shows a crash.
+    Watch,
 }
 
 impl Purpose {
@@ -65,13 +71,21 @@ impl Purpose {
             Self::Transfer | Self::Gossip => (0, MAX_STREAMS - FOR_PROBES - FOR_REQUESTS),
             Self::Validate => (1, MAX_SEPARATE_STREAMS),
             Self::Frame => (2, MAX_SEPARATE_STREAMS),
+            Self::Check => (3, MAX_SEPARATE_STREAMS),
+            Self::Watch => (4, 1),
         }
+    }
+
+    /// Returns true if the stream carries one ping, and only its ack is accepted.
+    pub(crate) fn is_challenge(self) -> bool {
+        matches!(self, Self::Validate | Self::Check | Self::Watch)
     }
 
     /// Returns the timeouts for the first byte of an answer, and of the whole exchange.
     fn timeouts(self) -> (Duration, Duration) {
         match self {
-            Self::Probe | Self::Gossip => (FIRST_BYTE_TIMEOUT, EXCHANGE_TIMEOUT),
+            Self::Probe | Self::Gossip | Self::Check => (FIRST_BYTE_TIMEOUT, EXCHANGE_TIMEOUT),
+            Self::Watch => (FIRST_BYTE_TIMEOUT, WATCH_LIFETIME),
             Self::Request | Self::Transfer | Self::Frame => (EXCHANGE_TIMEOUT, EXCHANGE_TIMEOUT),
             Self::Validate => (STREAM_TIMEOUT, STREAM_TIMEOUT),
         }
@@ -91,7 +105,7 @@ pub(crate) struct OpenStream {
 impl OpenStream {
     /// Returns whether a further answer is read.
     pub(crate) fn has_room(&self) -> bool {
-        self.answers < if self.purpose == Purpose::Validate { 1 } else { MAX_ANSWERS }
+        self.answers < if self.purpose.is_challenge() { 1 } else { MAX_ANSWERS }
     }
 }
 
@@ -107,7 +121,7 @@ struct WaitingPacket {
 pub(crate) struct OutboundStreams {
     open: BTreeMap<StreamId, OpenStream>,
     /// Number of open streams in each set of slots.
-    used: [usize; 3],
+    used: [usize; 5],
     next_id: u64,
     /// Streams that the caller has not polled, with their packets.
     ready: VecDeque<(OutboundStream, BytesMut)>,
@@ -160,6 +174,11 @@ impl OutboundStreams {
         }
     }
 
+    /// Returns the ID that the next stream gets.
+    pub(super) fn next_id(&self) -> StreamId {
+        StreamId(self.next_id)
+    }
+
     /// Returns whether a further frame can go to this member by stream. O(80).
     pub(crate) fn has_frame_slot(&self, to: SocketAddr) -> bool {
         let frames = self.open.values().filter(|it| it.purpose == Purpose::Frame && it.to == to);
@@ -178,9 +197,9 @@ impl OutboundStreams {
         self.open
             .insert(id, OpenStream { to, purpose, answer_carrier: Carrier::Stream, answers: 0 });
         let (first_byte_timeout, timeout) = purpose.timeouts();
-        let is_unvalidated = purpose == Purpose::Validate;
+        let (is_unvalidated, is_watch) = (purpose == Purpose::Validate, purpose == Purpose::Watch);
         self.ready.push_back((
-            OutboundStream { id, first_byte_timeout, timeout, is_unvalidated },
+            OutboundStream { id, first_byte_timeout, timeout, is_unvalidated, is_watch },
             packet,
         ));
     }

@@ -92,6 +92,10 @@ fn log(event: &ProtocolEvent) {
         (EventKind::Updated, _) if event.reason == Reason::Restarted => {
             log!(INFO, %member, %address, incarnation, by, "member restarted");
         }
+        (EventKind::Died, _) => {
+            let cause = if event.reason == Reason::Crashed { "crashed" } else { "went silent" };
+            log!(INFO, %member, %address, incarnation, by, reason, cause, "member {kind}");
+        }
         (EventKind::Forgotten | EventKind::Updated, _) if !event.reason.is_removal() => {
             log!(DEBUG, %member, %address, incarnation, by, reason, "member {kind}");
         }

@@ -5,6 +5,7 @@ use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::net::SocketAddr;
+use std::ops::Bound;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
@@ -232,6 +233,14 @@ impl Members {
     /// ones, sorted by name. O(n) altogether.
     pub fn live(&self) -> impl Iterator<Item = &MemberInfo> {
         self.iter().filter(|member| member.state.is_live())
+    }
+
+    /// Returns the other live members, from the one after this node around to the one before it.
+    pub(crate) fn live_after_local(&self) -> impl Iterator<Item = &MemberInfo> {
+        let local: &str = &self.local;
+        let later = self.by_name.range::<str, _>((Bound::Excluded(local), Bound::Unbounded));
+        let earlier = self.iter().take_while(move |member| member.name != local);
+        later.map(|member| &member.0).chain(earlier).filter(|member| member.state.is_live())
     }
 
     /// Returns the number of members in [`live`](Self::live). O(1).

@@ -85,7 +85,11 @@ impl Cluster {
             (Some(to), Some(stream)) => {
                 let from = (addr(number).ip(), 50_000).into();
                 if let Some(mut answer) = self.nodes[to].handle_request(now, from, &mut bytes) {
-                    self.nodes[number].handle_answer(now, stream.id, &mut answer);
+                    let goes_on =
+                        self.nodes[number].handle_answer(now, stream.id, &mut answer.packet);
+                    if goes_on && stream.is_watch {
+                        return true;
+                    }
                 }
                 self.nodes[number].handle_stream_end(now, stream.id, Ok(()));
             }

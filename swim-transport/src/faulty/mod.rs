@@ -82,6 +82,7 @@ impl<T: Transport> Faulty<T> {
     }
 }
 
+#[deny(clippy::missing_trait_methods, reason = "a wrapper must forward every method")]
 impl<T: Transport> Transport for Faulty<T> {
     type Stream = T::Stream;
 
@@ -144,6 +145,10 @@ impl<T: Transport> Transport for Faulty<T> {
 
     fn authenticated_names(&self, peer: SocketAddr) -> Option<Arc<[String]>> {
         self.inner.authenticated_names(peer)
+    }
+
+    fn reports_crashes(&self) -> bool {
+        self.inner.reports_crashes()
     }
 
     fn net_stats(&self) -> Option<NetStats> {

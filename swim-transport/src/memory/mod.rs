@@ -237,6 +237,10 @@ impl Transport for MemoryTransport {
         self.mtu
     }
 
+    fn reports_crashes(&self) -> bool {
+        true
+    }
+
     /// Copies the datagram once, into an allocation of its own.
     fn send_to(&self, to: SocketAddr, datagram: &[u8]) -> io::Result<()> {
         Oversize::check(datagram.len(), self.mtu)?;

@@ -165,6 +165,10 @@ impl Transport for NetTransport {
         tcp.connect(to, &self.counters).await
     }
 
+    fn reports_crashes(&self) -> bool {
+        self.tcp.is_some()
+    }
+
     fn net_stats(&self) -> Option<NetStats> {
         Some(self.stats())
     }

@@ -15,6 +15,15 @@ pub enum Via {
     Answer,
 }
 
+/// Reason why a stream got no connection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ConnectError {
+    /// The host did not answer.
+    TimedOut,
+    /// The host answered that nothing listens.
+    Refused,
+}
+
 /// Packet that a node sends.
 #[derive(Debug)]
 pub struct Sent<P> {
@@ -98,14 +107,21 @@ pub trait Node {
         io: &mut Io<Self::Packet>,
     );
 
+    /// Closes the node's streams, as its host does when the process ends.
+    fn close_streams(&mut self, io: &mut Io<Self::Packet>) {
+        let _ = io;
+    }
+
     /// Handles a stream of this node that got no connection. `packet` was to be sent on it.
-    fn handle_connect_timeout(
+    fn handle_connect_error(
         &mut self,
         now: Time,
+        to: MemberIdx,
+        error: ConnectError,
         packet: &Self::Packet,
         io: &mut Io<Self::Packet>,
     ) {
-        let _ = (now, packet, io);
+        let _ = (now, to, error, packet, io);
     }
 
     /// Adds all of `members`, as `(index, boot number)`, as known and alive, as after a join long
@@ -149,7 +165,7 @@ pub trait Node {
     }
 
     /// Blocks the node at its first send, as the Lifeguard paper does with agents: loops stop,
-    /// suspicion timers go on. A node without separate loops keeps running all its timers.
+    /// suspicion timers go on.
     fn block(&mut self) {}
 
     /// Continues after a block that began at `since`.

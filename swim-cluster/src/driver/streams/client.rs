@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 use swim_node::OutboundStream;
-use tokio::task::JoinSet;
+use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::timeout;
 use tracing::Instrument as _;
 
@@ -20,11 +20,13 @@ pub(crate) struct OutboundStreams {
     transport: Arc<dyn DynTransport>,
     exchange: Arc<Exchange>,
     tasks: JoinSet<()>,
+    /// The task of the latest watch.
+    watch: Option<AbortHandle>,
 }
 
 impl OutboundStreams {
     pub(crate) fn new(transport: Arc<dyn DynTransport>, exchange: Arc<Exchange>) -> Self {
-        Self { transport, exchange, tasks: JoinSet::new() }
+        Self { transport, exchange, tasks: JoinSet::new(), watch: None }
     }
 
     /// Sends `packet` to `to` on a new stream, and reports its answers and its end to the driver.
@@ -42,7 +44,12 @@ impl OutboundStreams {
             // An error means that the driver has ended.
             let _ = exchange.inputs.send(end).await;
         };
-        self.tasks.spawn(task.in_current_span());
+        let task = self.tasks.spawn(task.in_current_span());
+        if stream.is_watch
+            && let Some(former) = self.watch.replace(task)
+        {
+            former.abort();
+        }
     }
 
     /// Closes all streams.
@@ -62,12 +69,16 @@ async fn send_and_receive(
     drop(transport);
     let mut stream = connected.map_err(|_| Failure::ConnectTimeout)?.map_err(Failure::Connect)?;
     exchange.meter.streams_opened.one();
-    exchange.write(&mut stream, packet).await?;
+    exchange.write(&mut stream, packet, wanted.is_watch).await?;
     let large =
         if wanted.is_unvalidated { &exchange.large_requests } else { &exchange.large_answers };
     while let Some(packet) = frame::read(&mut stream, large, wanted.first_byte_timeout).await? {
         let answer = |packet, reply| Input::Answer { id: wanted.id, packet, reply };
         if exchange.pass_on(packet, answer).await != Some(true) {
+            break;
+        }
+        if wanted.is_watch {
+            frame::wait_for_end(&mut stream).await;
             break;
         }
     }

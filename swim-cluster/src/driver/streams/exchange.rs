@@ -7,6 +7,7 @@ use std::time::Duration;
 use bytes::BytesMut;
 use swim_node::{FailureKind, StreamFailure};
 use swim_transport::BacklogFull;
+use tokio::io::AsyncWriteExt as _;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
 use crate::diagnostics::meter::Meter;
@@ -46,9 +47,18 @@ impl Exchange {
         replied.await.ok()
     }
 
-    pub(super) async fn write(&self, stream: &mut BoxStream, packet: BytesMut) -> io::Result<()> {
+    /// Writes the only packet of this side, and closes the write half unless the stream `is_watch`.
+    pub(super) async fn write(
+        &self,
+        stream: &mut BoxStream,
+        packet: BytesMut,
+        is_watch: bool,
+    ) -> io::Result<()> {
         let len = packet.len();
-        frame::write_last(stream, packet.freeze()).await?;
+        frame::write(stream, packet.freeze()).await?;
+        if !is_watch {
+            stream.shutdown().await?;
+        }
         self.meter.stream_bytes_sent.add(len);
         Ok(())
     }

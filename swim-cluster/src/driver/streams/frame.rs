@@ -42,16 +42,18 @@ pub(crate) struct Received<'a> {
     pub(crate) permit: Option<SemaphorePermit<'a>>,
 }
 
-/// Writes one packet with its length, and closes the write half. If the packet is too long for its
-/// readers, nothing is written.
-pub(crate) async fn write_last(
-    stream: &mut (impl AsyncWrite + Unpin),
-    packet: Bytes,
-) -> io::Result<()> {
+/// Writes one packet with its length. If the packet is too long for its readers, nothing is
+/// written.
+pub(crate) async fn write(stream: &mut (impl AsyncWrite + Unpin), packet: Bytes) -> io::Result<()> {
     let header = encode_frame_header(packet.len()).map_err(io::Error::other)?;
     decode_frame_header(header, MAX_PACKET).map_err(io::Error::other)?;
     stream.write_all_buf(&mut Buf::chain(header.as_slice(), packet)).await?;
-    stream.shutdown().await
+    stream.flush().await
+}
+
+/// Waits until the peer closes an idle stream, breaks it, or writes to it.
+pub(crate) async fn wait_for_end(stream: &mut (impl AsyncRead + Unpin)) {
+    let _ = stream.read(&mut [0]).await;
 }
 
 /// Reads one packet, or returns `None` if the stream ends before it. Memory grows with the received
@@ -106,7 +108,7 @@ mod tests {
         let packet = Bytes::from(vec![7; 100_000]);
         let written = tokio::spawn({
             let packet = packet.clone();
-            async move { write_last(&mut near, packet).await }
+            async move { write(&mut near, packet).await }
         });
         assert_eq!(read(&mut far, &large, TIMEOUT).await.unwrap().unwrap().packet, packet);
         assert!(read(&mut far, &large, TIMEOUT).await.unwrap().is_none());

@@ -36,30 +36,43 @@ impl Drop for Serving {
     }
 }
 
+/// The stream of a member that watches this node, and how long it may stay open.
+type Watch = (BoxStream, Duration);
+
 /// Serves one inbound stream: reads a packet, and writes the driver's answer.
 async fn serve(
     exchange: &Exchange,
     mut stream: BoxStream,
     from: SocketAddr,
-) -> Result<(), Failure> {
+) -> Result<Option<Watch>, Failure> {
     let read = frame::read(&mut stream, &exchange.large_requests, FIRST_BYTE_TIMEOUT);
     let request = timeout(REQUEST_TIMEOUT, read).await;
     let request = request.map_err(|_| Failure::Timeout(REQUEST_TIMEOUT))??;
-    let Some(request) = request else { return Ok(()) };
+    let Some(request) = request else { return Ok(None) };
     let input = |packet, reply| Input::Request { from, packet, reply };
-    if let Some(Some(answer)) = exchange.pass_on(request, input).await {
-        exchange.write(&mut stream, answer).await?;
-    }
-    Ok(())
+    let Some(Some(answer)) = exchange.pass_on(request, input).await else { return Ok(None) };
+    exchange.write(&mut stream, answer.packet, answer.watch.is_some()).await?;
+    Ok(answer.watch.map(|lifetime| (stream, lifetime)))
 }
 
 /// Serves a stream with a timeout, and counts and logs a failure.
-async fn serve_with_timeout(exchange: Arc<Exchange>, stream: BoxStream, from: SocketAddr) {
+async fn serve_with_timeout(
+    exchange: Arc<Exchange>,
+    stream: BoxStream,
+    from: SocketAddr,
+) -> Option<Watch> {
     let served = timeout(EXCHANGE_TIMEOUT, serve(&exchange, stream, from)).await;
-    if let Err(failure) = served.unwrap_or(Err(Failure::Timeout(EXCHANGE_TIMEOUT))) {
+    served.unwrap_or(Err(Failure::Timeout(EXCHANGE_TIMEOUT))).unwrap_or_else(|failure| {
         exchange.meter.streams_failed.one();
         tracing::debug!(%from, %failure, "an inbound stream failed");
-    }
+        None
+    })
+}
+
+/// Leaves a stream open. The watching member sees its end when this node ends.
+async fn stay_open((mut stream, lifetime): Watch) -> Option<Watch> {
+    let _ = timeout(lifetime, frame::wait_for_end(&mut stream)).await;
+    None
 }
 
 /// Accepts streams until it is aborted. Each stream gets a task of its own once a slot is free.
@@ -72,6 +85,7 @@ pub(crate) async fn accept(
     let [first, longest] = ERROR_PAUSES;
     let mut pause = first;
     loop {
+        let mut ended = None;
         tokio::select! {
             // In a fixed order, so that equal seeds give equal runs.
             biased;
@@ -90,11 +104,15 @@ pub(crate) async fn accept(
                     pause = (pause * 2).min(longest);
                 }
             },
-            Some(_) = tasks.join_next() => {}
+            Some(task) = tasks.join_next() => ended = Some(task),
             // A served stream may have reached its minimum time, or a waiting one its timeout.
             () = sleep(CHECK_INTERVAL), if queue.has_waiting() => {}
         }
-        while tasks.try_join_next().is_some() {}
+        while let Some(task) = ended.take().or_else(|| tasks.try_join_next()) {
+            if let Ok(Some(watch)) = task {
+                queue.keep_watch(Serving(tasks.spawn(stay_open(watch))));
+            }
+        }
         queue.finish(|task| task.0.is_finished());
         queue.serve(now(), |stream, from| {
             let served = serve_with_timeout(Arc::clone(&exchange), stream, from);

@@ -201,7 +201,7 @@ impl<P: Profile> Engine<P> {
         for update in own_last(self.cx.table.me, limit, updates) {
             let rumor = update.rumor;
             if self.is_reported_failure(&rumor) {
-                self.probe_reported(now, rumor.member, out);
+                self.probe_reported(now, &origin, &rumor, out);
                 continue;
             }
             if self.merger(out).apply(now, &origin, update) != MergeOutcome::Outdated {
@@ -228,12 +228,23 @@ impl<P: Profile> Engine<P> {
 
     /// Probes a reported member at once. Half a cluster may be reported at once, so the number of
     /// such probes in a period is limited. Beyond the limit, the member moves to the front of the
-    /// probe order.
-    fn probe_reported<O: Output<P>>(&mut self, now: Time, member: MemberIdx, out: &mut O) {
-        if self.cx.budget.take_reported_probe() {
-            self.probe(now, member, out);
-        } else {
+    /// probe order. The probe of a reported death is its check, and needs no further suspicion.
+    fn probe_reported<O: Output<P>>(
+        &mut self,
+        now: Time,
+        origin: &UpdateOrigin<P::Address>,
+        rumor: &Rumor,
+        out: &mut O,
+    ) {
+        let member = rumor.member;
+        let is_current =
+            self.incarnation_of(member).is_some_and(|known| known <= rumor.incarnation);
+        if !self.cx.budget.take_reported_probe() {
             self.cx.table.probe_soon(member);
+        } else if rumor.state == MemberState::Dead && is_current && self.cx.checks_verdicts() {
+            self.suspector(out).check_death(now, rumor, origin.cause(rumor), true);
+        } else {
+            self.probe(now, member, out);
         }
     }
 

@@ -6,9 +6,12 @@
 
 use super::Suspector;
 use crate::config::Timers;
-use crate::engine::message::{Accusers, MemberIdx};
+use crate::engine::message::{Accusers, Dest, MemberIdx};
 use crate::engine::output::{Output, Profile};
 use crate::time::Time;
+
+/// Maximum number of suspects that receive their suspicion again in a period.
+const REMINDERS: usize = 8;
 
 impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
     /// Adds accusers to a gossiped suspicion. New accusers are gossiped and shorten the suspicion.
@@ -92,6 +95,17 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         self.cx.config.timers == Timers::Owned
             && !suspicions.is_local(member)
             && suspicions.accusers_of(member).contains(self.cx.table.me)
+    }
+
+    /// Sends the suspects of this node their suspicion again during their tolerated pause. A member
+    /// that is reachable for a moment can then refute, so that two outages do not add up.
+    pub(crate) fn remind_suspects(&mut self, now: Time) {
+        let suspects = self.detection.suspicions.suspects.keys().copied();
+        let is_due = |&it: &MemberIdx| self.is_accuser_of(it) && !self.is_past_tolerance(now, it);
+        let due: Vec<MemberIdx> = suspects.filter(is_due).take(REMINDERS).collect();
+        for member in due {
+            self.gossiper().send_record(member, Dest::Member(member));
+        }
     }
 
     /// Sends a suspect its suspicion, if this node is one of the first accusers.

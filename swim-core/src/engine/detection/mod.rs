@@ -6,6 +6,9 @@
 
 pub(crate) mod auto_tune;
 pub(crate) mod confirmations;
+pub(crate) mod contacts;
+pub(crate) mod crash;
+pub(crate) mod death_report;
 pub(crate) mod local_health;
 pub(crate) mod open_probes;
 pub(crate) mod path_health;
@@ -21,6 +24,8 @@ pub(crate) mod suspicion;
 use std::time::Duration;
 
 use auto_tune::AutoTune;
+use contacts::Contacts;
+use crash::Listeners;
 use local_health::LocalHealth;
 use open_probes::Probes;
 use path_health::PathHealth;
@@ -46,6 +51,8 @@ pub(crate) struct Detection<A> {
     pub(crate) relays: Relays<A>,
     pub(crate) suspicions: Suspicions,
     pub(crate) receive_clock: ReceiveClock,
+    pub(crate) contacts: Contacts,
+    pub(crate) listeners: Listeners,
     pub(crate) local_health: LocalHealth,
     pub(crate) path_health: PathHealth,
     pub(crate) auto_tune: AutoTune,
@@ -60,6 +67,8 @@ impl<A: Copy + PartialEq> Detection<A> {
             relays: Relays::new(),
             suspicions: Suspicions::default(),
             receive_clock: ReceiveClock::default(),
+            contacts: Contacts::default(),
+            listeners: Listeners::default(),
             local_health: LocalHealth::default(),
             path_health: PathHealth::default(),
             auto_tune: AutoTune::new(),
@@ -162,8 +171,8 @@ mod tests {
         let accusers = (Accusers::one(MemberIdx(2), 0), Accusers::default());
         let cause = Cause { by: None, reason: Reason::Rumor };
         suspector.start_suspicion(now, suspect, accusers, true, cause);
-        assert!(suspector.reprobe_timed_out(suspect));
-        assert!(suspector.suspicion_timed_out(now, suspect));
+        assert!(suspector.reprobe_timed_out(now, suspect));
+        assert!(suspector.suspicion_timed_out(now + Duration::from_secs(5), suspect));
         suspector.confirm_alive(now, suspect);
         assert_eq!(*suspector.out, [MemberState::Suspect, MemberState::Alive].map(Some));
     }

@@ -55,6 +55,10 @@ pub(crate) struct Probe {
     pub(crate) tried: u8,
     /// Bit `i`: relay `i` answered this node's ping by stream.
     pub(crate) reached: u8,
+    /// True if the member's host has refused a connection during this probe.
+    pub(crate) refused: bool,
+    /// True if it has refused the connection of a relay too.
+    pub(crate) relay_refused: bool,
     /// Pings by stream since the relays were asked.
     pub(crate) stream_pings: u8,
     /// Messages that this node had received before the first ping.
@@ -99,10 +103,10 @@ impl Probe {
         number < self.pings as u64 || (number == SEQS - 1 && self.by_stream)
     }
 
-    /// Number of relays that sent nothing at all.
-    pub(crate) fn silent_relays(&self) -> u8 {
-        let answered = (self.nacked | self.reached).count_ones();
-        (self.asked as u32 - answered) as u8
+    /// The relays that sent nothing at all.
+    pub(crate) fn silent_relays(&self) -> impl Iterator<Item = MemberIdx> {
+        let is_silent = |&(i, _): &(usize, _)| (self.nacked | self.reached) & 1 << i == 0;
+        self.asked_relays().iter().enumerate().filter(is_silent).map(|(_, &relay)| relay)
     }
 
     /// The relays that pinged the member without success. They confirm its failure.

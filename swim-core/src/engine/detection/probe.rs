@@ -4,11 +4,12 @@
 use std::time::Duration;
 
 use super::Prober;
+use super::crash::{REFUSED, TRY_STREAM};
 use super::open_probes::{DIRECT_PINGS, PINGS, Probe, ProbeStage, SEQS};
 use super::reprobe::ProbeFailure;
 use crate::config::MAX_RELAYS;
 use crate::coordinate::Coordinate;
-use crate::engine::context::LEAST_DELAY;
+use crate::engine::context::{Context, LEAST_DELAY};
 use crate::engine::dissemination::piggyback::Room;
 use crate::engine::membership::sample::Sample;
 use crate::engine::membership::table::Probed;
@@ -106,7 +107,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
             let timer = self.cx.deadlines.arm(Timer::Probe(member), ends.max(now + LEAST_DELAY));
             self.detection.probes[place].timer = timer;
         } else {
-            self.ping_again_by_stream(place);
+            self.ping_again_by_stream(now, place);
             self.arm_next_ping(now, place, delay);
         }
     }
@@ -132,6 +133,8 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
             nacked: 0,
             tried: 0,
             reached: 0,
+            refused: false,
+            relay_refused: false,
             stream_pings: 0,
             messages_before: self.detection.receive_clock.messages(),
             ends,
@@ -142,7 +145,9 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
     }
 
     /// Handles the timeout of a probe's stage. `room` is for updates beside a ping by stream.
-    pub(crate) fn probe_timed_out(&mut self, now: Time, member: MemberIdx, room: Room) {
+    /// Returns true if the caller must search for further failed members.
+    #[must_use]
+    pub(crate) fn probe_timed_out(&mut self, now: Time, member: MemberIdx, room: Room) -> bool {
         let place = match self.detection.probes.of(member) {
             Some(place) => place,
             None => {
@@ -153,31 +158,43 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
                     .get(member)
                     .is_some_and(|record| record.is_live() && record.probed == Probed::No);
                 if !unprobed || member == self.cx.table.me || self.membership.leave.is_some() {
-                    return;
+                    return false;
                 }
                 // Armed without `Output::timer_set`, because it is due now.
                 let timer = self.cx.deadlines.arm(Timer::Probe(member), now);
                 self.open_probe(member, now, now, timer)
             }
         };
-        self.cx.deadlines.cancel(self.detection.probes[place].timer);
-        match self.detection.probes[place].stage {
-            ProbeStage::Direct => self.probe_indirectly(now, place, room),
-            ProbeStage::Indirect => self.probe_failed(now, place),
+        let is_direct = self.detection.probes[place].stage == ProbeStage::Direct;
+        if is_direct && !self.is_confirmed_without_relays(now, member) {
+            self.probe_indirectly(now, place, room);
+            return false;
         }
+        self.probe_failed(now, place)
     }
 
-    /// Asks relays to ping a member that did not answer, and pings it by stream.
-    fn probe_indirectly(&mut self, now: Time, place: usize, room: Room) {
-        let member = self.detection.probes[place].member;
-        let seq = self.detection.probes[place].seq;
-        let relays = self.pick_relays(member);
+    /// Returns true if others have reported the death of a member, and its host refuses this node
+    /// too. Relays add nothing then, unless some have recently reached more than this node.
+    fn is_confirmed_without_relays(&self, now: Time, member: MemberIdx) -> bool {
+        let interval = self.cx.config.probe_interval;
+        self.detection.suspicions.has_confirmed_report(member)
+            && self.detection.contacts.useful_relays(now, interval).next().is_none()
+    }
+
+    /// Asks relays to ping a member that did not answer, and pings it by stream. A refused
+    /// connection starts this stage at once, or again, and the relays then connect too.
+    pub(super) fn probe_indirectly(&mut self, now: Time, place: usize, room: Room) {
+        let probe = &mut self.detection.probes[place];
+        let (member, seq) = (probe.member, probe.seq);
+        for timer in [Some(probe.timer), probe.ping_timer.take()].into_iter().flatten() {
+            self.cx.deadlines.cancel(timer);
+        }
+        let shows_crash = probe.refused && self.detection.listeners.is_expected(now, member);
+        let request = if shows_crash { seq | TRY_STREAM } else { seq };
+        let relays = self.pick_relays(now, member, shows_crash);
         for &relay in relays.iter() {
-            self.cx.transmit(
-                Dest::Member(relay),
-                Message::PingReq { seq, target: Some(member) },
-                self.out,
-            );
+            let request = Message::PingReq { seq: request, target: Some(member) };
+            self.cx.transmit(Dest::Member(relay), request, self.out);
         }
         let by_stream = self.cx.config.mechanisms.stream_ping;
         if by_stream {
@@ -188,9 +205,10 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         probe.by_stream |= by_stream;
         probe.asked_at = now;
         probe.asked = relays.len();
+        (probe.nacked, probe.tried, probe.reached) = (0, 0, 0);
         probe.relays[..relays.len()].copy_from_slice(&relays);
         if relays.is_empty() && !by_stream {
-            self.probe_failed(now, place);
+            let _ = self.probe_failed(now, place);
             return;
         }
         let timeout = self.indirect_wait(member);
@@ -204,12 +222,26 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         }
     }
 
-    /// Picks random Alive members as relays. Degraded ones are the last choice.
-    fn pick_relays(&mut self, target: MemberIdx) -> Sample {
-        let (table, rng) = (&self.cx.table, &mut self.cx.rng);
-        let (wanted, live) = (self.cx.config.indirect_probes, table.ring.members());
+    /// Picks Alive members as relays. Up to half of them, rounded up, come from the recent contacts,
+    /// and the others are random. Degraded ones are the last random choice. More are asked while
+    /// many relays are silent, and if the probe `shows_crash`, because no later probe corrects it.
+    fn pick_relays(&mut self, now: Time, target: MemberIdx, shows_crash: bool) -> Sample {
+        let checks_verdicts = self.cx.checks_verdicts();
+        let Context { table, rng, config, .. } = self.cx;
+        let (wanted, live) = (config.indirect_probes, table.ring.members());
         let is_alive = |relay| relay != target && table.state(relay) == Some(MemberState::Alive);
         let mut relays = Sample::new();
+        for relay in self.detection.contacts.preferred_relays(now, config.probe_interval) {
+            if !checks_verdicts || relays.len() == wanted.div_ceil(2) {
+                break;
+            }
+            if relay != table.me && is_alive(relay) && !relays.contains(&relay) {
+                relays.push(relay);
+            }
+        }
+        let lacks_relays = self.detection.contacts.lacks_relays(now, config.probe_interval);
+        let needs_more = wanted > 0 && (shows_crash || checks_verdicts && lacks_relays);
+        let wanted = if needs_more { MAX_RELAYS } else { wanted };
         relays.fill(wanted, live, rng, |relay| is_alive(relay) && !table.is_degraded(relay));
         if relays.len() < wanted {
             relays.fill(wanted, live, rng, is_alive);
@@ -217,10 +249,11 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         relays
     }
 
-    /// Closes a probe that got no ack, neither directly nor through a relay.
-    fn probe_failed(&mut self, now: Time, place: usize) {
+    /// Closes a probe that got no ack, neither directly nor through a relay. Returns true if the
+    /// failure is new, and many more may follow.
+    fn probe_failed(&mut self, now: Time, place: usize) -> bool {
         let Some(probe) = self.detection.probes.close(place, &mut self.cx.deadlines) else {
-            return;
+            return false;
         };
         self.cx.stats.probes_failed += 1;
         let silence = probe.messages_before == self.detection.receive_clock.messages();
@@ -233,14 +266,20 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
             by_stream: self.cx.config.mechanisms.stream_ping,
             silence,
         };
-        self.out.probe_failed(&self.cx.table.profiles, &report);
-        let mechanisms = self.cx.config.mechanisms;
-        // Only the first failed probe of a member counts against this node.
-        if mechanisms.local_health && self.cx.table.state(probe.member) == Some(MemberState::Alive)
-        {
-            let silent_relays = if mechanisms.nack { probe.silent_relays() } else { 0 };
-            let own_part = u8::from(!mechanisms.absolve);
-            self.detection.local_health.worsen(silent_relays + own_part);
+        if probe.refused {
+            // The report may have arrived after the refusal.
+            self.suspector().confirm_report(now, probe.member);
+        }
+        // The report would blame the network for the check of a crash.
+        if !self.detection.suspicions.has_confirmed_report(probe.member) {
+            self.out.probe_failed(&self.cx.table.profiles, &report);
+        }
+        let reaches_others = (probe.nacked | probe.reached) != 0 || probe.refused;
+        let is_new = self.cx.table.state(probe.member) == Some(MemberState::Alive);
+        self.update_local_health(&probe, is_new, reaches_others);
+        probe.silent_relays().for_each(|it| self.detection.contacts.record_silent_relay(now, it));
+        if self.suspector().apply_report(now, probe.member, silence && !reaches_others) {
+            return false;
         }
         // Relays ping by datagram, so they confirm nothing about a member that only streams reach.
         let confirming = match self.only_streams_reach(probe.member) {
@@ -250,12 +289,35 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         let failure = ProbeFailure {
             member: probe.member,
             seq: probe.seq,
+            started: probe.sent[0],
             pings: probe.pings,
-            relay_answered: (probe.nacked | probe.reached) != 0,
+            reaches_others,
             silence,
             confirming,
+            refusal: self.refusal_in(now, &probe),
         };
         self.suspector().handle_probe_failure(now, &failure);
+        is_new
+            && reaches_others
+            && self.cx.detects_isolation()
+            && self.detection.contacts.suggests_mass_failure(now, self.cx.config.probe_interval)
+            && self.cx.budget.take_search()
+    }
+
+    /// Counts a failed probe for or against this node. Only the first failure of a member, which
+    /// `is_new`, can count against it.
+    fn update_local_health(&mut self, probe: &Probe, is_new: bool, reaches_others: bool) {
+        let mechanisms = self.cx.config.mechanisms;
+        if !mechanisms.local_health {
+            return;
+        }
+        if reaches_others && self.cx.detects_isolation() && mechanisms.absolve {
+            // The silent relays are dead or cut off, because others answer in time.
+            self.detection.local_health.improve();
+        } else if is_new {
+            let silent_relays = if mechanisms.nack { probe.silent_relays().count() } else { 0 };
+            self.detection.local_health.worsen(silent_relays as u8 + u8::from(!mechanisms.absolve));
+        }
     }
 
     /// Answers a ping. The sender also receives its own record if it is dead here, if this node
@@ -265,6 +327,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
     #[inline]
     pub(crate) fn answer_ping(
         &mut self,
+        now: Time,
         source: &Source<P::Address>,
         seq: u64,
         coordinate: Option<Coordinate>,
@@ -279,13 +342,18 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
             }
             return None;
         };
+        self.detection.contacts.record_sender(now, member);
         // Address changes are checked first, because they are few, and reading an address costs a
         // cache miss.
         let moved_away =
             self.membership.name_conflicts.moved_away(member, source.address).is_some()
                 && source.address != self.cx.table.address(member);
-        let accused = self.cx.table.state(member) != Some(MemberState::Alive)
-            && (!self.cx.table.is_live(member) || self.suspector().is_accuser_of(member));
+        let is_alive = self.cx.table.state(member) == Some(MemberState::Alive);
+        if !is_alive && self.cx.table.lives_at(member, source.address) {
+            self.detection.suspicions.restart_pause(now, member);
+        }
+        let accused =
+            !is_alive && (!self.cx.table.is_live(member) || self.suspector().is_accuser_of(member));
         if (moved_away || accused) && self.membership.leave.is_none() {
             self.gossiper().send_correction(member, back);
             return None;
@@ -303,6 +371,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         coordinate: Option<Coordinate>,
     ) {
         let Some(member) = member else { return };
+        let seq = seq & !TRY_STREAM;
         let Some(place) = self.detection.probes.by_seq(seq) else {
             if !self.suspector().handle_late_ack(now, source, member, seq) {
                 self.relay_ack(now, source, seq, member, coordinate);
@@ -317,7 +386,10 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
             return;
         };
         let by_stream = seq == probe.stream_seq();
-        self.record_answer(source, &probe, by_stream);
+        self.record_answer(now, source, &probe, by_stream);
+        if probe.refused {
+            self.detection.listeners.record_firewall(member);
+        }
         if self.cx.config.mechanisms.local_health {
             self.detection.local_health.improve();
         }
@@ -363,7 +435,9 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         relay: Option<MemberIdx>,
     ) {
         let Some(relay) = relay else { return };
-        let Some(place) = self.detection.probes.by_seq(seq) else { return };
+        let Some(place) = self.detection.probes.by_seq(seq & !(TRY_STREAM | REFUSED)) else {
+            return;
+        };
         let time_to_try = formulas::nack_delay(self.indirect_timeout()) / 2;
         let probe = &mut self.detection.probes[place];
         let Some(bit) = probe.relay_bit(relay) else { return };
@@ -371,7 +445,9 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         let had_time = now.since(probe.asked_at) >= time_to_try;
         if had_time && self.cx.table.lives_at(relay, source.address) {
             probe.tried |= bit;
+            probe.relay_refused |= seq & REFUSED != 0;
         }
+        self.detection.contacts.record_sender(now, relay);
         self.detection.stream_fallback.record_answer(false);
     }
 }

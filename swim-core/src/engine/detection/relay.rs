@@ -2,6 +2,7 @@
 //! arrives in time, the relay sends a nack (Lifeguard, section 4.1).
 
 use super::Prober;
+use super::crash::{REFUSED, TRY_STREAM};
 use crate::coordinate::Coordinate;
 use crate::engine::message::{Dest, MemberIdx, Message, Removal, Source};
 use crate::engine::output::{Output, Profile};
@@ -21,6 +22,7 @@ pub(crate) struct Relay<A> {
     pub(crate) asker: A,
     pub(crate) sent: Time,
     pub(crate) nacked: bool,
+    pub(crate) refused: bool,
     timer: TimerKey,
 }
 
@@ -48,6 +50,13 @@ impl<A> Relays<A> {
         let relay = self.open.remove(place);
         deadlines.cancel(relay.timer);
         relay
+    }
+
+    /// Records a refused connection in the answers to the members that asked for one.
+    pub(crate) fn record_refusal(&mut self, target: MemberIdx) {
+        for relay in &mut self.open {
+            relay.refused |= relay.target == target && relay.asker_seq & TRY_STREAM != 0;
+        }
     }
 
     /// Closes all pings to a member that is gone.
@@ -99,9 +108,13 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
             }
         }
         let own_seq = self.detection.probes.next_seq();
+        let tries_stream = seq & TRY_STREAM != 0
+            && self.cx.config.mechanisms.stream_ping
+            && self.cx.table.state(target) != Some(MemberState::Left)
+            && self.cx.budget.take_relay_stream();
         // Only streams reach the member, so a ping by datagram will probably fail. The nack is sent
         // early, so that it does not count as a confirmation.
-        let nack_now = self.only_streams_reach(target);
+        let nack_now = self.only_streams_reach(target) && !tries_stream;
         let timeout = self.indirect_timeout();
         let delay = if nack_now { timeout } else { formulas::nack_delay(timeout) };
         let timer = self.cx.arm(Timer::Relay(own_seq), now, delay, self.out);
@@ -112,12 +125,16 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
             asker: source.address,
             sent: now,
             nacked: nack_now,
+            refused: false,
             timer,
         });
         self.cx.transmit(Dest::Member(target), Message::Ping { seq: own_seq }, self.out);
         if let Some(rumor) = self.gossiper().accusation_of(target) {
-            // By datagram, because a request must not make this node open streams.
+            // By datagram, because streams on request are limited.
             self.cx.transmit(Dest::Member(target), Message::Gossip(&[rumor]), self.out);
+        }
+        if tries_stream {
+            self.cx.send_by_stream(Dest::Member(target), Message::Ping { seq: own_seq }, self.out);
         }
         if nack_now {
             self.send_nack(seq, back);
@@ -145,7 +162,12 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
             return;
         }
         let relay = self.detection.relays.close(place, &mut self.cx.deadlines);
-        self.measure(source, member, now.since(relay.sent), coordinate);
+        self.detection.contacts.record_sender(now, member);
+        self.detection.contacts.record_relayed_ack(now);
+        // An ack by stream has waited for a handshake.
+        if relay.asker_seq & TRY_STREAM == 0 {
+            self.measure(source, member, now.since(relay.sent), coordinate);
+        }
         // The requesting member measures the way through this node, so the target's coordinate
         // would mislead it.
         let ack = Message::Ack { seq: relay.asker_seq, member: Some(member), coordinate: None };
@@ -167,7 +189,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         let relay = &mut self.detection.relays.open[place];
         relay.nacked = true;
         relay.timer = timer;
-        let asker_seq = relay.asker_seq;
+        let asker_seq = if relay.refused { relay.asker_seq | REFUSED } else { relay.asker_seq };
         let asker = relay.asker;
         self.send_nack(asker_seq, Dest::Address(asker));
     }

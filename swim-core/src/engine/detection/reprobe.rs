@@ -7,6 +7,7 @@
 use std::time::Duration;
 
 use super::Suspector;
+use super::crash::Refusal;
 use super::open_probes::{SEQS, is_of_probe};
 use crate::engine::message::{Accusers, MemberIdx, Source};
 use crate::engine::output::{Cause, Output, Profile, Reason};
@@ -21,16 +22,22 @@ pub(crate) struct ProbeFailure {
     pub(crate) member: MemberIdx,
     /// The first sequence number of the probe.
     pub(crate) seq: u64,
+    /// When its first ping was sent.
+    pub(crate) started: Time,
     /// Pings by datagram, each under the next sequence number.
     pub(crate) pings: usize,
-    /// True if any relay answered.
-    pub(crate) relay_answered: bool,
+    /// True if any relay answered, or the member's host refused a connection.
+    pub(crate) reaches_others: bool,
     /// True if this node received nothing at all during the probe.
     pub(crate) silence: bool,
     /// Relays that pinged the member without success.
     pub(crate) confirming: Accusers,
+    pub(crate) refusal: Refusal,
 }
 
+/// Number of immediate re-probes after unconfirmed refusals. The relays may have crashed too, or be
+/// too old to confirm.
+const QUICK_REPROBES: u8 = 3;
 /// Maximum delay of the re-probe of a gossiped suspect, as a fraction of the shortest suspicion.
 const LAST_REPROBE: f64 = 0.75;
 /// Delay of the re-probe of a local suspect, as a fraction of the shortest suspicion.
@@ -44,12 +51,15 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         let member = failure.member;
         let mechanisms = self.cx.config.mechanisms;
         // Relays owe a nack. If none came, this node is probably isolated and accuses no one.
-        let relays_silent = self.cx.config.indirect_probes > 0 && !failure.relay_answered;
+        let relays_silent = self.cx.config.indirect_probes > 0 && !failure.reaches_others;
         let isolated = relays_silent && mechanisms.nack && self.cx.detects_isolation();
         if isolated && failure.silence {
             self.detection.path_health.record_isolation(now);
         }
-        let stays_local = isolated || (mechanisms.quiet && self.cx.detects_isolation());
+        let reprobes = self.detection.suspicions.get(member).map_or(0, |it| it.quick_reprobes);
+        let is_crash = failure.refusal == Refusal::Confirmed
+            || failure.refusal == Refusal::PartlyConfirmed && reprobes == QUICK_REPROBES;
+        let stays_local = isolated || is_crash || (mechanisms.quiet && self.cx.detects_isolation());
         let mut accusers = Accusers::default();
         if !isolated {
             accusers.insert(self.cx.table.me, self.detection.local_health.score());
@@ -59,8 +69,10 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
                 accusers.insert(relay, 0);
             }
         }
+        let was_alive = self.cx.table.state(member) == Some(MemberState::Alive);
         match self.cx.table.state(member) {
             Some(MemberState::Alive) => self.suspect(now, member, accusers, stays_local),
+            Some(MemberState::Suspect) if is_crash => {}
             Some(MemberState::Suspect) if self.detection.suspicions.is_local(member) => {
                 self.handle_second_failure(now, member, &accusers);
             }
@@ -69,12 +81,46 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
             }
             _ => {}
         }
-        if let Some(suspicion) = self.detection.suspicions.get_mut(member) {
-            if stays_local {
-                suspicion.own_probes.rotate_right(1);
-                suspicion.own_probes[0] = Some((failure.seq, failure.pings));
-            }
+        let Some(suspicion) = self.detection.suspicions.get_mut(member) else { return };
+        if is_crash {
+            self.detection.listeners.record_sign(now);
+            let cause = Cause { by: Some(self.cx.table.me), reason: Reason::Crashed };
+            return self.declare_dead(now, member, cause);
+        }
+        if stays_local {
+            suspicion.own_probes.rotate_right(1);
+            suspicion.own_probes[0] = Some((failure.seq, failure.pings));
+        }
+        if failure.refusal != Refusal::None && reprobes < QUICK_REPROBES {
+            suspicion.quick_reprobes += 1;
+            self.reprobe_after(now, member, Duration::ZERO);
+        }
+        self.count_silence(now, failure, (was_alive, isolated));
+    }
+
+    /// Counts a failed probe towards the tolerated pause. A suspect can die only after a probe has
+    /// failed that started when this pause was over.
+    fn count_silence(
+        &mut self,
+        now: Time,
+        failure: &ProbeFailure,
+        (was_alive, isolated): (bool, bool),
+    ) {
+        let pause = self.cx.config.tolerate_pause;
+        let Some(suspicion) = self.detection.suspicions.get_mut(failure.member) else { return };
+        let since_last_failure = now.since(suspicion.last_failure);
+        suspicion.last_failure = now;
+        if isolated && !suspicion.own_probe_failed {
+            // The silence since the last failed probe may have been this node's own.
+            suspicion.silent_since = (suspicion.silent_since + since_last_failure).min(now);
+        } else if was_alive {
+            suspicion.silent_since = failure.started;
+        }
+        if pause.is_zero() {
             suspicion.own_probe_failed |= !isolated;
+        } else if !isolated {
+            suspicion.own_probe_failed |= failure.started >= suspicion.silent_since + pause;
+            self.rearm_suspicion(now, failure.member);
         }
     }
 
@@ -122,6 +168,10 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
             true => self.detection.probe_interval(&self.cx.config),
             false => self.suspicion_min().mul_f64(SECOND_PROBE),
         };
+        self.reprobe_after(now, member, delay);
+    }
+
+    fn reprobe_after(&mut self, now: Time, member: MemberIdx, delay: Duration) {
         let timer = self.cx.arm(Timer::Verify(member), now, delay, self.out);
         let Some(suspicion) = self.detection.suspicions.get_mut(member) else { return };
         if let Some(earlier) = suspicion.reprobe_timer.replace(timer) {
@@ -155,29 +205,25 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
             return None;
         }
         let share = formulas::feedback_share(self.cx.rng.unit(), self.cx.table.n());
-        let shortest = self.suspicion_min() - self.time_before_gossip();
-        let delay = shortest.mul_f64(LAST_REPROBE * share);
+        let delay = self.suspicion_min().mul_f64(LAST_REPROBE * share);
         Some(self.cx.arm(Timer::Verify(member), now, delay, self.out))
     }
 
-    /// The age of a suspicion when it is first gossiped. Other members subtract this age from the
-    /// length of the suspicion.
-    pub(crate) fn time_before_gossip(&self) -> Duration {
-        match self.cx.config.mechanisms.quiet && self.cx.detects_isolation() {
-            true => self.suspicion_min().mul_f64(SECOND_PROBE),
-            false => Duration::ZERO,
-        }
-    }
-
-    /// Handles the timer of a re-probe. Returns true if the caller must probe the suspect, because
-    /// too few other members have confirmed the suspicion.
+    /// Handles the timer of a re-probe. Returns true if the caller must probe the member, because
+    /// too few other members have confirmed the suspicion, or this node may know better than they.
     #[must_use]
-    pub(crate) fn reprobe_timed_out(&mut self, member: MemberIdx) -> bool {
+    pub(crate) fn reprobe_timed_out(&mut self, now: Time, member: MemberIdx) -> bool {
+        if self.take_due_check(now, member) {
+            return true;
+        }
         let Some(suspicion) = self.detection.suspicions.get_mut(member) else { return false };
         let Some(timer) = suspicion.reprobe_timer.take() else { return false };
         self.cx.deadlines.cancel(timer);
-        let enough = self.cx.config.confirmations as usize;
-        !suspicion.gossiped || suspicion.accusers.len() <= enough
+        let config = &self.cx.config;
+        let lacks_accusers = suspicion.accusers.len() <= config.confirmations as usize;
+        let is_bridge = self.cx.checks_verdicts()
+            && self.detection.contacts.is_bridge(now, config.probe_interval);
+        !suspicion.gossiped || lacks_accusers || suspicion.quick_reprobes > 0 || is_bridge
     }
 
     /// Handles an ack to a probe that has already failed. It still shows that the member is alive.

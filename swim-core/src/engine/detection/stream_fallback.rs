@@ -15,6 +15,7 @@ use crate::engine::dissemination::piggyback::Room;
 use crate::engine::membership::table::Probed;
 use crate::engine::message::{Dest, DigestRef, MemberIdx, Message, Outgoing, Source};
 use crate::engine::output::{Output, Profile};
+use crate::time::Time;
 
 /// Evidence that only streams get through.
 #[derive(Debug, Clone)]
@@ -121,6 +122,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
     /// the member.
     pub(crate) fn record_answer(
         &mut self,
+        now: Time,
         source: &Source<P::Address>,
         probe: &Probe,
         by_stream: bool,
@@ -129,9 +131,13 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         let by_stream = by_stream && from_member;
         self.cx.stats.answers_by_stream += u64::from(by_stream);
         self.detection.stream_fallback.record_answer(by_stream);
-        let mut relays = probe.asked_relays().iter();
-        if from_member || !relays.any(|&relay| self.cx.table.lives_at(relay, source.address)) {
-            self.cx.table.record_path(probe.member, by_stream);
+        let mut relays = probe.asked_relays().iter().filter(|_| !from_member);
+        match relays.find(|&&relay| self.cx.table.lives_at(relay, source.address)) {
+            Some(&relay) => self.detection.contacts.record_useful_relay(now, relay),
+            None => {
+                self.detection.contacts.record_sender(now, probe.member);
+                self.cx.table.record_path(probe.member, by_stream);
+            }
         }
     }
 
@@ -156,11 +162,11 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
 
     /// Returns true if a probe of this member must use datagrams and streams from the start. This
     /// applies to suspects: the probe may be the last one before the suspicion is gossiped or the
-    /// member is marked dead.
+    /// member is marked dead. It applies to members whose death was gossiped too.
     pub(crate) fn needs_both_paths(&self, member: MemberIdx) -> bool {
-        self.detection.suspicions.get(member).is_some()
-            && self.cx.tries_streams()
-            && self.cx.detects_isolation()
+        let suspicions = &self.detection.suspicions;
+        let is_suspect = suspicions.get(member).is_some() && self.cx.detects_isolation();
+        (is_suspect || suspicions.reports.contains_key(&member)) && self.cx.tries_streams()
     }
 
     /// Starts a comparison of views by stream.
@@ -185,7 +191,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
     /// Repeats the ping by stream while relays try, because a segment may have been lost. If only
     /// streams pass at all, the first repetition also pings the relays by stream. Their answers
     /// show that this node is not isolated.
-    pub(crate) fn ping_again_by_stream(&mut self, place: usize) {
+    pub(crate) fn ping_again_by_stream(&mut self, now: Time, place: usize) {
         let probe = &mut self.detection.probes[place];
         probe.stream_pings += 1;
         let member = probe.member;
@@ -198,7 +204,10 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
             return;
         }
         let by_stream_only = nth != 2 && self.only_streams_reach(member);
-        if !by_stream_only && !self.needs_both_paths(member) {
+        // Earlier probes of a suspect need no repetitions, because further probes follow.
+        let may_be_last = self.suspector().is_past_tolerance(now, member);
+        let needs_stream = by_stream_only || may_be_last && self.needs_both_paths(member);
+        if !needs_stream {
             return;
         }
         self.cx.send_by_stream(Dest::Member(member), Message::Ping { seq }, self.out);

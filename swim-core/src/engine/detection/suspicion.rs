@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::Suspector;
+use super::death_report::DeathReport;
 use crate::config::Timers;
 use crate::engine::dissemination::broadcast_queue::QueuedUpdate;
 use crate::engine::message::{Accusers, Dest, MemberIdx};
@@ -39,8 +40,15 @@ pub(crate) struct Suspicion {
     pub(crate) extension: Duration,
     /// This node's last failed probes, latest first: first sequence number, and number of pings.
     pub(crate) own_probes: [Option<(u64, usize)>; OWN_PROBES],
-    /// True if a probe of this node failed while it was not isolated.
+    /// Start of the tolerated pause: this node's first unanswered ping, or the arrival of the
+    /// gossiped suspicion.
+    pub(crate) silent_since: Time,
+    /// End of this node's last failed probe, or the start of the suspicion.
+    pub(crate) last_failure: Time,
+    /// True if a probe of this node failed after the pause, while it was not isolated.
     pub(crate) own_probe_failed: bool,
+    /// Number of re-probes that followed a refused connection at once.
+    pub(crate) quick_reprobes: u8,
     timer: TimerKey,
     /// Starts this node's next probe of the suspect.
     pub(crate) reprobe_timer: Option<TimerKey>,
@@ -53,12 +61,13 @@ pub(crate) struct ConfirmedAlive {
     timer: TimerKey,
 }
 
-/// Suspects, and members whose gossiped suspicions are ignored. Both are few, so ordered maps
-/// suffice.
+/// Suspects, members whose gossiped suspicions are ignored, and gossiped deaths that are being
+/// checked. All are few, so ordered maps suffice.
 #[derive(Debug, Default, Clone)]
 pub(crate) struct Suspicions {
     pub(crate) suspects: BTreeMap<MemberIdx, Suspicion>,
     pub(crate) confirmed_alive: BTreeMap<MemberIdx, ConfirmedAlive>,
+    pub(crate) reports: BTreeMap<MemberIdx, DeathReport>,
 }
 
 impl Suspicions {
@@ -91,10 +100,41 @@ impl Suspicions {
             suspicion.accusers.remove(member);
             suspicion.presumed.remove(member);
         }
+        self.reports.values_mut().for_each(|report| report.forget_reporter(member));
     }
 
-    /// Ends a member's suspicion, if there is one, and cancels its timers.
+    /// Starts the tolerated pause of a local suspect again, because it has sent a ping. A gossiped
+    /// suspect must refute instead. Otherwise a member that can only send would never die.
+    pub(crate) fn restart_pause(&mut self, now: Time, member: MemberIdx) {
+        if let Some(suspicion) = self.get_mut(member).filter(|it| !it.gossiped) {
+            suspicion.silent_since = now;
+        }
+    }
+
+    /// Returns true if this node gossips the death of a member that it still checks.
+    #[inline]
+    pub(crate) fn has_confirmed_report(&self, member: MemberIdx) -> bool {
+        !self.reports.is_empty() && self.reports.get(&member).is_some_and(|it| it.is_confirmed)
+    }
+
+    /// Ends the check of a gossiped death, if there is one.
+    #[inline]
+    pub(crate) fn end_report(
+        &mut self,
+        member: MemberIdx,
+        deadlines: &mut Deadlines,
+    ) -> Option<DeathReport> {
+        if self.reports.is_empty() {
+            return None;
+        }
+        let report = self.reports.remove(&member)?;
+        report.timer.into_iter().for_each(|timer| deadlines.cancel(timer));
+        Some(report)
+    }
+
+    /// Ends a member's suspicion and the check of its death, and cancels their timers.
     pub(crate) fn end(&mut self, member: MemberIdx, deadlines: &mut Deadlines) {
+        self.end_report(member, deadlines);
         if let Some(suspicion) = self.suspects.remove(&member) {
             deadlines.cancel(suspicion.timer);
             if let Some(timer) = suspicion.reprobe_timer {
@@ -138,14 +178,11 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         self.detection.suspicions.end_confirmed_alive(member, &mut self.cx.deadlines);
         self.cx.stats.suspicions += 1;
         let mut reprobe_timer = None;
-        let mut earlier = Duration::ZERO;
         if gossiped && !accusers.contains(self.cx.table.me) {
             reprobe_timer = self.arm_reprobe(now, member);
-            earlier = self.time_before_gossip();
         }
-        let received = self.receive_time(now);
-        let received_at_start = received.saturating_sub(earlier);
-        let length = self.length_with(&accusers).saturating_sub(received - received_at_start);
+        let received_at_start = self.receive_time(now);
+        let length = self.length_with(&accusers).max(self.cx.config.tolerate_pause);
         let timer = self.cx.arm(Timer::Suspicion(member), now, length, self.out);
         let suspicion = Suspicion {
             started: now,
@@ -157,7 +194,10 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
             gossiped,
             extension: Duration::ZERO,
             own_probes: [None; OWN_PROBES],
+            silent_since: now,
+            last_failure: now,
             own_probe_failed: false,
+            quick_reprobes: 0,
             timer,
             reprobe_timer,
         };
@@ -187,7 +227,19 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
 
     /// The time until a suspicion expires; zero if it has expired.
     fn suspicion_rest(&self, now: Time, suspicion: &Suspicion) -> Duration {
-        self.suspicion_length(suspicion).saturating_sub(self.suspicion_age(now, suspicion))
+        let rest =
+            self.suspicion_length(suspicion).saturating_sub(self.suspicion_age(now, suspicion));
+        rest.max(self.pause_left(now, suspicion))
+    }
+
+    /// Returns true for a suspect whose tolerated pause is over.
+    pub(super) fn is_past_tolerance(&self, now: Time, member: MemberIdx) -> bool {
+        self.detection.suspicions.get(member).is_some_and(|it| self.pause_left(now, it).is_zero())
+    }
+
+    /// The rest of the tolerated pause.
+    fn pause_left(&self, now: Time, suspicion: &Suspicion) -> Duration {
+        (suspicion.silent_since + self.cx.config.tolerate_pause).since(now)
     }
 
     /// Moves the end of a suspicion after its accusers or its length changed.
@@ -224,6 +276,11 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
     pub(crate) fn suspicion_timed_out(&mut self, now: Time, member: MemberIdx) -> bool {
         let Some(suspicion) = self.detection.suspicions.get(member) else { return false };
         self.cx.deadlines.cancel(suspicion.timer);
+        let pause_left = self.pause_left(now, suspicion);
+        if !pause_left.is_zero() {
+            self.arm_suspicion(now, member, pause_left);
+            return false;
+        }
         if let Some(delay) = self.time_for_own_probe(suspicion) {
             let reprobe_armed = suspicion.reprobe_timer.is_some();
             self.cx.stats.deaf += u64::from(suspicion.accusers.is_empty());
@@ -241,18 +298,20 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
             }
             return false;
         }
-        let Some(incarnation) = self.cx.table.get(member).map(|record| record.incarnation) else {
-            return false;
-        };
-        let accusers = suspicion.accusers;
-        let by = accusers.iter().next().map(|(accuser, _)| accuser);
-        let cause = Cause { by, reason: Reason::SuspicionExpired };
-        self.mark_gone(now, member, MemberState::Dead, incarnation, cause);
+        let by = suspicion.accusers.iter().next().map(|(accuser, _)| accuser);
+        self.declare_dead(now, member, Cause { by, reason: Reason::SuspicionExpired });
+        false
+    }
+
+    /// Marks a suspect as dead by this node's own verdict, and gossips that.
+    pub(super) fn declare_dead(&mut self, now: Time, member: MemberIdx, cause: Cause) {
+        let Some(record) = self.cx.table.get(member).copied() else { return };
+        let is_accuser = self.detection.suspicions.accusers_of(member).contains(self.cx.table.me);
+        self.mark_gone(now, member, MemberState::Dead, record.incarnation, cause);
         self.gossiper().enqueue(now, member, Some(0), false);
-        if accusers.contains(self.cx.table.me) && self.cx.config.mechanisms.buddy {
+        if is_accuser && self.cx.config.mechanisms.buddy {
             self.gossiper().send_record(member, Dest::Member(member));
         }
-        false
     }
 
     /// Marks a member as Dead or Left, and ends its suspicion. The caller decides whether to gossip
@@ -279,7 +338,8 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
     /// Extra time for a suspicion that this node has not gossiped, or that no failed probe of its
     /// own supports; `None` if neither applies.
     fn time_for_own_probe(&self, suspicion: &Suspicion) -> Option<Duration> {
-        if !self.cx.config.mechanisms.quiet || !self.cx.detects_isolation() {
+        let is_quiet = self.cx.config.mechanisms.quiet && self.cx.detects_isolation();
+        if !is_quiet && self.cx.config.tolerate_pause.is_zero() {
             return None;
         }
         if !suspicion.gossiped {
@@ -316,6 +376,7 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
     /// Marks a suspect as Alive again, because it answered this node's probe. Only this node's view
     /// changes. For some time, it ignores gossiped suspicions of the member.
     pub(crate) fn confirm_alive(&mut self, now: Time, member: MemberIdx) {
+        self.reject_report(member);
         let Some(record) = self.cx.table.get(member).copied() else { return };
         if record.state() != MemberState::Suspect || !self.cx.config.mechanisms.first_hand {
             return;

@@ -206,7 +206,7 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
     }
 
     /// The part of the retransmit limit that a member's update uses. A gossiped suspicion needs
-    /// only a quarter: some members must confirm it, and the suspect receives it anyway.
+    /// only half: the suspect receives it anyway, and a member that misses it checks the death.
     ///
     /// This node's leave has no limit until it is complete. Members that do not know this node yet
     /// ignore it, and may add this node just afterwards. With named timers, the limit always
@@ -219,7 +219,7 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
         let gossiped_suspicion = self.cx.table.state(member) == Some(MemberState::Suspect)
             && !self.suspicions.is_local(member);
         match gossiped_suspicion && self.cx.config.mechanisms.verify {
-            true => SENT * (limit / SENT).div_ceil(4),
+            true => SENT * (limit / SENT).div_ceil(2),
             false => limit,
         }
     }

@@ -59,7 +59,7 @@ pub(crate) const MISFITS: usize = 4;
 const SHORT_QUEUE: usize = 64;
 
 /// The update that other members receive about `member`. A suspicion that is local or has no
-/// accuser is sent as Alive.
+/// accuser is sent as Alive. A confirmed death is sent as Dead while it is still being checked.
 #[inline]
 pub(crate) fn rumor_about<P: Profile>(
     member: MemberIdx,
@@ -75,6 +75,9 @@ pub(crate) fn rumor_about<P: Profile>(
         && (suspicions.is_local(member) || suspicions.has_no_accuser(member))
     {
         state = MemberState::Alive;
+    }
+    if suspicions.has_confirmed_report(member) {
+        state = MemberState::Dead;
     }
     let (removal, accusers) = match state {
         MemberState::Suspect => (Removal::No, suspicions.accusers_of(member)),

@@ -269,6 +269,9 @@ impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
         }
         self.detection.suspicions.end(member, &mut self.cx.deadlines);
         self.detection.suspicions.end_confirmed_alive(member, &mut self.cx.deadlines);
+        if restarted {
+            self.detection.listeners.remove(member);
+        }
         self.membership.tombstones.remove(member, &mut self.cx.deadlines);
         self.membership.forced_leaves.end(member);
         let mut former_address = None;
@@ -280,6 +283,9 @@ impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
             self.membership.reconnect.drop_address(address);
             former_address = Some(address);
             replaced = Some(self.cx.table.set_profile(member, profile, record.incarnation));
+            if self.cx.table.address(member) != address {
+                self.detection.listeners.remove(member);
+            }
         }
         self.cx.table.set(member, MemberState::Alive, rumor.incarnation);
         let mut cause = origin.cause(rumor);
@@ -397,6 +403,11 @@ impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
         let Some(record) = self.cx.table.get(member).copied() else { return MergeOutcome::Ignored };
         if rumor.incarnation < record.incarnation {
             return MergeOutcome::Outdated;
+        }
+        let is_death = rumor.state == MemberState::Dead && record.is_live();
+        if is_death && self.suspector().doubts_death(now, member) {
+            self.suspector().check_death(now, rumor, origin.cause(rumor), origin.spread);
+            return MergeOutcome::Ignored;
         }
         let mut incarnation = record.incarnation;
         if !record.is_live() && rumor.incarnation < self.membership.incarnation_limit.accused {

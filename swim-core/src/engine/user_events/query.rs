@@ -127,8 +127,9 @@ impl<P: Profile> Engine<P> {
         }
     }
 
-    /// Responds to a query of `to`: directly, and through up to `relays` random members. Sends
-    /// nothing if `to` is not a live member.
+    /// Responds to a query of `to`: directly, and through up to `relays` random members. Relays that
+    /// have recently reached more members than this node pass the response on too. Sends nothing
+    /// if `to` is not a live member.
     pub fn answer_query<O: Output<P>>(
         &mut self,
         now: Time,
@@ -149,7 +150,13 @@ impl<P: Profile> Engine<P> {
             return;
         }
         self.transmit_notices(Dest::Member(origin), NoticeMessage::Answer(answer), out);
-        let targets = self.cx.sample(relays.min(MAX_RELAYS), |member| member != origin);
+        let mut targets = self.cx.sample(relays.min(MAX_RELAYS), |member| member != origin);
+        for relay in self.detection.contacts.useful_relays(now, self.cx.config.probe_interval) {
+            let is_other = relay != origin && !targets.contains(&relay);
+            if is_other && self.cx.checks_verdicts() && self.cx.table.is_live(relay) {
+                targets.push(relay);
+            }
+        }
         for &target in targets.iter() {
             let relayed = Answer { relay: true, ..answer };
             self.transmit_notices(Dest::Member(target), NoticeMessage::Answer(relayed), out);

@@ -1,6 +1,9 @@
 //! Failure detection: probes, suspicions and local health.
 
 mod confirmations;
+mod contacts;
+mod crash;
+mod death_report;
 mod isolation;
 mod path_health;
 mod probe;
@@ -10,3 +13,4 @@ mod stream_fallback;
 mod stream_fallback_limits;
 mod stream_fallback_per_member;
 mod suspicion;
+mod tolerated_pause;

@@ -250,8 +250,8 @@ fn ack_to_resent_ping_measures_no_round_trip() {
         lone.gossip(1, vec![alive(5)]);
         let (_, mut seq) = lone.run_to_ping_of(5);
         lone.run(0.005);
-        // A report that the member is dead makes this node probe it at once.
-        let updates = vec![claim(5, MemberState::Dead)];
+        // A report that the member is suspect makes this node probe it at once.
+        let updates = vec![claim(5, MemberState::Suspect)];
         lone.receive(1, GossipMessage::Delta { updates, wanted: vec![] });
         assert_eq!(lone.pings_of(5)[1].1, seq);
         if next {

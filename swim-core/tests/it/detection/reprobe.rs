@@ -1,6 +1,8 @@
 //! A node probes a suspect again before it gossips the suspicion. A short stall is not gossiped, a
 //! crash is. An isolated node declares no deaths.
 
+use std::time::Duration;
+
 use std::collections::BTreeSet;
 
 use crate::support::lone::{Lone, accusation};
@@ -288,7 +290,7 @@ fn missing_nacks_prevent_accusation() {
 /// Four members accuse a fifth, which node 0 has not probed since. Returns when node 0 pings it and
 /// when it declares it dead, in seconds from now.
 fn accused_by_others(mechanisms: Mechanisms, answers: bool) -> (Option<f64>, Option<f64>) {
-    let mut lone = Lone::settled(30, with(mechanisms));
+    let mut lone = Lone::settled_by(30, with(mechanisms), |it| it.tolerate_pause(Duration::ZERO));
     lone.nacks(1..=29);
     if !answers {
         lone.silence(30);
@@ -315,13 +317,13 @@ fn node_declares_death_after_own_probe() {
 }
 
 #[test]
-fn gossiped_suspicion_ends_sooner() {
-    // This is the minimum suspicion time among 31 members. The accusers have waited half of it.
+fn gossiped_suspicion_lasts_its_whole_minimum() {
+    // This is the minimum suspicion time among 31 members.
     let least = 2.5 * 31f64.log10() / 2.0;
-    let (_, died) = accused_by_others(Mechanisms::all(), false);
-    assert!((0.5 * least..least).contains(&died.unwrap()), "{died:?} of {least}");
-    let (_, died) = accused_by_others(Mechanisms { quiet: false, ..Mechanisms::all() }, false);
-    assert!(died.unwrap() >= least, "{died:?} of {least}: without re-probes the full time applies");
+    for quiet in [true, false] {
+        let (_, died) = accused_by_others(Mechanisms { quiet, ..Mechanisms::all() }, false);
+        assert!((least..least + 1.0).contains(&died.unwrap()), "{died:?} of {least}");
+    }
 }
 
 #[test]

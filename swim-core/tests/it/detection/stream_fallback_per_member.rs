@@ -2,6 +2,7 @@
 //! messages from others do not.
 
 use crate::support::lone::{Lone, accusation, alive, claim};
+use crate::support::unchecked;
 use crate::support::{addr, id};
 use swim_core::{GossipMessage, MemberState, MemberUpdate, Options};
 
@@ -151,7 +152,9 @@ fn reaped_member_resets_transport() {
 #[test]
 fn reconnect_uses_last_known_transport() {
     let mut lone = by_stream();
+    [5, 6].into_iter().for_each(|member| lone.silence(member));
     lone.gossip(1, [5, 6].map(|member| claim(member, MemberState::Dead)).into());
+    lone.run_until(|lone| lone.protocol.stats().deaths == 2);
     lone.clear_log();
     lone.run(20.0);
     assert!(lone.protocol.stats().healing_attempts > 2);
@@ -161,7 +164,7 @@ fn reconnect_uses_last_known_transport() {
 
 #[test]
 fn reconnect_tries_all_members_lost_together() {
-    let mut lone = Lone::settled(8, Options::default());
+    let mut lone = Lone::settled(8, unchecked());
     lone.gossip(1, (5..=8).map(|member| claim(member, MemberState::Dead)).collect());
     lone.clear_log();
     lone.run(40.0);

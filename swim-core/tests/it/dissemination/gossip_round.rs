@@ -138,7 +138,7 @@ fn feedback_lowers_number_of_transmissions() {
 }
 
 #[test]
-fn suspicion_has_a_third_of_usual_recipients() {
+fn suspicion_has_half_of_the_usual_recipients() {
     let sent = |mechanisms, state| {
         let mut lone = Lone::settled(30, with(mechanisms));
         let update = MemberUpdate { incarnation: 1, ..alive(9) };
@@ -157,7 +157,7 @@ fn suspicion_has_a_third_of_usual_recipients() {
     let alive = sent(Mechanisms::all(), MemberState::Alive);
     assert!((6..=8).contains(&alive), "{alive}");
     let suspect = sent(Mechanisms::all(), MemberState::Suspect);
-    assert!((1..=3).contains(&suspect), "{suspect}");
+    assert!((3..=4).contains(&suspect), "{suspect}");
     let unverified = Mechanisms { verify: false, ..Mechanisms::all() };
     let suspect = sent(unverified, MemberState::Suspect);
     assert!((6..=8).contains(&suspect), "{suspect}");
@@ -243,6 +243,7 @@ fn reported_deaths_are_probed_four_per_period() {
     for seed in 0..6 {
         let mut lone = Lone::settled(40, Options { seed: Some(seed), ..Options::default() });
         lone.receive(1, delta(3..9));
+        lone.run(0.001);
         assert_eq!(pinged(&lone), [3, 4, 5, 6], "seed {seed}");
         let accepted = (3..9).any(|node| lone.state(node) != Some(MemberState::Alive));
         assert!(!accepted, "seed {seed}");
@@ -251,6 +252,7 @@ fn reported_deaths_are_probed_four_per_period() {
         soon += pinged(&lone)[4..].iter().filter(|node| [7, 8].contains(node)).count();
         lone.clear_log();
         lone.receive(1, delta(10..12));
+        lone.run(0.001);
         assert_eq!(pinged(&lone), [10, 11], "seed {seed}: the next period has new quota");
     }
     assert!(soon >= 6, "{soon} of 12");

@@ -208,8 +208,8 @@ fn ping_carries_at_most_max_piggyback_updates() {
 }
 
 #[test]
-fn suspicion_has_a_quarter_of_usual_recipients() {
-    for (verify, expected) in [(true, 2..=2), (false, 7..=8)] {
+fn suspicion_has_half_of_the_usual_recipients() {
+    for (verify, expected) in [(true, 4..=4), (false, 7..=8)] {
         let mechanisms = Mechanisms { verify, ..Mechanisms::all() };
         let mut options = Options { mechanisms, ..Options::default() };
         options.gossip.base.suspicion_multiplier = 60;

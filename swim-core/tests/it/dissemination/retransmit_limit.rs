@@ -4,6 +4,7 @@
 use swim_core::{GossipMessage, Mechanisms, MemberState, MemberUpdate, Options};
 
 use crate::support::lone::{Lone, accusation, alive, claim, ping};
+use crate::support::unchecked;
 use crate::support::with;
 
 /// Returns an update of member 5 at this incarnation.
@@ -42,7 +43,7 @@ fn refutation_stays_first_until_retransmit_limit() {
 
 #[test]
 fn update_sent_by_all_others_leaves_queue() {
-    let mut lone = Lone::settled(30, Options::default());
+    let mut lone = Lone::settled(30, unchecked());
     lone.gossip(5, vec![updated(1)]);
     let waiting = |lone: &mut Lone, from| {
         lone.gossip(from, vec![updated(1)]);
@@ -94,7 +95,7 @@ fn copies_from_others_lower_transmissions() {
 }
 
 #[test]
-fn suspicion_is_sent_a_quarter_as_often() {
+fn suspicion_is_sent_half_as_often() {
     let times_sent = |received: Vec<GossipMessage>, state| {
         let mechanisms = Mechanisms { buddy: false, first_hand: false, ..Mechanisms::all() };
         let mut options = with(mechanisms);
@@ -107,5 +108,5 @@ fn suspicion_is_sent_a_quarter_as_often() {
     };
     let update = vec![GossipMessage::Gossip { updates: vec![updated(1)] }];
     assert_eq!(times_sent(update, MemberState::Alive), 32);
-    assert_eq!(times_sent(accusation(5, &[1, 2]).into(), MemberState::Suspect), 8);
+    assert_eq!(times_sent(accusation(5, &[1, 2]).into(), MemberState::Suspect), 16);
 }

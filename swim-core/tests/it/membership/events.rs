@@ -4,9 +4,10 @@
 use std::collections::HashMap;
 
 use crate::support::lone::{Lone, alive, claim};
+use crate::support::unchecked;
 use crate::support::{addr, id};
 use swim_core::EventKind::{Died, Joined, Left, Refuted, Suspected, Updated};
-use swim_core::{EventKind, MemberState, MemberUpdate, Options};
+use swim_core::{EventKind, MemberState, MemberUpdate};
 
 /// Returns an update of member 5 with its role.
 fn update(state: MemberState, incarnation: u64, role: &str) -> MemberUpdate {
@@ -16,7 +17,7 @@ fn update(state: MemberState, incarnation: u64, role: &str) -> MemberUpdate {
 
 /// Returns the kinds of the events that `update` causes, for a member that was in `state`.
 fn events_after(state: MemberState, update: MemberUpdate) -> Vec<EventKind> {
-    let mut lone = Lone::settled(3, Options::default());
+    let mut lone = Lone::settled(3, unchecked());
     lone.gossip(5, vec![self::update(MemberState::Alive, 1, "db")]);
     lone.gossip(1, vec![MemberUpdate { incarnation: 1, ..claim(5, state) }]);
     lone.clear_log();
@@ -74,7 +75,7 @@ fn former_address_is_reported_once() {
         (MemberState::Dead, Joined),
         (MemberState::Left, Joined),
     ] {
-        let mut lone = Lone::settled(5, Options::default());
+        let mut lone = Lone::settled(5, unchecked());
         lone.gossip(1, vec![claim(5, state)]);
         lone.clear_log();
         let moved = MemberUpdate { address: Some(addr(9)), ..update(MemberState::Alive, 1, "db") };

@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::net::SocketAddr;
 
 use crate::support::lone::{Lone, accusation, alive, claim};
+use crate::support::unchecked;
 use crate::support::{ManualClock, addr, id};
 use swim_core::{
     Clock as _, EventKind, GossipMessage, Mechanisms, Member, MemberState, MemberUpdate, Options,
@@ -26,7 +27,7 @@ fn living(nodes: std::ops::RangeInclusive<usize>) -> Vec<Member> {
 
 #[test]
 fn death_in_view_outdates_earlier_alive() {
-    let mut lone = Lone::settled(8, Options::default());
+    let mut lone = Lone::settled(8, unchecked());
     views(&mut lone, 1, vec![member(5, MemberState::Dead, 7)]);
     assert_eq!(lone.state(5), Some(MemberState::Dead));
     lone.gossip(2, vec![MemberUpdate { incarnation: 3, ..alive(5) }]);
@@ -42,7 +43,7 @@ fn later_suspicion_in_view_revives_dead_member() {
         (MemberState::Dead, MemberState::Dead),
         (MemberState::Left, MemberState::Left),
     ] {
-        let mut lone = Lone::settled(8, Options::default());
+        let mut lone = Lone::settled(8, unchecked());
         lone.gossip(2, vec![claim(5, MemberState::Dead)]);
         lone.clear_log();
         views(&mut lone, 1, vec![member(5, state, 7)]);
@@ -102,7 +103,7 @@ fn only_unanswered_seeds_are_retried() {
 /// with ten nodes.
 fn notified_at_once(from: usize, reported: MemberState, before: impl Fn(&mut Lone)) -> usize {
     let notified = |seed| {
-        let mut lone = Lone::knowing(9, Options { seed: Some(seed), ..Options::default() });
+        let mut lone = Lone::knowing(9, Options { seed: Some(seed), ..unchecked() });
         before(&mut lone);
         lone.clear_log();
         lone.gossip(from, vec![claim(5, reported)]);
@@ -233,7 +234,7 @@ fn join_retries_back_off_exponentially() {
 
 #[test]
 fn rejoined_member_gets_no_reconnect_attempts() {
-    let mut lone = Lone::settled(8, Options::default());
+    let mut lone = Lone::settled(8, unchecked());
     lone.gossip(1, vec![claim(5, MemberState::Dead)]);
     lone.run(30.0);
     let tried = lone.protocol.stats().healing_attempts;
@@ -246,7 +247,7 @@ fn rejoined_member_gets_no_reconnect_attempts() {
 /// Returns how many accusations count as refuted after this accusation of member 5 and its Alive at
 /// `incarnation`.
 fn refuted(accused: MemberUpdate, incarnation: u64) -> u64 {
-    let mut lone = Lone::settled(8, Options::default());
+    let mut lone = Lone::settled(8, unchecked());
     lone.gossip(1, vec![accused]);
     lone.gossip(5, vec![MemberUpdate { incarnation, ..alive(5) }]);
     assert_eq!(lone.state(5), Some(MemberState::Alive));
@@ -303,7 +304,7 @@ fn losing_update_is_reported_once() {
 
 #[test]
 fn every_correction_is_counted() {
-    let mut lone = Lone::settled(8, Options::default());
+    let mut lone = Lone::settled(8, unchecked());
     for member in 1..=4 {
         lone.gossip(8, vec![claim(member, MemberState::Dead)]);
     }
@@ -334,7 +335,7 @@ fn ack_of_suspect_counts_as_one_refutation() {
 
 #[test]
 fn corrections_are_limited_per_period() {
-    let mut lone = Lone::settled(8, Options::default());
+    let mut lone = Lone::settled(8, unchecked());
     lone.gossip(1, vec![claim(5, MemberState::Dead)]);
     let (before, sent) = (lone.protocol.stats().corrections, lone.sent.len());
     for seq in 0..200 {
@@ -379,7 +380,7 @@ fn implausible_incarnation_is_rejected_and_counted() {
 
 #[test]
 fn second_death_restarts_retention() {
-    let mut lone = Lone::settled(8, Options { dead_retention: 10_000, ..Options::default() });
+    let mut lone = Lone::settled(8, Options { dead_retention: 10_000, ..unchecked() });
     lone.gossip(1, vec![claim(5, MemberState::Dead)]);
     lone.run(5.0);
     lone.gossip(5, vec![MemberUpdate { incarnation: 1, ..alive(5) }]);

@@ -1,6 +1,7 @@
 //! Restarts: a member that starts again has a higher incarnation, even within one second.
 
 use crate::support::lone::{Lone, alive, claim};
+use crate::support::unchecked;
 use crate::support::{Cluster, addr, id};
 use swim_core::{
     EventKind, GossipProtocol, MemberEvent, MemberState, MemberUpdate, Options, Reason,
@@ -16,7 +17,7 @@ fn started_at(nanos: u32) -> MemberUpdate {
 
 #[test]
 fn restart_within_one_second_is_reported() {
-    let mut lone = Lone::settled(3, Options::default());
+    let mut lone = Lone::settled(3, unchecked());
     let mut nanos = 200_000_000;
     lone.gossip(5, vec![started_at(nanos)]);
     for (ended, kind) in [

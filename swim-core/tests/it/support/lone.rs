@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use swim_core::{
-    Accusation, Clock as _, EventKind, GossipAction, GossipMessage, GossipProtocol, MemberEvent,
-    MemberState, MemberUpdate, Options,
+    Accusation, Builder, Clock as _, Connection, EventKind, GossipAction, GossipMessage,
+    GossipProtocol, MemberEvent, MemberState, MemberUpdate, Options,
 };
 
 use super::{ManualClock, addr, id};
@@ -50,13 +50,17 @@ pub(crate) fn accusation(subject: usize, accusers: &[usize]) -> [GossipMessage; 
 
 impl Lone {
     /// Creates a node that has just learned of members 1 to `n`. None of them answers.
-    pub(crate) fn knowing(n: usize, mut options: Options) -> Self {
+    pub(crate) fn knowing(n: usize, options: Options) -> Self {
+        Self::built_by(n, options, |builder| builder)
+    }
+
+    fn built_by(n: usize, mut options: Options, set: impl FnOnce(Builder) -> Builder) -> Self {
         let clock = ManualClock::new();
         options.seed = Some(options.seed.unwrap_or(7));
         options.events = true;
         let builder = GossipProtocol::builder(id(0), addr(0)).options(options);
         let mut lone = Self {
-            protocol: builder.clock(clock.clone()).build().unwrap(),
+            protocol: set(builder).clock(clock.clone()).build().unwrap(),
             clock,
             sent: Vec::new(),
             streamed: Vec::new(),
@@ -74,7 +78,16 @@ impl Lone {
     /// Creates a node like [`knowing`](Self::knowing) and lets it settle: all members have
     /// answered, round trips are known and the gossip queue is empty.
     pub(crate) fn settled(n: usize, options: Options) -> Self {
-        let mut lone = Self::knowing(n, options);
+        Self::settled_by(n, options, |builder| builder)
+    }
+
+    /// Like [`settled`](Self::settled), with settings of the builder.
+    pub(crate) fn settled_by(
+        n: usize,
+        options: Options,
+        set: impl FnOnce(Builder) -> Builder,
+    ) -> Self {
+        let mut lone = Self::built_by(n, options, set);
         lone.answers(1..=n, 1);
         lone.run(2.0 * n as f64 + 5.0);
         lone.clear_log();
@@ -117,6 +130,12 @@ impl Lone {
 
     pub(crate) fn receive(&mut self, from: usize, message: GossipMessage) {
         let actions = self.protocol.handle_message(addr(from), message);
+        self.act(actions);
+    }
+
+    /// Reports the result of a stream to a member.
+    pub(crate) fn connection(&mut self, to: usize, connection: Connection) {
+        let actions = self.protocol.handle_connection(addr(to), connection);
         self.act(actions);
     }
 

@@ -37,6 +37,12 @@ pub(crate) fn with(mechanisms: Mechanisms) -> Options {
     Options { mechanisms, ..Options::default() }
 }
 
+/// Returns options with which a node applies gossiped deaths without a check, for tests of what
+/// follows a death.
+pub(crate) fn unchecked() -> Options {
+    with(Mechanisms { verify: false, ..Mechanisms::all() })
+}
+
 /// Returns a configuration with this many cases. Failed cases run first: their seeds are kept in a
 /// file beside the test.
 pub(crate) fn cases(cases: u32) -> ProptestConfig {

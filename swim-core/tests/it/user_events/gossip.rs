@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::support::events::{announced, event, receive_events, sent_events, stamp};
 use crate::support::lone::{Lone, alive, claim};
+use crate::support::unchecked;
 use crate::support::{addr, id};
 use swim_core::{EventError, GossipMessage, MemberState, Notice, Options, UserNotice, wire_size};
 
@@ -138,7 +139,7 @@ fn rounds_send_event_to_distinct_members() {
 fn own_old_events_are_not_sent_after_join() {
     // A node that has received events of others shares a history with them.
     for (received, waiting) in [(0, 0), (1, 2)] {
-        let mut lone = Lone::settled(1, Options::default());
+        let mut lone = Lone::settled(1, unchecked());
         receive_events(&mut lone, 1, (1..=received).map(|number| event(number, 0)).collect());
         let actions = lone.protocol.send_event("x", []).unwrap();
         lone.act(actions);

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::support::lone::{Lone, alive, claim};
+use crate::support::unchecked;
 use crate::support::{Cluster, addr, id};
 use swim_core::{
     Decline, EventError, GossipMessage, MemberState, MemberUpdate, Notice, Options, Said, Stamp,
@@ -283,7 +284,7 @@ fn answer_waits_for_unknown_origin() {
 #[test]
 fn answer_waits_for_restarted_origin() {
     for ended in [MemberState::Left, MemberState::Dead] {
-        let mut lone = Lone::settled(3, Options::default());
+        let mut lone = Lone::settled(3, unchecked());
         lone.gossip(1, vec![claim(3, ended)]);
         lone.clear_log();
         let asked = UserQuery { origin: id(3), ..UserQuery::new("load") };

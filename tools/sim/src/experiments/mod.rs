@@ -18,6 +18,7 @@ mod partition;
 mod rapid;
 mod rolling;
 mod udp_blocked;
+mod verdicts;
 mod views;
 
 pub use agreement::{Agreement, AgreementOutcome, Disagreement};
@@ -38,3 +39,4 @@ pub use partition::{Partition, PartitionOutcome};
 pub use rapid::{Fault, Rapid, RapidOutcome, ViewSample};
 pub use rolling::{Rolling, RollingOutcome};
 pub use udp_blocked::{UdpBlocked, UdpBlockedOutcome};
+pub use verdicts::{Disturbance, Verdicts, VerdictsOutcome};

@@ -25,9 +25,7 @@ pub struct Limits {
     pub retransmit_mult: u32,
     /// Maximum number of updates in the broadcast queue.
     pub queue: usize,
-    /// Minimum length of a suspicion: in a small cluster, with all confirmations, at a node that
-    /// received the suspicion by gossip. If the suspicion is gossiped only after a re-probe, half
-    /// of its time has passed by then.
+    /// Minimum length of a suspicion: in a small cluster, with all confirmations.
     pub least_suspicion: Duration,
     /// Minimum time that a probe waits for relays.
     pub indirect_wait: Duration,
@@ -41,14 +39,13 @@ impl Limits {
         let timeout = Duration::from_millis(base.probe_timeout);
         let unconfirmed = timeout * base.suspicion_multiplier;
         let confirmed = if options.mechanisms.confirmations { options.suspicion_ratio } else { 1 };
-        let late_gossip_divisor = if options.mechanisms.quiet { 2 } else { 1 };
         Self {
             fanout: base.fanout,
             max_piggyback: base.max_piggyback,
             datagram_budget: options.datagram_budget,
             retransmit_mult: options.gossip.retransmit_mult,
             queue: options.gossip.broadcast_queue_size,
-            least_suspicion: unconfirmed / confirmed / late_gossip_divisor,
+            least_suspicion: unconfirmed / confirmed,
             indirect_wait: timeout / 2,
         }
     }

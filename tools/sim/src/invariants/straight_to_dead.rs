@@ -25,7 +25,7 @@ impl StraightToDead {
         let reason = change.cause.reason;
         let expired = self.expired.of(of);
         let wrong = match reason {
-            Reason::SuspicionExpired => {
+            Reason::SuspicionExpired | Reason::Crashed => {
                 *expired = (*expired).max(Some(incarnation));
                 (old != Some(MemberState::Suspect)).then_some("no suspicion came before")
             }

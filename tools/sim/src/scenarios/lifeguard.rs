@@ -156,6 +156,8 @@ pub(super) fn run(label: &str, settings: &Settings, nodes: u32) -> Vec<Runs> {
 }
 
 fn report(name: &str, settings: &Settings) -> Report {
+    // The paper blocks single loops of an agent, and a whole node has only one.
+    let settings = &settings.on_bare_engine();
     let mut report = Report::new(name);
     for &nodes in &settings.nodes {
         let all = run(name, settings, nodes);

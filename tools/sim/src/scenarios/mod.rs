@@ -24,6 +24,7 @@ mod settings;
 mod speed;
 mod trial;
 mod udp_blocked;
+mod verdicts;
 
 pub use settings::{Defaults, Flag, Request, Settings, UsageError};
 
@@ -52,6 +53,7 @@ pub struct Scenario {
 pub static ALL: &[&Scenario] = &[
     &cluster::CLUSTER,
     &loss::STEADY,
+    &verdicts::VERDICTS,
     &crash::CRASH,
     &crash::MASS_CRASH,
     &churn::CHURN,

@@ -36,6 +36,7 @@ impl<N: Node, W: Observer<N>> World<N, W> {
         let slot = &mut self.slots[node.0 as usize];
         slot.node = Some((self.make)(node, boot, seed));
         slot.wake = NEVER;
+        slot.refuses_streams = false;
         slot.busy_until = Time::ZERO;
         self.set_condition(node, Condition::Up);
         self.call(node, |it, now, io| it.handle_timeout(now, io));
@@ -60,7 +61,20 @@ impl<N: Node, W: Observer<N>> World<N, W> {
         stamp
     }
 
-    /// Crashes a node without a leave message. Its waiting packets are lost.
+    /// Ends the process of a node without a leave message. Its host closes its streams, and refuses
+    /// new ones.
+    pub fn kill(&mut self, node: MemberIdx) {
+        self.call(node, |it, _, io| it.close_streams(io));
+        self.crash(node);
+        self.reject_streams(node);
+    }
+
+    /// Lets the host of a node refuse new connections until the node's next start, as a firewall can.
+    pub fn reject_streams(&mut self, node: MemberIdx) {
+        self.slots[node.0 as usize].refuses_streams = true;
+    }
+
+    /// Crashes a node with its host, which falls silent. Its waiting packets are lost.
     pub fn crash(&mut self, node: MemberIdx) {
         let slot = &mut self.slots[node.0 as usize];
         slot.node = None;

@@ -16,7 +16,7 @@ pub use traffic::Traffic;
 pub use truth::{Condition, Truth, TruthOf};
 
 use crate::network::{DIAL_LIMIT, Network};
-use crate::node::{Io, Node, Sent, Via};
+use crate::node::{ConnectError, Io, Node, Sent, Via};
 use crate::queue::EventQueue;
 use crate::rng::SimRng;
 use slot::{NEVER, Slot};
@@ -177,7 +177,7 @@ impl<N: Node, W: Observer<N>> World<N, W> {
         match event {
             Event::Wake(node) => self.wake(node),
             Event::Arrive(flight) => self.arrive(flight),
-            Event::ConnectTimeout(flight) => self.report_connect_timeout(flight),
+            Event::ConnectTimeout(flight) => self.fail_connection(flight, ConnectError::TimedOut),
             Event::Ready(node) => self.finish_packet(node),
         }
     }
@@ -225,6 +225,9 @@ impl<N: Node, W: Observer<N>> World<N, W> {
     fn arrive(&mut self, flight: u32) {
         let Some(held) = &self.flights[flight as usize] else { return };
         let (to, via, bytes) = (held.to, held.via, held.bytes);
+        if via == Via::Stream && self.slots[to.0 as usize].refuses_streams {
+            return self.fail_connection(flight, ConnectError::Refused);
+        }
         match self.truth.of(to).condition {
             Condition::Down if via == Via::Stream => {
                 let at = (held.sent + DIAL_LIMIT).max(self.now);
@@ -289,12 +292,12 @@ impl<N: Node, W: Observer<N>> World<N, W> {
 
     /// Reports to its sender that a stream got no connection. A frozen sender finds out by its own
     /// timeout.
-    fn report_connect_timeout(&mut self, flight: u32) {
+    fn fail_connection(&mut self, flight: u32, error: ConnectError) {
         let Some(failed) = self.flights[flight as usize].take() else { return };
         self.free_flights.push(flight);
         if self.truth.of(failed.from).condition != Condition::Frozen {
             self.call(failed.from, |node, now, io| {
-                node.handle_connect_timeout(now, &failed.packet, io);
+                node.handle_connect_error(now, failed.to, error, &failed.packet, io);
             });
         }
         self.io.give_back(failed.packet);

@@ -69,6 +69,8 @@ pub(super) struct Slot<N, P> {
     pub(super) clock: Clock,
     pub(super) cpu: Option<Cpu>,
     pub(super) busy_until: Time,
+    /// Whether the node's host refuses connections.
+    pub(super) refuses_streams: bool,
 }
 
 impl<N, P> Slot<N, P> {
@@ -81,6 +83,7 @@ impl<N, P> Slot<N, P> {
             clock: Clock::default(),
             cpu: None,
             busy_until: Time::ZERO,
+            refuses_streams: false,
         }
     }
 }

@@ -9,4 +9,5 @@ mod invariants;
 mod reached;
 mod sizes;
 mod storm;
+mod verdicts;
 mod whole_nodes;

@@ -59,18 +59,18 @@ fn pausing_members_cause_no_false_deaths() {
     for seed in 0..2 {
         let outcome = swim().run(&held, seed);
         assert_eq!((outcome.false_deaths, outcome.false_deaths_by_healthy), (0, 0));
-        assert!(outcome.bytes < 800.0, "{} B/s", outcome.bytes);
+        assert!(outcome.bytes < 900.0, "{} B/s", outcome.bytes);
     }
 }
 
 #[test]
-fn crash_is_known_to_all_within_seconds() {
+fn silent_host_is_known_to_all_within_seconds() {
     let crash = Crash { nodes: 100, network: network(), crashed: 1, limit: seconds(60) };
     let runs: Vec<CrashOutcome> = (0..40).map(|seed| swim().run(&crash, seed)).collect();
     let first = mean(runs.iter().flat_map(|run| run.first.clone()));
     let all: Vec<f64> = runs.iter().flat_map(|run| run.everywhere.clone()).collect();
     assert_eq!(all.len(), 40, "known to all in every run");
-    assert!(first < 4.6 && mean(all) < 5.2, "{first}");
+    assert!(first < 7.0 && mean(all) < 7.5, "{first}");
 }
 
 #[test]

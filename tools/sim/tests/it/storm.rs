@@ -76,6 +76,9 @@ impl Storm {
         for node in (0..self.n - PERMANENT_CRASHES).map(MemberIdx) {
             if !world.truth().is_running(node) {
                 self.start(world, node);
+            } else if world.node(node).is_some_and(|node| node.live_count() < 2) {
+                // A whole node gives up a join that a partition has blocked for five seconds.
+                self.join(world, node);
             }
         }
     }
@@ -121,7 +124,8 @@ impl Storm {
             return;
         }
         match world.rng().below(7) {
-            0 | 1 => world.crash(node),
+            0 => world.crash(node),
+            1 => world.kill(node),
             2 => self.restart_with_memory(world, node),
             3 => self.restart(world, node),
             4 => self.pause(world, node, World::freeze),

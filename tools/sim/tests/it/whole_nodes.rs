@@ -20,10 +20,10 @@ fn world(seed: u64, network: Network, nodes: u32) -> World<WholeNode, ()> {
 }
 
 #[test]
-fn preloaded_cluster_opens_no_stream() {
+fn idle_member_opens_one_stream_to_each_neighbour() {
     let mut world = world(1, Network::default(), 20);
-    world.run_for(20 * SECOND);
-    assert_eq!(world.traffic().streams, 0);
+    world.run_for(60 * SECOND);
+    assert_eq!(world.traffic().streams, 20 * 16);
     assert!(world.running().all(|(_, node)| node.core().is_ready() && node.live_count() == 20));
 }
 
@@ -31,11 +31,13 @@ fn preloaded_cluster_opens_no_stream() {
 fn streams_to_silent_and_frozen_members_end() {
     for fault in [World::crash as fn(&mut _, _), World::freeze] {
         let (mut world, [first, second]) = (world(1, Network::default(), 2), [0, 1].map(MemberIdx));
+        world.run_for(SECOND);
+        let before = world.traffic_of(first).streams;
         fault(&mut world, second);
         world.run_for(30 * SECOND);
         let status = world.node(first).unwrap().core().status(Instant::now());
         assert_ne!(status.counters.streams_failed, 0);
-        assert_eq!(status.counters.streams_failed, world.traffic_of(first).streams);
+        assert_eq!(status.counters.streams_failed, world.traffic_of(first).streams - before);
     }
 }
 

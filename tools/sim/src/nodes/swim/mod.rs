@@ -10,8 +10,8 @@ mod sink;
 use std::time::Duration;
 
 use swim_core::{
-    Accusers, Config, DigestRef, Engine, Incarnation, MemberIdx, MemberState, Message, Removal,
-    Rumor, Source, Stamp, Stats, Time, Timer, Timers, Update,
+    Accusers, Config, Connection, DigestRef, Engine, Incarnation, MemberIdx, MemberState, Message,
+    Removal, Rumor, Source, Stamp, Stats, Time, Timer, Timers, Update,
 };
 
 pub use packet::{Item, Mark, NoticeItem, SwimPacket};
@@ -19,7 +19,7 @@ pub(crate) use setup::MECHANISMS;
 pub use setup::Setup;
 
 use super::identity::{epoch, incarnation};
-use crate::node::{Io, Node, Via};
+use crate::node::{ConnectError, Io, Node, Via};
 use crate::size;
 use blocked::Blocked;
 use push_pull::PushPull;
@@ -48,8 +48,12 @@ impl SwimNode {
         options.envelope = size::ENVELOPE;
         let base = &options.gossip.base;
         let indirect = Duration::from_millis(base.probe_interval - base.probe_timeout);
+        let mut config = Config::from(options);
+        if let Some(pause) = setup.tolerate_pause {
+            config = config.tolerate_pause(pause);
+        }
         Self {
-            engine: Engine::new(Config::from(options), me, Mark(false), seed),
+            engine: Engine::new(config, me, Mark(false), seed),
             me,
             indirect,
             blocked: Blocked::default(),
@@ -72,6 +76,22 @@ impl SwimNode {
     /// Returns the engine's counters.
     pub fn stats(&self) -> &Stats {
         self.engine.stats()
+    }
+
+    /// Reports the result of a stream to the engine, if it is the shipped one. The bare engine keeps
+    /// no idle stream.
+    pub fn handle_connection(
+        &mut self,
+        now: Time,
+        member: MemberIdx,
+        connection: Connection,
+        io: &mut Io<SwimPacket>,
+    ) {
+        if self.setup.options.mechanisms.verify {
+            self.call_engine(None, io, |engine, out| {
+                engine.handle_connection(now, member, connection, out);
+            });
+        }
     }
 
     /// Calls the engine and turns its output into packets.
@@ -242,6 +262,22 @@ impl Node for SwimNode {
         sink.flush();
         self.blocked = blocked;
         self.updates = updates;
+        if via == Via::Answer {
+            self.handle_connection(now, from, Connection::Accepted, io);
+        }
+    }
+
+    fn handle_connect_error(
+        &mut self,
+        now: Time,
+        to: MemberIdx,
+        error: ConnectError,
+        _: &SwimPacket,
+        io: &mut Io<SwimPacket>,
+    ) {
+        if error == ConnectError::Refused {
+            self.handle_connection(now, to, Connection::Refused, io);
+        }
     }
 
     fn preload(&mut self, now: Time, members: &[(MemberIdx, u32)], io: &mut Io<SwimPacket>) {

@@ -9,6 +9,8 @@ use swim_core::{Mechanisms, Options};
 pub struct Setup {
     /// Options of the engine.
     pub options: Options,
+    /// Tolerated pause, if it is not the default of these options.
+    pub tolerate_pause: Option<Duration>,
     /// Interval of push-pull exchanges as in memberlist, instead of digests.
     pub push_pull: Option<Duration>,
     /// Delay of nacks in addition to the engine's own.
@@ -56,7 +58,7 @@ impl Setup {
     /// no decision and need memory.
     pub fn of(options: Options) -> Self {
         let options = Options { coordinates: false, ..options };
-        Self { options, push_pull: None, nack_delay: Duration::ZERO }
+        Self { options, tolerate_pause: None, push_pull: None, nack_delay: Duration::ZERO }
     }
 
     /// Returns the shipped configuration without one mechanism.

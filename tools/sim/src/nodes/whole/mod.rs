@@ -6,6 +6,8 @@ mod events;
 mod preload;
 mod streams;
 
+use std::collections::BTreeMap;
+use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
@@ -13,7 +15,7 @@ use swim_core::{Member, MemberIdx, MemberState, Options, Stamp, Time};
 use swim_node::{BytesMut, Config, FailureKind, Lookup, NodeCore, StreamFailure, StreamQueue};
 
 use super::identity::{address, epoch, member_at, name};
-use crate::node::{Io, Node, Sent, Via};
+use crate::node::{ConnectError, Io, Node, Sent, Via};
 use streams::{OpenStreams, StreamTag};
 
 /// Source port of streams. As with TCP, it is not the port that the member listens on.
@@ -38,6 +40,8 @@ pub struct WholeNode {
     started: Option<Time>,
     outbound: OpenStreams,
     inbound: StreamQueue<(), ()>,
+    /// The latest stream of each member that has watched this node.
+    watchers: BTreeMap<MemberIdx, Option<StreamTag>>,
     sent_events: u32,
 }
 
@@ -51,7 +55,16 @@ impl WholeNode {
         let origin = Instant::now();
         let core = NodeCore::new(config, origin).expect("valid options");
         let (outbound, inbound) = (OpenStreams::new(boot), core.stream_queue());
-        Self { core, me, origin, started: None, outbound, inbound, sent_events: 0 }
+        Self {
+            core,
+            me,
+            origin,
+            started: None,
+            outbound,
+            inbound,
+            watchers: BTreeMap::new(),
+            sent_events: 0,
+        }
     }
 
     /// Returns the member, for its counters and its view.
@@ -79,22 +92,29 @@ impl WholeNode {
         }
     }
 
-    /// Serves a stream at once, unless the rate limit of its host forbids that, and closes it.
-    fn serve(&mut self, now: Instant, from: MemberIdx, request: &mut BytesMut) -> BytesMut {
+    /// Serves a stream at once, unless the rate limit of its host forbids that.
+    fn serve(&mut self, now: Instant, from: MemberIdx, request: &mut WirePacket) -> WirePacket {
         let source = SocketAddr::new(address(from).ip(), EPHEMERAL_PORT);
         let mut answer = None;
         self.inbound.add((), source, now);
-        self.inbound.serve(now, |(), _| answer = self.core.handle_request(now, source, request));
+        self.inbound.serve(now, |(), _| {
+            answer = self.core.handle_request(now, source, &mut request.bytes);
+        });
         self.inbound.finish(|()| true);
-        answer.unwrap_or_default()
+        if answer.as_ref().is_some_and(|answer| answer.watch.is_some()) {
+            self.watchers.insert(from, request.stream);
+        }
+        WirePacket { bytes: answer.map(|it| it.packet).unwrap_or_default(), stream: request.stream }
     }
 
     fn handle_answer(&mut self, now: Instant, answer: &mut WirePacket) {
-        let Some(id) = answer.stream.and_then(|tag| self.outbound.close(tag)) else { return };
-        if !answer.bytes.is_empty() {
-            self.core.handle_answer(now, id, &mut answer.bytes);
+        let Some(id) = answer.stream.and_then(|tag| self.outbound.id_of(tag)) else { return };
+        let goes_on =
+            !answer.bytes.is_empty() && self.core.handle_answer(now, id, &mut answer.bytes);
+        if !goes_on || !self.outbound.keep_watch(id) {
+            self.outbound.close(id);
+            self.core.handle_stream_end(now, id, Ok(()));
         }
-        self.core.handle_stream_end(now, id, Ok(()));
     }
 
     fn member(&self, member: MemberIdx) -> Option<&Member> {
@@ -143,18 +163,36 @@ impl Node for WholeNode {
         match via {
             Via::Datagram => self.core.handle_datagram(now, address(from), &mut packet.bytes),
             Via::Stream => {
-                let bytes = self.serve(now, from, &mut packet.bytes);
-                send(io, from, Via::Answer, WirePacket { bytes, stream: packet.stream });
+                let answer = self.serve(now, from, packet);
+                send(io, from, Via::Answer, answer);
             }
             Via::Answer => self.handle_answer(now, packet),
         }
         self.pass_on_outputs(now, io);
     }
 
-    fn handle_connect_timeout(&mut self, now: Time, packet: &WirePacket, io: &mut Io<WirePacket>) {
+    fn close_streams(&mut self, io: &mut Io<WirePacket>) {
+        for (watcher, stream) in std::mem::take(&mut self.watchers) {
+            send(io, watcher, Via::Answer, WirePacket { bytes: BytesMut::new(), stream });
+        }
+    }
+
+    fn handle_connect_error(
+        &mut self,
+        now: Time,
+        _: MemberIdx,
+        error: ConnectError,
+        packet: &WirePacket,
+        io: &mut Io<WirePacket>,
+    ) {
         let now = self.instant(now);
-        let Some(id) = packet.stream.and_then(|tag| self.outbound.close(tag)) else { return };
-        let failure = StreamFailure::new(FailureKind::NotAccepted, "no connection", None);
+        let Some(id) = packet.stream.and_then(|tag| self.outbound.id_of(tag)) else { return };
+        self.outbound.close(id);
+        let (kind, error) = match error {
+            ConnectError::TimedOut => (FailureKind::NotAccepted, ErrorKind::TimedOut),
+            ConnectError::Refused => (FailureKind::NoListener, ErrorKind::ConnectionRefused),
+        };
+        let failure = StreamFailure::new(kind, error.to_string(), Some(error));
         self.core.handle_stream_end(now, id, Err(failure));
         self.pass_on_outputs(now, io);
     }

@@ -15,28 +15,45 @@ pub(super) struct StreamTag {
     id: StreamId,
 }
 
-/// Streams that wait for an answer. A node has at most 80.
+/// Streams that wait for an answer.
 #[derive(Debug)]
 pub(super) struct OpenStreams {
     boot: u32,
     deadlines: BTreeMap<StreamId, Instant>,
+    /// The latest watch, with the end of its lifetime.
+    watch: Option<(StreamId, Instant)>,
 }
 
 impl OpenStreams {
     pub(super) fn new(boot: u32) -> Self {
-        Self { boot, deadlines: BTreeMap::new() }
+        Self { boot, deadlines: BTreeMap::new(), watch: None }
     }
 
     pub(super) fn open(&mut self, stream: OutboundStream, now: Instant) -> StreamTag {
         let timeout = stream.timeout.min(HANDSHAKE + stream.first_byte_timeout);
         self.deadlines.insert(stream.id, now + timeout);
+        if stream.is_watch
+            && let Some((former, _)) = self.watch.replace((stream.id, now + stream.timeout))
+        {
+            self.close(former);
+        }
         StreamTag { boot: self.boot, id: stream.id }
     }
 
     /// Returns `None` if the stream has timed out, or belongs to an earlier run of the node.
-    pub(super) fn close(&mut self, tag: StreamTag) -> Option<StreamId> {
-        let was_open = tag.boot == self.boot && self.deadlines.remove(&tag.id).is_some();
-        was_open.then_some(tag.id)
+    pub(super) fn id_of(&self, tag: StreamTag) -> Option<StreamId> {
+        (tag.boot == self.boot && self.deadlines.contains_key(&tag.id)).then_some(tag.id)
+    }
+
+    /// Leaves an answered stream open if it is the watch. Returns false for another one.
+    pub(super) fn keep_watch(&mut self, id: StreamId) -> bool {
+        let Some((_, end)) = self.watch.filter(|(watch, _)| *watch == id) else { return false };
+        self.deadlines.insert(id, end);
+        true
+    }
+
+    pub(super) fn close(&mut self, id: StreamId) {
+        self.deadlines.remove(&id);
     }
 
     pub(super) fn close_expired(&mut self, now: Instant) -> Option<StreamId> {

@@ -1,20 +1,20 @@
 //! Scoreboard rows about detection time and false positives: the Lifeguard paper's grid, members
-//! that pause, a crash.
+//! that pause, a silent host, a crash.
 
 use std::time::Duration;
 
 use super::super::lifeguard::{self, BASELINE, Runs};
 use super::super::trial::or_never;
-use super::{Board, Goal};
-use crate::experiments::{AnomalyOutcome, Crash, Held};
+use super::{Board, Goal, ON_ENGINE};
+use crate::experiments::{AnomalyOutcome, Crash, Disturbance, Held, Verdicts};
 use crate::statistics::Sample;
 
 pub(super) fn rows(board: &mut Board<'_>) {
     grid(board);
     held(board);
-    crash(board, board.nodes(100), [4.0, 4.5]);
+    failure(board, board.nodes(100));
     if let Some(nodes) = board.more_nodes(1_000, 100) {
-        crash(board, nodes, [5.5, 6.5]);
+        failure(board, nodes);
     }
 }
 
@@ -24,13 +24,13 @@ fn bytes(outcome: &AnomalyOutcome) -> u64 {
 
 fn grid(board: &mut Board<'_>) {
     let nodes = board.nodes(128);
-    let all = lifeguard::run("scoreboard: Lifeguard's grid", board.settings, nodes);
+    let settings = &board.settings_on_engine();
+    let all = lifeguard::run("scoreboard: Lifeguard's grid", settings, nodes);
     let Some((swim, rest)) = all.split_first() else { return };
     // The baseline is a contender only if it was requested.
     let of = |name: &String| -> Option<&Runs> {
         if name == BASELINE { Some(swim) } else { rest.iter().find(|it| it.name == *name) }
     };
-    let settings = board.settings;
     let each = |value: &dyn Fn(&Runs) -> f64| -> Vec<Sample> {
         settings.contenders.iter().map(|name| of(name).map(value).into_iter().collect()).collect()
     };
@@ -39,7 +39,7 @@ fn grid(board: &mut Board<'_>) {
     };
     let latency =
         |percent: f64| each(&|it: &Runs| it.latencies(|it| &it.first).percentile(percent));
-    let what = format!("Lifeguard's grid, n = {nodes}");
+    let what = format!("Lifeguard's grid, n = {nodes} {ON_ENGINE}");
     let figures = [
         ("false positives, % of SWIM", "1.53 Lifeguard", 0.2, 2, share(lifeguard::false_deaths)),
         ("by healthy members, % of SWIM", "1.89 Lifeguard", 0.5, 2, share(lifeguard::by_healthy)),
@@ -74,14 +74,19 @@ fn held(board: &mut Board<'_>) {
     board.add(sent, (Goal::AtMost(600.0), 0), &runs, |it| it.bytes);
 }
 
-fn crash(board: &mut Board<'_>, nodes: u32, most: [f64; 2]) {
+fn failure(board: &mut Board<'_>, nodes: u32) {
     let limit = Duration::from_secs(120);
     let experiment = Crash { nodes, network: board.network(), crashed: 1, limit };
-    let runs = board.run_often("scoreboard: crash", nodes, &experiment);
-    let what = format!("a crash, n = {nodes}");
+    let runs = board.run_often("scoreboard: silent host", nodes, &experiment);
+    let what = format!("a host falls silent, n = {nodes}");
     let only = |times: &[f64]| or_never(times.first().copied());
     let first = (&*what, "dead at first, s");
-    board.add(first, (Goal::AtMost(most[0]), 2), &runs, |it| only(&it.first));
+    board.add(first, (Goal::AtMost(6.5), 2), &runs, |it| only(&it.first));
     let all = (&*what, "dead at all, s");
-    board.add(all, (Goal::AtMost(most[1]), 2), &runs, |it| only(&it.everywhere));
+    board.add(all, (Goal::AtMost(7.0), 2), &runs, |it| only(&it.everywhere));
+    let experiment =
+        Verdicts { nodes, network: board.network(), disturbance: Disturbance::Crash(1) };
+    let runs = board.run("scoreboard: crash", nodes, &experiment);
+    let all = (&*format!("a process crashes, n = {nodes}"), "dead at all, s");
+    board.add(all, (Goal::AtMost(1.0), 2), &runs, |it| or_never(it.all_know));
 }

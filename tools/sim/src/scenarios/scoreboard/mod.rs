@@ -119,16 +119,20 @@ impl Board<'_> {
         self.run_with(&settings, label, nodes, what)
     }
 
-    /// Runs an experiment with the bare engine in the column of `swim`.
+    /// Returns the settings with the bare engine in the column of `swim`.
+    fn settings_on_engine(&self) -> Settings {
+        let mut settings = self.settings.clone();
+        settings.contenders[0] = ENGINE.to_owned();
+        settings
+    }
+
     fn run_on_engine<E: Experiment + Clone>(
         &self,
         label: &str,
         nodes: u32,
         what: &E,
     ) -> Outcomes<E> {
-        let mut settings = self.settings.clone();
-        settings.contenders[0] = ENGINE.to_owned();
-        self.run_with(&settings, label, nodes, what)
+        self.run_with(&self.settings_on_engine(), label, nodes, what)
     }
 
     fn run_with<E: Experiment + Clone>(
@@ -203,7 +207,7 @@ fn scoreboard(settings: &Settings) -> Report {
         table.row(first.into_iter().chain(ours).chain(last));
     }
     table.note(format!(
-        "{}, {OFTEN} times as many for a crash and a join; means with their 95 % confidence \
+        "{}, {OFTEN} times as many for a silent host and a join; means with their 95 % confidence \
          interval; ∞: not reached in at least one run. swim meets {met} of {} goals.",
         settings.runs(),
         board.rows.len()

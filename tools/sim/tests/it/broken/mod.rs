@@ -29,12 +29,13 @@ struct Case {
     correct: Options,
     /// Options of the nodes with the mistake.
     faulty: Options,
+    tolerate_pause: Option<Duration>,
 }
 
 impl Case {
     /// Creates a case whose mistake is not in the configuration.
     fn with_faulty_code(scenario: Scenario) -> Self {
-        Self { scenario, correct: Options::lan(), faulty: Options::lan() }
+        Self { scenario, correct: Options::lan(), faulty: Options::lan(), tolerate_pause: None }
     }
 
     /// Creates a case whose mistake is in the configuration. The invariants check against
@@ -51,9 +52,14 @@ impl Case {
         self
     }
 
+    /// Removes the tolerated pause, which outlasts the mistakes of a suspicion.
+    fn without_pause(self) -> Self {
+        Self { tolerate_pause: Some(Duration::ZERO), ..self }
+    }
+
     fn run<M: Mistake>(&self, options: &Options) -> Checker<FaultyNode<M>> {
         let checker = Checker::new(&Limits::of(&self.correct), WITHIN);
-        let setup = Setup::of(options.clone());
+        let setup = Setup { tolerate_pause: self.tolerate_pause, ..Setup::of(options.clone()) };
         let make = move |me, boot, seed| FaultyNode::new(&setup, me, boot, seed);
         let mut world = World::new(1, Network::default(), make, checker);
         self.scenario.run(&mut world);
@@ -123,12 +129,14 @@ fn ignored_refutation_kills_a_live_member() {
     };
     Case::with_faulty_code(Scenario::MixedFaults)
         .with_options(gossip_decides)
+        .without_pause()
         .assert_violates::<IgnoresRefutations>("refuted suspicion", "refuted at");
 }
 
 #[test]
 fn short_suspicion_timeout_kills_too_early() {
     Case::with_faulty_options(Scenario::MixedFaults, |o| o.gossip.base.suspicion_multiplier = 1)
+        .without_pause()
         .assert_violates::<NoMistake>("refuted suspicion", "minimum");
 }
 

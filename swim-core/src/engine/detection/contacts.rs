@@ -1,0 +1,161 @@
+//! Recent contacts: which members reach this node, and which relays reach members that it does not.
+//!
+//! Random relays are right for a single failure. They fail when most members are gone, or when only
+//! a few members bridge two groups. A recent contact also contradicts a gossiped death.
+
+use std::time::Duration;
+
+use crate::engine::message::MemberIdx;
+use crate::time::Time;
+
+/// Number of messages whose senders are remembered. An idle node receives two in a period.
+const SENDERS: usize = 16;
+/// Number of relays that are asked again after they have reached a member.
+const USEFUL_RELAYS: usize = 2;
+/// Number of probe intervals for which a relay stays useful.
+const RELAY_INTERVALS: u32 = 60;
+/// Number of probe intervals for which a node counts as a bridge. A real one relays in each period.
+const BRIDGE_INTERVALS: u32 = 5;
+/// Number of probe intervals after a silent relay in which many members may be gone.
+const MASS_FAILURE_INTERVALS: u32 = 5;
+/// Number of silent relays in that time after which a probe asks more relays.
+const MANY_SILENT: usize = 4;
+
+/// The latest evidence of working paths. Its size does not depend on the cluster.
+#[derive(Debug, Default, Clone)]
+pub(crate) struct Contacts {
+    /// Senders of pings, acks and nacks, in a ring. The oldest one is at `next`.
+    senders: [Option<(MemberIdx, Time)>; SENDERS],
+    next: usize,
+    /// Relays that passed on an ack to this node, the latest first.
+    useful_relays: [Option<(MemberIdx, Time)>; USEFUL_RELAYS],
+    /// When this node last passed on an ack as a relay.
+    relayed_at: Option<Time>,
+    /// When the latest relays were silent in failed probes, the latest first.
+    silent_relays: [Option<Time>; MANY_SILENT],
+}
+
+fn is_within(at: Option<Time>, now: Time, limit: Duration) -> bool {
+    at.is_some_and(|at| now.since(at) < limit)
+}
+
+impl Contacts {
+    /// Records a message that a member has sent itself.
+    #[inline]
+    pub(crate) fn record_sender(&mut self, now: Time, member: MemberIdx) {
+        self.senders[self.next % SENDERS] = Some((member, now));
+        self.next = (self.next + 1) % SENDERS;
+    }
+
+    /// Returns the remembered senders with their times, the latest first.
+    fn senders(&self) -> impl Iterator<Item = (MemberIdx, Time)> {
+        let (newer, older) = self.senders.split_at(self.next);
+        older.iter().chain(newer).rev().flatten().copied()
+    }
+
+    /// Returns the time of a member's last message, if it is among the remembered ones.
+    pub(crate) fn last_message_of(&self, member: MemberIdx) -> Option<Time> {
+        self.senders().find(|&(sender, _)| sender == member).map(|(_, at)| at)
+    }
+
+    /// Records that a relay has reached a member that this node did not.
+    pub(crate) fn record_useful_relay(&mut self, now: Time, relay: MemberIdx) {
+        let is_same = |known: &Option<(MemberIdx, Time)>| known.is_some_and(|(it, _)| it == relay);
+        let replaced = self.useful_relays.iter().position(is_same).unwrap_or(USEFUL_RELAYS - 1);
+        self.useful_relays[..=replaced].rotate_right(1);
+        self.useful_relays[0] = Some((relay, now));
+    }
+
+    /// Returns the relays that have recently reached a member that this node did not.
+    pub(crate) fn useful_relays(
+        &self,
+        now: Time,
+        interval: Duration,
+    ) -> impl Iterator<Item = MemberIdx> {
+        let relays = self.useful_relays.into_iter().flatten();
+        let is_recent = move |&(_, at): &_| now.since(at) < interval * RELAY_INTERVALS;
+        relays.filter(is_recent).map(|(relay, _)| relay)
+    }
+
+    /// Returns the members that are better relays than random ones, the best first.
+    pub(crate) fn preferred_relays(
+        &self,
+        now: Time,
+        interval: Duration,
+    ) -> impl Iterator<Item = MemberIdx> {
+        let senders = if self.suggests_mass_failure(now, interval) { SENDERS } else { 0 };
+        let senders = self.senders().take(senders).map(|(sender, _)| sender);
+        self.useful_relays(now, interval).chain(senders)
+    }
+
+    /// Records that a relay sent neither ack nor nack. It is no longer preferred.
+    pub(crate) fn record_silent_relay(&mut self, now: Time, relay: MemberIdx) {
+        self.silent_relays.rotate_right(1);
+        self.silent_relays[0] = Some(now);
+        for known in self.senders.iter_mut().chain(&mut self.useful_relays) {
+            known.take_if(|(member, _)| *member == relay);
+        }
+    }
+
+    /// Returns true if a member and a relay have recently failed together.
+    pub(crate) fn suggests_mass_failure(&self, now: Time, interval: Duration) -> bool {
+        is_within(self.silent_relays[0], now, interval * MASS_FAILURE_INTERVALS)
+    }
+
+    /// Returns true if so many relays were silent that few random ones will not find a working path.
+    pub(crate) fn lacks_relays(&self, now: Time, interval: Duration) -> bool {
+        is_within(self.silent_relays[MANY_SILENT - 1], now, interval * MASS_FAILURE_INTERVALS)
+            && self.useful_relays(now, interval).next().is_none()
+    }
+
+    /// Records that this node has reached a member for another one.
+    pub(crate) fn record_relayed_ack(&mut self, now: Time) {
+        self.relayed_at = Some(now);
+    }
+
+    /// Returns true if this node has recently reached a member that another one did not. Verdicts
+    /// of others may then be wrong from its point of view.
+    pub(crate) fn is_bridge(&self, now: Time, interval: Duration) -> bool {
+        is_within(self.relayed_at, now, interval * BRIDGE_INTERVALS)
+    }
+
+    /// The state as a model checker compares it, with ages in place of times.
+    #[cfg(feature = "model")]
+    pub(crate) fn fingerprint(&self, now: Time) -> impl std::hash::Hash + use<> {
+        let with_age = |(member, at)| (member, now.since(at));
+        let senders: Vec<_> = self.senders().map(with_age).collect();
+        let relays = self.useful_relays.map(|relay| relay.map(with_age));
+        let age = |at: Option<Time>| at.map(|at| now.since(at));
+        (senders, relays, age(self.relayed_at), self.silent_relays.map(age))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const INTERVAL: Duration = Duration::from_secs(1);
+
+    fn preferred(contacts: &Contacts, second: u64) -> Vec<u32> {
+        contacts.preferred_relays(Time(second * 1_000_000), INTERVAL).map(|it| it.0).collect()
+    }
+
+    #[test]
+    fn latest_useful_relays_are_preferred_for_a_while() {
+        let mut contacts = Contacts::default();
+        for relay in [1, 2, 3, 3, 2] {
+            contacts.record_useful_relay(Time::ZERO, MemberIdx(relay));
+        }
+        assert_eq!([59, 60].map(|second| preferred(&contacts, second)), [vec![2, 3], vec![]]);
+    }
+
+    #[test]
+    fn senders_are_preferred_after_a_silent_relay() {
+        let mut contacts = Contacts::default();
+        (0..20).for_each(|sender| contacts.record_sender(Time::ZERO, MemberIdx(sender)));
+        assert_eq!(preferred(&contacts, 0), []);
+        contacts.record_silent_relay(Time::ZERO, MemberIdx(18));
+        assert_eq!(preferred(&contacts, 4)[..3], [19, 17, 16]);
+        assert_eq!(preferred(&contacts, 5), []);
+    }
+}

@@ -1,0 +1,159 @@
+//! Checks of gossiped deaths: a node that has reason to doubt a death probes the member first.
+//!
+//! The verdict may come from a side that was cut off, or from a group that cannot reach the member.
+//! The member keeps its state during the check, and the report is not gossiped on. So a wrong
+//! verdict ends at the first member that knows better. A refused connection lets the report pass at
+//! once, because a crash must be known to all within a second.
+
+use std::time::Duration;
+
+use super::Suspector;
+use crate::engine::message::{Accusers, Dest, MemberIdx, Rumor};
+use crate::engine::output::{Cause, Output, Profile, Reason};
+use crate::engine::timers::{Timer, TimerKey};
+use crate::member::{Incarnation, MemberState};
+use crate::time::Time;
+
+/// A suspect that has not refuted for `1 / TIME_TO_REFUTE` of the shortest way to a verdict is
+/// probably gone. An honest verdict comes about twice that time after the gossiped suspicion.
+const TIME_TO_REFUTE: u32 = 3;
+/// Number of probe intervals over which checks are spread when the budget of a period is used up.
+const LATE_CHECK_INTERVALS: u32 = 4;
+
+/// A gossiped death that this node has not applied.
+#[derive(Debug, Clone)]
+pub(crate) struct DeathReport {
+    incarnation: Incarnation,
+    cause: Cause,
+    /// Age of the update, if this node is to gossip it.
+    gossip: Option<Option<u8>>,
+    /// Starts the probe; `None` once it has started.
+    pub(super) timer: Option<TimerKey>,
+    /// True if the member's host has refused this node's connection. The death is gossiped then.
+    pub(crate) is_confirmed: bool,
+}
+
+impl DeathReport {
+    /// Removes a reaped member from the cause, because its index may be reused.
+    pub(super) fn forget_reporter(&mut self, member: MemberIdx) {
+        self.cause.by.take_if(|by| *by == member);
+    }
+}
+
+impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
+    /// Returns true if this node must probe a live member before it applies its gossiped death.
+    pub(crate) fn doubts_death(&self, now: Time, member: MemberIdx) -> bool {
+        if !self.cx.checks_verdicts() || self.membership.leave.is_some() {
+            return false;
+        }
+        let suspicion = self.detection.suspicions.get(member);
+        let suspected_for = suspicion.map_or(Duration::ZERO, |it| now.since(it.started));
+        suspected_for < self.shortest_silence() / TIME_TO_REFUTE
+            || !self.missing_silence(now, member).is_zero()
+            || self.detection.contacts.is_bridge(now, self.cx.config.probe_interval)
+    }
+
+    /// The shortest silence that can lead to a verdict.
+    fn shortest_silence(&self) -> Duration {
+        self.cx.config.tolerate_pause.max(self.suspicion_min())
+    }
+
+    /// The time until a member's last message to this node is as old as the shortest silence.
+    fn missing_silence(&self, now: Time, member: MemberIdx) -> Duration {
+        let last = self.detection.contacts.last_message_of(member);
+        last.map_or(Duration::ZERO, |last| (last + self.shortest_silence()).since(now))
+    }
+
+    /// Schedules the check of a gossiped death, unless one is under way. `spread` is true if the
+    /// death is to be gossiped after it.
+    pub(crate) fn check_death(&mut self, now: Time, rumor: &Rumor, cause: Cause, spread: bool) {
+        let member = rumor.member;
+        if self.detection.suspicions.reports.contains_key(&member) {
+            return;
+        }
+        let mut delay = Duration::ZERO;
+        if !self.cx.budget.take_check() {
+            delay =
+                (self.cx.config.probe_interval * LATE_CHECK_INTERVALS).mul_f64(self.cx.rng.unit());
+        }
+        let timer = Some(self.cx.arm(Timer::Verify(member), now, delay, self.out));
+        let gossip = spread.then_some(rumor.age.map(|age| age.saturating_add(1)));
+        let incarnation = rumor.incarnation;
+        let report = DeathReport { incarnation, cause, gossip, timer, is_confirmed: false };
+        self.detection.suspicions.reports.insert(member, report);
+    }
+
+    /// Returns true once if the probe of a reported member is due.
+    pub(super) fn take_due_check(&mut self, now: Time, member: MemberIdx) -> bool {
+        let Some(report) = self.detection.suspicions.reports.get_mut(&member) else { return false };
+        let Some(timer) = report.timer.take_if(|timer| timer.at <= now) else { return false };
+        self.cx.deadlines.cancel(timer);
+        true
+    }
+
+    /// Gossips a reported death, because the member's host has refused a connection. Returns false
+    /// if there is no report.
+    pub(super) fn confirm_report(&mut self, now: Time, member: MemberIdx) -> bool {
+        let Some(report) = self.detection.suspicions.reports.get_mut(&member) else { return false };
+        let was_confirmed = std::mem::replace(&mut report.is_confirmed, true);
+        self.detection.listeners.record_sign(now);
+        if !was_confirmed && let Some(age) = report.gossip {
+            self.gossiper().enqueue(now, member, age, false);
+        }
+        true
+    }
+
+    /// Applies a reported death after this node's probe has failed too. Returns false if there is
+    /// no report, or if it needs another probe: the member has sent recently, or this node `is_isolated`.
+    pub(super) fn apply_report(&mut self, now: Time, member: MemberIdx, is_isolated: bool) -> bool {
+        let Some(report) = self.detection.suspicions.reports.get(&member) else { return false };
+        let DeathReport { mut cause, gossip, is_confirmed, .. } = *report;
+        let Some(record) = self.cx.table.get(member).copied() else { return false };
+        let delay = match is_isolated {
+            true => self.cx.config.probe_interval,
+            false => self.missing_silence(now, member),
+        };
+        if !is_confirmed && !delay.is_zero() {
+            self.check_again(now, member, delay);
+            return false;
+        }
+        if record.state() == MemberState::Alive {
+            let nobody = (Accusers::default(), Accusers::default());
+            self.start_suspicion(now, member, nobody, false, cause);
+        }
+        if is_confirmed {
+            cause.reason = Reason::Crashed;
+        }
+        self.mark_gone(now, member, MemberState::Dead, record.incarnation, cause);
+        match gossip {
+            Some(age) if !is_confirmed => self.gossiper().enqueue(now, member, age, false),
+            Some(_) => {}
+            None => self.gossiper().dequeue(member),
+        }
+        true
+    }
+
+    fn check_again(&mut self, now: Time, member: MemberIdx, delay: Duration) {
+        let timer = self.cx.arm(Timer::Verify(member), now, delay, self.out);
+        let Some(report) = self.detection.suspicions.reports.get_mut(&member) else { return };
+        if let Some(earlier) = report.timer.replace(timer) {
+            self.cx.deadlines.cancel(earlier);
+        }
+    }
+
+    /// Drops a reported death, because the member has answered. The member receives the report, so
+    /// that its refutation reaches those who applied it.
+    pub(super) fn reject_report(&mut self, member: MemberIdx) {
+        let suspicions = &mut self.detection.suspicions;
+        let Some(report) = suspicions.end_report(member, &mut self.cx.deadlines) else { return };
+        if report.is_confirmed {
+            self.gossiper().dequeue(member);
+        }
+        if self.cx.take_correction() {
+            let mut rumor = self.gossiper().rumor(member, 0);
+            (rumor.state, rumor.with_profile) = (MemberState::Dead, false);
+            (rumor.incarnation, rumor.accusers) = (report.incarnation, Accusers::default());
+            self.gossiper().send_rumor(rumor, Dest::Member(member));
+        }
+    }
+}

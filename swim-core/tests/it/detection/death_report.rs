@@ -1,0 +1,134 @@
+//! Checks of gossiped deaths.
+
+use swim_core::{Connection, EventKind, GossipMessage, MemberState, MemberUpdate, Options, Reason};
+
+use crate::support::id;
+use crate::support::lone::{Lone, accusation, alive, claim, ping};
+
+fn report_death(lone: &mut Lone) {
+    lone.gossip(1, vec![claim(5, MemberState::Dead)]);
+}
+
+fn silent_fifth() -> Lone {
+    let mut lone = Lone::settled(8, Options::lan());
+    lone.silence(5);
+    lone.nacks([1, 2, 3, 4, 6, 7, 8]);
+    lone
+}
+
+/// Returns a node that has suspected member 5 for three seconds, and has long had no contact.
+fn long_suspected() -> Lone {
+    let mut lone = silent_fifth();
+    lone.run(2.1);
+    accusation(5, &[1, 2, 3, 4]).into_iter().for_each(|message| lone.receive(1, message));
+    lone.run(3.0);
+    lone
+}
+
+#[test]
+fn wrong_death_reaches_only_its_subject() {
+    let mut lone = Lone::settled(8, Options::lan());
+    report_death(&mut lone);
+    lone.run(5.0);
+    assert_eq!(lone.events, []);
+    let receivers: Vec<_> = lone.gossip_about(5, MemberState::Dead).iter().map(|it| it.1).collect();
+    assert_eq!(receivers, [5]);
+}
+
+#[test]
+fn death_is_applied_and_gossiped_after_a_failed_probe() {
+    let mut lone = silent_fifth();
+    lone.run(5.0);
+    lone.gossip(5, vec![MemberUpdate { incarnation: 1, ..alive(5) }]);
+    lone.events.clear();
+    lone.gossip(1, vec![MemberUpdate { incarnation: 1, ..claim(5, MemberState::Dead) }]);
+    lone.run(0.3);
+    assert_eq!(lone.gossip_about(5, MemberState::Dead), []);
+    lone.run(0.2);
+    let events: Vec<_> = lone.events.iter().map(|(_, it)| (it.kind, it.reason)).collect();
+    assert_eq!(events, [EventKind::Suspected, EventKind::Died].map(|kind| (kind, Reason::Rumor)));
+    assert_ne!(lone.gossip_about(5, MemberState::Dead), []);
+}
+
+#[test]
+fn recent_sender_keeps_its_whole_pause() {
+    let mut lone = silent_fifth();
+    lone.receive(5, ping(5));
+    report_death(&mut lone);
+    lone.run(5.0);
+    assert_eq!(lone.state(5), Some(MemberState::Suspect));
+    lone.run(0.6);
+    assert_eq!(lone.state(5), Some(MemberState::Dead));
+}
+
+#[test]
+fn isolated_node_applies_no_death() {
+    let mut lone = Lone::settled(8, Options::lan());
+    (1..=8).for_each(|member| lone.silence(member));
+    report_death(&mut lone);
+    lone.run(10.0);
+    assert_eq!(lone.state(5), Some(MemberState::Suspect));
+}
+
+#[test]
+fn known_firewall_confirms_no_death() {
+    let mut lone = Lone::settled(8, Options::lan());
+    lone.connection(1, Connection::Accepted);
+    lone.connection(5, Connection::Refused);
+    lone.run(1.0);
+    lone.silence(5);
+    report_death(&mut lone);
+    lone.run(0.002);
+    lone.connection(5, Connection::Refused);
+    lone.run(1.0);
+    assert_eq!(lone.gossip_about(5, MemberState::Dead), []);
+}
+
+#[test]
+fn refusal_lets_the_death_pass_at_once() {
+    let mut lone = silent_fifth();
+    lone.connection(1, Connection::Accepted);
+    report_death(&mut lone);
+    lone.run(0.002);
+    lone.connection(5, Connection::Refused);
+    lone.run(0.03);
+    assert_eq!(lone.state(5), Some(MemberState::Alive), "an ack could still come");
+    assert_ne!(lone.gossip_about(5, MemberState::Dead), []);
+    lone.run(0.03);
+    assert_eq!(lone.events.last().map(|(_, it)| it.reason), Some(Reason::Crashed));
+    assert_eq!(lone.requests_for(5), []);
+}
+
+#[test]
+fn death_of_a_long_suspect_needs_no_check() {
+    let mut lone = long_suspected();
+    report_death(&mut lone);
+    assert_eq!(lone.state(5), Some(MemberState::Dead));
+}
+
+#[test]
+fn recent_contact_and_relaying_cause_a_check() {
+    let has_contact = |lone: &mut Lone| lone.receive(5, ping(5));
+    let relays = |lone: &mut Lone| {
+        lone.receive(2, GossipMessage::PingReq { seq: 1, from: id(2), target: id(3) });
+        lone.run(0.01);
+    };
+    for cause_doubt in [has_contact, relays] {
+        let mut lone = long_suspected();
+        cause_doubt(&mut lone);
+        report_death(&mut lone);
+        assert_eq!(lone.state(5), Some(MemberState::Suspect));
+    }
+}
+
+#[test]
+fn many_deaths_are_all_checked_within_seconds() {
+    let mut lone = Lone::knowing(300, Options::lan());
+    lone.answers(201..=300, 1);
+    lone.nacks(201..=300);
+    lone.gossip(300, (1..=200).map(|member| claim(member, MemberState::Dead)).collect());
+    lone.run(0.002);
+    assert!((64..70).contains(&lone.streamed.len()), "{}", lone.streamed.len());
+    lone.run(10.0);
+    assert_eq!(lone.protocol.stats().deaths, 200);
+}

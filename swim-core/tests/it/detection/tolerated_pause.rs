@@ -1,0 +1,97 @@
+//! The tolerated pause: a member that is silent for less is never reported dead.
+
+use std::time::Duration;
+
+use swim_core::{ConfigError, EventKind, GossipProtocol, Mechanisms, MemberState, Options, Timers};
+
+use crate::support::lone::{Lone, accusation, ping};
+use crate::support::{Cluster, addr, id, with};
+
+const SECOND: u64 = 1_000_000;
+
+fn builder(options: Options) -> swim_core::Builder {
+    GossipProtocol::builder(id(0), addr(0)).options(options)
+}
+
+#[test]
+fn default_is_five_probe_intervals() {
+    let pause = |options| builder(options).build().unwrap().tolerated_pause().as_millis();
+    assert_eq!(
+        [Options::local(), Options::lan(), Options::wan()].map(pause),
+        [2_500, 5_000, 25_000]
+    );
+    let named = Options { timers: Timers::Named, ..Options::lan() };
+    assert_eq!(
+        [named, with(Mechanisms::lifeguard()), with(Mechanisms::plain())].map(pause),
+        [0; 3]
+    );
+}
+
+#[test]
+fn pause_above_a_day_is_rejected() {
+    let error = builder(Options::lan()).tolerate_pause(Duration::MAX).build().unwrap_err();
+    assert!(matches!(error, ConfigError::OutOfRange { name: "tolerate_pause", .. }), "{error}");
+}
+
+/// Returns the microseconds from the first unanswered ping of a member to its death.
+fn time_to_death(others: usize, pause: Duration) -> u64 {
+    let mut lone = Lone::settled_by(others, Options::lan(), |it| it.tolerate_pause(pause));
+    lone.silence(1);
+    lone.nacks(2..=others);
+    let (first_ping, _) = lone.run_to_ping_of(1);
+    lone.run_until(|lone| lone.state(1) == Some(MemberState::Dead));
+    lone.happened(1, EventKind::Died)[0] - first_ping
+}
+
+#[test]
+fn death_follows_the_pause_within_a_second() {
+    for others in [1, 2, 4, 40] {
+        for seconds in [5, 20] {
+            let took = time_to_death(others, Duration::from_secs(seconds));
+            assert!((seconds * SECOND..(seconds + 1) * SECOND).contains(&took), "{others}: {took}");
+        }
+    }
+}
+
+#[test]
+fn zero_leaves_only_the_suspicion_timeout() {
+    assert!((SECOND..2 * SECOND).contains(&time_to_death(8, Duration::ZERO)));
+}
+
+#[test]
+fn gossiped_suspicion_lasts_the_whole_pause() {
+    let mut lone = Lone::settled(8, Options::lan());
+    lone.silence(5);
+    lone.nacks([1, 2, 3, 4, 6, 7, 8]);
+    accusation(5, &[1, 2, 3, 4]).into_iter().for_each(|message| lone.receive(1, message));
+    lone.run(5.0);
+    assert_eq!(lone.state(5), Some(MemberState::Suspect));
+    lone.run(1.0);
+    assert_eq!(lone.state(5), Some(MemberState::Dead));
+}
+
+#[test]
+fn ping_of_a_local_suspect_restarts_the_pause() {
+    let mut lone = Lone::settled(8, Options::lan());
+    lone.silence(1);
+    lone.nacks(2..=8);
+    lone.run_until(|lone| lone.state(1) == Some(MemberState::Suspect));
+    lone.run(0.3);
+    lone.receive(1, ping(1));
+    lone.run(5.0);
+    assert_eq!(lone.state(1), Some(MemberState::Suspect));
+    lone.run(1.0);
+    assert_eq!(lone.state(1), Some(MemberState::Dead));
+}
+
+#[test]
+fn paused_member_is_never_reported_dead() {
+    for (seed, members) in [(1, 2), (2, 3), (3, 5), (4, 16)] {
+        let mut cluster = Cluster::converged(seed, members, Options::lan());
+        for paused in 0..members.min(5) {
+            cluster.freeze(paused, 5.0);
+            cluster.run(13.3);
+            assert_eq!(cluster.events_about(paused, EventKind::Died), [], "{members} members");
+        }
+    }
+}
