@@ -17,6 +17,7 @@ const REASONS = {
   rumor: 'learned by gossip',
   anti_entropy: 'learned by comparing member lists',
   suspicion_expired: 'the suspicion was not refuted in time',
+  crashed: 'it crashed: its host refuses connections',
   first_hand: 'it answered this agent',
   refutation: 'it refuted the suspicion',
   restarted: 'it restarted',

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::admin::metrics::Counter;
 
 /// Name and description of each field. `counters` describes the counters.
-const FIELDS: [(&str, &str); 34] = [
+const FIELDS: [(&str, &str); 35] = [
     ("name", "Node name, unique in the cluster."),
     ("address", "Advertised address, which other members send to."),
     ("bind_address", "Address that the gossip sockets are bound to."),
@@ -44,6 +44,7 @@ const FIELDS: [(&str, &str); 34] = [
         "suspicion_timeout_ms",
         "Time until a suspect is marked dead, if no other member confirms the suspicion.",
     ),
+    ("tolerate_pause_ms", "A member that is silent for less than this is not reported dead."),
     ("members", "Number of members in each state. Dead members are listed for a day by default."),
     ("members_held", "Size of the member table, including dead members that are not removed yet."),
     (

@@ -174,6 +174,9 @@ pub(crate) struct InfoBody {
     pub(crate) probe_interval_ms: u64,
     /// Timeout of an unconfirmed suspicion in milliseconds.
     pub(crate) suspicion_timeout_ms: u64,
+    /// How long a member may be silent, in milliseconds. Older agents tolerate no pause.
+    #[serde(default)]
+    pub(crate) tolerate_pause_ms: u64,
     pub(crate) members: MemberCounts,
     /// Size of the member table, including tombstones.
     #[serde(default)]

@@ -82,6 +82,13 @@ pub(crate) struct Args {
     /// the member that died or left first, or is rejected if all are alive [default: 65536].
     #[arg(long, value_name = "COUNT", value_parser = validation::parse_max_members)]
     max_members: Option<usize>,
+    /// How long a member may be silent without being reported dead; use the same value on all
+    /// members [default: five probe intervals, 5s with the profile lan].
+    #[arg(long, value_name = "TIME", value_parser = validation::tolerate_pause)]
+    tolerate_pause: Option<Duration>,
+    /// Report a member dead at once when its host starts to refuse connections [default: true].
+    #[arg(long, value_name = "BOOL")]
+    crash_evidence: Option<bool>,
     /// How long a member that died stays listed as dead; 0s lists it for some minutes only
     /// [default: 24h].
     #[arg(long, value_name = "TIME", value_parser = validation::failed_retention)]
@@ -279,6 +286,10 @@ async fn spawn(settings: &Settings, certificates: &Certificates) -> Result<Node,
     if let Some(max_members) = settings.max_members {
         builder = builder.max_members(max_members);
     }
+    if let Some(pause) = settings.tolerate_pause {
+        builder = builder.tolerate_pause(pause);
+    }
+    builder = builder.crash_evidence(settings.crash_evidence);
     if let Some(time) = settings.failed_retention {
         builder = builder.failed_retention(time);
     }

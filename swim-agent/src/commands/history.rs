@@ -3,6 +3,8 @@
 use std::fmt::Write as _;
 use std::time::Duration;
 
+use swim_cluster::Reason;
+
 use crate::admin::types::{IncidentBody, ProbeBody};
 use crate::output;
 
@@ -27,6 +29,10 @@ pub(crate) fn lines(incident: &IncidentBody, agent: &str) -> String {
     }
     if let Some(reason) = &incident.reason {
         let _ = write!(text, " ({})", output::printable(reason));
+    }
+    if incident.kind == "died" {
+        let has_crashed = incident.reason.as_deref() == Some(Reason::Crashed.as_str());
+        text.push_str(if has_crashed { ": its process has ended" } else { ": it went silent" });
     }
     if let (Some(old_address), Some(address)) = (&incident.old_address, &incident.address) {
         let old_address = output::printable(old_address);

@@ -122,6 +122,7 @@ fn fields(info: &InfoBody) -> Vec<(&'static str, &'static str, String)> {
         ("local health", "local_health", format!("{} (0 is healthy)", info.local_health)),
         ("probe interval", "probe_interval_ms", format!("{} ms", info.probe_interval_ms)),
         ("suspicion timeout", "suspicion_timeout_ms", format!("{} ms", info.suspicion_timeout_ms)),
+        ("tolerated pause", "tolerate_pause_ms", format!("{} ms", info.tolerate_pause_ms)),
         (
             "last pause",
             "standstill",

@@ -37,3 +37,4 @@ mod tls;
 mod top;
 mod usage;
 mod user_events;
+mod verdicts;

@@ -63,6 +63,7 @@ fn body(info: Info, counters: BTreeMap<String, Counter>, admin: &Admin) -> InfoB
         allow: info.allow.iter().map(ToString::to_string).collect(),
         probe_interval_ms: millis(info.probe_interval),
         suspicion_timeout_ms: millis(info.suspicion_timeout),
+        tolerate_pause_ms: millis(info.tolerate_pause),
         updates_waiting: info.updates_waiting,
         events_waiting: info.notices_waiting,
         notices_waiting: info.notices_waiting,

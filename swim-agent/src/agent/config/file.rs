@@ -49,6 +49,9 @@ pub(crate) struct File {
     #[serde(default, deserialize_with = "value::failed_retention")]
     pub(crate) failed_retention: Option<Duration>,
     pub(crate) unready_when_isolated: Option<bool>,
+    #[serde(default, deserialize_with = "value::tolerate_pause")]
+    pub(crate) tolerate_pause: Option<Duration>,
+    pub(crate) crash_evidence: Option<bool>,
     #[serde(default, deserialize_with = "value::trimmed")]
     pub(crate) cluster: Option<String>,
     #[serde(default, deserialize_with = "value::choice")]
@@ -388,6 +391,8 @@ mod tests {
         assert_eq!((file.allow.unwrap().len(), file.max_members), (2, Some(1_000)));
         assert_eq!(file.failed_retention, Some(Duration::from_secs(48 * 3_600)));
         assert_eq!(file.unready_when_isolated, Some(true));
+        assert_eq!(file.tolerate_pause, Some(Duration::from_secs(8)));
+        assert_eq!(file.crash_evidence, Some(false));
         let handlers: Vec<_> = file
             .event_handlers
             .iter()
@@ -421,6 +426,7 @@ mod tests {
             ("profile = \"moon\"", "profile"),
             ("log_level = \"loud\"", "log_level"),
             ("failed_retention = \"721h\"", "failed_retention"),
+            ("tolerate_pause = \"25h\"", "tolerate_pause"),
             ("unready_when_isolated = 1", "unready_when_isolated"),
             ("unknown_peer_streams = -1", "unknown_peer_streams"),
             ("stranger_streams = -1", "stranger_streams"),

@@ -44,6 +44,8 @@ pub(crate) struct Settings {
     pub(crate) failed_retention: Option<Duration>,
     /// Whether `/readyz` responds with 503 while the agent is isolated.
     pub(crate) unready_when_isolated: bool,
+    pub(crate) tolerate_pause: Option<Duration>,
+    pub(crate) crash_evidence: bool,
     pub(crate) metadata: BTreeMap<String, String>,
     pub(crate) cluster: String,
     pub(crate) profile: Profile,
@@ -130,7 +132,7 @@ impl Settings {
     }
 
     /// Returns the settings that need a restart, without those of the protocol and the token.
-    fn restart_settings(&self) -> [RestartSetting; 22] {
+    fn restart_settings(&self) -> [RestartSetting; 24] {
         [
             ("name", format!("{:?}", self.name)),
             ("bind", format!("{:?}", self.bind)),
@@ -143,6 +145,8 @@ impl Settings {
             ("max_members", format!("{:?}", self.max_members)),
             ("failed_retention", format!("{:?}", self.failed_retention)),
             ("unready_when_isolated", self.unready_when_isolated.to_string()),
+            ("tolerate_pause", format!("{:?}", self.tolerate_pause)),
+            ("crash_evidence", self.crash_evidence.to_string()),
             ("cluster", self.cluster.clone()),
             ("profile", self.profile.as_str().to_owned()),
             ("data_dir", format!("{:?}", self.data_dir)),
@@ -212,6 +216,8 @@ impl Settings {
             allow: allowed(args.allow, file.allow).map_err(|why| (path, why))?,
             max_members: args.max_members.or(file.max_members),
             failed_retention: args.failed_retention.or(file.failed_retention),
+            tolerate_pause: args.tolerate_pause.or(file.tolerate_pause),
+            crash_evidence: args.crash_evidence.or(file.crash_evidence).unwrap_or(true),
             unready_when_isolated: args
                 .unready_when_isolated
                 .or(file.unready_when_isolated)

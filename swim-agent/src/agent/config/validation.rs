@@ -14,6 +14,8 @@ use crate::commands::query;
 const MAX_MEMBERS: usize = 1 << 24;
 /// Upper limit of `failed_retention`: 30 days.
 const MAX_FAILED_RETENTION: Duration = Duration::from_secs(720 * 3_600);
+/// Upper limit of `tolerate_pause`.
+const MAX_PAUSE: Duration = Duration::from_secs(24 * 3_600);
 /// An address for protocols that are only built to validate their settings.
 const ANY_ADDRESS: ([u8; 4], u16) = ([127, 0, 0, 1], 1);
 
@@ -78,6 +80,15 @@ pub(crate) fn max_members(count: usize) -> Result<usize, String> {
 pub(crate) fn parse_max_members(given: &str) -> Result<usize, String> {
     let count = given.parse().map_err(|_| "expected a whole number".to_owned())?;
     max_members(count)
+}
+
+/// Parses how long a member may be silent without being reported dead.
+pub(crate) fn tolerate_pause(given: &str) -> Result<Duration, String> {
+    match query::time(given) {
+        _ if given == "0" => Ok(Duration::ZERO),
+        Ok(time) if time <= MAX_PAUSE => Ok(time),
+        _ => Err("expected a time from 0s to 24h, such as 5s".to_owned()),
+    }
 }
 
 /// Parses how long dead members are listed. Zero turns the list off.

@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use clap::ValueEnum;
-use serde::de::value::MapDeserializer;
+use serde::de::value::{MapDeserializer, StringDeserializer};
 use serde::de::{self, DeserializeOwned, Error, SeqAccess, Unexpected, Visitor};
 use serde::{Deserialize, Deserializer};
 
@@ -45,6 +45,20 @@ pub(crate) fn failed_retention<'de, D: Deserializer<'de>>(
     from: D,
 ) -> Result<Option<Duration>, D::Error> {
     parsed(from, validation::failed_retention)
+}
+
+/// Parses the tolerated pause.
+pub(crate) fn tolerate_pause<'de, D: Deserializer<'de>>(
+    from: D,
+) -> Result<Option<Duration>, D::Error> {
+    // Zero needs no unit, so it needs no quotes either. Another number gets the error about units.
+    let text = match toml::Value::deserialize(from)? {
+        toml::Value::String(text) => text,
+        other => {
+            other.as_integer().map_or_else(|| other.type_str().to_owned(), |it| it.to_string())
+        }
+    };
+    parsed(StringDeserializer::new(text), validation::tolerate_pause)
 }
 
 fn parsed<'de, D: Deserializer<'de>, T>(

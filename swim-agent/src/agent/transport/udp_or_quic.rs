@@ -32,6 +32,7 @@ macro_rules! forward {
     };
 }
 
+#[deny(clippy::missing_trait_methods, reason = "a wrapper must forward every method")]
 impl Transport for UdpOrQuic {
     type Stream = Box<dyn Duplex>;
 
@@ -72,6 +73,10 @@ impl Transport for UdpOrQuic {
 
     fn authenticated_names(&self, peer: SocketAddr) -> Option<Arc<[String]>> {
         forward!(self, transport => transport.authenticated_names(peer))
+    }
+
+    fn reports_crashes(&self) -> bool {
+        forward!(self, transport => transport.reports_crashes())
     }
 
     fn net_stats(&self) -> Option<NetStats> {
