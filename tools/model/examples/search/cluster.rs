@@ -4,26 +4,14 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 
 use swim_core::{MemberIdx, Time};
-use swim_sim::node::{Io, Via};
+use swim_sim::node::Io;
 use swim_sim::nodes::swim::SwimPacket;
 
+use crate::hosts::{Content, Flight, Hosts};
 use crate::machine::Machine;
 use crate::mistake::Mistake;
 use crate::properties::{ConvergenceResult, Observations};
 use crate::scenario::{Budget, Scenario};
-
-/// Packet in flight.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub(crate) struct Flight {
-    /// Sender of the packet.
-    pub(crate) from: MemberIdx,
-    /// Receiver of the packet.
-    pub(crate) to: MemberIdx,
-    /// Transport of the packet.
-    pub(crate) via: Via,
-    /// Messages of the packet.
-    pub(crate) packet: SwimPacket,
-}
 
 /// Action that the checker can choose.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -46,7 +34,7 @@ pub(crate) struct Cluster {
     nodes: Vec<Arc<Machine>>,
     /// Packets in flight, in an order that does not depend on the time of sending.
     flights: Vec<(u64, Arc<Flight>)>,
-    crashed: Option<MemberIdx>,
+    pub(crate) hosts: Hosts,
     pub(crate) remaining_faults: Budget,
     /// Observations so far.
     pub(crate) observations: Observations,
@@ -58,7 +46,7 @@ impl Hash for Cluster {
     fn hash<H: Hasher>(&self, to: &mut H) {
         self.nodes.iter().for_each(|machine| machine.fingerprint().hash(to));
         self.flights.iter().for_each(|(fingerprint, _)| fingerprint.hash(to));
-        (self.crashed, self.remaining_faults, self.observations).hash(to);
+        (self.hosts, self.remaining_faults, self.observations).hash(to);
     }
 }
 
@@ -70,26 +58,26 @@ impl PartialEq for Cluster {
         let flights = |cluster: &Self| -> Vec<u64> {
             cluster.flights.iter().map(|(fingerprint, _)| *fingerprint).collect()
         };
-        let rest =
-            |cluster: &Self| (cluster.crashed, cluster.remaining_faults, cluster.observations);
+        let rest = |cluster: &Self| (cluster.hosts, cluster.remaining_faults, cluster.observations);
         (fingerprints(self), flights(self), rest(self))
             == (fingerprints(other), flights(other), rest(other))
     }
 }
 
 impl Cluster {
-    /// Creates a cluster in which all nodes know each other, without packets in flight.
+    /// Creates a cluster in which all nodes know each other.
     pub(crate) fn new(scenario: &Scenario) -> Self {
-        let setup = scenario.setup();
-        let machine = |me| Arc::new(Machine::new(&setup, me, scenario.members));
-        Self {
+        let machine = |me| Arc::new(Machine::new(scenario, me));
+        let mut cluster = Self {
             nodes: (0..scenario.members).map(machine).collect(),
             flights: Vec::new(),
-            crashed: None,
+            hosts: scenario.hosts,
             remaining_faults: scenario.budget,
             observations: Observations::default(),
             end: None,
-        }
+        };
+        scenario.hosts.first_refusal().into_iter().for_each(|refusal| cluster.insert(refusal));
+        cluster
     }
 
     /// Returns all nodes.
@@ -104,12 +92,12 @@ impl Cluster {
 
     /// Returns true if the member has not crashed.
     pub(crate) fn is_up(&self, member: MemberIdx) -> bool {
-        self.crashed != Some(member)
+        self.hosts.crashed != Some(member)
     }
 
     /// Returns the crashed member.
     pub(crate) fn crashed(&self) -> Option<MemberIdx> {
-        self.crashed
+        self.hosts.crashed
     }
 
     /// Returns the packets in flight.
@@ -146,7 +134,9 @@ impl Cluster {
             }
             Action::Crash(node) => {
                 self.remaining_faults.crashes -= 1;
-                self.crashed = Some(MemberIdx(node));
+                if let Some(closed) = self.hosts.crash(MemberIdx(node)) {
+                    self.insert(closed);
+                }
                 self.flights.retain(|(_, flight)| flight.to != MemberIdx(node));
             }
         }
@@ -161,23 +151,25 @@ impl Cluster {
 
     fn deliver(&mut self, flight: &Flight, mistake: Mistake) {
         let (machine, observations) = self.node(flight.to.0);
-        let io = machine.receive((flight.from, flight.via), &flight.packet, mistake, observations);
+        let io = machine.receive(flight, mistake, observations);
         machine.update_fingerprint();
         self.send(flight.to, io);
     }
 
     fn send(&mut self, from: MemberIdx, io: Io<SwimPacket>) {
         for sent in io.sent {
-            if !self.is_up(sent.to) {
-                continue;
+            if let Some(flight) = self.hosts.route(from, sent) {
+                self.insert(flight);
             }
-            let flight = Flight { from, to: sent.to, via: sent.via, packet: sent.packet };
-            let mut hasher = DefaultHasher::new();
-            flight.hash(&mut hasher);
-            let fingerprint = hasher.finish();
-            let index = self.flights.partition_point(|(other, _)| *other < fingerprint);
-            self.flights.insert(index, (fingerprint, Arc::new(flight)));
         }
+    }
+
+    fn insert(&mut self, flight: Flight) {
+        let mut hasher = DefaultHasher::new();
+        flight.hash(&mut hasher);
+        let fingerprint = hasher.finish();
+        let index = self.flights.partition_point(|(other, _)| *other < fingerprint);
+        self.flights.insert(index, (fingerprint, Arc::new(flight)));
     }
 }
 
@@ -196,11 +188,15 @@ pub(crate) fn describe_step(cluster: &Cluster, action: Option<Action>) -> String
 }
 
 fn packet(flight: &Flight) -> String {
+    let packet = match &flight.content {
+        Content::Packet(_, packet) => packet,
+        Content::Connection(end) => return format!("{} to {} {end:?}", flight.from.0, flight.to.0),
+    };
     let rumor = |rumor: &swim_core::Rumor| {
         format!(" {}:{:?}@{}", rumor.member.0, rumor.state, rumor.incarnation as u32)
     };
-    let rumors: String = flight.packet.rumors.iter().map(rumor).collect();
-    format!("{} to {} {:?}{rumors}", flight.from.0, flight.to.0, flight.packet.items)
+    let rumors: String = packet.rumors.iter().map(rumor).collect();
+    format!("{} to {} {:?}{rumors}", flight.from.0, flight.to.0, packet.items)
 }
 
 /// Prints each view: a letter for the state of each member, with the incarnation. `A0` is Alive at

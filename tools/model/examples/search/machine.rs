@@ -3,13 +3,16 @@
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-use swim_core::{Incarnation, MemberIdx, MemberState, Time};
+use swim_core::{Connection, Incarnation, MemberIdx, MemberState, Reason, Time};
 use swim_sim::invariants::Observed;
-use swim_sim::node::{Io, Node, Via};
-use swim_sim::nodes::swim::{Item, Setup, SwimNode, SwimPacket};
+use swim_sim::node::{Io, Node};
+use swim_sim::nodes::swim::{Item, SwimNode, SwimPacket};
 
+use crate::hosts::{Content, Flight};
 use crate::mistake::Mistake;
 use crate::properties::Observations;
+use crate::scenario::Scenario;
+use crate::silence::Silences;
 
 /// Initial seed, the same for all nodes.
 const SEED: u64 = 1;
@@ -27,18 +30,27 @@ pub(crate) struct Machine {
     pub(crate) now: Time,
     /// Highest incarnation at which the node recorded each member as dead.
     tombstones: Vec<Option<Incarnation>>,
+    silences: Silences,
     /// Hash of all state that affects the node's next steps.
     fingerprint: u64,
 }
 
 impl Machine {
-    /// Creates a node that has known all of `members` for long.
-    pub(crate) fn new(setup: &Setup, me: u32, members: u32) -> Self {
+    /// Creates a node that has known all members for long.
+    pub(crate) fn new(scenario: &Scenario, me: u32) -> Self {
         let (me, now) = (MemberIdx(me), Time::ZERO);
-        let mut node = SwimNode::new(setup, me, 0, SEED);
-        let all: Vec<_> = (0..members).map(|member| (MemberIdx(member), 0)).collect();
+        let mut node = SwimNode::new(&scenario.setup(), me, 0, SEED);
+        let all: Vec<_> = (0..scenario.members).map(|member| (MemberIdx(member), 0)).collect();
         node.preload(now, &all, &mut Io::new());
-        let mut machine = Self { node, me, now, tombstones: vec![None; all.len()], fingerprint: 0 };
+        let trusts_all = scenario.mistake == Mistake::TrustsEveryRefusal;
+        for &(member, _) in
+            all.iter().filter(|(it, _)| trusts_all || scenario.hosts.is_watched(*it))
+        {
+            node.handle_connection(now, member, Connection::Accepted, &mut Io::new());
+        }
+        let silences = Silences::new(scenario.tolerate_pause, scenario.members);
+        let tombstones = vec![None; all.len()];
+        let mut machine = Self { node, me, now, tombstones, silences, fingerprint: 0 };
         machine.update_fingerprint();
         machine
     }
@@ -60,23 +72,34 @@ impl Machine {
         let mut io = Io::new();
         self.node.handle_timeout(self.now, &mut io);
         mistake.change_results(self, &mut io);
+        self.check_verdicts(&io, observations);
         self.check_deaths(mistake, observations);
         io
     }
 
-    /// Handles a packet.
+    /// Handles a packet, or the report of a connection.
     pub(crate) fn receive(
         &mut self,
-        (from, via): (MemberIdx, Via),
-        packet: &SwimPacket,
+        flight: &Flight,
         mistake: Mistake,
         observations: &mut Observations,
     ) -> Io<SwimPacket> {
         self.node.reseed(SEED);
-        let (mut io, mut received) = (Io::new(), packet.clone());
-        mistake.change_packet(self, &mut received);
-        self.node.handle_packet(self.now, from, via, &mut received, &mut io);
-        observations.check_packet(self, packet);
+        let mut io = Io::new();
+        match &flight.content {
+            Content::Packet(via, packet) => {
+                let mut received = packet.clone();
+                mistake.change_packet(self, &mut received);
+                self.node.handle_packet(self.now, flight.from, *via, &mut received, &mut io);
+                observations.check_packet(self, packet);
+                let is_alive = |member| self.node.state(member) == Some(MemberState::Alive);
+                self.silences.record_acks(packet, is_alive);
+            }
+            Content::Connection(connection) => {
+                self.node.handle_connection(self.now, flight.from, *connection, &mut io);
+            }
+        }
+        self.check_verdicts(&io, observations);
         self.check_deaths(mistake, observations);
         io
     }
@@ -89,6 +112,15 @@ impl Machine {
     /// Returns the hash of all state that affects the node's next steps.
     pub(crate) fn fingerprint(&self) -> u64 {
         self.fingerprint
+    }
+
+    fn check_verdicts(&mut self, io: &Io<SwimPacket>, observations: &mut Observations) {
+        observations.early_verdict |= self.silences.record_results(self.now, io);
+        for change in &io.changes {
+            if change.cause.reason == Reason::Crashed && change.cause.by == Some(self.me) {
+                observations.crash_verdicts |= 1 << change.member.0;
+            }
+        }
     }
 
     fn check_deaths(&mut self, mistake: Mistake, observations: &mut Observations) {
@@ -110,6 +142,7 @@ impl Machine {
         let mut hasher = DefaultHasher::new();
         self.node.engine().fingerprint(self.now, &mut hasher);
         (self.now, &self.tombstones).hash(&mut hasher);
+        self.silences.fingerprint(self.now, &mut hasher);
         self.fingerprint = hasher.finish();
     }
 }

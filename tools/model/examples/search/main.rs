@@ -12,7 +12,8 @@
 //! - let a node handle its next timeout, which advances the node's own clock. The clocks are
 //!   independent, so any node may be as fast or as slow as possible, up to its horizon;
 //! - deliver any message in flight, in any order and with any delay;
-//! - lose a message, deliver it twice, or crash a node, as often as the scenario allows;
+//! - lose a message, deliver it twice, or crash a node, as often as the scenario allows. The host of
+//!   a crashed node is silent, or it closes and refuses connections;
 //! - choose the random numbers of a node, which decide the member that it probes.
 //!
 //! The checker has no choice left when all clocks are at the horizon and no packet is in flight.
@@ -25,11 +26,13 @@
 #![forbid(unsafe_code)]
 
 mod cluster;
+mod hosts;
 mod machine;
 mod mistake;
 mod model;
 mod properties;
 mod scenario;
+mod silence;
 #[cfg(test)]
 mod tests;
 

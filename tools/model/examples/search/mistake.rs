@@ -22,6 +22,10 @@ pub(crate) enum Mistake {
     AnswersRevive,
     /// Each ping counts as answered, so no member is ever suspected.
     NoSuspicion,
+    /// A node is configured without the tolerated pause.
+    IgnoresPause,
+    /// A refusal counts although the member has never accepted a stream.
+    TrustsEveryRefusal,
 }
 
 impl Mistake {

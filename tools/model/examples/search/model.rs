@@ -142,7 +142,9 @@ impl Model for Check {
                 actions.push(Action::Duplicate(at));
             }
         }
-        if cluster.remaining_faults.crashes > 0 && !self.is_final(cluster) {
+        if cluster.remaining_faults.crashes > 0
+            && (!self.is_final(cluster) || cluster.end.is_none())
+        {
             actions.extend((0..self.scenario.members).map(Action::Crash));
         }
     }
@@ -181,6 +183,20 @@ impl Model for Check {
             Property::always("no invented incarnation", |_, cluster: &Cluster| {
                 !cluster.observations.invented
                     && converges_without(cluster, |end| end.observations.invented)
+            }),
+            Property::always("no verdict within the tolerated pause", |_, cluster: &Cluster| {
+                !cluster.observations.early_verdict
+                    && converges_without(cluster, |end| end.observations.early_verdict)
+            }),
+            Property::always("no running member is declared crashed", |_, cluster: &Cluster| {
+                let crashed = cluster.crashed();
+                !cluster.observations.has_false_crash(crashed)
+                    && converges_without(cluster, |end| end.observations.has_false_crash(crashed))
+            }),
+            Property::sometimes("refusals end a suspicion", |check: &Self, cluster: &Cluster| {
+                let Scenario { hosts, budget, .. } = check.scenario;
+                let is_possible = hosts.survive_crashes && budget.crashes > 0;
+                !is_possible || cluster.observations.crash_verdicts != 0
             }),
             Property::sometimes("a live member is held dead", |_, cluster: &Cluster| {
                 cluster.observations.accused

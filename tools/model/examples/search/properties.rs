@@ -10,7 +10,8 @@ use swim_core::{MemberIdx, MemberState, Time};
 use swim_sim::node::{Io, Node};
 use swim_sim::nodes::swim::SwimPacket;
 
-use crate::cluster::{Cluster, Flight};
+use crate::cluster::Cluster;
+use crate::hosts::{Flight, Hosts};
 use crate::machine::Machine;
 use crate::mistake::Mistake;
 
@@ -25,6 +26,10 @@ pub(crate) struct Observations {
     pub(crate) unrefuted: bool,
     /// A node has an incarnation in its view that the owner never had.
     pub(crate) invented: bool,
+    /// A suspicion expired before the tolerated pause was over.
+    pub(crate) early_verdict: bool,
+    /// A bit for each member that a node has declared crashed by its own verdict.
+    pub(crate) crash_verdicts: u8,
     /// A live member was dead in some view. This is no fault, but the search must reach it.
     pub(crate) accused: bool,
     /// A live member refuted an accusation.
@@ -42,6 +47,11 @@ impl Observations {
             let is_other = rumor.member != machine.me;
             self.unrefuted |= is_other && rumor.state == MemberState::Alive && is_behind;
         }
+    }
+
+    /// Returns true if a member other than the crashed one was declared crashed.
+    pub(crate) fn has_false_crash(&self, crashed: Option<MemberIdx>) -> bool {
+        self.crash_verdicts & !crashed.map_or(0, |member| 1 << member.0) != 0
     }
 
     /// Checks all views.
@@ -118,7 +128,7 @@ struct Run {
     nodes: Vec<(Machine, Time)>,
     /// Packets in flight with their arrival time; all take equally long.
     in_flight: VecDeque<(Time, Flight)>,
-    crashed: Option<MemberIdx>,
+    hosts: Hosts,
     /// Number of packets that have arrived.
     delivered: u32,
     observations: Observations,
@@ -131,7 +141,7 @@ impl Run {
         Self {
             nodes: cluster.up().map(|machine| (machine.clone(), machine.now)).collect(),
             in_flight: cluster.flights().map(|flight| (first, Flight::clone(flight))).collect(),
-            crashed: cluster.crashed(),
+            hosts: cluster.hosts,
             delivered: 0,
             observations: cluster.observations,
             mistake,
@@ -174,14 +184,12 @@ impl Run {
         let to = self.nodes.iter_mut().find(|(machine, _)| machine.me == flight.to);
         let Some((machine, start)) = to else { return };
         machine.now = machine.now.max(*start + at.since(Time::ZERO));
-        let source = (flight.from, flight.via);
-        let io = machine.receive(source, &flight.packet, self.mistake, &mut self.observations);
+        let io = machine.receive(&flight, self.mistake, &mut self.observations);
         self.send(at, flight.to, io);
     }
 
     fn send(&mut self, at: Time, from: MemberIdx, io: Io<SwimPacket>) {
-        for sent in io.sent {
-            let flight = Flight { from, to: sent.to, via: sent.via, packet: sent.packet };
+        for flight in io.sent.into_iter().filter_map(|sent| self.hosts.route(from, sent)) {
             self.in_flight.push_back((at + LATENCY, flight));
         }
     }
@@ -197,8 +205,7 @@ impl Run {
             for (subject, _) in &self.nodes {
                 result.accused |= machine.node.state(subject.me) != Some(MemberState::Alive);
             }
-            let crashed_state =
-                self.crashed.and_then(|crashed_state| machine.node.state(crashed_state));
+            let crashed_state = self.hosts.crashed.and_then(|crashed| machine.node.state(crashed));
             result.undetected |= crashed_state.is_some_and(MemberState::is_live);
             result.differ |= machine.node.view_hash() != self.nodes[0].0.node.view_hash();
         }

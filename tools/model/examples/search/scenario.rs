@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use swim_core::{Mechanisms, Options};
+use swim_core::{Mechanisms, MemberIdx, Options};
 use swim_sim::nodes::swim::Setup;
 
+use crate::hosts::Hosts;
 use crate::mistake::Mistake;
 
 /// Maximum number of each fault.
@@ -33,6 +34,10 @@ pub(crate) struct Scenario {
     pub(crate) horizon: Duration,
     /// Configuration of the nodes.
     pub(crate) options: Options,
+    /// Silence that must not end in a verdict.
+    pub(crate) tolerate_pause: Duration,
+    /// Behaviour of the hosts.
+    pub(crate) hosts: Hosts,
     /// Mistake of the nodes.
     pub(crate) mistake: Mistake,
 }
@@ -52,6 +57,13 @@ fn swim() -> Mechanisms {
     Mechanisms { healing: true, ..Mechanisms::plain() }
 }
 
+/// Returns SWIM with the mechanisms that verdicts need. All mechanisms have too many states for a
+/// complete search.
+fn verdicts() -> Mechanisms {
+    let probes = Mechanisms { nack: true, stream_ping: true, early_suspicion: true, ..swim() };
+    Mechanisms { verify: true, first_hand: true, ..probes }
+}
+
 impl Scenario {
     /// Three members, of which one probes and one may crash.
     pub(crate) fn crash() -> Self {
@@ -62,6 +74,8 @@ impl Scenario {
             budget: Budget { crashes: 1, ..Budget::default() },
             horizon: Duration::from_millis(2_700),
             options: short_timers(swim()),
+            tolerate_pause: Duration::ZERO,
+            hosts: Hosts::default(),
             mistake: Mistake::None,
         }
     }
@@ -101,7 +115,33 @@ impl Scenario {
 
     /// Three members with all mechanisms of the shipped configuration.
     pub(crate) fn product() -> Self {
-        Self { name: "product", options: short_timers(Mechanisms::all()), ..Self::crash() }
+        let (options, tolerate_pause) = (short_timers(Mechanisms::all()), Duration::from_secs(1));
+        Self { name: "product", options, tolerate_pause, ..Self::crash() }
+    }
+
+    /// Two members, of which one probes until the tolerated pause is over.
+    pub(crate) fn pause() -> Self {
+        let (options, tolerate_pause) = (short_timers(verdicts()), Duration::from_secs(1));
+        let horizon = Duration::from_millis(3_000);
+        Self { name: "pause", members: 2, options, tolerate_pause, horizon, ..Self::crash() }
+    }
+
+    /// Three members on hosts that survive a crash. Two have clocks, because a relay confirms a
+    /// refusal when its timer fires.
+    pub(crate) fn refusals() -> Self {
+        let hosts = Hosts { survive_crashes: true, ..Hosts::default() };
+        let horizon = Duration::from_millis(300);
+        let mut options = Self::pause().options;
+        // No period starts before the horizon, so each probe follows from a connection.
+        options.gossip.base.probe_interval = 5_000;
+        Self { name: "refusals", members: 3, probing: 2, hosts, horizon, options, ..Self::pause() }
+    }
+
+    /// Three members without a crash. One host has always rejected connections.
+    pub(crate) fn firewall() -> Self {
+        let hosts = Hosts { firewall: Some(MemberIdx(2)), ..Self::refusals().hosts };
+        let (budget, horizon) = (Budget::default(), Duration::from_millis(800));
+        Self { name: "firewall", budget, hosts, horizon, ..Self::refusals() }
     }
 
     /// Four members with all mechanisms. Only with so many are two mechanisms active: an isolated
@@ -141,11 +181,16 @@ impl Scenario {
             Self::four(),
             Self::product(),
             Self::product_four(),
+            Self::pause(),
+            Self::refusals(),
+            Self::firewall(),
         ]
     }
 
     /// Returns the configuration for the simulator's nodes.
     pub(crate) fn setup(&self) -> Setup {
-        Setup::of(self.options.clone())
+        let is_tolerant = self.mistake != Mistake::IgnoresPause;
+        let tolerate_pause = Some(self.tolerate_pause * u32::from(is_tolerant));
+        Setup { tolerate_pause, ..Setup::of(self.options.clone()) }
     }
 }

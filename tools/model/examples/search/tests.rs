@@ -73,3 +73,26 @@ fn plain_swim_does_not_heal_by_itself() {
     let broken = broken(Scenario::unhealed());
     assert!(broken.contains(&"no live member is dead for good"), "{broken:?}");
 }
+
+#[test]
+#[ignore = "needs --release"]
+fn refusals_convict_only_crashed_members() {
+    assert!(!search(Scenario::refusals()).unseen.contains(&"refusals end a suspicion"));
+    search(Scenario::firewall());
+}
+
+#[test]
+#[ignore = "needs --release"]
+fn trusting_every_refusal_convicts_a_running_member() {
+    let short = Scenario { horizon: Scenario::refusals().horizon, ..Scenario::firewall() };
+    let broken = broken(short.with(Mistake::TrustsEveryRefusal));
+    assert!(broken.contains(&"no running member is declared crashed"), "{broken:?}");
+}
+
+#[test]
+#[ignore = "needs --release"]
+fn only_the_tolerated_pause_prevents_early_verdicts() {
+    assert!(!search(Scenario::pause()).unseen.contains(&"a crash is detected"));
+    let broken = broken(Scenario::pause().with(Mistake::IgnoresPause));
+    assert!(broken.contains(&"no verdict within the tolerated pause"), "{broken:?}");
+}

@@ -1,0 +1,66 @@
+//! Hosts of the nodes: they deliver packets, refuse connections, or are silent.
+
+use swim_core::{Connection, MemberIdx};
+use swim_sim::node::{Sent, Via};
+use swim_sim::nodes::swim::SwimPacket;
+
+/// The node that keeps an idle stream to each member without a firewall.
+pub(crate) const WATCHER: MemberIdx = MemberIdx(0);
+
+/// Packet in flight, or the report of a connection.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub(crate) struct Flight {
+    pub(crate) from: MemberIdx,
+    pub(crate) to: MemberIdx,
+    pub(crate) content: Content,
+}
+
+/// Content of a [`Flight`].
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub(crate) enum Content {
+    Packet(Via, SwimPacket),
+    Connection(Connection),
+}
+
+/// Behaviour of all hosts.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
+pub(crate) struct Hosts {
+    /// The member that has crashed.
+    pub(crate) crashed: Option<MemberIdx>,
+    /// True if the host of a crashed member lives on, so that it closes and refuses connections.
+    pub(crate) survive_crashes: bool,
+    /// A member whose host has always rejected connections.
+    pub(crate) firewall: Option<MemberIdx>,
+}
+
+impl Hosts {
+    /// Returns true if the [`WATCHER`] has an idle stream to this member.
+    pub(crate) fn is_watched(&self, member: MemberIdx) -> bool {
+        self.survive_crashes && member != WATCHER && self.firewall != Some(member)
+    }
+
+    /// Returns the firewall's refusal of the idle stream.
+    pub(crate) fn first_refusal(&self) -> Option<Flight> {
+        let content = Content::Connection(Connection::Refused);
+        Some(Flight { from: self.firewall?, to: WATCHER, content })
+    }
+
+    /// Crashes a member. Returns the report that its idle stream has closed.
+    pub(crate) fn crash(&mut self, member: MemberIdx) -> Option<Flight> {
+        self.crashed = Some(member);
+        let content = Content::Connection(Connection::Closed);
+        self.is_watched(member).then_some(Flight { from: member, to: WATCHER, content })
+    }
+
+    /// Returns the flight that follows from a sent packet: the packet, a refusal, or none.
+    pub(crate) fn route(&self, from: MemberIdx, sent: Sent<SwimPacket>) -> Option<Flight> {
+        let has_crashed = self.crashed == Some(sent.to);
+        let refuses = has_crashed && self.survive_crashes || self.firewall == Some(sent.to);
+        if refuses && sent.via == Via::Stream {
+            let content = Content::Connection(Connection::Refused);
+            return Some(Flight { from: sent.to, to: from, content });
+        }
+        let content = Content::Packet(sent.via, sent.packet);
+        (!has_crashed).then_some(Flight { from, to: sent.to, content })
+    }
+}
