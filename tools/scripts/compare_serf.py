@@ -62,7 +62,7 @@ class Comparison:
         self.column[what] = reached
         print(f"  {what}: {reached}", flush=True)
 
-    STEPS = ["idle", "queries", "events", "hangup", "crash", "terminate", "force_leave", "prune", "stuck", "stop"]
+    STEPS = ["idle", "queries", "events", "hangup", "crash", "pause", "terminate", "force_leave", "prune", "stuck", "stop"]
 
     def marks(self, index):
         directory = self.kind.directory
@@ -166,6 +166,7 @@ class Comparison:
     def crash(self):
         first, everywhere = [], []
         for _ in range(self.times):
+            time.sleep(2)
             at = time.monotonic()
             self.end(4)
             died = self.kind.died.format("n4")
@@ -176,6 +177,26 @@ class Comparison:
             self.launch(4, 1)
         self.row("kill -9 until dead at the first agent", span(first))
         self.row("kill -9 until dead at all 3 agents", span(everywhere))
+
+    def pause(self):
+        died, process = self.kind.died.format("n4"), self.agents[4].process
+
+        def stop_until(condition, limit):
+            """Stops n4 for a while. Returns the seconds after which each other agent reported it."""
+            time.sleep(2)
+            at = time.monotonic()
+            process.send_signal(signal.SIGSTOP)
+            until(lambda: condition(at), limit, 0.01)
+            process.send_signal(signal.SIGCONT)
+            time.sleep(1)
+            require("n4 is alive again", lambda: self.alive(4))
+            return [when - at for agent in self.others(4) if (when := agent.when(died, at))]
+        for seconds in (3.5, 5):
+            reported = sum(bool(stop_until(lambda at: False, seconds)) for _ in range(self.times))
+            self.row(f"pause of {seconds} s: reported dead", f"{reported} of {self.times} times")
+        runs = [stop_until(lambda at: all(agent.when(died, at) for agent in self.others(4)), 90)
+                for _ in range(self.times)]
+        self.row("silent for good: dead at all 3 agents", span([max(run, default=None) for run in runs]))
 
     def terminate(self):
         took, codes, seen, known = [], set(), set(), []

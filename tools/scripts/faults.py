@@ -190,6 +190,34 @@ def tcp_all(world):
     return blocked(world, world.hosts, "tcp")
 
 
+def verdicts(world):
+    """An agent pauses, a host is cut off for as long, a process crashes, and a host falls silent."""
+    world[2].process.send_signal(signal.SIGSTOP)
+    world[3].set_drop_rules("in:meta iifname != lo", "out:meta oifname != lo")
+    time.sleep(4.5)
+    world.restore()
+    time.sleep(3)
+    early = world.events("died")
+    world[5].stop()
+    crash = until(lambda: all_report([host for host in world.hosts if host.alive()], [world[5]], "dead"))
+    world[4].set_drop_rules("in:meta iifname != lo", "out:meta oifname != lo")
+    silence = until(lambda: all_report(world.hosts[:3] + world.hosts[5:], [world[4]], "dead"))
+    crashed = {event[1] for event in world.events("died") if event[3] == "crashed"}
+    return f"{len(early)} deaths after 4.5 s; a crash is known to all after {duration_text(crash)}, a silent host after {duration_text(silence)}", [
+        *([] if crashed == {"n5"} else [f"reported as crashed: {crashed}"]),
+        *([] if silence and silence > 5 else ["the silent host was not reported after the pause"]), *false_deaths(early)]
+
+
+def bridge(world):
+    """Two groups cannot reach each other for 15 s, and one agent reaches all."""
+    one, other = world.hosts[:3], world.hosts[3:7]
+    for group, rest in ((one, other), (other, one)):
+        for host in group:
+            host.set_drop_rules(f"in:ip saddr {addresses(rest)}")
+    time.sleep(15)
+    return f"15 s: {world.counts()}", false_deaths(world.events("died"))
+
+
 def frozen(world, duration):
     """Stops an agent with SIGSTOP for a while. Afterwards it must not accuse the others."""
     host = world[6]
@@ -264,7 +292,8 @@ def address(world):
     host.address("10.77.1.7")
     host.start(seeds=())
     at_once = wait_for_agreement(world.hosts)
-    early = world.events("died")
+    early = [event for event in world.events("died") if (event[1], event[3]) != ("n7", "crashed")]
+    world.mark()
     host = world[8]
     host.address("10.77.1.8")
     lost = until(lambda: all_report(world.hosts[:7], [host], "dead"))
@@ -398,5 +427,5 @@ def latency(world):
 
 
 CASES = [partition, one_way, deaf, mute, loss_30, loss_20, udp_one, udp_all, udp_all_lossy, udp_halves,
-         tcp_one, tcp_all, frozen_5, frozen_15, frozen_60, clock, address, kills, disk, latency]
-QUICK = [partition, deaf, udp_all, frozen_5, address, disk]
+         tcp_one, tcp_all, verdicts, bridge, frozen_5, frozen_15, frozen_60, clock, address, kills, disk, latency]
+QUICK = [partition, deaf, udp_all, verdicts, bridge, address, disk]

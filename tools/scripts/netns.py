@@ -105,8 +105,7 @@ class World:
                     if new > old + tolerance:
                         more.append(f"{host.name}: {new} {what}, {old} before")
             return more
-        wait(lambda: not found(), 90, 1)
-        return found()
+        return [] if wait(lambda: not found(), 90, 1) else found()
 
     def resource_use(self):
         """Describes the dropped packets, and the maximum use of each resource by any agent."""
