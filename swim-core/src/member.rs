@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::time::Instant;
 
 /// The name of a member: unique in its cluster, at most [`MemberId::MAX_LEN`] bytes.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct MemberId(
     #[cfg_attr(feature = "serde", serde(deserialize_with = "deserialize_name"))] pub String,

@@ -68,6 +68,25 @@ impl Ring {
         first.map(|(_, name)| name)
     }
 
+    /// Returns the members that get keys, sorted by zone and name.
+    pub fn members(&self) -> impl ExactSizeIterator<Item = &RingMember> {
+        self.members.iter().map(|(_, member)| member)
+    }
+
+    /// Returns true if the member of that name gets keys. O(n).
+    pub fn contains(&self, name: &str) -> bool {
+        self.members().any(|member| member.name == name)
+    }
+
+    /// Returns a hash of the names, weights and zones, which is the same on every platform and in
+    /// every later release. Two nodes can compare it to see whether they have equal rings. O(n).
+    pub fn fingerprint(&self) -> u64 {
+        self.members.iter().fold(0, |sum, (name, member)| {
+            let zone = member.zone.as_ref().map_or(0, |zone| fnv1a(zone.as_bytes()));
+            sum.wrapping_add(mix(mix(name ^ u64::from(member.weight)) ^ zone))
+        })
+    }
+
     /// Returns the members for `count` copies of a key, or all if there are fewer. The first one is
     /// the [`owner`](Self::owner). If one of these members is removed, one other takes its place.
     /// O(n).

@@ -168,6 +168,8 @@ pub struct Cause {
 
 /// The kind of cause of a change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "serde", serde(rename_all = "snake_case"))]
 #[non_exhaustive]
 pub enum Reason {
     /// A probe of this node got no ack, neither directly nor through a relay.

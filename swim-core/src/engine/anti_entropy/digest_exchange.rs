@@ -19,8 +19,8 @@ use crate::time::Time;
 /// The first exchange after a join starts after `1 / FIRST_SYNC` of the interval.
 const FIRST_SYNC: u32 = 256;
 /// Number of pings that are followed by a view hash once the broadcast queue is empty. The hashes
-/// reveal updates that gossip did not deliver: an update that is sent m times for each node misses a
-/// node with a probability of about e^-m.
+/// reveal updates that gossip did not deliver: an update that is sent m times for each node misses
+/// a node with a probability of about e^-m.
 const CHECKS: u8 = 2;
 
 /// The schedule on which this node compares its view with other members.

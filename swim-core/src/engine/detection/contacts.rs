@@ -29,8 +29,9 @@ pub(crate) struct Contacts {
     next: usize,
     /// Relays that passed on an ack to this node, the latest first.
     useful_relays: [Option<(MemberIdx, Time)>; USEFUL_RELAYS],
-    /// When this node last passed on an ack as a relay.
-    relayed_at: Option<Time>,
+    /// When this node passed on acks as a relay, the latest first. A burst counts once, because it
+    /// comes from a member that has stalled.
+    relayed_at: [Option<Time>; 2],
     /// When the latest relays were silent in failed probes, the latest first.
     silent_relays: [Option<Time>; MANY_SILENT],
 }
@@ -102,21 +103,24 @@ impl Contacts {
         is_within(self.silent_relays[0], now, interval * MASS_FAILURE_INTERVALS)
     }
 
-    /// Returns true if so many relays were silent that few random ones will not find a working path.
+    /// Returns true if so many relays were silent that few random ones will not find a working
+    /// path.
     pub(crate) fn lacks_relays(&self, now: Time, interval: Duration) -> bool {
         is_within(self.silent_relays[MANY_SILENT - 1], now, interval * MASS_FAILURE_INTERVALS)
             && self.useful_relays(now, interval).next().is_none()
     }
 
     /// Records that this node has reached a member for another one.
-    pub(crate) fn record_relayed_ack(&mut self, now: Time) {
-        self.relayed_at = Some(now);
+    pub(crate) fn record_relayed_ack(&mut self, now: Time, interval: Duration) {
+        if !is_within(self.relayed_at[0], now, interval) {
+            self.relayed_at = [Some(now), self.relayed_at[0]];
+        }
     }
 
-    /// Returns true if this node has recently reached a member that another one did not. Verdicts
-    /// of others may then be wrong from its point of view.
+    /// Returns true if this node has recently and repeatedly reached members that others did not.
+    /// Verdicts of others may then be wrong from its point of view.
     pub(crate) fn is_bridge(&self, now: Time, interval: Duration) -> bool {
-        is_within(self.relayed_at, now, interval * BRIDGE_INTERVALS)
+        is_within(self.relayed_at[1], now, interval * BRIDGE_INTERVALS)
     }
 
     /// The state as a model checker compares it, with ages in place of times.
@@ -126,7 +130,7 @@ impl Contacts {
         let senders: Vec<_> = self.senders().map(with_age).collect();
         let relays = self.useful_relays.map(|relay| relay.map(with_age));
         let age = |at: Option<Time>| at.map(|at| now.since(at));
-        (senders, relays, age(self.relayed_at), self.silent_relays.map(age))
+        (senders, relays, self.relayed_at.map(age), self.silent_relays.map(age))
     }
 }
 

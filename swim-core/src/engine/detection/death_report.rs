@@ -20,6 +20,9 @@ const TIME_TO_REFUTE: u32 = 3;
 /// Number of probe intervals over which checks are spread when the budget of a period is used up.
 const LATE_CHECK_INTERVALS: u32 = 4;
 
+/// Expected number of members that send its death to a member that returns.
+const FORMER_DEATH_REPORTS: usize = 8;
+
 /// A gossiped death that this node has not applied.
 #[derive(Debug, Clone)]
 pub(crate) struct DeathReport {
@@ -104,7 +107,8 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
     }
 
     /// Applies a reported death after this node's probe has failed too. Returns false if there is
-    /// no report, or if it needs another probe: the member has sent recently, or this node `is_isolated`.
+    /// no report, or if it needs another probe: the member has sent recently, or this node
+    /// `is_isolated`.
     pub(super) fn apply_report(&mut self, now: Time, member: MemberIdx, is_isolated: bool) -> bool {
         let Some(report) = self.detection.suspicions.reports.get(&member) else { return false };
         let DeathReport { mut cause, gossip, is_confirmed, .. } = *report;
@@ -141,8 +145,23 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         }
     }
 
-    /// Drops a reported death, because the member has answered. The member receives the report, so
-    /// that its refutation reaches those who applied it.
+    /// Sends its death to a member that returns. It may have refuted only the suspicion, and a
+    /// leader must learn that it was replaced. All members do this while they still gossip the
+    /// death, because few may have it. Later, some do.
+    pub(crate) fn report_former_death(&mut self, member: MemberIdx) {
+        if !self.cx.checks_verdicts() {
+            return;
+        }
+        let is_chosen = self.gossiper().queued_update(member).is_some()
+            || self.cx.rng.below(self.cx.table.n()) < FORMER_DEATH_REPORTS;
+        if is_chosen && self.cx.take_correction() {
+            self.gossiper().send_record(member, Dest::Member(member));
+        }
+    }
+
+    /// Drops a reported death, because the member has answered. The member receives a suspicion, so
+    /// that its refutation reaches those who applied the death. A death would make it give up the
+    /// lead.
     pub(super) fn reject_report(&mut self, member: MemberIdx) {
         let suspicions = &mut self.detection.suspicions;
         let Some(report) = suspicions.end_report(member, &mut self.cx.deadlines) else { return };
@@ -151,7 +170,7 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         }
         if self.cx.take_correction() {
             let mut rumor = self.gossiper().rumor(member, 0);
-            (rumor.state, rumor.with_profile) = (MemberState::Dead, false);
+            (rumor.state, rumor.with_profile) = (MemberState::Suspect, false);
             (rumor.incarnation, rumor.accusers) = (report.incarnation, Accusers::default());
             self.gossiper().send_rumor(rumor, Dest::Member(member));
         }

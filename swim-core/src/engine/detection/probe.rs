@@ -222,9 +222,10 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         }
     }
 
-    /// Picks Alive members as relays. Up to half of them, rounded up, come from the recent contacts,
-    /// and the others are random. Degraded ones are the last random choice. More are asked while
-    /// many relays are silent, and if the probe `shows_crash`, because no later probe corrects it.
+    /// Picks Alive members as relays. Up to half of them, rounded up, come from the recent
+    /// contacts, and the others are random. Degraded ones are the last random choice. More are
+    /// asked while many relays are silent, and if the probe `shows_crash`, because no later probe
+    /// corrects it.
     fn pick_relays(&mut self, now: Time, target: MemberIdx, shows_crash: bool) -> Sample {
         let checks_verdicts = self.cx.checks_verdicts();
         let Context { table, rng, config, .. } = self.cx;

@@ -163,7 +163,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         }
         let relay = self.detection.relays.close(place, &mut self.cx.deadlines);
         self.detection.contacts.record_sender(now, member);
-        self.detection.contacts.record_relayed_ack(now);
+        self.detection.contacts.record_relayed_ack(now, self.cx.config.probe_interval);
         // An ack by stream has waited for a handshake.
         if relay.asker_seq & TRY_STREAM == 0 {
             self.measure(source, member, now.since(relay.sent), coordinate);

@@ -266,6 +266,9 @@ impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
         // An operator orders a forced leave, so it is no mistake of failure detection.
         if accused && !forced_out && !restarted {
             self.cx.stats.refuted += 1;
+            if old == MemberState::Dead {
+                self.suspector().report_former_death(member);
+            }
         }
         self.detection.suspicions.end(member, &mut self.cx.deadlines);
         self.detection.suspicions.end_confirmed_alive(member, &mut self.cx.deadlines);

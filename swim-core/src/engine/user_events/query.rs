@@ -127,9 +127,9 @@ impl<P: Profile> Engine<P> {
         }
     }
 
-    /// Responds to a query of `to`: directly, and through up to `relays` random members. Relays that
-    /// have recently reached more members than this node pass the response on too. Sends nothing
-    /// if `to` is not a live member.
+    /// Responds to a query of `to`: directly, and through up to `relays` random members. Relays
+    /// that have recently reached more members than this node pass the response on too. Sends
+    /// nothing if `to` is not a live member.
     pub fn answer_query<O: Output<P>>(
         &mut self,
         now: Time,

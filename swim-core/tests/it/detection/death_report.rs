@@ -31,8 +31,10 @@ fn wrong_death_reaches_only_its_subject() {
     report_death(&mut lone);
     lone.run(5.0);
     assert_eq!(lone.events, []);
-    let receivers: Vec<_> = lone.gossip_about(5, MemberState::Dead).iter().map(|it| it.1).collect();
+    let receivers: Vec<_> =
+        lone.gossip_about(5, MemberState::Suspect).iter().map(|it| it.1).collect();
     assert_eq!(receivers, [5]);
+    assert_eq!(lone.gossip_about(5, MemberState::Dead), []);
 }
 
 #[test]
@@ -110,8 +112,10 @@ fn death_of_a_long_suspect_needs_no_check() {
 fn recent_contact_and_relaying_cause_a_check() {
     let has_contact = |lone: &mut Lone| lone.receive(5, ping(5));
     let relays = |lone: &mut Lone| {
-        lone.receive(2, GossipMessage::PingReq { seq: 1, from: id(2), target: id(3) });
-        lone.run(0.01);
+        for (seq, wait) in [(1, 1.1), (2, 0.01)] {
+            lone.receive(2, GossipMessage::PingReq { seq, from: id(2), target: id(3) });
+            lone.run(wait);
+        }
     };
     for cause_doubt in [has_contact, relays] {
         let mut lone = long_suspected();
