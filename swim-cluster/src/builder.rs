@@ -53,6 +53,7 @@ pub(crate) struct Settings {
     pub(crate) data_dir: Option<PathBuf>,
     pub(crate) patterns: Patterns,
     pub(crate) keys: Option<GivenKeys>,
+    pub(crate) has_own_thread: bool,
     /// The settings of the core. The start adds the name, the addresses and the time.
     pub(crate) core: Config,
 }
@@ -115,6 +116,8 @@ pub(crate) type MakeCodec<C> = Box<dyn FnOnce(&str) -> Result<C, CodecError> + S
 impl Default for NodeBuilder {
     /// UDP and TCP with the protobuf wire format.
     fn default() -> Self {
+        let mut core = Config::new("", (Ipv4Addr::UNSPECIFIED, DEFAULT_PORT).into(), UNIX_EPOCH);
+        core.requests = true;
         let settings = Settings {
             name: None,
             bind: None,
@@ -124,7 +127,8 @@ impl Default for NodeBuilder {
             data_dir: None,
             patterns: Patterns::Exact,
             keys: None,
-            core: Config::new("", (Ipv4Addr::UNSPECIFIED, DEFAULT_PORT).into(), UNIX_EPOCH),
+            has_own_thread: false,
+            core,
         };
         let codec = |cluster: &str| ProtobufCodec::new(cluster);
         let transport = |address| Box::pin(async move { NetTransport::bind(address) }) as _;
@@ -309,6 +313,14 @@ impl<T: Transport, C: Codec> NodeBuilder<T, C> {
     /// node does not start.
     pub fn extension(mut self, extension: impl Extension) -> Self {
         self.settings.core.extensions.push(Box::new(extension));
+        self
+    }
+
+    /// Sets whether the node sends and answers [requests](crate::Node::request). Default: true. The
+    /// node announces that in a reserved key of its metadata, which nodes of 0.2.0 show to their
+    /// users.
+    pub fn requests(mut self, are_used: bool) -> Self {
+        self.settings.core.requests = are_used;
         self
     }
 

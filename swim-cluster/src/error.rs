@@ -112,6 +112,9 @@ pub enum SpawnError {
     /// The extensions cannot be used, or the core has another reason.
     #[error(transparent)]
     Start(StartError),
+    /// The thread of the node, or its runtime, cannot be created.
+    #[error("cannot start the thread of the node: {0}")]
+    Thread(std::io::Error),
 }
 
 impl SpawnError {

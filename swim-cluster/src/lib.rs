@@ -39,9 +39,13 @@
 //! | publish data about this node | [`Node::update_metadata`] |
 //! | send a message to all members | [`Node::send_event`] |
 //! | ask members, and answer them | [`Node::query`], [`Node::on_query`] |
+//! | ask one member, and answer it | [`Node::request`], [`Node::on_request`] |
+//! | follow the leader | [`Node::watch_leader`] |
+//! | stay alive while the program blocks its runtime | [`NodeBuilder::spawn_on_thread`] |
 //! | gossip data of your own | [`NodeBuilder::extension`], [`Node::with_extension`] |
 //!
 //! `examples/embed.rs` shows more of the events; `examples/admission.rs` rejects new members.
+//! `examples/cache.rs` is a sharded cache, and `examples/job.rs` runs a job on one member.
 //!
 //! # Guarantees
 //!
@@ -90,10 +94,13 @@ mod keys {
     pub(crate) type Keyholder = std::convert::Infallible;
 }
 mod node;
+mod own_thread;
 mod panics;
 mod queries;
+mod requests;
 mod spawn;
 pub mod state;
+mod tasks;
 mod text;
 
 pub use builder::NodeBuilder;
@@ -104,10 +111,13 @@ pub use error::{
 };
 pub use events::{EventItem, EventStream, MemberEvent, UserEvent};
 pub use node::Node;
+pub use node::leader::{LeaderWatch, Leadership};
+pub use node::weak::WeakNode;
 pub use queries::received::{QueryItem, QueryStream, ReceivedQuery};
 pub use queries::{Answers, Pattern, Query, Reply};
+pub use requests::Request;
 pub use swim_core::{Decline, EventKind, MemberState, Options, Reason, coordination};
-pub use swim_node::{Extension, MemberInfo, Members, extension};
+pub use swim_node::{Extension, MemberInfo, Members, RequestError, extension};
 pub use swim_transport::{NetTransport, Transport};
 pub use swim_wire::{Codec, ProtobufCodec};
 /// Used by the program `swim`, which reads other files and requests by the same rules.

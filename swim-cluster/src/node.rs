@@ -1,8 +1,11 @@
 //! The handle of a running node.
 
 mod diagnostics;
+pub(crate) mod leader;
 mod metadata;
 mod queries;
+mod requests;
+pub(crate) mod weak;
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -12,7 +15,10 @@ use std::time::Instant;
 use swim_core::{MemberId, MemberState};
 use swim_node::extension::{Context, Extension};
 use swim_node::{Members, NodeCore};
+use tokio::runtime::Handle;
 use tokio::sync::{broadcast, mpsc, oneshot, watch};
+use tokio::task::JoinHandle;
+use tracing::Instrument as _;
 
 use crate::builder::NodeBuilder;
 use crate::discovery::LOOKUP_TIMEOUT;
@@ -22,7 +28,9 @@ use crate::events::EventStream;
 use crate::events::ring_buffer::EventLog;
 use crate::queries::handlers::QueryHandlers;
 use crate::queries::received::SharedQuery;
+use crate::requests::RequestHandlers;
 use crate::shared::NodeContext;
+use crate::tasks::run_on;
 
 /// A running node. Clones are handles to the same node; cloning is cheap.
 ///
@@ -46,7 +54,7 @@ use crate::shared::NodeContext;
 /// once without a leave message, and the other members report a failure. Event streams and watches
 /// do not keep the node running.
 ///
-/// No use of a handle blocks the node.
+/// No use of a handle blocks the node. Its methods work on any thread, also without Tokio.
 #[derive(Clone)]
 #[must_use = "a node stops when its last handle is dropped"]
 pub struct Node {
@@ -56,6 +64,7 @@ pub struct Node {
     pub(crate) event_log: EventLog,
     pub(crate) received_queries: broadcast::WeakSender<Arc<SharedQuery>>,
     pub(crate) query_handlers: Weak<QueryHandlers>,
+    pub(crate) request_handlers: Weak<RequestHandlers>,
     /// Whether the join is done.
     pub(crate) ready: watch::Receiver<bool>,
 }
@@ -80,7 +89,7 @@ impl Node {
 
     /// Returns the runtime on which the node runs.
     #[doc(hidden)]
-    pub fn runtime(&self) -> &tokio::runtime::Handle {
+    pub fn runtime(&self) -> &Handle {
         &self.context.runtime
     }
 
@@ -175,6 +184,14 @@ impl Node {
         if self.commands.is_closed() { Err(Stopped) } else { Ok(()) }
     }
 
+    /// Returns a snapshot, and all events after it. No change is in both, and none is in neither.
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub async fn members_and_events(&self) -> Result<(Members, EventStream), Stopped> {
+        self.send_command(Command::Subscribe).await
+    }
+
     /// Joins through `addresses`, each a [`Seed`](crate::Seed). Returns as soon as one of them has
     /// answered and its view is merged. The result is the number of addresses that have answered.
     ///
@@ -203,8 +220,10 @@ impl Node {
         if addresses.is_empty() {
             return Err(JoinError::NoAddress);
         }
-        let resolver = &self.context.resolver;
-        let targets = resolver.resolve_all(addresses, LOOKUP_TIMEOUT, |_| false).await;
+        let resolver = self.context.resolver.clone();
+        let resolve =
+            async move { resolver.resolve_all(addresses, LOOKUP_TIMEOUT, |_| false).await };
+        let targets = run_on(&self.context.runtime, resolve).await?;
         self.send_command(|reply| Command::Join { targets, all, reply }).await?
     }
 
@@ -277,6 +296,29 @@ impl Node {
         call: impl FnOnce(&mut E, &mut Context<'_>) -> R + Send + 'static,
     ) -> Result<Option<R>, Stopped> {
         self.call(|core, now| core.with_extension(now, call)).await
+    }
+
+    /// Starts the task of a handler, which ends with the node. `handler` is `None` if that has
+    /// stopped already.
+    fn spawn_handler(
+        &self,
+        handler: Option<impl Future<Output = ()> + Send + 'static>,
+    ) -> JoinHandle<()> {
+        let mut members = self.members.clone();
+        let task = async move {
+            let Some(handler) = handler else { return };
+            tokio::select! {
+                biased;
+                () = handler => {}
+                () = async { while members.changed().await.is_ok() {} } => {}
+            }
+        };
+        // A handler that blocks must not take the node's own thread.
+        let callers = Handle::try_current().ok().filter(|_| self.context.has_own_thread);
+        callers
+            .as_ref()
+            .unwrap_or(&self.context.runtime)
+            .spawn(task.instrument(self.context.span()))
     }
 
     /// Calls the core in the node's task, and waits until the outputs of the call are passed on.

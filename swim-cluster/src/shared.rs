@@ -21,6 +21,8 @@ pub(crate) struct NodeContext {
     pub(crate) max_members: usize,
     pub(crate) started_at: Instant,
     pub(crate) runtime: tokio::runtime::Handle,
+    /// Whether that runtime serves only the node.
+    pub(crate) has_own_thread: bool,
     /// Resolves the names of seeds.
     pub(crate) resolver: Resolver,
     /// Compiles the metadata patterns of queries.

@@ -131,6 +131,7 @@ async fn start(
         max_members: config.max_members,
         started_at: Instant::now(),
         runtime,
+        has_own_thread: settings.has_own_thread,
         resolver,
         patterns: settings.patterns,
         keys,
@@ -149,6 +150,7 @@ async fn start(
         event_log: started.events,
         received_queries: started.queries,
         query_handlers: started.handlers,
+        request_handlers: started.request_handlers,
         ready: started.ready,
     })
 }

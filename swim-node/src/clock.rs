@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime};
 
 /// The time of a node. Clones share it: the protocol has one, and so does each value with an age.
@@ -17,7 +17,7 @@ struct Times {
     host: HostClocks,
 }
 
-/// Clocks for the times that users see. No decision depends on them.
+/// Clocks for the times that users see. The protocol does not depend on them.
 #[derive(Default)]
 pub(crate) struct HostClocks {
     pub(crate) monotonic: Option<fn() -> Instant>,
@@ -32,16 +32,23 @@ impl NodeClock {
     /// Sets the time of the latest input.
     pub(crate) fn set(&self, now: Instant) {
         let elapsed = now.saturating_duration_since(self.0.start.0);
-        self.0.elapsed.store(u64::try_from(elapsed.as_nanos()).unwrap_or(u64::MAX), Relaxed);
+        self.0
+            .elapsed
+            .store(u64::try_from(elapsed.as_nanos()).unwrap_or(u64::MAX), Ordering::Release);
     }
 
     fn since_start(&self) -> Duration {
-        Duration::from_nanos(self.0.elapsed.load(Relaxed))
+        Duration::from_nanos(self.0.elapsed.load(Ordering::Acquire))
     }
 
     /// Returns the time of the latest input.
     pub(crate) fn now(&self) -> Instant {
         self.0.start.0 + self.since_start()
+    }
+
+    /// Returns the time of the host, which goes on between inputs.
+    pub(crate) fn host_now(&self) -> Instant {
+        self.0.host.monotonic.map_or_else(|| self.now(), |read| read())
     }
 
     /// Returns the system time for an event that happens now.
@@ -74,8 +81,7 @@ impl Moment {
 
     /// Returns the age of another instant on the same clock.
     pub(crate) fn time_since(&self, earlier: Instant) -> Duration {
-        let now = self.clock.0.host.monotonic.map_or_else(|| self.clock.now(), |read| read());
-        now.saturating_duration_since(earlier)
+        self.clock.host_now().saturating_duration_since(earlier)
     }
 }
 

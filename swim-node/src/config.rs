@@ -15,6 +15,7 @@ use crate::clock::NodeClock;
 use crate::encryption::Encryption;
 use crate::extension::{Extension, ExtensionError, announcement};
 use crate::outbox::Outbox;
+use crate::requests;
 use crate::signatures::Signatures;
 use crate::stored::Stored;
 use crate::transport::{Plain, TransportInfo};
@@ -55,6 +56,8 @@ pub struct Config {
     pub seal: Option<Arc<swim_wire::seal::Seal>>,
     /// The extensions, at most eight.
     pub extensions: Vec<Box<dyn Extension>>,
+    /// Whether the node sends and answers [requests](crate::NodeCore::request). Default: false.
+    pub requests: bool,
     /// The networks of members. Default: none, which allows all addresses.
     pub allow: Vec<Subnet>,
     /// The size limit of the member table. Default: 65,536.
@@ -81,8 +84,8 @@ pub struct Config {
     pub host_name: Option<String>,
     /// Returns whether the host has an address, for the same purpose. Default: loopback addresses.
     pub is_local: fn(IpAddr) -> bool,
-    /// The clock for ages, such as [`MemberInfo::age`](crate::MemberInfo::age). Default: the time
-    /// of the latest input.
+    /// The clock for ages, such as [`MemberInfo::age`](crate::MemberInfo::age), and for noticing
+    /// that a leader has stopped running. Default: the time of the latest input.
     pub monotonic_clock: Option<fn() -> Instant>,
     /// The clock for the times of events. Default: `started` plus the time since the start.
     pub system_clock: Option<fn() -> SystemTime>,
@@ -126,6 +129,7 @@ impl Config {
             #[cfg(feature = "seal")]
             seal: None,
             extensions: Vec::new(),
+            requests: false,
             allow: Vec::new(),
             max_members: MAX_MEMBERS,
             admit: None,
@@ -223,7 +227,12 @@ impl Config {
             metadata = stored.overlay.over(&metadata);
         }
         options.validate()?;
-        let extensions = announcement::of(&self.extensions, codec, &options)?;
+        let extensions = announcement::of(
+            &self.extensions,
+            self.requests.then_some(requests::ID),
+            codec,
+            &options,
+        )?;
         // An epoch that the user has set has no smaller part.
         let has_own_epoch = self.options.boot_epoch != 0;
         let boot_nanos = if has_own_epoch { 0 } else { self.unix_time().subsec_nanos() };

@@ -11,6 +11,7 @@ use swim_core::{
 
 use crate::clock::{Moment, NodeClock};
 use crate::error::{JoinError, Joined};
+use crate::requests::types::{IncomingRequest, RequestError, RequestId};
 use crate::stored::Change;
 
 /// An event of a node; from [`NodeCore::poll_event`](crate::NodeCore::poll_event). A node with
@@ -36,6 +37,10 @@ pub enum Event {
     KeyQuery(IncomingQuery),
     /// A reply to the query of this node with this ID.
     Reply(u64, Reply),
+    /// A request to this node: [answer](crate::NodeCore::respond) it.
+    Request(IncomingRequest),
+    /// A call of [`request`](crate::NodeCore::request) has ended.
+    Response(RequestId, Result<Vec<u8>, RequestError>),
     /// Resolve these seeds, and pass the results to
     /// [`handle_lookup`](crate::NodeCore::handle_lookup).
     LookUp(Vec<String>),
@@ -55,6 +60,7 @@ pub struct JoinId(pub(crate) u64);
 
 /// A change of a member as this node sees it, with its cause.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[non_exhaustive]
 pub struct MemberEvent {
     /// Kind of change.
@@ -81,14 +87,15 @@ pub struct MemberEvent {
     pub changed: BTreeMap<String, Option<String>>,
     /// Time by this node's system clock.
     pub time: SystemTime,
-    /// `time` on the monotonic clock.
-    pub(crate) moment: Moment,
+    /// `time` on the monotonic clock; `None` if the event was deserialized.
+    #[cfg_attr(feature = "serde", serde(skip))]
+    pub(crate) moment: Option<Moment>,
 }
 
 impl MemberEvent {
     /// Returns the time since the event. Adjustments of the system clock have no effect on it.
     pub fn age(&self) -> Duration {
-        self.moment.age()
+        self.moment.as_ref().map_or(Duration::ZERO, Moment::age)
     }
 
     /// Converts an event of the protocol that has just happened.
@@ -105,13 +112,14 @@ impl MemberEvent {
             reason: event.reason,
             changed: BTreeMap::new(),
             time: clock.system_time(),
-            moment: clock.moment(clock.now()),
+            moment: Some(clock.moment(clock.now())),
         }
     }
 }
 
 /// A user event or a query, as this node received it.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[non_exhaustive]
 pub struct UserEvent {
     /// Name of the event.

@@ -39,8 +39,8 @@ pub trait Extension: Any + Send {
     /// Handles a frame of another member. The bytes can be anything.
     fn on_frame(&mut self, cx: &mut Context<'_>, from: &MemberId, frame: &[u8]);
 
-    /// Handles a change of any member. [`Context::members`] shows it already. The start of this node
-    /// itself is no change.
+    /// Handles a change of any member. [`Context::members`] shows it already. The start of this
+    /// node itself is no change.
     fn on_member(&mut self, _cx: &mut Context<'_>, _event: &MemberEvent) {}
 
     /// Appends a frame of at most `room` bytes to `out`, or nothing. The frame travels in a
@@ -60,6 +60,8 @@ pub trait Extension: Any + Send {
 pub struct ExtensionId {
     name: &'static str,
     number: u32,
+    /// Whether the extension limits its unanswered datagrams itself, and needs no rate limit.
+    has_window: bool,
 }
 
 impl ExtensionId {
@@ -72,7 +74,11 @@ impl ExtensionId {
             number = (number ^ name.as_bytes()[index] as u32).wrapping_mul(0x0100_0193);
             index += 1;
         }
-        Self { name, number }
+        Self { name, number, has_window: false }
+    }
+
+    pub(crate) const fn with_window(self) -> Self {
+        Self { has_window: true, ..self }
     }
 }
 

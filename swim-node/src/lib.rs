@@ -56,6 +56,7 @@ mod overlay;
 mod panics;
 mod queries;
 mod random;
+mod requests;
 mod signatures;
 pub mod stored;
 mod transport;
@@ -71,10 +72,12 @@ pub use extension::Extension;
 pub use guard::stream_queue::StreamQueue;
 pub use join::lookup::Lookup;
 pub use node::NodeCore;
+pub use requests::types::{IncomingRequest, MAX_REQUEST_PAYLOAD, RequestError, RequestId};
 pub use transport::{
     Answer, FailureKind, OutboundStream, StreamFailure, StreamId, Transmit, TransportInfo,
 };
-pub use view::members::{MemberInfo, Members};
+pub use view::member_info::MemberInfo;
+pub use view::members::Members;
 /// Used by `swim-cluster`, which judges addresses and calls code of users in the same way.
 #[doc(hidden)]
 pub use {

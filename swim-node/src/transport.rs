@@ -27,7 +27,8 @@ pub trait TransportInfo: Send + Sync + 'static {
         false
     }
 
-    /// Returns true if the host of a process that has ended closes its streams and refuses new ones.
+    /// Returns true if the host of a process that has ended closes its streams and refuses new
+    /// ones.
     fn reports_crashes(&self) -> bool {
         true
     }
@@ -81,9 +82,9 @@ pub struct OutboundStream {
     pub timeout: Duration,
     /// Whether the receiver may be an unknown peer, whose answers must not delay those of members.
     pub is_unvalidated: bool,
-    /// Whether the stream stays open, so that its end shows a crash of the receiver. Leave its write
-    /// half open. If `handle_answer` returns true, wait for the end of the stream until `timeout`.
-    /// A watch replaces the one before it: close that one, without a further call.
+    /// Whether the stream stays open, so that its end shows a crash of the receiver. Leave its
+    /// write half open. If `handle_answer` returns true, wait for the end of the stream until
+    /// `timeout`. A watch replaces the one before it: close that one, without a further call.
     pub is_watch: bool,
 }
 
@@ -94,8 +95,8 @@ pub struct OutboundStream {
 pub struct Answer {
     /// The packet to write.
     pub packet: BytesMut,
-    /// Set if the peer watches this node. Leave both halves of the stream open until the peer closes
-    /// it, at most for this time, and pass it to
+    /// Set if the peer watches this node. Leave both halves of the stream open until the peer
+    /// closes it, at most for this time, and pass it to
     /// [`keep_watch`](crate::StreamQueue::keep_watch).
     pub watch: Option<Duration>,
 }

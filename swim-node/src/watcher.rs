@@ -1,5 +1,5 @@
-//! Notices a crash without waiting for a probe: each node keeps an idle stream to the next member in
-//! the order of names. The host of a crashed process closes that stream.
+//! Notices a crash without waiting for a probe: each node keeps an idle stream to the next member
+//! in the order of names. The host of a crashed process closes that stream.
 //!
 //! A refused connection is evidence only against a member that has accepted one before. So the node
 //! also pings its further neighbours by stream, once in each of their runs. It can then judge them
@@ -15,7 +15,8 @@ use crate::guard::challenge::cookie::COOKIE;
 use crate::outbox::Outbox;
 use crate::outbox::streams::Purpose;
 use crate::transport::StreamId;
-use crate::view::members::{MemberInfo, Members};
+use crate::view::member_info::MemberInfo;
+use crate::view::members::Members;
 
 /// Number of following members that a node knows to accept streams. In a longer run of crashed
 /// members, the others are found as silent ones.

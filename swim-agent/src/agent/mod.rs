@@ -78,8 +78,9 @@ pub(crate) struct Args {
     /// times. Other addresses are ignored [default: all networks].
     #[arg(long, value_name = "NET", value_parser = Subnet::from_str)]
     allow: Vec<Subnet>,
-    /// Size limit of the member table, dead members included. When it is full, a new member replaces
-    /// the member that died or left first, or is rejected if all are alive [default: 65536].
+    /// Size limit of the member table, dead members included. When it is full, a new member
+    /// replaces the member that died or left first, or is rejected if all are alive [default:
+    /// 65536].
     #[arg(long, value_name = "COUNT", value_parser = validation::parse_max_members)]
     max_members: Option<usize>,
     /// How long a member may be silent without being reported dead; use the same value on all
@@ -289,7 +290,7 @@ async fn spawn(settings: &Settings, certificates: &Certificates) -> Result<Node,
     if let Some(pause) = settings.tolerate_pause {
         builder = builder.tolerate_pause(pause);
     }
-    builder = builder.crash_evidence(settings.crash_evidence);
+    builder = builder.crash_evidence(settings.crash_evidence).requests(false);
     if let Some(time) = settings.failed_retention {
         builder = builder.failed_retention(time);
     }

@@ -4,13 +4,16 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use swim_core::{Decline, EventError};
-use swim_node::{Lookup, NodeCore};
+use swim_node::{Lookup, Members, NodeCore};
 use tokio::sync::oneshot;
 
 use crate::diagnostics::info::Info;
+use crate::driver::request_router::NewRequest;
 use crate::error::{JoinError, Joined, RespondError};
+use crate::events::EventStream;
 use crate::queries::open_query::OpenQuery;
 use crate::queries::{Query, ReplySender};
+use crate::requests::Outcome;
 use crate::state::PendingSave;
 
 /// Sends a result to its caller. It runs after the outputs of the call are sent and published.
@@ -49,6 +52,10 @@ pub(crate) enum Command {
     Decline(Arc<OpenQuery>, Decline),
     /// Replies when no join is under way that may bring this node its first members.
     AwaitJoin(oneshot::Sender<()>),
+    Request(NewRequest),
+    /// The result of the handler of a request.
+    Outcome(Outcome),
+    Subscribe(oneshot::Sender<(Members, EventStream)>),
     Leave(oneshot::Sender<()>),
     Shutdown,
 }

@@ -10,6 +10,7 @@ pub(crate) mod dyn_transport;
 mod input;
 mod publisher;
 mod query_router;
+pub(crate) mod request_router;
 mod sources;
 mod streams;
 
@@ -34,6 +35,7 @@ use crate::events::EventItem;
 use crate::events::ring_buffer::EventLog;
 use crate::queries::handlers::QueryHandlers;
 use crate::queries::received::SharedQuery;
+use crate::requests::{Outcome, RequestHandlers};
 use crate::shared::NodeContext;
 use crate::state::StateWriter;
 use callers::Callers;
@@ -42,6 +44,7 @@ use dyn_transport::{BoxFuture, DynTransport};
 use input::Input;
 use publisher::Publisher;
 use query_router::QueryRouter;
+use request_router::RequestRouter;
 use sources::{Channels, DatagramReceiver, Sources, Wake};
 use streams::client::OutboundStreams;
 use streams::exchange::Exchange;
@@ -105,6 +108,7 @@ pub(crate) struct Started {
     pub(crate) events: EventLog,
     pub(crate) queries: broadcast::WeakSender<Arc<SharedQuery>>,
     pub(crate) handlers: Weak<QueryHandlers>,
+    pub(crate) request_handlers: Weak<RequestHandlers>,
     /// Whether the join is done. False once the node has stopped.
     pub(crate) ready: watch::Receiver<bool>,
 }
@@ -118,6 +122,7 @@ struct Driver {
     inputs: mpsc::Sender<Input>,
     publisher: Publisher,
     queries: QueryRouter,
+    requests: RequestRouter,
     callers: Callers,
     meter: Arc<Meter>,
     writer: Option<StateWriter>,
@@ -140,12 +145,14 @@ pub(crate) fn start(setup: Setup, bound: BoundTransport) -> Started {
     let (inputs, received_inputs) = mpsc::channel(MAX_INPUTS);
     let publisher = Publisher::new(&core);
     let queries = QueryRouter::new(&context, commands.downgrade(), inputs.clone(), &meter);
+    let requests = RequestRouter::default();
     let started = Started {
         commands,
         members: publisher.members.subscribe(),
         events: publisher.events.log(),
         queries: queries.received.downgrade(),
         handlers: Arc::downgrade(&queries.handlers),
+        request_handlers: Arc::downgrade(&requests.handlers),
         ready: publisher.ready.subscribe(),
     };
     let (runtime, span) = (context.runtime.clone(), context.span());
@@ -161,6 +168,7 @@ pub(crate) fn start(setup: Setup, bound: BoundTransport) -> Started {
         inputs,
         publisher,
         queries,
+        requests,
         callers: Callers::default(),
         meter,
         writer,
@@ -279,6 +287,7 @@ impl Driver {
             }
             Wake::Timeout => {
                 self.callers.cancel_abandoned_joins(&mut self.core, now);
+                self.requests.cancel_abandoned(&mut self.core, now);
                 self.core.handle_timeout(now);
             }
         }
@@ -332,6 +341,13 @@ impl Driver {
             }
             Command::Decline(query, why) => core.decline_query(now, &query.incoming, why),
             Command::AwaitJoin(reply) => callers.await_join(reply),
+            Command::Request(request) => self.requests.start(core, request, now),
+            Command::Outcome(Outcome { request, result }) => {
+                core.respond(now, &request, result.as_deref().map_err(|why| *why));
+            }
+            Command::Subscribe(reply) => {
+                callers.reply(reply_with(reply, self.publisher.subscribe()));
+            }
             Command::Leave(reply) => {
                 callers.leaving.push(reply);
                 core.leave(now);
@@ -384,6 +400,8 @@ impl Driver {
             #[cfg(feature = "seal")]
             Event::KeyQuery(query) => queries.answer_key_query(core, query),
             Event::Reply(id, reply) => queries.handle_reply(id, reply),
+            Event::Request(request) => self.requests.dispatch(core, request, now()),
+            Event::Response(id, result) => self.requests.end(id, result),
             Event::LookUp(seeds) => self.look_up(seeds),
             Event::JoinEnded(id, result) => self.callers.end_join(id, result),
             Event::Store(change) => {

@@ -3,8 +3,8 @@
 use swim_node::{Members, NodeCore};
 use tokio::sync::watch;
 
-use crate::events::EventItem;
 use crate::events::ring_buffer::Writer;
+use crate::events::{EventItem, EventStream};
 
 /// The sending ends of what users read.
 pub(super) struct Publisher {
@@ -30,6 +30,13 @@ impl Publisher {
             has_new_members: false,
             new_events: Vec::new(),
         }
+    }
+
+    /// Returns the last snapshot, and the events after it.
+    pub(super) fn subscribe(&self) -> (Members, EventStream) {
+        let log = self.events.log();
+        let position = log.before_end(0);
+        (self.members.borrow().clone(), EventStream::new(log, position))
     }
 
     pub(super) fn add(&mut self, event: EventItem) {

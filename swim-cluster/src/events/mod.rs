@@ -14,6 +14,8 @@ use crate::events::ring_buffer::EventLog;
 
 /// One item of an [`EventStream`].
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "serde", serde(rename_all = "snake_case"))]
 #[non_exhaustive]
 pub enum EventItem {
     /// A member has changed.

@@ -113,7 +113,9 @@ impl Node {
     /// The node has no keys, or the file is invalid or accessible to other users. Nothing has
     /// changed.
     pub async fn reload_keys(&self, mode: Mode) -> Result<(), KeysError> {
-        self.holder()?.reload(mode).await
+        let holder = Arc::clone(self.holder()?);
+        crate::tasks::run_on(&self.context.runtime, async move { holder.reload(mode).await })
+            .await?
     }
 
     /// Returns the mode of encryption; `None` without keys.

@@ -1,13 +1,13 @@
 //! User events, queries and their handlers.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use swim_core::{Decline, UserQuery};
 use tokio::sync::broadcast;
 use tokio::task::JoinHandle;
-use tokio::time::timeout;
-use tracing::Instrument as _;
+use tokio::time::Instant;
 
 use crate::driver::Command;
 use crate::error::{BroadcastError, Stopped};
@@ -15,6 +15,7 @@ use crate::node::Node;
 use crate::queries::handlers;
 use crate::queries::received::{QueryStream, ReceivedQuery};
 use crate::queries::{Answers, CompiledPatterns, Query};
+use crate::tasks::sleep_until;
 
 /// Longest time that a query waits for the node's first join.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -44,6 +45,8 @@ impl Node {
     /// died or left. If [`Query::nodes`] names a member that is unknown, dead or has left, that
     /// member is reported as [`Gone`](crate::Reply::Gone).
     ///
+    /// Every query is gossiped to all members. To ask one, send it a [`request`](Self::request).
+    ///
     /// During a join, the query waits for at most its timeout and ten seconds, and is then sent to
     /// the members known.
     ///
@@ -63,12 +66,15 @@ impl Node {
         let (patterns, metadata) = (self.context.patterns.clone(), query.metadata.clone());
         let patterns = self.match_patterns(&query, move || patterns.compile(&metadata)).await?;
         // Before the join is done, only this node would receive the query.
-        let joined = self.send_command(Command::AwaitJoin);
-        if let Ok(result) = timeout(query.timeout.min(JOIN_TIMEOUT), joined).await {
-            result?;
+        let latest = Instant::now() + query.timeout.min(JOIN_TIMEOUT);
+        tokio::select! {
+            biased;
+            joined = self.send_command(Command::AwaitJoin) => joined?,
+            () = sleep_until(&self.context, latest) => {}
         }
         let expected = self.expected(&query, patterns).await?;
-        let (sender, answers) = Answers::new(&query, expected, self.members.clone());
+        let (sender, answers) =
+            Answers::new(&query, expected, self.members.clone(), Arc::clone(&self.context));
         self.send_command(|reply| Command::Query { query, sender, reply }).await??;
         Ok(answers)
     }
@@ -150,7 +156,8 @@ impl Node {
     /// | [`Failed`](Decline::Failed) | The handler panics, or its answer is too large. |
     /// | [`NoHandler`](Decline::NoHandler) | No handler has this name, or its task was aborted. |
     ///
-    /// After a panic, the handler gets the next query as usual. Queries that expire while they wait
+    /// A call is dropped when its query expires. After that or a panic, the handler gets the next
+    /// query as usual. Queries that expire while they wait
     /// are skipped, and a [ping](Query::ping) reaches no handler.
     ///
     /// [`queries`](Self::queries) returns the queries too. If the program holds a query of such a
@@ -158,19 +165,14 @@ impl Node {
     ///
     /// The task ends when the node stops, when it is aborted, or when another handler is added for
     /// the same name. The earlier handler then completes the queries that already wait for it. A
-    /// handler that owns a [`Node`] keeps that node running.
+    /// handler that owns a [`Node`] keeps that node running, so give it a [weak
+    /// one](Self::downgrade).
     pub fn on_query<F, Fut>(&self, name: impl Into<String>, handler: F) -> JoinHandle<()>
     where
         F: FnMut(ReceivedQuery) -> Fut + Send + 'static,
         Fut: Future<Output = Result<Vec<u8>, Decline>> + Send + 'static,
     {
         let queue = self.query_handlers.upgrade().map(|handlers| handlers.add(name.into()));
-        let answer_all = async move {
-            // Without a queue, the node has stopped.
-            if let Some(queue) = queue {
-                handlers::run(queue, handler).await;
-            }
-        };
-        self.context.runtime.spawn(answer_all.instrument(self.context.span()))
+        self.spawn_handler(queue.map(|queue| handlers::run(queue, handler)))
     }
 }

@@ -16,6 +16,8 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
 use crate::queries::Query;
+use crate::shared::NodeContext;
+use crate::tasks::sleep_until;
 
 /// Replies to one query as they arrive; from [`Node::query`](crate::Node::query).
 ///
@@ -49,6 +51,8 @@ pub struct Answers {
     until: Instant,
     dropped: Arc<AtomicU64>,
     members: watch::Receiver<Members>,
+    /// Has the timer, if the caller has no runtime.
+    node: Arc<NodeContext>,
     /// Whether `members` may have changes that were not yet checked.
     unread: bool,
     /// Waits for the next change of the members, or for the timeout.
@@ -101,6 +105,7 @@ impl Answers {
         query: &Query,
         expected: BTreeSet<String>,
         members: watch::Receiver<Members>,
+        node: Arc<NodeContext>,
     ) -> (ReplySender, Self) {
         let room = (2 * expected.len() + SPARE_REPLIES).min(MAX_REPLIES);
         let (sender, replies) = mpsc::channel(room);
@@ -130,6 +135,7 @@ impl Answers {
             until,
             dropped,
             members,
+            node,
             unread,
             interruption: None,
             is_over: false,
@@ -176,7 +182,11 @@ impl Answers {
                 return Poll::Ready(reply);
             }
             let interruption = self.interruption.get_or_insert_with(|| {
-                Box::pin(next_interruption(self.members.clone(), self.until))
+                Box::pin(next_interruption(
+                    self.members.clone(),
+                    Arc::clone(&self.node),
+                    self.until,
+                ))
             });
             let reason = ready!(interruption.as_mut().poll(context));
             self.interruption = None;
@@ -324,10 +334,14 @@ impl fmt::Debug for Answers {
 }
 
 /// Waits until the members change or the timeout has passed.
-async fn next_interruption(mut members: watch::Receiver<Members>, until: Instant) -> Interruption {
+async fn next_interruption(
+    mut members: watch::Receiver<Members>,
+    node: Arc<NodeContext>,
+    until: Instant,
+) -> Interruption {
     tokio::select! {
         biased;
-        () = tokio::time::sleep_until(until) => Interruption::Timeout,
+        () = sleep_until(&node, until) => Interruption::Timeout,
         // An error means that the node has stopped, and then the replies end too.
         Ok(()) = members.changed() => Interruption::MembersChanged,
     }

@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use swim_core::Decline;
 use tokio::sync::mpsc;
+use tokio::time::timeout_at;
 
 use crate::error::RespondError;
 use crate::panics::{catch, catch_future};
@@ -95,7 +96,13 @@ where
     Fut: Future<Output = Result<Vec<u8>, Decline>>,
 {
     let result = match catch(|| handler(query.clone())) {
-        Some(call) => catch_future(call).await,
+        Some(call) => match timeout_at(query.shared.open.until, catch_future(call)).await {
+            Ok(result) => result,
+            Err(_) => {
+                let name = query.name().escape_debug();
+                return tracing::debug!(query = %name, "a query expired in its handler");
+            }
+        },
         None => None,
     };
     finish(query, result).await;

@@ -9,9 +9,8 @@ use swim_core::{EventKind, MemberEvent as ProtocolEvent, MessageRef, ProbeReport
 use swim_wire::Messages;
 
 use crate::env::Env;
-use crate::join::reachability::PING_SEQ;
+use crate::guard::challenge::cookie::COOKIE;
 use crate::outbox::origin::Origin;
-use crate::watcher;
 
 /// Shortest lifetime of a session. Other members remember the IDs of all sessions to detect
 /// replays.
@@ -59,13 +58,11 @@ impl SessionRenewal {
         }
     }
 
-    /// Starts a new session if a ping was answered by stream, because its datagrams were lost or
-    /// dropped. The pings of a joining node and of the watcher always go by stream.
+    /// Starts a new session if a probe was answered by stream, because its datagrams were lost or
+    /// dropped. Challenges and the pings of the watcher go by stream for other reasons.
     pub(crate) fn after_stream_answer(&mut self, env: &Env, messages: &Messages<'_>) {
         let shows_loss = |message: MessageRef<'_>| match message {
-            MessageRef::Ack { seq, .. } | MessageRef::LocatedAck { seq, .. } => {
-                seq != PING_SEQ && !watcher::is_own_seq(seq)
-            }
+            MessageRef::Ack { seq, .. } | MessageRef::LocatedAck { seq, .. } => seq < COOKIE,
             _ => false,
         };
         if messages.iter().any(shows_loss) {

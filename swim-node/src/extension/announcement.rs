@@ -38,17 +38,29 @@ pub enum ExtensionError {
     },
 }
 
-/// Checks the extensions of a node, and returns the value that announces them.
+/// Checks the extensions of a user. Returns the value that announces them, and `own` too if the
+/// codec and the metadata allow it.
 pub(crate) fn of(
     extensions: &[Box<dyn Extension>],
+    own: Option<ExtensionId>,
     codec: &dyn Codec,
     options: &Options,
 ) -> Result<String, ExtensionError> {
-    let ids: Vec<ExtensionId> = extensions.iter().map(|extension| extension.id()).collect();
-    let Some(&first) = ids.first() else { return Ok(String::new()) };
+    let mut ids: Vec<ExtensionId> = extensions.iter().map(|extension| extension.id()).collect();
     if ids.len() > MAX_EXTENSIONS {
         return Err(ExtensionError::TooMany { found: ids.len() });
     }
+    let required = list(&ids, codec, options)?;
+    ids.extend(own);
+    Ok(list(&ids, codec, options).unwrap_or(required))
+}
+
+fn list(
+    ids: &[ExtensionId],
+    codec: &dyn Codec,
+    options: &Options,
+) -> Result<String, ExtensionError> {
+    let Some(&first) = ids.first() else { return Ok(String::new()) };
     for (index, id) in ids.iter().enumerate() {
         if let Some(other) = ids[..index].iter().find(|other| other.number == id.number) {
             return Err(ExtensionError::SameId(*other, *id));
@@ -68,7 +80,7 @@ pub(crate) fn of(
 }
 
 /// Returns true if a member has announced this extension.
-pub(super) fn has(member: &Member, id: ExtensionId) -> bool {
+pub(crate) fn has(member: &Member, id: ExtensionId) -> bool {
     let list = member.metadata.get(Member::EXTENSIONS).map_or("", String::as_str);
     list.split(',').take(4 * MAX_EXTENSIONS).any(|it| u32::from_str_radix(it, 16) == Ok(id.number))
 }

@@ -7,6 +7,7 @@ use swim_core::MemberId;
 use swim_wire::{Codec, ExtensionFrame};
 
 use crate::env::Env;
+use crate::event::Event;
 use crate::extension::ExtensionId;
 use crate::guard::rate_limit::{Bucket, Rate, SourceLimits};
 use crate::outbox::Outbox;
@@ -23,6 +24,10 @@ const STREAMS_PER_SECOND: u32 = 100;
 /// for frames that have waited in the socket.
 const RECEIVED_PER_SECOND: u32 = 2 * DATAGRAMS_PER_SECOND;
 const RECEIVED_BURST: Duration = Duration::from_secs(2);
+/// Frames per second that are accepted from each member for an extension with a window.
+const WINDOWED_PER_SECOND: u32 = 100_000;
+/// Its streams per second, which use most of the 28,000 ports that Linux has by default.
+const WINDOWED_STREAMS: u32 = 400;
 /// Shortest time until an extension's next timeout.
 const MIN_DELAY: Duration = Duration::from_millis(1);
 
@@ -40,15 +45,24 @@ pub(super) struct Slot {
 
 impl Slot {
     pub(super) fn new(id: ExtensionId, env: &mut Env, secret: Secret) -> Self {
+        let (sent, received) = match id.has_window {
+            true => (0, WINDOWED_PER_SECOND),
+            false => (DATAGRAMS_PER_SECOND, RECEIVED_PER_SECOND),
+        };
         Self {
             id,
             peers: Vec::new(),
             timeout: Some(env.now),
-            received: SourceLimits::new(Rate::new(RECEIVED_PER_SECOND, RECEIVED_BURST), secret),
-            datagrams: SourceLimits::new(Rate::new(DATAGRAMS_PER_SECOND, DATAGRAM_BURST), secret),
+            received: SourceLimits::new(Rate::new(received, RECEIVED_BURST), secret),
+            datagrams: SourceLimits::new(Rate::new(sent, DATAGRAM_BURST), secret),
             streams: Bucket::default(),
             random: env.random.fork(),
         }
+    }
+
+    fn stream_rate(&self) -> Rate {
+        let per_second = if self.id.has_window { WINDOWED_STREAMS } else { STREAMS_PER_SECOND };
+        Rate::new(per_second, Duration::from_secs(1))
     }
 
     /// Returns the position of a member in `peers`, or where it belongs.
@@ -154,7 +168,7 @@ impl Context<'_> {
     /// The receiver is no peer, or a limit is reached. Nothing was sent.
     pub fn send_by_stream(&mut self, to: &MemberId, frame: &[u8]) -> Result<(), SendError> {
         let address = self.check(to, frame.len(), Self::MAX_STREAM_FRAME)?;
-        let rate = Rate::new(STREAMS_PER_SECOND, Duration::from_secs(1));
+        let rate = self.slot.stream_rate();
         if !self.outbox.streams.has_frame_slot(address)
             || !self.slot.streams.take(rate, self.env.now)
         {
@@ -164,6 +178,19 @@ impl Context<'_> {
         self.outbox.send_frame(address, frame);
         self.env.counters.frames_sent += 1;
         Ok(())
+    }
+
+    /// Returns false if a stream to this member would be refused, so that its frame need not be
+    /// built.
+    pub(crate) fn has_free_stream(&self, to: &MemberId) -> bool {
+        let (mut streams, now) = (self.slot.streams, self.env.now);
+        self.env.live_address(to.as_str()).is_none_or(|it| self.outbox.streams.has_frame_slot(it))
+            && streams.take(self.slot.stream_rate(), now)
+    }
+
+    /// Passes an event to the caller of the node.
+    pub(crate) fn publish(&mut self, event: Event) {
+        self.env.events.push_back(event);
     }
 
     /// Returns the address of a peer that can receive a frame of `len` bytes.

@@ -60,7 +60,7 @@ impl NodeCore {
         let Packet { from, origin, .. } = packet;
         if !matches!(origin, Origin::Unvalidated { .. }) {
             self.forget_left_members(message);
-            self.view.note_own_death(&mut self.env, message);
+            self.view.note_own_death(&mut self.env, *from, message);
         }
         let Self { env, joiner, outbox, view, actions, .. } = self;
         // An answer to a live member needs no check.

@@ -1,7 +1,7 @@
 //! The commands of a node's user.
 
 use std::collections::BTreeMap;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use swim_core::{
     Decline, EventError, MemberId, MemberState, MetadataError, RemovalError, UserQuery,
@@ -13,6 +13,8 @@ use crate::extension::{Context, Extension};
 use crate::join::lookup::Lookup;
 use crate::node::NodeCore;
 use crate::queries;
+use crate::requests::Requests;
+use crate::requests::types::{IncomingRequest, RequestError, RequestId};
 use crate::stored::Standing;
 use crate::view::failed_members::send_removal;
 
@@ -175,6 +177,35 @@ impl NodeCore {
     /// Informs the member that asked that this node will not answer.
     pub fn decline_query(&mut self, now: Instant, query: &IncomingQuery, why: Decline) {
         self.input(now, |node| queries::decline(&mut node.env, query, why));
+    }
+
+    /// Sends a request to one member, which may be this node. It ends with
+    /// [`Event::Response`](crate::Event::Response).
+    ///
+    /// # Errors
+    /// The member cannot be asked, or a limit is reached. Nothing was sent.
+    pub fn request(
+        &mut self,
+        now: Instant,
+        member: &str,
+        (name, payload): (&str, &[u8]),
+        timeout: Duration,
+    ) -> Result<RequestId, RequestError> {
+        let start = |it: &mut Requests, cx: &mut Context<'_>| {
+            it.start(cx, member, (name, payload), timeout)
+        };
+        self.with_extension(now, start).unwrap_or(Err(RequestError::TurnedOff))
+    }
+
+    /// Ends a request without a result. The member may handle it all the same.
+    pub fn cancel_request(&mut self, now: Instant, id: RequestId) {
+        self.with_extension(now, |it: &mut Requests, cx| it.cancel(cx, id));
+    }
+
+    /// Answers an [`Event::Request`](crate::Event::Request). A second or a late answer is ignored,
+    /// and one above [`MAX_REQUEST_PAYLOAD`](crate::MAX_REQUEST_PAYLOAD) counts as a failure.
+    pub fn respond(&mut self, now: Instant, to: &IncomingRequest, result: Result<&[u8], Decline>) {
+        self.with_extension(now, |it: &mut Requests, cx| it.respond(cx, to, result));
     }
 
     /// Calls a function with the extension of type `E`. Returns `None` if the node has none, or if

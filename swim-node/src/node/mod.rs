@@ -25,6 +25,7 @@ use crate::encryption::Carrier;
 use crate::encryption::session_renewal::SessionRenewal;
 use crate::env::Env;
 use crate::event::Event;
+use crate::extension::announcement;
 use crate::extension::runner::Extensions;
 use crate::guard::Guard;
 use crate::guard::decoder::PacketError;
@@ -38,6 +39,7 @@ use crate::outbox::Outbox;
 use crate::outbox::origin::{AnswerPacket, Origin};
 use crate::outbox::streams::{Purpose, WATCH_LIFETIME};
 use crate::random::{Random, Secret};
+use crate::requests::{self, Requests};
 use crate::transport::{Answer, FailureKind, StreamFailure, StreamId, Transmit};
 use crate::view::View;
 use crate::wake_up::WakeUp;
@@ -102,6 +104,11 @@ impl NodeCore {
             events: VecDeque::new(),
         };
         let outbox = config.outbox(Arc::clone(&codec), clock);
+        if announcement::has(env.protocol.local_member(), requests::ID) {
+            config.extensions.push(Box::new(Requests::new(
+                secret.derive("requests").hash(env.protocol.local_member().incarnation),
+            )));
+        }
         let mut node = Self {
             watcher: config.uses_crash_evidence().then(Watcher::default),
             guard: Guard::new(&mut config, &outbox, secret.derive("guard"), now),
@@ -353,8 +360,13 @@ impl NodeCore {
     fn set_time(&mut self, now: Instant) {
         let before = self.env.now;
         self.env.now = before.max(now);
+        let may_be_late = WakeUp::may_be_late(before, now);
+        if may_be_late && !self.env.is_single_node {
+            // Before the clock, from which snapshots learn that this node runs again.
+            self.view.record_gap(now - before, now);
+        }
         self.env.clock.set(self.env.now);
-        if WakeUp::may_be_late(before, now)
+        if may_be_late
             && let Some(lasted) = self.wake_up.detect_standstill(&self.env, self.next_timeout())
         {
             self.view.isolation.record_standstill(lasted, now);

@@ -25,7 +25,7 @@ impl NodeCore {
     /// Drops the node. Returns its last snapshot, in which it has no quorum and does not lead.
     pub fn into_members(self) -> Members {
         let mut members = self.view.members().clone();
-        members.begin_isolation();
+        members.stop();
         members
     }
 

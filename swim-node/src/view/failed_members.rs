@@ -10,7 +10,8 @@ use swim_core::{GossipMessage, Member, MemberState, MemberUpdate};
 
 use crate::env::Env;
 use crate::outbox::Outbox;
-use crate::view::members::{MemberInfo, Members};
+use crate::view::member_info::MemberInfo;
+use crate::view::members::Members;
 
 /// Maximum number of members in the list. A longer list drops those that died first.
 const MAX_FAILED: usize = 1_024;
@@ -31,11 +32,12 @@ impl FailedMembers {
 
     /// Adds a dead member, unless it died too long ago.
     pub(crate) fn add(&mut self, member: MemberInfo, members: &mut Members, now: Instant) {
-        if now.duration_since(member.changed_at()) >= self.retention {
+        let Some(died) = member.changed_at() else { return };
+        if now.duration_since(died) >= self.retention {
             return;
         }
         self.remove(&member.name, members);
-        self.by_time.insert((member.changed_at(), member.name.clone()));
+        self.by_time.insert((died, member.name.clone()));
         members.put_failed(member);
         if self.by_time.len() > MAX_FAILED {
             self.remove_oldest(members);
@@ -45,7 +47,7 @@ impl FailedMembers {
     /// Removes a member. Returns its last record, if it was in the list.
     pub(crate) fn remove(&mut self, name: &str, members: &mut Members) -> Option<MemberInfo> {
         let member = members.remove_failed(name)?;
-        self.by_time.remove(&(member.changed_at(), member.name.clone()));
+        self.by_time.remove(&(member.changed_at()?, member.name.clone()));
         Some(member)
     }
 

@@ -1,7 +1,6 @@
 //! Detects that this node is isolated: it receives nothing, although it had other live members.
 //!
-//! Other members may then have declared it dead. So an isolated node has no quorum, and after that
-//! or a standstill it names no leader for a while.
+//! Other members may then have declared it dead. So an isolated node has no quorum.
 
 use std::time::{Duration, Instant, SystemTime};
 
@@ -9,7 +8,7 @@ use swim_core::MemberState;
 
 use crate::diagnostics::status::{Isolation, Standstill};
 use crate::env::Env;
-use crate::view::members::MemberInfo;
+use crate::view::member_info::MemberInfo;
 
 /// Configured probe intervals without a message that are normal in a small cluster.
 const QUIET_INTERVALS: u32 = 3;
@@ -17,8 +16,8 @@ const QUIET_INTERVALS: u32 = 3;
 /// A change of the contact with other members.
 pub(super) enum Turn {
     Isolated,
-    /// This node receives messages again, and may have missed changes.
-    Resumed,
+    /// This node receives messages again, after a silence of this length.
+    Resumed(Duration),
 }
 
 /// Whether this node is isolated, and since when.
@@ -80,12 +79,11 @@ impl IsolationMonitor {
             self.had_live_members = !env.is_single_node;
             if let Some((began, _)) = self.since.take() {
                 log!(INFO, "no longer isolated, after {:.0} s", (last - began).as_secs_f64());
-                return Some(Turn::Resumed);
+                return Some(Turn::Resumed(last - began));
             }
             // A standstill is silence too, but no isolation.
-            return before
-                .is_some_and(|before| is_isolating(last - before))
-                .then_some(Turn::Resumed);
+            let silence = last - before?;
+            return (silence > self.min_silence).then_some(Turn::Resumed(silence));
         }
         let may_be_isolated = !env.is_single_node || self.had_live_members && has_dead_members;
         // A node that stood still could not receive anything.
@@ -117,7 +115,7 @@ impl IsolationMonitor {
         let (began, since) = self.since?;
         let is_concerned = match member.state {
             MemberState::Alive | MemberState::Suspect => true,
-            MemberState::Dead => member.changed_at() >= began,
+            MemberState::Dead => member.changed_at() >= Some(began),
             MemberState::Left => false,
         };
         is_concerned.then_some(since)

@@ -3,12 +3,16 @@
 pub(crate) mod failed_members;
 mod history;
 mod isolation;
+mod lease;
 mod log;
+pub(crate) mod member_info;
 pub(crate) mod members;
+mod own_death;
+mod presence;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
-use std::time::SystemTime;
+use std::time::{Duration, Instant, SystemTime};
 
 use swim_core::{
     EventKind, GossipProtocol, Member, MemberEvent as ProtocolEvent, MemberId, MemberState,
@@ -27,7 +31,9 @@ use failed_members::FailedMembers;
 use history::History;
 use isolation::{IsolationMonitor, Turn};
 use log::MemberLog;
-use members::{MemberInfo, Members, Version, shown_metadata, version};
+use member_info::{MemberInfo, Version, shown_metadata, version};
+use members::Members;
+use own_death::OwnDeath;
 
 /// The data that users see. It follows the protocol after each input.
 pub(crate) struct View {
@@ -46,6 +52,7 @@ pub(crate) struct View {
     stored_clock: u64,
     pub(crate) history: History,
     pub(crate) isolation: IsolationMonitor,
+    own_death: OwnDeath,
     log: MemberLog,
 }
 
@@ -56,6 +63,8 @@ impl View {
         let local =
             MemberInfo::new(env.protocol.local_member(), &env.clock, env.clock.system_time());
         let mut members = Members::single_node(local);
+        let own_death = OwnDeath::new(env, Duration::from_millis(config.options.dead_retention));
+        members.set_lease(own_death.lease());
         let mut failed = FailedMembers::new(config.failed_retention);
         for (name, place) in config.stored.iter().flat_map(|stored| &stored.members) {
             if place.standing == Standing::Dead {
@@ -73,6 +82,7 @@ impl View {
             history: History::default(),
             // The interval at the start is the configured one.
             isolation: IsolationMonitor::new(env.protocol.probe_interval()),
+            own_death,
             log: MemberLog::default(),
         }
     }
@@ -89,10 +99,15 @@ impl View {
     ) {
         match self.isolation.update(env, self.counts().dead > 0, || has_due_timers(env)) {
             Some(Turn::Isolated) => {
-                self.members.begin_isolation();
-                env.events.push_back(Event::MembersChanged);
+                self.members.set_isolated(true);
+                self.announce(env);
             }
-            Some(Turn::Resumed) => self.resume(env),
+            Some(Turn::Resumed(silence)) => {
+                if self.own_death.record_outage(silence, env.now) {
+                    self.members.restart_local(env.now);
+                }
+                self.resume(env);
+            }
             None => {}
         }
     }
@@ -105,9 +120,21 @@ impl View {
         }
     }
 
-    /// Publishes that this node receives messages again and may have missed changes.
+    /// Publishes that this node receives messages again.
     fn resume(&mut self, env: &mut Env) {
-        self.members.resume(env.now);
+        self.members.set_isolated(false);
+        self.announce(env);
+    }
+
+    /// Notes that this node has had no input for a while.
+    pub(crate) fn record_gap(&mut self, lasted: Duration, now: Instant) {
+        self.own_death.record_standstill(lasted, now);
+    }
+
+    /// Publishes a change of the snapshot.
+    fn announce(&mut self, env: &mut Env) {
+        self.members.renew(env.now);
+        self.own_death.update(&self.members, env.now);
         env.events.push_back(Event::MembersChanged);
     }
 
@@ -119,7 +146,12 @@ impl View {
 
     /// Restarts the time for which this node has been live, if a message reports that it died or
     /// left: the other members do the same when it returns.
-    pub(crate) fn note_own_death(&mut self, env: &mut Env, message: MessageRef<'_>) {
+    pub(crate) fn note_own_death(
+        &mut self,
+        env: &mut Env,
+        from: SocketAddr,
+        message: MessageRef<'_>,
+    ) {
         let own = env.protocol.local_member();
         // This node may have refuted a suspicion meanwhile, so a lower incarnation counts too.
         let is_own_death = |update: UpdateRef<'_>| {
@@ -127,8 +159,13 @@ impl View {
                 && !update.state.is_live()
                 && !has_restarted(update.incarnation, own.incarnation)
         };
-        if updates(message).any(is_own_death) {
-            self.resume(env);
+        if !updates(message).any(is_own_death) {
+            return;
+        }
+        let sender = env.protocol.member_at(&from).and_then(|it| self.members.get(it.id.as_str()));
+        if self.members.is_isolated() || self.own_death.is_credible(sender, env.now) {
+            self.members.restart_local(env.now);
+            self.announce(env);
         }
     }
 
@@ -238,7 +275,7 @@ impl View {
         let (_, _, own_state) = own_version;
         env.is_single_node = self.members.live_count() <= usize::from(own_state.is_live());
         if changed {
-            env.events.push_back(Event::MembersChanged);
+            self.announce(env);
         }
         first_event
     }

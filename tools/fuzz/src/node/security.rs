@@ -40,8 +40,8 @@ impl Security {
     }
 }
 
-/// A transport that proves the names of nodes. A signature is the signer's name and a weak checksum,
-/// so that the fuzzer can also forge one.
+/// A transport that proves the names of nodes. A signature is the signer's name and a weak
+/// checksum, so that the fuzzer can also forge one.
 struct Certificate {
     name: String,
 }

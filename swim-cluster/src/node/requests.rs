@@ -1,0 +1,97 @@
+//! Requests to one member, and their handlers.
+
+use std::time::Duration;
+
+use swim_core::Decline;
+use swim_node::RequestError;
+use tokio::sync::mpsc::WeakSender;
+use tokio::task::JoinHandle;
+
+use crate::driver::Command;
+use crate::driver::request_router::NewRequest;
+use crate::node::Node;
+use crate::requests::{self, Outcome, Reporter, Request};
+
+/// Requests to one member.
+impl Node {
+    /// Sends a request directly to one member, which may be this node, and returns the answer of
+    /// its [handler](Self::on_request). Waits at most [`Request::TIMEOUT`].
+    ///
+    /// ```
+    /// # use swim_cluster::Node;
+    /// # async fn example(db: Node, web: Node) -> Result<(), Box<dyn std::error::Error>> {
+    /// db.on_request("shout", async |request| Ok(request.payload().to_ascii_uppercase()));
+    /// assert_eq!(web.request("db-1", "shout", "hello").await?, b"HELLO");
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// Lost packets are repeated, and the handler runs at most once in each run of the member.
+    /// Requests that are open at the same time can overtake each other. If the future is dropped,
+    /// the handler may run all the same.
+    ///
+    /// # Errors
+    /// [`RequestError`] says after which errors the handler has not run.
+    pub async fn request(
+        &self,
+        member: impl Into<String>,
+        name: impl Into<String>,
+        payload: impl Into<Vec<u8>>,
+    ) -> Result<Vec<u8>, RequestError> {
+        self.request_with_timeout(member, name, payload, Request::TIMEOUT).await
+    }
+
+    /// Like [`request`](Self::request), with a timeout of at most an hour.
+    ///
+    /// # Errors
+    /// As [`request`](Self::request).
+    pub async fn request_with_timeout(
+        &self,
+        member: impl Into<String>,
+        name: impl Into<String>,
+        payload: impl Into<Vec<u8>>,
+        timeout: Duration,
+    ) -> Result<Vec<u8>, RequestError> {
+        let (member, name, payload) = (member.into(), name.into(), payload.into());
+        let command =
+            |caller| Command::Request(NewRequest { member, name, payload, timeout, caller });
+        self.send_command(command).await.unwrap_or(Err(RequestError::Stopped))
+    }
+
+    /// Answers the requests of this name with the results of `handler`. Up to 256 calls run side by
+    /// side, and as many requests wait. A call is dropped when its request times out.
+    ///
+    /// | the handler | the member gets |
+    /// |---|---|
+    /// | returns [`Decline::Busy`], or has too many requests | [`RequestError::Overloaded`] |
+    /// | returns [`Decline::NoHandler`], or its task was aborted | [`RequestError::NoHandler`] |
+    /// | returns [`Decline::Failed`], panics, answers above 1 MiB, or is aborted | [`RequestError::Failed`] |
+    ///
+    /// The task ends when the node stops, when it is aborted, or when another handler is added for
+    /// the same name. The earlier handler then completes its requests. A handler that owns a
+    /// [`Node`] keeps that node running, so give it a [weak one](Self::downgrade).
+    pub fn on_request<F, Fut>(&self, name: impl Into<String>, handler: F) -> JoinHandle<()>
+    where
+        F: FnMut(Request) -> Fut + Send + 'static,
+        Fut: Future<Output = Result<Vec<u8>, Decline>> + Send + 'static,
+    {
+        let queue = self.request_handlers.upgrade().map(|handlers| handlers.add(name.into()));
+        let commands = self.commands.downgrade();
+        self.spawn_handler(queue.map(|queue| requests::run(queue, handler, commands)))
+    }
+}
+
+// An error means that the node has stopped, or for `try_report` that the member gets a timeout.
+impl Reporter for WeakSender<Command> {
+    async fn report(&self, outcome: Outcome) {
+        if let Some(commands) = self.upgrade() {
+            let _ = commands.send(Command::Outcome(outcome)).await;
+        }
+    }
+
+    fn try_report(&self, outcome: Outcome) {
+        if let Some(commands) = self.upgrade() {
+            let _ = commands.try_send(Command::Outcome(outcome));
+        }
+    }
+}

@@ -1,0 +1,154 @@
+//! Requests from one member to another, and their handlers.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use swim_core::Decline;
+use swim_node::IncomingRequest;
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, timeout_at};
+use tracing::Instrument as _;
+
+use crate::panics::{catch, catch_future};
+
+/// Maximum calls of one handler at a time. As many further requests wait.
+const MAX_CALLS: usize = 256;
+
+/// A request that a [handler](crate::Node::on_request) receives.
+#[derive(Debug, Clone)]
+pub struct Request(Arc<IncomingRequest>);
+
+impl Request {
+    /// Size limit of the payload of a request and of its answer, in bytes.
+    pub const MAX_PAYLOAD: usize = swim_node::MAX_REQUEST_PAYLOAD;
+    /// Timeout of [`Node::request`](crate::Node::request).
+    pub const TIMEOUT: Duration = Duration::from_secs(10);
+
+    /// Returns the name of the member that waits for the answer.
+    pub fn origin(&self) -> &str {
+        self.0.from.as_str()
+    }
+
+    /// Returns the name of the request.
+    pub fn name(&self) -> &str {
+        &self.0.name
+    }
+
+    /// Returns the payload.
+    pub fn payload(&self) -> &[u8] {
+        &self.0.payload
+    }
+
+    /// Returns the time until the member stops waiting, and the call of the handler is dropped.
+    pub fn time_left(&self) -> Duration {
+        Instant::from_std(self.0.deadline).saturating_duration_since(Instant::now())
+    }
+}
+
+/// The result of a handler, on its way to the driver.
+pub(crate) struct Outcome {
+    pub(crate) request: Arc<IncomingRequest>,
+    pub(crate) result: Result<Vec<u8>, Decline>,
+}
+
+/// The queues of all handlers. The driver owns them, so that the handlers end with the node.
+#[derive(Debug, Default)]
+pub(crate) struct RequestHandlers {
+    queues: Mutex<HashMap<String, mpsc::Sender<Arc<IncomingRequest>>>>,
+}
+
+impl RequestHandlers {
+    /// Adds a handler and returns its queue. The queue of an earlier handler for this name ends.
+    pub(crate) fn add(&self, name: String) -> mpsc::Receiver<Arc<IncomingRequest>> {
+        let (sender, receiver) = mpsc::channel(MAX_CALLS);
+        let mut queues = self.queues.lock().unwrap_or_else(PoisonError::into_inner);
+        queues.retain(|_, queue| !queue.is_closed());
+        queues.insert(name, sender);
+        receiver
+    }
+
+    /// Passes a request to the handler for its name. Returns the reason if none takes it.
+    pub(crate) fn dispatch(&self, request: &Arc<IncomingRequest>) -> Result<(), Decline> {
+        let queues = self.queues.lock().unwrap_or_else(PoisonError::into_inner);
+        let queue = queues.get(&request.name).ok_or(Decline::NoHandler)?;
+        queue.try_send(Arc::clone(request)).map_err(|error| match error {
+            mpsc::error::TrySendError::Full(_) => Decline::Busy,
+            mpsc::error::TrySendError::Closed(_) => Decline::NoHandler,
+        })
+    }
+}
+
+/// Passes outcomes to the driver.
+pub(crate) trait Reporter: Clone + Send + Sync + 'static {
+    fn report(&self, outcome: Outcome) -> impl Future<Output = ()> + Send;
+    /// Drops the outcome if the driver is busy.
+    fn try_report(&self, outcome: Outcome);
+}
+
+/// Rejects the waiting requests when the task of their handler is aborted.
+struct Queue<R: Reporter>(mpsc::Receiver<Arc<IncomingRequest>>, R);
+
+impl<R: Reporter> Drop for Queue<R> {
+    fn drop(&mut self) {
+        self.0.close();
+        while let Ok(request) = self.0.try_recv() {
+            self.1.try_report(Outcome { request, result: Err(Decline::NoHandler) });
+        }
+    }
+}
+
+/// Fails a running request when the task of its handler is aborted.
+struct Call<R: Reporter>(Option<Arc<IncomingRequest>>, R);
+
+impl<R: Reporter> Drop for Call<R> {
+    fn drop(&mut self) {
+        if let Some(request) = self.0.take() {
+            self.1.try_report(Outcome { request, result: Err(Decline::Failed) });
+        }
+    }
+}
+
+/// Calls a handler for each request of a queue.
+pub(crate) fn run<F, Fut>(
+    queue: mpsc::Receiver<Arc<IncomingRequest>>,
+    mut handler: F,
+    reporter: impl Reporter,
+) -> impl Future<Output = ()> + Send
+where
+    F: FnMut(Request) -> Fut + Send,
+    Fut: Future<Output = Result<Vec<u8>, Decline>> + Send + 'static,
+{
+    let (mut queue, mut calls) = (Queue(queue, reporter), JoinSet::new());
+    async move {
+        while let Some(request) = queue.0.recv().await {
+            let deadline = Instant::from_std(request.deadline);
+            if deadline > Instant::now() {
+                let result = catch(|| handler(Request(Arc::clone(&request))));
+                let call = Call(Some(request), queue.1.clone());
+                calls.spawn(answer(call, result, deadline).in_current_span());
+            }
+            while calls.try_join_next().is_some() {}
+            if calls.len() == MAX_CALLS {
+                calls.join_next().await;
+            }
+        }
+        while calls.join_next().await.is_some() {}
+    }
+}
+
+/// Reports the result of a handler, which is `None` if it has panicked already.
+async fn answer(
+    mut call: Call<impl Reporter>,
+    result: Option<impl Future<Output = Result<Vec<u8>, Decline>>>,
+    deadline: Instant,
+) {
+    let result = timeout_at(deadline, async { catch_future(result?).await }).await;
+    let (Some(request), Ok(result)) = (call.0.take(), result) else { return };
+    let result = result.unwrap_or_else(|| {
+        tracing::error!(request = %request.name.escape_debug(), "a request handler panicked");
+        Err(Decline::Failed)
+    });
+    call.1.report(Outcome { request, result }).await;
+}

@@ -1,0 +1,144 @@
+//! The lead in outages, and watching it. Virtual time.
+
+use std::time::Duration;
+
+use swim_cluster::{MemberInfo, MemberState, Members, Node, Options, Stopped};
+use swim_transport::Network;
+use tokio::time::{Instant, sleep};
+
+use crate::support::{addr, alive, builder, cluster, options, state};
+
+const STABLE: Duration = Duration::from_secs(30);
+const SECOND: Duration = Duration::from_secs(1);
+
+async fn stable_cluster(network: &Network, count: u8) -> Vec<Node> {
+    let nodes = cluster(network, count).await;
+    sleep(STABLE + SECOND).await;
+    nodes
+}
+
+/// Waits, and returns the time in which the node did not lead.
+async fn time_without_lead(node: &Node, expected: usize, length: Duration) -> Duration {
+    let (step, end, mut without) = (SECOND / 10, Instant::now() + length, Duration::ZERO);
+    while Instant::now() < end {
+        sleep(step).await;
+        without += step * u32::from(!node.members().is_leader(STABLE, expected));
+    }
+    without
+}
+
+fn split(network: &Network, first: u8, count: u8) {
+    (1..=first).for_each(|one| (first + 1..=count).for_each(|it| network.cut(addr(one), addr(it))));
+}
+
+#[tokio::test(start_paused = true)]
+async fn returning_followers_do_not_interrupt_the_lead() {
+    for (count, staying) in [(3, 2), (5, 3)] {
+        let network = Network::new();
+        let nodes = stable_cluster(&network, count).await;
+        for outage in [3, 4, 10, 40] {
+            split(&network, staying, count);
+            let mut without = time_without_lead(&nodes[0], count.into(), outage * SECOND).await;
+            network.heal_all();
+            without += time_without_lead(&nodes[0], count.into(), 35 * SECOND).await;
+            assert_eq!(without, Duration::ZERO, "{staying} of {count} stay for {outage} s");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn followers_that_crash_in_turn_keep_the_leader() {
+    let network = Network::new();
+    let mut nodes = stable_cluster(&network, 3).await;
+    for (boot_epoch, number) in (2..).zip([3, 2, 2, 3, 3]) {
+        let name = format!("n{number}");
+        let index = nodes.iter().position(|node| node.name() == name).unwrap();
+        nodes.remove(index).abort().await;
+        state(&nodes[0], &name, MemberState::Dead).await;
+        let options = Options { boot_epoch, ..options(number.into()) };
+        nodes.push(builder(&network, number).options(options).spawn().await.unwrap());
+        assert_eq!(time_without_lead(&nodes[0], 3, 3 * SECOND).await, Duration::ZERO);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn outage_without_a_death_ends_no_lead() {
+    let network = Network::new();
+    let nodes = stable_cluster(&network, 5).await;
+    (1..5).for_each(|first| split(&network, first, 5));
+    sleep(20 * SECOND).await;
+    let members = nodes[0].members();
+    assert!(members.is_isolated() && !members.is_leader(STABLE, 5));
+    network.heal_all();
+    assert!(time_without_lead(&nodes[0], 5, STABLE).await < 5 * SECOND);
+}
+
+#[tokio::test(start_paused = true)]
+async fn replaced_snapshot_does_not_lead() {
+    let nodes = stable_cluster(&Network::new(), 3).await;
+    let snapshot = nodes[0].members();
+    sleep(STABLE).await;
+    assert!(snapshot.is_leader(STABLE, 3), "nothing has changed");
+    nodes[0].update_metadata("role", "db").await.unwrap();
+    sleep(SECOND).await;
+    assert!(!snapshot.is_leader(STABLE, 3) && nodes[0].members().is_leader(STABLE, 3));
+}
+
+#[tokio::test(start_paused = true)]
+async fn ring_of_an_isolated_node_has_only_itself() {
+    let network = Network::new();
+    let nodes = cluster(&network, 5).await;
+    let whole = nodes[0].members().ring();
+    split(&network, 1, 5);
+    sleep(10 * SECOND).await;
+    let ring = nodes[0].members().ring();
+    assert_eq!(ring.members().map(|it| it.name.as_str()).collect::<Vec<_>>(), ["n1"]);
+    assert!(!ring.contains("n2") && ring.fingerprint() != whole.fingerprint());
+    network.heal_all();
+    assert_eq!(alive(&nodes[0], 5).await.ring().fingerprint(), whole.fingerprint());
+}
+
+#[tokio::test(start_paused = true)]
+async fn watch_reports_time_and_verdicts() {
+    let started = Instant::now();
+    let nodes = cluster(&Network::new(), 3).await;
+    let mut watch = nodes[1].watch_leader(STABLE, 3);
+    watch.wait_for(|it| it.leader.as_deref() == Some("n1")).await.unwrap();
+    assert!((STABLE..STABLE + SECOND).contains(&started.elapsed()));
+    sleep(SECOND).await;
+    nodes[0].abort().await;
+    state(&nodes[1], "n1", MemberState::Dead).await;
+    let verdict = Instant::now();
+    assert!(watch.changed().await.unwrap().is_leader);
+    assert_eq!(verdict.elapsed(), Duration::ZERO);
+    nodes[1].abort().await;
+    assert!(!watch.changed().await.unwrap().is_leader);
+    assert_eq!(watch.changed().await, Err(Stopped));
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_role_has_its_own_leader() {
+    let nodes = stable_cluster(&Network::new(), 4).await;
+    let is_db = |member: &MemberInfo| member.has_metadata("role", "db");
+    let mut watch = nodes[2].watch_leader(STABLE, 2).among(is_db);
+    for node in &nodes[2..] {
+        node.update_metadata("role", "db").await.unwrap();
+    }
+    watch.wait_for(|it| it.is_leader).await.unwrap();
+    sleep(SECOND).await;
+    let databases = nodes[0].members().filter(is_db);
+    assert_eq!((databases.live_count(), databases.local().name.as_str()), (2, "n1"));
+    assert!(!databases.is_leader(STABLE, 2) && !databases.ring().contains("n1"));
+    assert!(databases.has_quorum(3) && !databases.has_quorum(4));
+}
+
+#[test]
+fn test_members_need_a_stable_quorum() {
+    let with = |others: [MemberInfo; 2]| {
+        Members::for_tests([MemberInfo::for_tests("a")].into_iter().chain(others))
+    };
+    let mut dead = MemberInfo::for_tests("c");
+    dead.state = MemberState::Dead;
+    assert!(with([MemberInfo::for_tests("b"), dead.clone()]).is_leader(STABLE, 3));
+    assert!(!with([MemberInfo::for_tests("b").with_live_for(SECOND), dead]).is_leader(STABLE, 3));
+}

@@ -1,0 +1,246 @@
+//! The requests that this node sends. Each is repeated until its result arrives.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::{Duration, Instant};
+
+use swim_core::{MemberId, MemberState};
+
+use super::frame::{self, Body, REQUEST_HEADER};
+use super::types::{RequestError, RequestId};
+use crate::event::Event;
+use crate::extension::Context;
+
+/// Limits of the open requests, and of their payloads in bytes.
+const MAX_OPEN: usize = 4_096;
+const MAX_BYTES: usize = 64 * 1024 * 1024;
+/// Unanswered requests to one member. More would overflow its socket, which its probes share.
+const WINDOW: usize = 64;
+/// Time until the first repetition of a request by datagram, and by stream. Each further one waits
+/// twice as long, up to the maximum.
+const DATAGRAM_RETRY: Duration = Duration::from_millis(100);
+const STREAM_RETRY: Duration = Duration::from_secs(1);
+const MAX_RETRY: Duration = Duration::from_secs(4);
+/// Number of unanswered datagrams after which a request goes by stream too, because UDP may be
+/// blocked.
+const DATAGRAM_TRIES: u32 = 3;
+
+struct Open {
+    to: MemberId,
+    name: String,
+    payload: Vec<u8>,
+    deadline: Instant,
+    /// Its entry in `Client::timers`.
+    due: Instant,
+    sent: u32,
+    /// Whether it takes a place in the window of its member.
+    is_in_window: bool,
+    /// Whether the member has confirmed that the handler runs.
+    is_running: bool,
+}
+
+/// The requests to one member.
+#[derive(Default)]
+struct Lane {
+    /// Requests that wait for a place in the window, or for a stream. Ended ones are skipped.
+    waiting: VecDeque<u64>,
+    in_window: usize,
+}
+
+pub(super) struct Client {
+    /// The upper half of the IDs for the next member.
+    next_block: u32,
+    /// The next ID for each member. Consecutive IDs are cheap for it to remember.
+    next_ids: BTreeMap<MemberId, u64>,
+    open: BTreeMap<u64, Open>,
+    bytes: usize,
+    lanes: BTreeMap<MemberId, Lane>,
+    /// The members with a request that waits for a free stream.
+    blocked: BTreeSet<MemberId>,
+    timers: BTreeSet<(Instant, u64)>,
+}
+
+impl Client {
+    /// IDs begin at a random number, so that those of a restarted node differ.
+    pub(super) fn new(random: u64) -> Self {
+        let (next_ids, open, lanes, blocked, timers) = Default::default();
+        Self { next_block: random as u32, next_ids, open, bytes: 0, lanes, blocked, timers }
+    }
+
+    /// Opens a request. The caller then sends it with [`send_waiting`](Self::send_waiting), unless
+    /// it is for this node.
+    pub(super) fn open(
+        &mut self,
+        cx: &mut Context<'_>,
+        to: &MemberId,
+        (name, payload): (&str, &[u8]),
+        timeout: Duration,
+    ) -> Result<u64, RequestError> {
+        if self.open.len() >= MAX_OPEN || self.bytes + payload.len() > MAX_BYTES {
+            return Err(RequestError::Overloaded);
+        }
+        let (id, deadline) = (self.next_id(to), cx.now() + timeout);
+        self.bytes += payload.len();
+        let request = Open {
+            to: to.clone(),
+            name: name.to_owned(),
+            payload: payload.to_vec(),
+            deadline,
+            due: deadline,
+            sent: 0,
+            is_in_window: false,
+            is_running: false,
+        };
+        self.open.insert(id, request);
+        self.timers.insert((deadline, id));
+        cx.wake_at(deadline);
+        if to != cx.name() {
+            self.lanes.entry(to.clone()).or_default().waiting.push_back(id);
+        }
+        Ok(id)
+    }
+
+    fn next_id(&mut self, to: &MemberId) -> u64 {
+        let next = self.next_ids.entry(to.clone()).or_default();
+        if *next as u32 == 0 {
+            *next = u64::from(self.next_block) << u32::BITS;
+            self.next_block = self.next_block.wrapping_add(1);
+        }
+        std::mem::replace(next, next.wrapping_add(1))
+    }
+
+    /// Sends the waiting requests to a member, as far as its window and the streams allow.
+    pub(super) fn send_waiting(&mut self, cx: &mut Context<'_>, to: &MemberId) {
+        let Some(mut lane) = self.lanes.remove(to) else { return };
+        // Small requests pass those that wait for a stream.
+        let mut unsent = Vec::new();
+        while lane.in_window < WINDOW
+            && let Some(id) = lane.waiting.pop_front()
+        {
+            match self.send(cx, id, unsent.is_empty()) {
+                Some(true) => lane.in_window += 1,
+                Some(false) => unsent.push(id),
+                None => {}
+            }
+        }
+        if !unsent.is_empty() {
+            self.blocked.insert(to.clone());
+            cx.wake_at(cx.now());
+        }
+        unsent.into_iter().rev().for_each(|id| lane.waiting.push_front(id));
+        if lane.in_window > 0 || !lane.waiting.is_empty() {
+            self.lanes.insert(to.clone(), lane);
+        }
+    }
+
+    /// Sends a request. Returns false if it must wait for a stream, and `None` if it has ended.
+    fn send(&mut self, cx: &mut Context<'_>, id: u64, may_stream: bool) -> Option<bool> {
+        let request = self.open.get_mut(&id)?;
+        let Open { to, name, payload, .. } = &*request;
+        let is_large = REQUEST_HEADER + name.len() + payload.len() > cx.max_datagram_frame();
+        let timeout = request.deadline.saturating_duration_since(cx.now());
+        let encode =
+            |by_stream| frame::encode(id, Body::Request { by_stream, timeout, name, payload });
+        let has_stream = may_stream && cx.has_free_stream(to);
+        // A large request is asked about once before it is sent again, because its handler may be
+        // slow.
+        let needs_stream = match is_large {
+            true => request.sent != 1,
+            false => request.sent >= DATAGRAM_TRIES,
+        };
+        if is_large && request.sent == 0 && !has_stream {
+            return Some(false);
+        }
+        // After an error, the next repetition tries again.
+        if !is_large {
+            let _ = cx.send(to, &encode(false));
+        } else if request.sent > 0 {
+            let _ = cx.send(to, &frame::encode(id, Body::Repetition));
+        }
+        if needs_stream && has_stream && !request.is_running {
+            // The first answer to a large request may be small, and then needs no stream.
+            let _ = cx.send_by_stream(to, &encode(request.sent > 0));
+        }
+        let first = if is_large { STREAM_RETRY } else { DATAGRAM_RETRY };
+        let retry = (first * 2_u32.pow(request.sent.min(8))).min(MAX_RETRY);
+        (request.sent, request.is_in_window) = (request.sent + 1, true);
+        self.set_timer(cx, id, cx.now() + retry);
+        Some(true)
+    }
+
+    fn set_timer(&mut self, cx: &mut Context<'_>, id: u64, at: Instant) {
+        let Some(request) = self.open.get_mut(&id) else { return };
+        self.timers.remove(&(request.due, id));
+        request.due = at.min(request.deadline);
+        self.timers.insert((request.due, id));
+        cx.wake_at(request.due);
+    }
+
+    /// Frees the place of a request in its window. Returns its member.
+    fn leave_window(&mut self, id: u64) -> Option<MemberId> {
+        let request = self.open.get_mut(&id)?;
+        if std::mem::take(&mut request.is_in_window)
+            && let Some(lane) = self.lanes.get_mut(&request.to)
+        {
+            lane.in_window -= 1;
+        }
+        Some(request.to.clone())
+    }
+
+    /// Ends a request. Its caller gets the result, if there is one.
+    pub(super) fn end(
+        &mut self,
+        cx: &mut Context<'_>,
+        id: u64,
+        result: Option<Result<Vec<u8>, RequestError>>,
+    ) {
+        let Some(to) = self.leave_window(id) else { return };
+        let Some(request) = self.open.remove(&id) else { return };
+        self.bytes -= request.payload.len();
+        self.timers.remove(&(request.due, id));
+        if let Some(result) = result {
+            cx.publish(Event::Response(RequestId(id), result));
+        }
+        self.send_waiting(cx, &to);
+    }
+
+    /// Returns true if this request is open, and went to that member.
+    pub(super) fn is_open_at(&self, id: u64, member: &MemberId) -> bool {
+        self.open.get(&id).is_some_and(|request| request.to == *member)
+    }
+
+    /// Notes that the handler runs. A slow handler then delays no other request.
+    pub(super) fn record_running(&mut self, cx: &mut Context<'_>, id: u64) {
+        let Some(to) = self.leave_window(id) else { return };
+        self.open.entry(id).and_modify(|request| request.is_running = true);
+        self.send_waiting(cx, &to);
+    }
+
+    /// Ends the requests to a member that is gone.
+    pub(super) fn end_all(&mut self, cx: &mut Context<'_>, member: &str, state: MemberState) {
+        self.lanes.retain(|to, _| to.as_str() != member);
+        self.next_ids.remove(&MemberId::from(member));
+        let is_concerned = |(_, request): &(&u64, &Open)| request.to.as_str() == member;
+        let ids: Vec<u64> = self.open.iter().filter(is_concerned).map(|(id, _)| *id).collect();
+        for id in ids {
+            self.end(cx, id, Some(Err(RequestError::Gone(state))));
+        }
+    }
+
+    /// Repeats and ends the requests that are due. Returns the time of the next one.
+    pub(super) fn handle_timeout(&mut self, cx: &mut Context<'_>) -> Option<Instant> {
+        while let Some(&(_, id)) = self.timers.first().filter(|(due, _)| *due <= cx.now()) {
+            let deadline = self.open.get(&id)?.deadline;
+            if deadline <= cx.now() {
+                self.end(cx, id, Some(Err(RequestError::TimedOut)));
+            } else if let Some(to) = self.leave_window(id) {
+                self.set_timer(cx, id, deadline);
+                self.lanes.entry(to.clone()).or_default().waiting.push_back(id);
+                self.blocked.insert(to);
+            }
+        }
+        for to in std::mem::take(&mut self.blocked) {
+            self.send_waiting(cx, &to);
+        }
+        self.timers.first().map(|(due, _)| *due)
+    }
+}

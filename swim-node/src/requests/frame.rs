@@ -1,0 +1,94 @@
+//! The frames of requests: a kind of one byte, an ID of eight, and a body. Numbers are big-endian.
+//!
+//! | kind | body |
+//! |---|---|
+//! | 0 request; 1 the same, to be answered by stream | timeout in ms (4), length of the name (1), name, payload |
+//! | 2 the handler is running | |
+//! | 3 answer | payload |
+//! | 4 no handler; 5 overloaded; 6 failed | |
+//! | 7 asks for the result again, in place of a large request | |
+
+use std::time::Duration;
+
+use swim_core::Decline;
+
+/// Bytes of a request beside its name and its payload.
+pub(super) const REQUEST_HEADER: usize = 14;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Body<'a> {
+    Request { by_stream: bool, timeout: Duration, name: &'a str, payload: &'a [u8] },
+    Running,
+    Repetition,
+    Result(Result<&'a [u8], Decline>),
+}
+
+pub(super) fn encode(id: u64, body: Body<'_>) -> Vec<u8> {
+    let head =
+        |kind: u8, rest: &[&[u8]]| [&[&[kind][..], &id.to_be_bytes()], rest].concat().concat();
+    match body {
+        Body::Request { by_stream, timeout, name, payload } => {
+            let millis = u32::try_from(timeout.as_micros().div_ceil(1_000)).unwrap_or(u32::MAX);
+            let rest = [&millis.to_be_bytes()[..], &[name.len() as u8], name.as_bytes(), payload];
+            head(by_stream.into(), &rest)
+        }
+        Body::Running => head(2, &[]),
+        Body::Repetition => head(7, &[]),
+        Body::Result(Ok(payload)) => head(3, &[payload]),
+        Body::Result(Err(Decline::NoHandler)) => head(4, &[]),
+        Body::Result(Err(Decline::Busy)) => head(5, &[]),
+        Body::Result(Err(_)) => head(6, &[]),
+    }
+}
+
+/// Returns `None` if the frame is damaged or of an unknown kind.
+pub(super) fn decode(frame: &[u8]) -> Option<(u64, Body<'_>)> {
+    let (&kind, rest) = frame.split_first()?;
+    let (id, rest) = rest.split_first_chunk()?;
+    let body = match kind {
+        0 | 1 => {
+            let (millis, rest) = rest.split_first_chunk()?;
+            let (&len, rest) = rest.split_first()?;
+            let (name, payload) = rest.split_at_checked(len.into())?;
+            let timeout = Duration::from_millis(u32::from_be_bytes(*millis).into());
+            Body::Request {
+                by_stream: kind == 1,
+                timeout,
+                name: str::from_utf8(name).ok()?,
+                payload,
+            }
+        }
+        2 => Body::Running,
+        3 => Body::Result(Ok(rest)),
+        4 => Body::Result(Err(Decline::NoHandler)),
+        5 => Body::Result(Err(Decline::Busy)),
+        6 => Body::Result(Err(Decline::Failed)),
+        7 => Body::Repetition,
+        _ => return None,
+    };
+    Some((u64::from_be_bytes(*id), body))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn request_has_the_documented_bytes() {
+        let timeout = Duration::from_millis(258);
+        let body = Body::Request { by_stream: true, timeout, name: "get", payload: b"k" };
+        let bytes = b"\x01\0\0\0\0\0\0\0\x07\0\0\x01\x02\x03getk";
+        assert_eq!(encode(7, body), bytes);
+        assert_eq!(decode(bytes), Some((7, body)));
+        assert!((0..REQUEST_HEADER + 3).all(|len| decode(&bytes[..len]).is_none()));
+    }
+
+    #[test]
+    fn answers_survive_encoding() {
+        let declines = [Decline::NoHandler, Decline::Busy, Decline::Failed].map(Err);
+        let results = declines.into_iter().chain([Ok(&b""[..]), Ok(b"value")]).map(Body::Result);
+        for body in results.chain([Body::Running, Body::Repetition]) {
+            assert_eq!(decode(&encode(u64::MAX, body)), Some((u64::MAX, body)));
+        }
+    }
+}

@@ -1,0 +1,138 @@
+//! Requests to one member, as an extension: a frame to that member, and a frame back.
+//!
+//! Frames can be lost or repeated. So the client repeats a request, and the server runs it once.
+
+mod client;
+mod frame;
+mod seen;
+mod server;
+pub(crate) mod types;
+
+use std::time::{Duration, Instant};
+
+use swim_core::{Decline, EventKind, MemberId, MemberState, Reason};
+
+use crate::event::{Event, MemberEvent};
+use crate::extension::{Context, Extension, ExtensionId};
+use client::Client;
+use frame::Body;
+use server::Server;
+use types::{IncomingRequest, MAX_REQUEST_PAYLOAD, RequestError, RequestId};
+
+pub(crate) const ID: ExtensionId = ExtensionId::new("swim.requests.v1").with_window();
+const MAX_TIMEOUT: Duration = Duration::from_secs(3_600);
+
+/// The requests of a node, in both directions.
+pub(crate) struct Requests {
+    client: Client,
+    server: Server,
+}
+
+impl Requests {
+    pub(crate) fn new(random: u64) -> Self {
+        Self { client: Client::new(random), server: Server::default() }
+    }
+
+    pub(crate) fn start(
+        &mut self,
+        cx: &mut Context<'_>,
+        member: &str,
+        (name, payload): (&str, &[u8]),
+        timeout: Duration,
+    ) -> Result<RequestId, RequestError> {
+        if !(1..=usize::from(u8::MAX)).contains(&name.len()) {
+            return Err(RequestError::InvalidName);
+        }
+        if payload.len() > MAX_REQUEST_PAYLOAD {
+            return Err(RequestError::TooLarge { len: payload.len() });
+        }
+        if timeout > MAX_TIMEOUT {
+            return Err(RequestError::InvalidTimeout);
+        }
+        let known = cx.members().get(member).or_else(|| cx.members().get_failed(member));
+        let state = known.ok_or(RequestError::UnknownMember)?.state;
+        if !state.is_live() {
+            return Err(RequestError::Gone(state));
+        }
+        let to = MemberId::from(member);
+        let is_local = to == *cx.name();
+        if !is_local && cx.peers().binary_search(&to).is_err() {
+            return Err(RequestError::Unsupported);
+        }
+        let id = self.client.open(cx, &to, (name, payload), timeout)?;
+        if is_local {
+            let (name, payload, deadline) = (name.to_owned(), payload.to_vec(), cx.now() + timeout);
+            cx.publish(Event::Request(IncomingRequest { from: to, name, payload, deadline, id }));
+        } else {
+            self.client.send_waiting(cx, &to);
+        }
+        Ok(RequestId(id))
+    }
+
+    pub(crate) fn cancel(&mut self, cx: &mut Context<'_>, id: RequestId) {
+        self.client.end(cx, id.0, None);
+    }
+
+    pub(crate) fn respond(
+        &mut self,
+        cx: &mut Context<'_>,
+        to: &IncomingRequest,
+        mut result: Result<&[u8], Decline>,
+    ) {
+        if let Ok(payload) = result
+            && payload.len() > MAX_REQUEST_PAYLOAD
+        {
+            let (request, len) = (to.name.escape_debug(), payload.len());
+            log!(ERROR, %request, "an answer of {len} bytes is above the limit of 1 MiB");
+            result = Err(Decline::Failed);
+        }
+        if to.from == *cx.name() {
+            self.end(cx, to.id, result);
+        } else {
+            self.server.respond(cx, &(to.from.clone(), to.id), result);
+        }
+    }
+
+    fn end(&mut self, cx: &mut Context<'_>, id: u64, result: Result<&[u8], Decline>) {
+        self.client.end(cx, id, Some(result.map(<[u8]>::to_vec).map_err(RequestError::from)));
+    }
+}
+
+impl Extension for Requests {
+    fn id(&self) -> ExtensionId {
+        ID
+    }
+
+    fn on_frame(&mut self, cx: &mut Context<'_>, from: &MemberId, frame: &[u8]) {
+        let Some((id, body)) = frame::decode(frame) else { return };
+        match body {
+            Body::Request { payload, .. } | Body::Result(Ok(payload))
+                if payload.len() > MAX_REQUEST_PAYLOAD => {}
+            Body::Request { by_stream, timeout, name, payload } => {
+                let (name, payload) = (name.to_owned(), payload.to_vec());
+                let deadline = cx.now() + timeout.min(MAX_TIMEOUT);
+                let request = IncomingRequest { from: from.clone(), name, payload, deadline, id };
+                self.server.handle_request(cx, request, by_stream);
+            }
+            Body::Repetition => self.server.handle_repetition(cx, &(from.clone(), id), false),
+            _ if !self.client.is_open_at(id, from) => {}
+            Body::Running => self.client.record_running(cx, id),
+            Body::Result(result) => self.end(cx, id, result),
+        }
+    }
+
+    fn on_member(&mut self, cx: &mut Context<'_>, event: &MemberEvent) {
+        let has_restarted = event.reason == Reason::Restarted;
+        if event.kind == EventKind::Forgotten {
+            self.server.forget(&event.name);
+        }
+        let gone = event.state.filter(|state| !state.is_live());
+        if let Some(state) = gone.or(has_restarted.then_some(MemberState::Dead)) {
+            self.client.end_all(cx, &event.name, state);
+        }
+    }
+
+    fn on_timeout(&mut self, cx: &mut Context<'_>) -> Option<Instant> {
+        [self.client.handle_timeout(cx), self.server.handle_timeout(cx)].into_iter().flatten().min()
+    }
+}

@@ -1,0 +1,203 @@
+//! The requests that this node has received. It stores their results, so that a repeated request
+//! gets the same answer and does not run again.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::{Duration, Instant};
+
+use swim_core::{Decline, MemberId};
+
+use super::frame::{self, Body, REQUEST_HEADER};
+use super::seen::SeenIds;
+use super::types::IncomingRequest;
+use crate::event::Event;
+use crate::extension::{Context, SendError};
+
+/// Limits of the requests without a result, and of their payloads in bytes.
+const MAX_RUNNING: usize = 1_024;
+const MAX_RUNNING_BYTES: usize = 64 * 1024 * 1024;
+/// Limits of the stored results, and of their bytes. Beyond them, those that were sent and expire
+/// first are dropped.
+const MAX_RESULTS: usize = 16_384;
+const MAX_RESULT_BYTES: usize = 64 * 1024 * 1024;
+/// Limit of these bytes with the results that wait for a stream. Beyond it, a request fails.
+const MAX_UNSENT_BYTES: usize = 256 * 1024 * 1024;
+/// Shortest time between two streams with the same result. The first may still be under way.
+const STREAM_PAUSE: Duration = Duration::from_secs(1);
+
+/// A request by its sender and its ID.
+type Key = (MemberId, u64);
+
+struct Running {
+    deadline: Instant,
+    bytes: usize,
+    by_stream: bool,
+}
+
+struct Stored {
+    frame: Vec<u8>,
+    /// The result is not sent by stream again before this time.
+    next_stream: Instant,
+    waits_for_stream: bool,
+}
+
+#[derive(Default)]
+pub(super) struct Server {
+    running: BTreeMap<Key, Running>,
+    running_bytes: usize,
+    results: BTreeMap<Key, Stored>,
+    result_bytes: usize,
+    /// The deadlines of the running requests, and of the results.
+    running_ends: BTreeSet<(Instant, Key)>,
+    result_ends: BTreeSet<(Instant, Key)>,
+    /// Outlasts the results, so that a late copy of a request does not run.
+    seen: BTreeMap<MemberId, SeenIds>,
+    /// Results that wait for a free stream, by member.
+    waiting: BTreeMap<MemberId, VecDeque<u64>>,
+}
+
+impl Server {
+    /// Passes a new request to the caller of the node, or answers a repeated one.
+    pub(super) fn handle_request(
+        &mut self,
+        cx: &mut Context<'_>,
+        request: IncomingRequest,
+        by_stream: bool,
+    ) {
+        let key = (request.from.clone(), request.id);
+        let bytes = request.payload.len();
+        self.make_room(0);
+        let is_full = self.running.len() >= MAX_RUNNING
+            || self.running_bytes + bytes > MAX_RUNNING_BYTES
+            || self.results.len() >= MAX_RESULTS
+            || self.result_bytes > MAX_RESULT_BYTES;
+        if self.results.len() >= 2 * MAX_RESULTS {
+            // Even the rejections wait for streams. The member asks again.
+        } else if !self.seen.entry(key.0.clone()).or_default().insert(key.1) {
+            self.handle_repetition(cx, &key, by_stream);
+        } else if is_full {
+            self.finish(cx, &key, Err(Decline::Busy), (request.deadline, by_stream));
+        } else {
+            self.running_bytes += bytes;
+            self.running_ends.insert((request.deadline, key.clone()));
+            self.running.insert(key, Running { deadline: request.deadline, bytes, by_stream });
+            cx.wake_at(request.deadline);
+            cx.publish(Event::Request(request));
+        }
+    }
+
+    /// Answers a member that asks again, if its request runs or its result is stored.
+    pub(super) fn handle_repetition(&mut self, cx: &mut Context<'_>, key: &Key, by_stream: bool) {
+        if let Some(running) = self.running.get_mut(key) {
+            running.by_stream |= by_stream;
+            // The member asks again if this is lost.
+            let _ = cx.send(&key.0, &frame::encode(key.1, Body::Running));
+        } else {
+            self.send_result(cx, key, by_stream);
+        }
+    }
+
+    /// Stores and sends the result of a running request.
+    pub(super) fn respond(
+        &mut self,
+        cx: &mut Context<'_>,
+        key: &Key,
+        result: Result<&[u8], Decline>,
+    ) {
+        let Some(running) = self.end_running(key) else { return };
+        self.finish(cx, key, result, (running.deadline, running.by_stream));
+    }
+
+    fn end_running(&mut self, key: &Key) -> Option<Running> {
+        let running = self.running.remove(key)?;
+        self.running_bytes -= running.bytes;
+        self.running_ends.remove(&(running.deadline, key.clone()));
+        Some(running)
+    }
+
+    fn finish(
+        &mut self,
+        cx: &mut Context<'_>,
+        key: &Key,
+        mut result: Result<&[u8], Decline>,
+        (deadline, by_stream): (Instant, bool),
+    ) {
+        let len = result.map_or(0, <[u8]>::len);
+        self.make_room(len + REQUEST_HEADER);
+        if self.result_bytes + len > MAX_UNSENT_BYTES {
+            result = Err(Decline::Failed);
+        }
+        let frame = frame::encode(key.1, Body::Result(result));
+        self.result_bytes += frame.len();
+        self.result_ends.insert((deadline, key.clone()));
+        let stored = Stored { frame, next_stream: cx.now(), waits_for_stream: false };
+        if let Some(former) = self.results.insert(key.clone(), stored) {
+            self.result_bytes -= former.frame.len();
+        }
+        cx.wake_at(deadline);
+        self.send_result(cx, key, by_stream);
+    }
+
+    /// Drops results that were sent, until one of `len` bytes fits.
+    fn make_room(&mut self, len: usize) {
+        while self.results.len() >= MAX_RESULTS || self.result_bytes + len > MAX_RESULT_BYTES {
+            let is_sent = |(_, key): &&_| {
+                self.results.get(key).is_none_or(|it: &Stored| !it.waits_for_stream)
+            };
+            let Some(entry) = self.result_ends.iter().find(is_sent).cloned() else { return };
+            self.drop_result(&entry);
+        }
+    }
+
+    fn drop_result(&mut self, entry: &(Instant, Key)) {
+        self.result_ends.remove(entry);
+        self.result_bytes -= self.results.remove(&entry.1).map_or(0, |it| it.frame.len());
+    }
+
+    fn send_result(&mut self, cx: &mut Context<'_>, key: &Key, by_stream: bool) {
+        let Some(result) = self.results.get_mut(key) else { return };
+        let fits = cx.send(&key.0, &result.frame).is_ok();
+        if (by_stream || !fits) && !result.waits_for_stream && result.next_stream <= cx.now() {
+            result.waits_for_stream = true;
+            self.waiting.entry(key.0.clone()).or_default().push_back(key.1);
+            self.send_waiting(cx);
+        }
+    }
+
+    /// Sends the results that wait for a stream, as far as streams are free.
+    fn send_waiting(&mut self, cx: &mut Context<'_>) {
+        self.waiting.retain(|member, ids| {
+            while let Some(&id) = ids.front() {
+                if let Some(result) = self.results.get_mut(&(member.clone(), id)) {
+                    if cx.send_by_stream(member, &result.frame) == Err(SendError::Busy) {
+                        cx.wake_at(cx.now());
+                        return true;
+                    }
+                    (result.waits_for_stream, result.next_stream) =
+                        (false, cx.now() + STREAM_PAUSE);
+                }
+                ids.pop_front();
+            }
+            false
+        });
+    }
+
+    /// Forgets the IDs of a member that was reaped.
+    pub(super) fn forget(&mut self, member: &str) {
+        self.seen.remove(&MemberId::from(member));
+    }
+
+    /// Drops the requests and results that have expired. Returns the time of the next one.
+    pub(super) fn handle_timeout(&mut self, cx: &mut Context<'_>) -> Option<Instant> {
+        let now = cx.now();
+        while let Some((_, key)) = self.running_ends.first().filter(|(end, _)| *end <= now).cloned()
+        {
+            self.end_running(&key);
+        }
+        while let Some(entry) = self.result_ends.first().filter(|(end, _)| *end <= now).cloned() {
+            self.drop_result(&entry);
+        }
+        self.send_waiting(cx);
+        let next = self.running_ends.first().into_iter().chain(self.result_ends.first());
+        next.map(|(end, _)| *end).min()
+    }
+}

@@ -1,0 +1,60 @@
+//! Decides whether a snapshot is recent enough to claim the lead.
+//!
+//! Snapshots are read on other threads, also while the node is blocked or after it was dropped. So
+//! they share the node's clock, and compare it with the host's.
+
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::time::{Duration, Instant};
+
+use crate::clock::NodeClock;
+
+/// Time for which a replaced snapshot still counts, so that a change does not interrupt the lead.
+const REPLACED_GRACE: Duration = Duration::from_millis(500);
+
+/// The part that all snapshots of a node share.
+struct Shared {
+    clock: NodeClock,
+    /// The longest time without an input in which no other member can have taken the lead.
+    max_gap: Duration,
+    /// The node does not lead before this time. `None` after it was dropped.
+    starts: Mutex<Option<Instant>>,
+}
+
+/// The right of one snapshot to claim the lead.
+#[derive(Clone)]
+pub(super) struct Lease {
+    shared: Arc<Shared>,
+    replaced: Arc<OnceLock<Instant>>,
+}
+
+impl Lease {
+    pub(super) fn new(clock: NodeClock, max_gap: Duration) -> Self {
+        let starts = Mutex::new(Some(clock.now()));
+        Self { shared: Arc::new(Shared { clock, max_gap, starts }), replaced: Arc::default() }
+    }
+
+    /// Returns the time of the host.
+    pub(super) fn now(&self) -> Instant {
+        self.shared.clock.host_now()
+    }
+
+    pub(super) fn is_valid(&self) -> bool {
+        let now = self.now();
+        // Read before `starts`, because the node sets that first when it wakes up.
+        let last_input = self.shared.clock.now();
+        let starts = *self.shared.starts.lock().unwrap_or_else(PoisonError::into_inner);
+        starts.is_some_and(|starts| starts <= now.max(last_input))
+            && now.saturating_duration_since(last_input) <= self.shared.max_gap
+            && self.replaced.get().is_none_or(|&at| now < at + REPLACED_GRACE)
+    }
+
+    /// Lets the earlier snapshots expire.
+    pub(super) fn renew(&mut self, now: Instant) {
+        std::mem::take(&mut self.replaced).get_or_init(|| now);
+    }
+
+    /// Suspends the leases of all snapshots until this time, or for good.
+    pub(super) fn suspend(&self, until: Option<Instant>) {
+        *self.shared.starts.lock().unwrap_or_else(PoisonError::into_inner) = until;
+    }
+}

@@ -1,0 +1,196 @@
+//! One member of a snapshot.
+
+use std::collections::BTreeMap;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::time::{Duration, Instant, SystemTime};
+
+use swim_core::{Incarnation, Member, MemberState, has_restarted};
+
+use crate::clock::NodeClock;
+use crate::stored::Place;
+use crate::view::presence::Presence;
+
+/// One member as this node saw it when the snapshot was taken.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[non_exhaustive]
+pub struct MemberInfo {
+    /// Name of the member.
+    pub name: String,
+    /// Address for datagrams and streams.
+    pub address: SocketAddr,
+    /// State of the member.
+    pub state: MemberState,
+    /// Incarnation that `state` refers to.
+    pub incarnation: Incarnation,
+    /// Metadata of the member.
+    pub metadata: BTreeMap<String, String>,
+    /// Time of the last change to this node's record of the member, by the system clock.
+    pub last_update: SystemTime,
+    #[cfg_attr(feature = "serde", serde(skip))]
+    pub(super) presence: Presence,
+}
+
+/// Fields that differ between two versions of one member's record.
+pub(crate) type Version = (Option<Instant>, Incarnation, MemberState);
+
+/// Returns the version of the protocol's record.
+pub(crate) fn version(member: &Member) -> Version {
+    (Some(member.last_update), member.incarnation, member.state)
+}
+
+/// Returns the metadata of a member, without the list of its extensions.
+pub(crate) fn shown_metadata(member: &Member) -> impl Iterator<Item = (&String, &String)> {
+    member.metadata.iter().filter(|(key, _)| *key != Member::EXTENSIONS)
+}
+
+impl MemberInfo {
+    /// Creates a member for [`Members::for_tests`](crate::Members::for_tests). It has been alive
+    /// for a year. Its public fields can be changed.
+    pub fn for_tests(name: impl Into<String>) -> Self {
+        Self {
+            name: name.into(),
+            address: (Ipv4Addr::LOCALHOST, 7946).into(),
+            state: MemberState::Alive,
+            incarnation: 0,
+            metadata: BTreeMap::new(),
+            last_update: SystemTime::UNIX_EPOCH,
+            presence: Presence::Fixed(Duration::from_secs(365 * 24 * 3_600)),
+        }
+    }
+
+    /// Returns this member with a constant [`live_for`](Self::live_for), for tests.
+    #[must_use]
+    pub fn with_live_for(self, live_for: Duration) -> Self {
+        Self { presence: Presence::Fixed(live_for), ..self }
+    }
+
+    /// Returns true if the member has this value under this key of its metadata.
+    pub fn has_metadata(&self, key: &str, value: &str) -> bool {
+        self.metadata.get(key).is_some_and(|it| it == value)
+    }
+
+    /// Converts a record. `time` is the system time now.
+    pub(crate) fn new(member: &Member, clock: &NodeClock, time: SystemTime) -> Self {
+        let ago = clock.now().saturating_duration_since(member.last_update);
+        Self {
+            name: member.id.0.clone(),
+            address: member.address,
+            state: member.state,
+            incarnation: member.incarnation,
+            metadata: shown_metadata(member)
+                .map(|(key, value)| (key.clone(), value.clone()))
+                .collect(),
+            last_update: time.checked_sub(ago).unwrap_or(time),
+            presence: Presence::new(clock.moment(member.last_update)),
+        }
+    }
+
+    /// Converts a stored member that is dead.
+    pub(crate) fn dead(name: &str, place: &Place, clock: &NodeClock) -> Self {
+        let now = (clock.now(), clock.system_time());
+        let died = SystemTime::UNIX_EPOCH.checked_add(Duration::from_secs(place.since));
+        // A clock that was set back since does not make the death lie in the future.
+        let died = died.map_or(now.1, |died| died.min(now.1));
+        let ago = now.1.duration_since(died).unwrap_or_default();
+        let changed = now.0.checked_sub(ago).unwrap_or(now.0);
+        Self {
+            name: name.to_owned(),
+            address: place.address,
+            state: MemberState::Dead,
+            incarnation: 0,
+            metadata: BTreeMap::new(),
+            last_update: died,
+            presence: Presence::new(clock.moment(changed)),
+        }
+    }
+
+    /// Takes over from the former version of the record since when the member has been live.
+    pub(crate) fn continue_from(&mut self, former: &Self) {
+        let has_restarted = has_restarted(former.incarnation, self.incarnation);
+        self.presence.continue_from(&former.presence, [former.state, self.state], has_restarted);
+    }
+
+    /// Counts the member as live only from now on.
+    pub(super) fn interrupt(&mut self, now: Instant) {
+        if let Presence::Observed(observed) = &mut self.presence {
+            observed.live_since = now;
+        }
+    }
+
+    /// Returns the time of the last change to the record on the monotonic clock.
+    pub(crate) fn changed_at(&self) -> Option<Instant> {
+        self.presence.observed().map(|it| it.changed.at)
+    }
+
+    /// Returns when the member last became Alive again.
+    pub(super) fn recovered(&self) -> Option<Instant> {
+        self.presence.observed()?.recovered
+    }
+
+    /// Returns the time since the last change to the record. Adjustments of the system clock have
+    /// no effect on it.
+    pub fn age(&self) -> Duration {
+        self.presence.age()
+    }
+
+    /// Returns how long this node has seen the member live without interruption; zero if it is not
+    /// live. A death, a leave and a restart interrupt that, a refuted suspicion does not. For this
+    /// node itself, it is the time since it started, or since the other members
+    /// declared it dead.
+    pub fn live_for(&self) -> Duration {
+        if !self.state.is_live() {
+            return Duration::ZERO;
+        }
+        self.presence.live_for()
+    }
+
+    /// Returns the version of the protocol's record that `self` was made from.
+    pub(crate) fn version(&self) -> Version {
+        (self.changed_at(), self.incarnation, self.state)
+    }
+
+    /// Returns whether the protocol's record is the same as when `self` was made from it. In a name
+    /// conflict, two records can have the same version.
+    pub(crate) fn is_current(&self, member: &Member) -> bool {
+        self.version() == version(member)
+            && self.address == member.address
+            && self.metadata.len() == shown_metadata(member).count()
+            && self.metadata.iter().all(|(key, value)| member.metadata.get(key) == Some(value))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn records_of_one_instant_can_differ() {
+        let mut record = Member {
+            id: "a".into(),
+            address: ([127, 0, 0, 1], 7946).into(),
+            state: MemberState::Alive,
+            incarnation: 1,
+            metadata: [("role".to_owned(), "db".to_owned())].into(),
+            last_update: Instant::now(),
+        };
+        let listed = MemberInfo::new(&record, &NodeClock::for_tests(), SystemTime::now());
+        assert!(listed.is_current(&record));
+        record.address.set_port(1);
+        assert!(!listed.is_current(&record));
+        record.address = listed.address;
+        record.metadata.insert("role".to_owned(), "web".to_owned());
+        assert!(!listed.is_current(&record));
+    }
+
+    #[test]
+    fn age_ignores_system_clock_changes() {
+        let mut listed = MemberInfo::for_tests("a");
+        let clock = NodeClock::for_tests();
+        listed.presence = Presence::new(clock.moment(clock.now()));
+        // The system clock is set forward by an hour.
+        listed.last_update = SystemTime::now() - Duration::from_secs(3600);
+        clock.advance(Duration::from_secs(5));
+        assert_eq!(listed.age(), Duration::from_secs(5));
+    }
+}

@@ -1,0 +1,137 @@
+//! The ring, the leader and the quorum of a snapshot.
+
+use std::cmp::Reverse;
+use std::time::Duration;
+
+use swim_core::MemberState;
+use swim_core::coordination::{self, Ring, RingMember, Side};
+
+use super::Members;
+use crate::view::lease::Lease;
+use crate::view::member_info::MemberInfo;
+
+/// Division of work.
+impl Members {
+    /// Returns a ring that assigns keys to the [`live`](Self::live) members. Members set their
+    /// metadata `weight` to a whole number up to 4,294,967,295, and `zone` to their rack or site.
+    /// Any other weight counts as 1. With weight 0 a member gets no keys. O(n log n), so keep the
+    /// ring until the members change.
+    ///
+    /// The ring of an [isolated](Self::is_isolated) node has only that node. [`Ring`] says what you
+    /// can rely on.
+    pub fn ring(&self) -> Ring {
+        let member =
+            |it: &MemberInfo| RingMember::from_metadata(&it.name, |key| it.metadata.get(key));
+        let is_reached = |it: &&MemberInfo| !self.is_isolated || it.name == *self.local;
+        Ring::new(self.live().filter(is_reached).map(member))
+    }
+
+    /// Returns the live member with the lowest name among those that this node has seen live for
+    /// `stable_for`. `None` if there is none, as after the start of this node. O(n).
+    ///
+    /// To decide whether this node leads, call [`is_leader`](Self::is_leader), which also checks
+    /// the quorum.
+    ///
+    /// The result changes with time: call this regularly, each time on a new snapshot, or use
+    /// `Node::watch_leader`.
+    ///
+    /// This is a hint: other members can name another leader, and each side of a partition has its
+    /// own. See [`coordination::leader`].
+    pub fn leader(&self, stable_for: Duration) -> Option<&MemberInfo> {
+        self.get(coordination::leader(self.live_times(), stable_for)?)
+    }
+
+    /// Returns whether this node is the [`leader`](Self::leader), and more than half of `expected`
+    /// members have been live at every moment of the last `stable_for`. O(n).
+    ///
+    /// The result is false in a snapshot that may be outdated:
+    ///
+    /// - A newer snapshot has replaced it half a second ago.
+    /// - The node has stopped, or has not run for the tolerated pause.
+    /// - The node has just returned from an outage of that length. It leads again after two probe
+    ///   intervals, unless the others have declared it dead.
+    ///
+    /// During a partition, only the side with a quorum keeps a leader. But this is no lock: two
+    /// members can return true until the smaller side has detected the partition, and for a moment
+    /// when the lead passes on. All members must use the same `stable_for` and `expected`. See
+    /// [`coordination`].
+    pub fn is_leader(&self, stable_for: Duration, expected: usize) -> bool {
+        self.lease.as_ref().is_none_or(Lease::is_valid)
+            && self.leader(stable_for).is_some_and(|leader| leader.name == *self.local)
+            && self.side_with(self.fewest_live(stable_for)).has_quorum(expected)
+            && (!self.is_successor(stable_for)
+                || self.side_with(self.count(MemberState::Alive)).has_quorum(expected))
+    }
+
+    /// Returns true if a member before this node has died within this time. This node may be on a
+    /// side that was cut off, where the other deaths follow soon. So suspects do not count then.
+    fn is_successor(&self, within: Duration) -> bool {
+        let mut earlier = self.iter().take_while(|member| *member.name < *self.local);
+        earlier.any(|member| member.state == MemberState::Dead && member.age() < within)
+    }
+
+    /// Returns the lowest number of members that were live at once, within this time until now.
+    fn fewest_live(&self, within: Duration) -> usize {
+        let now = self.lease.as_ref().map(Lease::now);
+        // Each change of the count, by its age.
+        let mut changes = Vec::new();
+        for member in self {
+            let live = member.state.is_live();
+            let Some((observed, now)) = member.presence.observed().zip(now) else {
+                changes.extend(live.then(|| (member.live_for(), 1)));
+                continue;
+            };
+            let age = |at| now.saturating_duration_since(at);
+            changes.extend(live.then(|| (age(observed.live_since), 1)));
+            for &[start, end] in &observed.former {
+                changes.extend([(age(start), 1), (age(end), -1)]);
+            }
+        }
+        let (mut recent, old): (Vec<_>, Vec<_>) =
+            changes.iter().partition(|(age, _)| *age < within);
+        // The oldest first, and a return before an end at the same time.
+        recent.sort_unstable_by_key(|&change| Reverse(change));
+        let mut count: isize = old.iter().map(|(_, change): &(Duration, isize)| change).sum();
+        let mut fewest = count;
+        for (_, change) in recent {
+            count += change;
+            fewest = fewest.min(count);
+        }
+        fewest.try_into().unwrap_or(0)
+    }
+
+    /// Returns whether more than half of `expected` members are live on this node's side of a
+    /// possible partition. `expected` is the size of the complete cluster: raise it before you add
+    /// members. O(1).
+    ///
+    /// A side that was cut off returns true until it has detected that the others are gone. If
+    /// packets are lost in one direction only, both sides can have a quorum as long as the fault
+    /// lasts.
+    pub fn has_quorum(&self, expected: usize) -> bool {
+        self.side().has_quorum(expected)
+    }
+
+    /// Returns how many of the members seen last are live on this node's side of a possible
+    /// partition. A member that died counts as seen as long as it is in [`iter`](Self::iter) or
+    /// [`failed`](Self::failed). O(1).
+    pub fn side(&self) -> Side {
+        self.side_with(self.live_count())
+    }
+
+    /// Returns this side with this number of live members.
+    fn side_with(&self, live: usize) -> Side {
+        let known = self.live_count() + self.count(MemberState::Dead) + self.failed_count();
+        // An isolated node cannot know whether the others are dead, and keeps them as suspects.
+        let own = usize::from(self.filtered_local.is_none());
+        Side {
+            live: if self.is_isolated || self.has_stopped { live.min(own) } else { live },
+            known,
+        }
+    }
+
+    /// Returns the name of each live member, and how long this node has seen it live.
+    fn live_times(&self) -> impl Iterator<Item = (&str, Duration)> {
+        let observed = self.local().live_for();
+        self.live().map(move |member| (member.name.as_str(), member.live_for().min(observed)))
+    }
+}

@@ -1,0 +1,356 @@
+//! An immutable snapshot of the members.
+
+mod coordination;
+#[cfg(feature = "serde")]
+mod serialization;
+
+use std::borrow::Borrow;
+use std::cmp::Ordering;
+use std::fmt;
+use std::ops::Bound;
+use std::sync::Arc;
+use std::time::Instant;
+
+use rpds::RedBlackTreeSetSync;
+use swim_core::MemberState;
+
+use crate::view::lease::Lease;
+use crate::view::member_info::MemberInfo;
+
+/// An immutable snapshot of all members. [`live`](Self::live) returns those that are in the cluster
+/// now. Dead members and those that left stay in the snapshot until they are reaped.
+/// [`failed`](Self::failed) lists dead members for longer.
+///
+/// Snapshots share unchanged data. Taking or cloning a snapshot is O(1). Each changed member adds
+/// O(log n) to the next snapshot. Holding a snapshot never blocks the node.
+///
+/// # Divide work
+///
+/// A service can place keys on members, run some work on one member only, and stop when it is cut
+/// off. The results are hints, no consensus: [`coordination`](swim_core::coordination) says when
+/// members disagree.
+///
+/// ```
+/// # fn example(members: swim_node::Members) {
+/// use std::time::Duration;
+///
+/// /// Size of the complete cluster.
+/// const EXPECTED: usize = 3;
+/// /// Time for which a member must be live before it leads.
+/// const STABLE_FOR: Duration = Duration::from_secs(10);
+///
+/// if members.has_quorum(EXPECTED) {
+///     println!("user-42 is on {:?}", members.ring().owner("user-42"));
+/// }
+/// if members.is_leader(STABLE_FOR, EXPECTED) {
+///     println!("this member runs the backup");
+/// }
+/// # }
+/// ```
+#[derive(Clone)]
+pub struct Members {
+    by_name: RedBlackTreeSetSync<ByName>,
+    /// Dead members that were reaped.
+    failed: RedBlackTreeSetSync<ByName>,
+    local: Arc<str>,
+    counts: [usize; STATES.len()],
+    /// Whether this node receives nothing from other members.
+    is_isolated: bool,
+    /// Whether this node has stopped.
+    has_stopped: bool,
+    /// This node's own record, if a filter has removed it.
+    filtered_local: Option<Arc<MemberInfo>>,
+    /// `None` if the snapshot belongs to no running node.
+    lease: Option<Lease>,
+}
+
+/// A member, ordered by name. The tree looks members up by the name inside `MemberInfo`, so that
+/// each name is stored once.
+struct ByName(MemberInfo);
+
+impl Borrow<str> for ByName {
+    fn borrow(&self) -> &str {
+        &self.0.name
+    }
+}
+
+impl Ord for ByName {
+    fn cmp(&self, other: &Self) -> Ordering {
+        self.0.name.cmp(&other.0.name)
+    }
+}
+
+impl PartialOrd for ByName {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl PartialEq for ByName {
+    fn eq(&self, other: &Self) -> bool {
+        self.cmp(other).is_eq()
+    }
+}
+
+impl Eq for ByName {}
+
+const STATES: [MemberState; 4] =
+    [MemberState::Alive, MemberState::Suspect, MemberState::Dead, MemberState::Left];
+
+/// Returns the index of a state in [`STATES`].
+fn index(state: MemberState) -> usize {
+    STATES.iter().position(|&listed| listed == state).unwrap_or_default()
+}
+
+impl Members {
+    /// Creates a single-node cluster.
+    pub(crate) fn single_node(local: MemberInfo) -> Self {
+        let mut members = Self {
+            by_name: RedBlackTreeSetSync::new_sync(),
+            failed: RedBlackTreeSetSync::new_sync(),
+            local: local.name.as_str().into(),
+            counts: [0; STATES.len()],
+            is_isolated: false,
+            has_stopped: false,
+            filtered_local: None,
+            lease: None,
+        };
+        members.put(local);
+        members
+    }
+
+    /// Creates a snapshot for the unit tests of your code. The first member is the local one.
+    ///
+    /// ```
+    /// use std::time::Duration;
+    /// use swim_node::{MemberInfo, Members};
+    ///
+    /// let returned = MemberInfo::for_tests("a").with_live_for(Duration::from_secs(2));
+    /// let members = Members::for_tests([MemberInfo::for_tests("b"), returned,
+    /// MemberInfo::for_tests("c")]); assert!(members.is_leader(Duration::from_secs(10), 3));
+    /// ```
+    ///
+    /// # Panics
+    /// There is no member.
+    pub fn for_tests(members: impl IntoIterator<Item = MemberInfo>) -> Self {
+        let mut members = members.into_iter();
+        let mut snapshot = Self::single_node(members.next().expect("the local member"));
+        members.for_each(|member| snapshot.put(member));
+        snapshot
+    }
+
+    /// Returns the members that `keep` accepts, for example those of one role. The ring, the leader
+    /// and the quorum of the result are those of these members. O(n log n).
+    ///
+    /// ```
+    /// # fn example(members: swim_node::Members) {
+    /// let databases = members.filter(|member| member.has_metadata("role", "db"));
+    /// println!("user-42 is on {:?}", databases.ring().owner("user-42"));
+    /// # }
+    /// ```
+    #[must_use]
+    pub fn filter(&self, mut keep: impl FnMut(&MemberInfo) -> bool) -> Self {
+        let mut kept = self.clone();
+        for member in self.iter().filter(|member| !keep(member)) {
+            kept.counts[index(member.state)] -= 1;
+            kept.by_name.remove_mut(member.name.as_str());
+            if member.name == *self.local {
+                kept.filtered_local = Some(Arc::new(member.clone()));
+            }
+        }
+        for member in self.failed().filter(|member| !keep(member)) {
+            kept.failed.remove_mut(member.name.as_str());
+        }
+        kept
+    }
+
+    /// Returns true if this node has received nothing for a while, although it had other members.
+    /// It cannot know then whether they have failed, or its own network.
+    pub fn is_isolated(&self) -> bool {
+        self.is_isolated
+    }
+
+    /// Returns the members that are in the cluster now, this node included: alive and suspected
+    /// ones, sorted by name. O(n) altogether.
+    pub fn live(&self) -> impl Iterator<Item = &MemberInfo> {
+        self.iter().filter(|member| member.state.is_live())
+    }
+
+    /// Returns the other live members, from the one after this node around to the one before it.
+    pub(crate) fn live_after_local(&self) -> impl Iterator<Item = &MemberInfo> {
+        let local: &str = &self.local;
+        let later = self.by_name.range::<str, _>((Bound::Excluded(local), Bound::Unbounded));
+        let earlier = self.iter().take_while(move |member| member.name != local);
+        later.map(|member| &member.0).chain(earlier).filter(|member| member.state.is_live())
+    }
+
+    /// Returns the number of members in [`live`](Self::live). O(1).
+    pub fn live_count(&self) -> usize {
+        self.count(MemberState::Alive) + self.count(MemberState::Suspect)
+    }
+
+    /// Returns all members, dead ones and those that left included, sorted by name. O(n)
+    /// altogether.
+    pub fn iter(&self) -> impl Iterator<Item = &MemberInfo> {
+        self.by_name.iter().map(|member| &member.0)
+    }
+
+    /// Returns the member of that name. O(log n).
+    pub fn get(&self, name: &str) -> Option<&MemberInfo> {
+        self.by_name.get(name).map(|member| &member.0)
+    }
+
+    /// Returns the members that died and were reaped, sorted by name. They are no longer in the
+    /// member table, so [`iter`](Self::iter), [`get`](Self::get) and [`len`](Self::len) omit them.
+    /// A member stays in this list until it returns, leaves or is removed, at most for
+    /// the [retention](crate::Config::failed_retention). The list holds the
+    /// latest 1,024.
+    pub fn failed(&self) -> impl Iterator<Item = &MemberInfo> {
+        self.failed.iter().map(|member| &member.0)
+    }
+
+    /// Returns the member of that name from [`failed`](Self::failed). O(log n).
+    pub fn get_failed(&self, name: &str) -> Option<&MemberInfo> {
+        self.failed.get(name).map(|member| &member.0)
+    }
+
+    /// Returns the number of members in [`failed`](Self::failed). O(1).
+    pub fn failed_count(&self) -> usize {
+        self.failed.size()
+    }
+
+    /// Returns the number of all members, dead ones and those that left included. O(1).
+    /// [`live_count`](Self::live_count) is the size of the cluster.
+    pub fn len(&self) -> usize {
+        self.by_name.size()
+    }
+
+    /// Returns true if a [`filter`](Self::filter) has left no member.
+    pub fn is_empty(&self) -> bool {
+        self.by_name.is_empty()
+    }
+
+    /// Returns the number of members in `state`. Dead members in [`failed`](Self::failed) do not
+    /// count. O(1).
+    pub fn count(&self, state: MemberState) -> usize {
+        self.counts[index(state)]
+    }
+
+    /// Returns this node's own record, also after a [`filter`](Self::filter). O(log n).
+    pub fn local(&self) -> &MemberInfo {
+        // Added by `single_node`, and never removed by `remove`.
+        let local = self.filtered_local.as_deref().or_else(|| self.get(&self.local));
+        local.expect("an agent is a member of its own cluster")
+    }
+
+    pub(super) fn set_isolated(&mut self, is_isolated: bool) {
+        self.is_isolated = is_isolated;
+    }
+
+    /// Notes that this node has stopped.
+    pub(crate) fn stop(&mut self) {
+        self.has_stopped = true;
+    }
+
+    pub(super) fn set_lease(&mut self, lease: Lease) {
+        self.lease = Some(lease);
+    }
+
+    /// Lets the clones of this snapshot expire, because it has changed.
+    pub(super) fn renew(&mut self, now: Instant) {
+        if let Some(lease) = &mut self.lease {
+            lease.renew(now);
+        }
+    }
+
+    /// Notes that this node is new to the other members, and may have missed changes.
+    pub(super) fn restart_local(&mut self, now: Instant) {
+        let mut local = self.local().clone();
+        local.interrupt(now);
+        self.put(local);
+    }
+
+    pub(crate) fn put(&mut self, member: MemberInfo) {
+        self.counts[index(member.state)] += 1;
+        if let Some(listed) = self.get(&member.name) {
+            self.counts[index(listed.state)] -= 1;
+        }
+        self.by_name.insert_mut(ByName(member));
+    }
+
+    /// Removes another member. Returns whether it was in the snapshot.
+    pub(crate) fn remove(&mut self, name: &str) -> bool {
+        let listed = self.get(name).filter(|_| *name != *self.local);
+        let Some(state) = listed.map(|listed| listed.state) else { return false };
+        self.counts[index(state)] -= 1;
+        self.by_name.remove_mut(name)
+    }
+
+    pub(crate) fn put_failed(&mut self, member: MemberInfo) {
+        self.failed.insert_mut(ByName(member));
+    }
+
+    pub(crate) fn remove_failed(&mut self, name: &str) -> Option<MemberInfo> {
+        let member = self.get_failed(name).cloned()?;
+        self.failed.remove_mut(name);
+        Some(member)
+    }
+}
+
+impl fmt::Debug for Members {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_list().entries(self.iter()).finish()
+    }
+}
+
+impl<'a> IntoIterator for &'a Members {
+    type Item = &'a MemberInfo;
+    type IntoIter = Box<dyn Iterator<Item = &'a MemberInfo> + 'a>;
+
+    fn into_iter(self) -> Self::IntoIter {
+        Box::new(self.iter())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn member(name: &str, state: MemberState) -> MemberInfo {
+        MemberInfo { state, ..MemberInfo::for_tests(name) }
+    }
+
+    #[test]
+    fn counts_follow_every_change() {
+        let mut members = Members::single_node(member("b", MemberState::Alive));
+        members.put(member("a", MemberState::Alive));
+        members.put(member("a", MemberState::Suspect));
+        assert_eq!(members.count(MemberState::Alive), 1);
+        assert_eq!(members.count(MemberState::Suspect), 1);
+        assert_eq!(members.get("a").map(|listed| listed.state), Some(MemberState::Suspect));
+        members.put(member("c", MemberState::Dead));
+        let live: Vec<&str> = members.live().map(|member| member.name.as_str()).collect();
+        assert_eq!((live, members.live_count(), members.len()), (vec!["a", "b"], 2, 3));
+        members.remove("c");
+        assert!(members.remove("a") && !members.remove("a"));
+        assert_eq!(members.count(MemberState::Suspect), 0);
+        assert_eq!(members.len(), 1);
+    }
+
+    #[test]
+    fn snapshot_does_not_change() {
+        let mut members = Members::single_node(member("b", MemberState::Alive));
+        let before = members.clone();
+        members.put(member("a", MemberState::Alive));
+        let names: Vec<&str> = members.iter().map(|member| member.name.as_str()).collect();
+        assert_eq!(names, ["a", "b"]);
+        assert_eq!(before.len(), 1);
+    }
+
+    #[test]
+    fn local_member_is_never_removed() {
+        let mut members = Members::single_node(member("b", MemberState::Alive));
+        assert!(!members.remove("b"));
+        assert_eq!(members.local().name, "b");
+    }
+}

@@ -1,0 +1,95 @@
+//! Decides whether the cluster has taken this node for dead, so that it must give up the lead.
+//!
+//! Members that were cut off report everybody dead when they return, and the others do not accept
+//! that. An outage of this node is no death either, until somebody says so.
+
+use std::time::{Duration, Instant};
+
+use swim_core::MemberState;
+
+use crate::env::Env;
+use crate::view::lease::Lease;
+use crate::view::member_info::MemberInfo;
+use crate::view::members::Members;
+
+/// Probe intervals after a long outage in which the report of this node's death would arrive.
+const REPORT_INTERVALS: u32 = 2;
+/// Probe intervals after an outage in which verdicts of that time are still gossiped.
+const GOSSIP_INTERVALS: u32 = 10;
+/// Probe intervals within which a node notices its isolation, up to 10,000 members.
+const ISOLATION_INTERVALS: u32 = 11;
+/// Probe intervals without any input that are normal.
+const IDLE_INTERVALS: u32 = 3;
+
+/// The recent outages of this node.
+pub(super) struct OwnDeath {
+    lease: Lease,
+    interval: Duration,
+    /// The shortest outage that can end in a verdict.
+    max_gap: Duration,
+    /// After an outage of this length, others may have reaped this node, and report nothing.
+    reaped_after: Duration,
+    /// Whether at most half of the members are Alive here.
+    is_minority: bool,
+    /// When this node's last outage or time in a minority ended.
+    recovered: Option<Instant>,
+}
+
+impl OwnDeath {
+    pub(super) fn new(env: &Env, tombstone_retention: Duration) -> Self {
+        let interval = env.protocol.probe_interval();
+        let max_gap = env.protocol.tolerated_pause().max(interval * IDLE_INTERVALS);
+        let lease = Lease::new(env.clock.clone(), max_gap);
+        let reaped_after = tombstone_retention.max(max_gap);
+        Self { lease, interval, max_gap, reaped_after, is_minority: false, recovered: None }
+    }
+
+    pub(super) fn lease(&self) -> Lease {
+        self.lease.clone()
+    }
+
+    /// Notes that this node has received nothing until now. It does not lead until
+    /// a report of its death would have arrived. Returns true if it must count as dead without one.
+    pub(super) fn record_outage(&mut self, lasted: Duration, now: Instant) -> bool {
+        if lasted <= self.max_gap {
+            return false;
+        }
+        self.recovered = Some(now);
+        self.lease.suspend(Some(now + self.interval * REPORT_INTERVALS));
+        lasted >= self.reaped_after
+    }
+
+    /// Notes that this node has not run until now. Its network may return later, so it does not
+    /// lead until a message ends the outage, or until it would know that it is isolated.
+    pub(super) fn record_standstill(&mut self, lasted: Duration, now: Instant) {
+        if lasted > self.max_gap {
+            self.recovered = Some(now);
+            self.lease.suspend(Some(now + self.interval * ISOLATION_INTERVALS));
+        }
+    }
+
+    /// Follows a change of the members.
+    pub(super) fn update(&mut self, members: &Members, now: Instant) {
+        let known = members.live_count() + members.count(MemberState::Dead);
+        let is_minority = 2 * members.count(MemberState::Alive) <= known;
+        if std::mem::replace(&mut self.is_minority, is_minority) {
+            self.recovered = Some(now);
+        }
+    }
+
+    /// Returns true if a report of this node's death shows the view of the majority. `sender` is
+    /// `None` if the packet does not show it.
+    pub(super) fn is_credible(&self, sender: Option<&MemberInfo>, now: Instant) -> bool {
+        let is_recent =
+            |at: Option<Instant>| at.is_some_and(|at| now < at + self.interval * GOSSIP_INTERVALS);
+        let stayed_in_contact =
+            |it: &MemberInfo| it.state == MemberState::Alive && !is_recent(it.recovered());
+        self.is_minority || is_recent(self.recovered) || sender.is_some_and(stayed_in_contact)
+    }
+}
+
+impl Drop for OwnDeath {
+    fn drop(&mut self) {
+        self.lease.suspend(None);
+    }
+}

@@ -1,0 +1,89 @@
+//! When this node has seen a member live.
+
+use std::time::{Duration, Instant};
+
+use swim_core::MemberState;
+
+use crate::clock::Moment;
+
+/// Number of earlier times of being live that are kept. Before them, a member counts as gone.
+const MAX_FORMER: usize = 16;
+
+/// The times of a member's record.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Presence {
+    Observed(Observed),
+    /// The record belongs to no running node, and has been live for this time.
+    Fixed(Duration),
+}
+
+impl Default for Presence {
+    fn default() -> Self {
+        Self::Fixed(Duration::ZERO)
+    }
+}
+
+/// The times that a running node has observed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Observed {
+    /// The last change of the protocol's record.
+    pub(super) changed: Moment,
+    /// Since when the member has been live without interruption.
+    pub(super) live_since: Instant,
+    /// The start and the end of each earlier time in which it was live, the latest last.
+    pub(super) former: Vec<[Instant; 2]>,
+    /// When it last became Alive again, after a suspicion or a death.
+    pub(super) recovered: Option<Instant>,
+}
+
+impl Presence {
+    pub(super) fn new(changed: Moment) -> Self {
+        Self::Observed(Observed {
+            live_since: changed.at,
+            changed,
+            former: Vec::new(),
+            recovered: None,
+        })
+    }
+
+    pub(super) fn observed(&self) -> Option<&Observed> {
+        match self {
+            Self::Observed(observed) => Some(observed),
+            Self::Fixed(_) => None,
+        }
+    }
+
+    /// Takes over the times of the former version of a record, whose state changes from `old` to
+    /// `new`.
+    pub(super) fn continue_from(
+        &mut self,
+        before: &Self,
+        [old, new]: [MemberState; 2],
+        has_restarted: bool,
+    ) {
+        let (Self::Observed(this), Self::Observed(before)) = (self, before) else { return };
+        let now = this.changed.at;
+        let recovers = old != MemberState::Alive && new == MemberState::Alive;
+        this.recovered = if recovers { Some(now) } else { before.recovered };
+        this.former.clone_from(&before.former);
+        if old.is_live() && new.is_live() && !has_restarted {
+            this.live_since = before.live_since;
+        } else if old.is_live() {
+            this.former.drain(..this.former.len().saturating_sub(MAX_FORMER - 1));
+            this.former.push([before.live_since, now]);
+        }
+    }
+
+    /// Returns the time since the last change of the record.
+    pub(super) fn age(&self) -> Duration {
+        self.observed().map_or(Duration::ZERO, |it| it.changed.age())
+    }
+
+    /// Returns for how long a live member has been live.
+    pub(super) fn live_for(&self) -> Duration {
+        match self {
+            Self::Observed(it) => it.changed.time_since(it.live_since),
+            Self::Fixed(live_for) => *live_for,
+        }
+    }
+}
