@@ -74,8 +74,8 @@ pub const MAX_WHOLE_NODES: u32 = 2_000;
 const MAX_FOCA_NODES: u32 = 3_000;
 
 impl Contender {
-    /// Returns the contender with this name, for a cluster of about `n` nodes. For a cluster that is
-    /// too large for `swim`, that is `swim-engine`.
+    /// Returns the contender with this name, for a cluster of about `n` nodes. For a cluster that
+    /// is too large for `swim`, that is `swim-engine`.
     pub fn named(name: &str, n: u32) -> Option<Self> {
         let base = Setup::memberlist_base();
         let family = |mechanisms| Setup::lifeguard_family(5, 1, mechanisms);

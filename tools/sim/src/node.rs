@@ -164,6 +164,12 @@ pub trait Node {
         false
     }
 
+    /// Returns true if the node would claim the lead at this time. Only whole nodes do.
+    fn is_leader(&self, now: Time, stable_for: Duration, expected: usize) -> bool {
+        let _ = (now, stable_for, expected);
+        false
+    }
+
     /// Blocks the node at its first send, as the Lifeguard paper does with agents: loops stop,
     /// suspicion timers go on.
     fn block(&mut self) {}

@@ -12,6 +12,7 @@ mod crash;
 mod events;
 mod held;
 mod join;
+mod leadership;
 mod lifeguard;
 mod load;
 mod loss;
@@ -54,6 +55,7 @@ pub static ALL: &[&Scenario] = &[
     &cluster::CLUSTER,
     &loss::STEADY,
     &verdicts::VERDICTS,
+    &leadership::LEADERSHIP,
     &crash::CRASH,
     &crash::MASS_CRASH,
     &churn::CHURN,

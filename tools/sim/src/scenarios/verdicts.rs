@@ -9,7 +9,7 @@ use crate::report::{Cell, Report, Table};
 
 pub(super) static VERDICTS: Scenario = Scenario {
     name: "verdicts",
-    about: "time to a verdict and false deaths in pauses, crashes, bridged groups and mass failures",
+    about: "verdicts and false deaths in pauses, crashes, bridged groups and mass failures",
     min_nodes: 2,
     defaults: Defaults { nodes: &[2, 5, 12, 100, 300], seeds: 10, against: &[], seconds: 1 },
     quick: Defaults { nodes: &[12], seeds: 2, against: &[], seconds: 1 },

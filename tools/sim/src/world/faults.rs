@@ -69,7 +69,8 @@ impl<N: Node, W: Observer<N>> World<N, W> {
         self.reject_streams(node);
     }
 
-    /// Lets the host of a node refuse new connections until the node's next start, as a firewall can.
+    /// Lets the host of a node refuse new connections until the node's next start, as a firewall
+    /// can.
     pub fn reject_streams(&mut self, node: MemberIdx) {
         self.slots[node.0 as usize].refuses_streams = true;
     }

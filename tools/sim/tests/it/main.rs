@@ -6,6 +6,7 @@ mod determinism;
 mod experiments;
 mod foca;
 mod invariants;
+mod leadership;
 mod reached;
 mod sizes;
 mod storm;

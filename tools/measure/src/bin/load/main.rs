@@ -3,6 +3,7 @@
 //! ```sh
 //! cargo run --release -p swim-measure --bin load -- datagrams
 //! cargo run --release -p swim-measure --bin load -- fleet --agents 1000
+//! cargo run --release -p swim-measure --bin load -- requests
 //! cargo run --release -p swim-measure --bin load -- --quick
 //! ```
 //!
@@ -19,6 +20,7 @@
 mod batches;
 mod datagrams;
 mod fleet;
+mod requests;
 mod sender;
 mod target;
 
@@ -27,7 +29,7 @@ use clap::{Parser, Subcommand};
 /// Measures agents over real sockets.
 #[derive(Debug, Parser)]
 struct Arguments {
-    /// Run both measurements with small values, to check that they work
+    /// Run all measurements with small values, to check that they work
     #[arg(long)]
     quick: bool,
     #[command(subcommand)]
@@ -40,6 +42,8 @@ enum Command {
     Datagrams(datagrams::Arguments),
     /// Measure many idle agents in one process
     Fleet(fleet::Arguments),
+    /// Measure the round trip of a request, next to a UDP echo
+    Requests(requests::Arguments),
 }
 
 fn main() -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
@@ -47,10 +51,12 @@ fn main() -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
     match command {
         _ if quick => {
             datagrams::run(&datagrams::Arguments::quick())?;
+            requests::run(&requests::Arguments::quick())?;
             fleet::run(&fleet::Arguments::quick())
         }
         Some(Command::Datagrams(arguments)) => datagrams::run(&arguments),
         Some(Command::Fleet(arguments)) => fleet::run(&arguments),
+        Some(Command::Requests(arguments)) => requests::run(&arguments),
         None => {
             datagrams::run(&datagrams::Arguments::parse_from(["datagrams"]))?;
             fleet::run(&fleet::Arguments::parse_from(["fleet"]))

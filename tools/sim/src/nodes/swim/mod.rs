@@ -78,8 +78,8 @@ impl SwimNode {
         self.engine.stats()
     }
 
-    /// Reports the result of a stream to the engine, if it is the shipped one. The bare engine keeps
-    /// no idle stream.
+    /// Reports the result of a stream to the engine, if it is the shipped one. The bare engine
+    /// keeps no idle stream.
     pub fn handle_connection(
         &mut self,
         now: Time,

@@ -12,7 +12,8 @@ pub(super) const NAME: &str = "e";
 /// Bytes of a user event besides its payload, as the protocol counts them.
 const HEADERS: usize = 24;
 
-/// Returns the payload of a user event that has about `bytes` with its headers. It starts with `id`.
+/// Returns the payload of a user event that has about `bytes` with its headers. It starts with
+/// `id`.
 pub(super) fn payload(id: u64, bytes: u32) -> Vec<u8> {
     let mut payload = id.to_le_bytes().to_vec();
     payload.resize(payload.len().max((bytes as usize).saturating_sub(HEADERS)), 0);

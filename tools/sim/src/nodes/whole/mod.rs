@@ -6,6 +6,7 @@ mod events;
 mod preload;
 mod streams;
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::net::SocketAddr;
@@ -20,6 +21,12 @@ use streams::{OpenStreams, StreamTag};
 
 /// Source port of streams. As with TCP, it is not the port that the member listens on.
 const EPHEMERAL_PORT: u16 = 50_000;
+
+thread_local! {
+    /// The host's clock of the node whose snapshot is read. It goes on while that node stands
+    /// still.
+    static HOST_CLOCK: Cell<Instant> = Cell::new(Instant::now());
+}
 
 /// Encoded packet. An answer without bytes closes its stream.
 #[derive(Debug, Clone, Default)]
@@ -52,6 +59,7 @@ impl WholeNode {
         let mut config = Config::new(name(me), address(me), started);
         config.options = options.clone();
         config.secret = Some(u128::from(seed).to_le_bytes());
+        config.monotonic_clock = Some(|| HOST_CLOCK.get());
         let origin = Instant::now();
         let core = NodeCore::new(config, origin).expect("valid options");
         let (outbound, inbound) = (OpenStreams::new(boot), core.stream_queue());
@@ -222,6 +230,11 @@ impl Node for WholeNode {
         let stamp = Stamp { ltime: self.core.protocol().event_clock(), id };
         self.pass_on_outputs(now, io);
         sent.ok().map(|()| stamp)
+    }
+
+    fn is_leader(&self, now: Time, stable_for: Duration, expected: usize) -> bool {
+        HOST_CLOCK.set(self.origin + now.since(self.started.unwrap_or(now)));
+        self.core.members().is_leader(stable_for, expected)
     }
 
     fn state(&self, member: MemberIdx) -> Option<MemberState> {

@@ -1,0 +1,57 @@
+//! The guarantees of the leader, with whole nodes under random faults.
+
+use std::time::Duration;
+
+use swim_core::{MemberIdx, Options};
+use swim_sim::contender::Contender;
+use swim_sim::experiments::{Leadership, LeadershipOutcome, Outage};
+use swim_sim::network::Network;
+use swim_sim::node::Node;
+use swim_sim::nodes::whole::WholeNode;
+use swim_sim::world::World;
+
+fn runs(hits_leader: bool) -> impl Iterator<Item = (String, LeadershipOutcome)> {
+    let outages = [Outage::Partition, Outage::Pause, Outage::Restart];
+    let cases = outages.into_iter().flat_map(|outage| [3, 5, 12].map(|nodes| (outage, nodes)));
+    cases.map(move |(outage, nodes)| {
+        let experiment =
+            Leadership { nodes, network: Network::default(), outage, hits_leader, faults: 20 };
+        let outcome = Contender::named("swim", nodes).unwrap().run(&experiment, 1);
+        (format!("{outage:?} among {nodes}: {outcome:?}"), outcome)
+    })
+}
+
+#[test]
+fn faults_of_followers_do_not_touch_the_lead() {
+    for (context, run) in runs(false) {
+        assert!(run.without.iter().chain(&run.with_two).all(|&time| time == 0.0), "{context}");
+    }
+}
+
+#[test]
+fn successor_leads_within_a_second_of_the_verdict() {
+    for (context, run) in runs(true) {
+        assert!(run.after_verdict.len() > 5, "{context}");
+        assert!(run.after_verdict.iter().all(|&time| time < 1.0), "{context}");
+        let without = run.without.iter().sum::<f64>() / run.without.len() as f64;
+        assert!(without < 3.0, "{context}");
+        assert!(run.with_two.iter().all(|&time| time < 4.0), "{context}");
+    }
+}
+
+#[test]
+fn leader_that_wakes_without_network_does_not_lead() {
+    let second = Duration::from_secs(1);
+    let make = |member, boot, seed| WholeNode::new(&Options::lan(), member, boot, seed);
+    let (mut world, first) = (World::new(1, Network::default(), make, ()), MemberIdx(0));
+    world.add_converged(30);
+    world.run_for(20 * second);
+    world.network.split((0..30).map(|node| u16::from(node == 0)).collect());
+    world.freeze(first);
+    world.run_for(20 * second);
+    world.release(first);
+    for _ in 0..200 {
+        world.run_for(second / 10);
+        assert!(!world.node(first).unwrap().is_leader(world.now(), 10 * second, 30));
+    }
+}
