@@ -32,7 +32,9 @@ class Members(PageTest):
         self.until_rows("a:alive", "b:alive")
 
     def test_isolated_agent_is_shown(self):
-        a, b = self.cluster("a", "b")
+        # A refused connection would show that the agent's own network works.
+        a = self.agent("a", "--crash-evidence=false")
+        b = self.agent("b", "--join", a.bind)
         self.open(a)
         self.until_rows("a:alive", "b:alive")
         self.assertIn("receiving normally", self.text("#facts"))

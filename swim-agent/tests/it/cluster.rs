@@ -7,8 +7,8 @@ use rustix::process::Signal;
 use serde_json::Value;
 
 use crate::common::{
-    Agent, Process, TIMEOUT, assert_fails, eventually, file, free_port, long_suspicions, run, swim,
-    text, until,
+    Agent, KILLED_IS_SILENT, Process, TIMEOUT, assert_fails, eventually, file, free_port,
+    long_suspicions, run, swim, text, until,
 };
 use crate::metrics::get;
 
@@ -184,7 +184,7 @@ fn survivor(name: &str, args: &[&str]) -> Agent {
 
 #[test]
 fn isolated_agent_says_so_and_stays_ready() {
-    let agent = survivor("a", &[]);
+    let agent = survivor("a", &[KILLED_IS_SILENT]);
     assert!(agent.ok(&["info"]).contains("normally"));
     until("it is isolated", || !agent.json(&["info"])["isolated"].is_null());
     let info = agent.json(&["info"]);
@@ -204,7 +204,7 @@ fn isolated_agent_says_so_and_stays_ready() {
 
 #[test]
 fn isolated_agent_is_unready_on_request() {
-    let agent = survivor("a", &["--unready-when-isolated"]);
+    let agent = survivor("a", &["--unready-when-isolated", KILLED_IS_SILENT]);
     until("/readyz fails", || get(&agent, "/readyz").0 == 503);
     assert!(get(&agent, "/readyz").2.contains("isolated: nothing has arrived"));
     assert_eq!(agent.json(&["info"])["ready"], false);

@@ -1,6 +1,6 @@
 //! Tests of the history that an agent keeps of members and of suspicions about itself.
 
-use crate::common::{Agent, Process, assert_fails, text, until};
+use crate::common::{Agent, KILLED_IS_SILENT, Process, assert_fails, text, until};
 use serde_json::Value;
 
 /// Returns the incidents of one type in an answer, the latest first.
@@ -11,12 +11,7 @@ fn of_kind(body: &Value, list: &str, kind: &str) -> Vec<Value> {
 
 #[test]
 fn death_history_names_accuser_reason_and_probe() {
-    let a = Agent::start("a", &["--meta", "zone=z1"]);
-    let b = Agent::join("b", &a);
-    let mut c = Agent::join("c", &a);
-    for agent in [&a, &b] {
-        agent.until_states("a:alive b:alive c:alive");
-    }
+    let [a, b, mut c] = Agent::group(["a", "b", "c"], &["--meta", "zone=z1", KILLED_IS_SILENT]);
     c.process.kill();
     for agent in [&a, &b] {
         agent.until_states("a:alive b:alive c:dead");
@@ -107,8 +102,7 @@ fn unknown_or_unusual_member_names_are_answered() {
 #[test]
 fn quick_restart_appears_in_history_and_log() {
     let directory = format!("{}/restart-{}", env!("CARGO_TARGET_TMPDIR"), std::process::id());
-    let a = Agent::start("a", &[]);
-    let c = Agent::join("c", &a);
+    let [a, c] = Agent::group(["a", "c"], &[KILLED_IS_SILENT]);
     let seed = a.gossip.to_string();
     let mut b = Agent::start("b", &["--join", &seed, "--data-dir", &directory]);
     for agent in [&a, &b, &c] {

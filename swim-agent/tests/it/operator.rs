@@ -3,16 +3,12 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use crate::common::{Agent, Process, assert_fails, free_port, text, until};
+use crate::common::{Agent, KILLED_IS_SILENT, Process, assert_fails, free_port, text, until};
 use serde_json::{Value, json};
 
 #[test]
 fn members_show_contact_times_and_paths() {
-    let a = Agent::start("a", &[]);
-    let mut b = Agent::join("b", &a);
-    for agent in [&a, &b] {
-        agent.until_states("a:alive b:alive");
-    }
+    let [a, mut b] = Agent::group(["a", "b"], &[KILLED_IS_SILENT]);
     let contact = |agent: &Agent, name: &str, key: &str| agent.members()[name][key].clone();
     until("a round trip is measured", || contact(&a, "b", "round_trip_ms").is_f64());
     let member = a.members()["b"].clone();

@@ -11,7 +11,7 @@ use std::process::{Child, Command, ExitStatus};
 use std::sync::{Arc, Mutex};
 use std::thread;
 
-use crate::common::{Agent, assert_fails, eventually, free_port, until};
+use crate::common::{Agent, KILLED_IS_SILENT, assert_fails, eventually, free_port, until};
 use rustix::process::{Pid, Signal};
 use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
 use rustix::termios::{Action, LocalModes, Termios, Winsize, tcflow, tcgetattr, tcsetwinsize};
@@ -151,8 +151,7 @@ fn top_follows_the_cluster_and_restores_the_terminal() {
 
 #[test]
 fn member_details_show_a_growing_history() {
-    let seed = Agent::start("n1", &[]);
-    let mut other = Agent::join("n2", &seed);
+    let [seed, mut other] = Agent::group(["n1", "n2"], &[KILLED_IS_SILENT]);
     let mut screen = Screen::top(&seed, (140, 40));
     screen.until("2 alive");
     screen.press("\x1b[B\r");

@@ -22,7 +22,12 @@ pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Configuration in which a suspicion outlasts [`TIMEOUT`]. On a busy machine, any agent may be
 /// suspected. Tests in which no member may die meanwhile use this.
-pub(crate) const LONG_SUSPICIONS: &str = "[protocol]\nsuspicion_multiplier = 1000\n";
+pub(crate) const LONG_SUSPICIONS: &str =
+    "crash_evidence = false\n[protocol]\nsuspicion_multiplier = 1000\n";
+
+/// Flag with which a killed agent looks like a silent host. A refused connection would end the
+/// probes early, and would show that the agent's own network works.
+pub(crate) const KILLED_IS_SILENT: &str = "--crash-evidence=false";
 
 /// Returns the flags of a configuration file with [`LONG_SUSPICIONS`].
 pub(crate) fn long_suspicions() -> [&'static str; 2] {
@@ -230,6 +235,20 @@ impl Agent {
     /// Starts an agent that joins through `seed`.
     pub(crate) fn join(name: &str, seed: &Self) -> Self {
         Self::start(name, &["--join", &seed.gossip.to_string()])
+    }
+
+    /// Starts agents with the same flags, and waits until all know each other.
+    pub(crate) fn group<const N: usize>(names: [&str; N], args: &[&str]) -> [Self; N] {
+        let mut seed: Option<String> = None;
+        let agents = names.map(|name| {
+            let join = seed.iter().flat_map(|seed| ["--join", seed]);
+            let agent = Self::start(name, &join.chain(args.iter().copied()).collect::<Vec<_>>());
+            seed.get_or_insert(agent.gossip.to_string());
+            agent
+        });
+        let states = names.map(|name| format!("{name}:alive")).join(" ");
+        agents.iter().for_each(|agent| agent.until_states(&states));
+        agents
     }
 
     /// Returns a command that contacts this agent.
