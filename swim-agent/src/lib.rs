@@ -38,6 +38,8 @@ mod client;
 mod commands;
 #[cfg(feature = "cli")]
 mod demo;
+#[cfg(all(doctest, feature = "admin"))]
+mod doc_examples;
 #[cfg(feature = "cli")]
 mod home;
 #[cfg(feature = "cli")]
