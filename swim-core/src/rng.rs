@@ -15,9 +15,9 @@ impl SwimRng {
         Self(Pcg32::seed_from_u64(seed))
     }
 
-    /// Returns a number below `n`, which is not 0.
+    /// Returns a number below `n`, or 0 if `n` is 0: a node that has left can have no live members.
     pub(crate) fn below(&mut self, n: usize) -> usize {
-        let n = u32::try_from(n).unwrap_or(u32::MAX);
+        let n = u32::try_from(n.max(1)).unwrap_or(u32::MAX);
         self.0.random_range(0..n) as usize
     }
 

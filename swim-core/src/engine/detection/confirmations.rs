@@ -33,7 +33,10 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
             self.gossip_suspicion(now, member, None);
         } else if confirmed {
             self.rearm_suspicion(now, member);
-            self.gossiper().gossip_accusers(now, member);
+            // A confirmed death is gossiped in place of the suspicion, and names no accusers.
+            if !self.detection.suspicions.has_confirmed_report(member) {
+                self.gossiper().gossip_accusers(now, member);
+            }
         }
         confirmed
     }

@@ -191,7 +191,9 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
             suspicion.extension += extension;
         }
         self.rearm_suspicion(now, member);
-        self.gossiper().enqueue(now, member, age, false);
+        if !self.detection.suspicions.has_confirmed_report(member) {
+            self.gossiper().enqueue(now, member, age, false);
+        }
     }
 
     /// Arms this node's own probe of a suspect that others accuse.
