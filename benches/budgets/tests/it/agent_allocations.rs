@@ -62,7 +62,7 @@ fn agent_handles_a_ping_with_known_updates_without_allocations() {
     options.gossip.base.probe_interval = NEVER;
     options.gossip.anti_entropy_interval = 0;
     let agent = Node::builder().name("agent").bind((Ipv4Addr::LOCALHOST, 0).into());
-    let agent = agent.options(options).rate_limits(RateLimits::NONE);
+    let agent = agent.options(options).rate_limits(RateLimits::NONE).crash_evidence(false);
     let agent = runtime.block_on(agent.spawn()).unwrap();
     let address = agent.local_addr();
 

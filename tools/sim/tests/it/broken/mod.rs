@@ -194,7 +194,7 @@ fn unlimited_queue_is_detected() {
 }
 
 /// Leaves only gossip. With anti-entropy, a member that stays dead and the members that have it as
-/// dead would exchange differences forever.
+/// dead would exchange differences forever. The correct engine needs it to converge for certain.
 fn gossip_only(options: &mut Options) {
     options.mechanisms.anti_entropy = false;
     options.mechanisms.checks = false;
@@ -203,15 +203,13 @@ fn gossip_only(options: &mut Options) {
 
 #[test]
 fn refutation_without_increment_is_detected() {
-    Case::with_faulty_code(Scenario::MixedFaults)
-        .with_options(gossip_only)
+    Case::with_faulty_options(Scenario::MixedFaults, gossip_only)
         .assert_violates::<NeverIncrements>("refutation", "answers 0x");
 }
 
 #[test]
 fn missing_refutation_is_detected() {
-    Case::with_faulty_code(Scenario::MixedFaults)
-        .with_options(gossip_only)
+    Case::with_faulty_options(Scenario::MixedFaults, gossip_only)
         .assert_violates::<NeverRefutes>("refutation", "answers nothing");
 }
 
