@@ -106,6 +106,15 @@ pub trait Output<P: Profile> {
     ) {
         let _ = (profiles, to, message);
     }
+    /// Sends such a message by stream, because datagrams may not reach `to`.
+    fn send_notices_by_stream(
+        &mut self,
+        profiles: &[P],
+        to: Dest<P::Address>,
+        message: NoticeMessage<'_, P::Body>,
+    ) {
+        self.send_notices(profiles, to, message);
+    }
     /// Delivers a user event or a query to this node's application. Each is delivered once, after
     /// its predecessors.
     fn notice(&mut self, profiles: &[P], notice: &Notice<P::Body>) {

@@ -21,6 +21,8 @@ impl<P: Profile> Engine<P> {
         let joins = self.membership.join.attempts().is_some();
         self.user_events.start_period(now, joins, self.cx.table.others() > 0);
         self.check_join_buffer(now, out);
+        self.trim_archive(now, 0, out);
+        self.send_backlog(now, out);
         self.queries.start_period();
         if self.cx.config.dynamic_tuning {
             self.auto_tune();
@@ -39,6 +41,7 @@ impl<P: Profile> Engine<P> {
             self.check_view(member, out);
             self.check_recent_events(now, member, out);
         }
+        self.offer_events(now, member, out);
     }
 
     /// The length of a protocol period, scaled by local health and automatic tuning.

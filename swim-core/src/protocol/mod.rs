@@ -294,6 +294,22 @@ impl GossipProtocol {
         Ok(self.drive(|engine, now, out| engine.update_profile(now, card, out)))
     }
 
+    /// Changes the address at which other members reach this node, and sends it to at most `fanout`
+    /// members immediately.
+    pub fn set_address(&mut self, address: SocketAddr) -> Vec<GossipAction> {
+        let card = Card(Some(Member { address, ..self.local_member().clone() }));
+        self.drive(|engine, now, out| engine.update_profile(now, card, out))
+    }
+
+    /// Reports a name conflict that the caller has found: a node at `other` uses a member's name.
+    #[doc(hidden)]
+    pub fn report_conflict(&mut self, name: &str, other: SocketAddr) -> Vec<GossipAction> {
+        let Some(member) = self.directory.find(self.engine.profiles(), name) else {
+            return Vec::new();
+        };
+        self.drive(|engine, _, out| engine.report_name_conflict(member, other, out))
+    }
+
     /// Leaves the cluster: sends a leave message to at most `fanout` members. Keep driving the
     /// protocol until [`has_left`](Self::has_left).
     pub fn leave(&mut self) -> Vec<GossipAction> {

@@ -101,6 +101,34 @@ impl Outbox<'_> {
         self.act_send(route, message);
     }
 
+    fn send_event_message(
+        &mut self,
+        cards: &[Card],
+        route: Route<'_>,
+        message: NoticeMessage<'_, UserNotice>,
+    ) {
+        let message = match message {
+            NoticeMessage::Tell(notices) => MessageRef::Notices { notices },
+            NoticeMessage::Fetch(stamps) => MessageRef::Fetch { stamps },
+            NoticeMessage::Recent(recent) => MessageRef::Recent { recent },
+            NoticeMessage::Held { above, upto, stamps } => {
+                let Some(from) = name(cards, self.me) else { return };
+                MessageRef::Held { from, above, upto, stamps }
+            }
+            NoticeMessage::Answer(Answer { query, from, to, relay, response }) => {
+                let named = |member: Option<MemberIdx>| name(cards, member?);
+                let (Some(from), Some(to)) = (named(from), named(to)) else { return };
+                let (payload, declined) = match response {
+                    Response::Heard => (None, None),
+                    Response::Answer(payload) => (Some(payload), None),
+                    Response::Declined(why) => (None, Some(why)),
+                };
+                MessageRef::QueryAnswer { query, from, to, relay, payload, declined }
+            }
+        };
+        self.act_send(route, message);
+    }
+
     /// Sends a message with updates. After a `Gossip`, sends an `Evidence` if there are ages or
     /// accusers to send.
     fn send_updates(
@@ -195,27 +223,17 @@ impl Output<Card> for Outbox<'_> {
         to: Dest<SocketAddr>,
         message: NoticeMessage<'_, UserNotice>,
     ) {
-        let message = match message {
-            NoticeMessage::Tell(notices) => MessageRef::Notices { notices },
-            NoticeMessage::Fetch(stamps) => MessageRef::Fetch { stamps },
-            NoticeMessage::Recent(recent) => MessageRef::Recent { recent },
-            NoticeMessage::Held { above, upto, stamps } => {
-                let Some(from) = name(cards, self.me) else { return };
-                MessageRef::Held { from, above, upto, stamps }
-            }
-            NoticeMessage::Answer(Answer { query, from, to, relay, response }) => {
-                let named = |member: Option<MemberIdx>| name(cards, member?);
-                let (Some(from), Some(to)) = (named(from), named(to)) else { return };
-                let (payload, declined) = match response {
-                    Response::Heard => (None, None),
-                    Response::Answer(payload) => (Some(payload), None),
-                    Response::Declined(why) => (None, Some(why)),
-                };
-                MessageRef::QueryAnswer { query, from, to, relay, payload, declined }
-            }
-        };
-        let route = Route::new(cards, &to);
-        self.act_send(route, message);
+        self.send_event_message(cards, Route::new(cards, &to), message);
+    }
+
+    fn send_notices_by_stream(
+        &mut self,
+        cards: &[Card],
+        to: Dest<SocketAddr>,
+        message: NoticeMessage<'_, UserNotice>,
+    ) {
+        let route = Route { by_stream: true, ..Route::new(cards, &to) };
+        self.send_event_message(cards, route, message);
     }
 
     fn notice(&mut self, _cards: &[Card], notice: &Notice<UserNotice>) {

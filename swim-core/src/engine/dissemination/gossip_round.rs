@@ -60,6 +60,7 @@ impl<P: Profile> Engine<P> {
     pub(crate) fn gossip_round<O: Output<P>>(&mut self, now: Time, out: &mut O) {
         self.dissemination.queue.round = self.dissemination.queue.round.wrapping_add(1);
         self.dissemination.queue.last_round = now;
+        self.send_backlog(now, out);
         let targets = if self.dissemination.queue.len() == 0 && self.user_events.has_waiting() {
             self.next_event_targets()
         } else {

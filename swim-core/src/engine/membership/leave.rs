@@ -90,6 +90,7 @@ impl<P: Profile> Engine<P> {
             return;
         }
         // Members accept events of this node after its leave, but not without end.
+        self.flush_backlog(now, out);
         self.end_delay(now, out);
         self.send_buffered_events(now, out);
         let me = self.cx.table.me;

@@ -7,9 +7,9 @@ use std::collections::VecDeque;
 
 use super::incarnation::epoch;
 use super::merge::{MergeOutcome, UpdateOrigin};
-use crate::engine::Merger;
 use crate::engine::message::{MemberIdx, Rumor, Update};
 use crate::engine::output::{Cause, Change, Output, Profile, Reason};
+use crate::engine::{Engine, Merger};
 use crate::member::Incarnation;
 use crate::time::Time;
 
@@ -72,6 +72,20 @@ impl<A: Copy + PartialEq> NameConflicts<A> {
 
     fn is_reported(&self, member: MemberIdx, incarnation: Incarnation) -> bool {
         self.reported == Some((member, incarnation))
+    }
+}
+
+impl<P: Profile> Engine<P> {
+    /// Counts and reports that a node at `other` uses the name of a known member.
+    pub(crate) fn report_name_conflict<O: Output<P>>(
+        &mut self,
+        member: MemberIdx,
+        other: P::Address,
+        out: &mut O,
+    ) {
+        let Some(incarnation) = self.incarnation_of(member) else { return };
+        out.claimed(other);
+        self.merger(out).report_conflict(member, incarnation, None, None);
     }
 }
 

@@ -17,11 +17,14 @@ use crate::time::Time;
 
 /// Maximum number of event IDs in the archive.
 const MAX_IDS: usize = 32_768;
-/// Maximum number of events with a body.
-const MAX_BODIES: usize = 8_192;
-/// Maximum bytes of all bodies, with [`OVERHEAD`] for each.
+/// Maximum number of events with a body, unless members still need them.
+pub(super) const MAX_BODIES: usize = 8_192;
+/// Maximum bytes of all bodies, with [`OVERHEAD`] for each, unless members still need them.
 pub(super) const MAX_BYTES: usize = 4 << 20;
-const OVERHEAD: usize = 200;
+pub(super) const OVERHEAD: usize = 200;
+/// The limits for bodies that members still need, after many have sent at the same moment.
+pub(super) const MAX_BURST_BODIES: usize = MAX_IDS;
+pub(super) const MAX_BURST_BYTES: usize = 32 << 20;
 
 /// An event that was received or sent.
 #[derive(Debug, Clone)]
@@ -105,8 +108,17 @@ impl<B: Body> Archive<B> {
 
     /// Returns the next event to remove before one with `len` bytes is added. The flag says whether
     /// to forget its ID too, or only to drop the body.
-    pub(crate) fn surplus(&self, len: usize, clock: u64) -> Option<(Stamp, bool)> {
-        if self.arrivals.len() >= MAX_BODIES || self.bytes + OVERHEAD + len > MAX_BYTES {
+    pub(super) fn surplus(
+        &self,
+        len: usize,
+        clock: u64,
+        is_needed: impl Fn(Time, &ArchivedEvent<B>) -> bool,
+    ) -> Option<(Stamp, bool)> {
+        let is_over = self.arrivals.len() >= MAX_BURST_BODIES
+            || self.bytes + OVERHEAD + len > MAX_BURST_BYTES;
+        if let Some((arrived, oldest)) = self.next_to_drop(len).next()
+            && (is_over || !is_needed(arrived, oldest))
+        {
             return self.arrivals.front().map(|&(_, stamp)| (stamp, false));
         }
         if self.entries.len() < MAX_IDS {
@@ -205,6 +217,13 @@ impl<B: Body> Archive<B> {
         }
     }
 
+    /// Returns a Lamport time that is below all events that arrived after `then`. It is that of an
+    /// earlier event if possible, because this node may lack events between the two.
+    pub(super) fn last_before(&self, then: Time) -> u64 {
+        let settled = self.settled_upto(then);
+        self.between(0, settled).next_back().map_or(0, |stamp| stamp.ltime)
+    }
+
     /// Removes the lowest ID, or one above the clock, and moves the floor or the roof.
     pub(crate) fn forget(&mut self, stamp: Stamp, clock: u64) {
         self.entries.remove(&stamp);
@@ -218,8 +237,8 @@ impl<B: Body> Archive<B> {
     /// Checks the bounds and the sum of bytes.
     #[cfg(test)]
     pub(crate) fn check(&self) {
-        assert!(self.entries.len() <= MAX_IDS && self.arrivals.len() <= MAX_BODIES);
-        assert!(self.bytes <= MAX_BYTES);
+        assert!(self.entries.len() <= MAX_IDS && self.arrivals.len() <= MAX_BURST_BODIES);
+        assert!(self.bytes <= MAX_BURST_BYTES);
         if self.arrivals.len().is_multiple_of(1_000) {
             let kept = self.entries.values().filter_map(|entry| entry.notice.as_ref());
             assert_eq!(self.bytes, kept.map(|notice| OVERHEAD + notice.body_len()).sum::<usize>());

@@ -1,7 +1,9 @@
 //! Broadcast of user events: each reaches every member once, by gossip, with a Lamport clock.
 
 use super::UserEvents;
+use super::archive::ArchivedEvent;
 use super::join_buffer::{JoinBuffer, MAX_WAIT};
+use super::send_limit::Need;
 use crate::engine::Engine;
 use crate::engine::message::{Dest, MemberIdx, NoticeMessage, Source};
 use crate::engine::output::{Output, Profile};
@@ -14,9 +16,10 @@ use crate::time::Time;
 impl<B: Body> UserEvents<B> {
     /// Removes old events until there is room for one of `len` bytes. Returns events to deliver
     /// now, because they cannot be held back any longer.
-    fn make_room(&mut self, len: usize, stats: &mut Stats) -> Vec<Notice<B>> {
+    fn make_room(&mut self, len: usize, need: Need, stats: &mut Stats) -> Vec<Notice<B>> {
+        let is_needed = |arrived, event: &ArchivedEvent<B>| need.includes(arrived, event);
         let mut delivered = Vec::new();
-        while let Some((stamp, forget)) = self.archive.surplus(len, self.clock) {
+        while let Some((stamp, forget)) = self.archive.surplus(len, self.clock, is_needed) {
             delivered.extend(self.release(stamp, stats));
             if self.dequeue(stamp) {
                 stats.notices_dropped += 1;
@@ -67,16 +70,21 @@ impl<P: Profile> Engine<P> {
         let len = body.wire_len();
         self.check_room(now, len)?;
         self.make_join_buffer_room(now, len)?;
-        let stamp = Stamp { ltime: self.next_event_time(), id: self.new_event_id() };
-        self.cx.stats.notices_sent += 1;
+        let mut stamp = Stamp { ltime: self.next_event_time(), id: self.new_event_id() };
         if self.user_events.join_buffer.is_some() {
+            self.cx.stats.notices_sent += 1;
             self.buffer_event(stamp, body, until, out);
             return Ok(stamp);
         }
+        if self.take_window(now, len) {
+            let after = self.user_events.order.predecessors_of(stamp);
+            let notice = Notice { stamp, after, said: Said::Whole(body) };
+            self.accept_event(now, self.cx.table.me, notice, out);
+        } else {
+            stamp = self.add_to_backlog(stamp.id, body, out)?;
+        }
+        self.cx.stats.notices_sent += 1;
         self.pace(now, len);
-        let after = self.user_events.order.predecessors_of(stamp);
-        let notice = Notice { stamp, after, said: Said::Whole(body) };
-        self.accept_event(now, self.cx.table.me, notice, out);
         Ok(stamp)
     }
 
@@ -208,6 +216,7 @@ impl<P: Profile> Engine<P> {
             self.user_events.clock = ltime;
         } else {
             self.user_events.update_history(now, true);
+            self.user_events.backlog.count_received(notice.body_len());
             self.user_events.advance_clock(ltime, &self.membership.incarnation_limit);
         }
         self.store_event(now, notice.clone(), own, out);
@@ -223,11 +232,16 @@ impl<P: Profile> Engine<P> {
         out: &mut O,
     ) {
         let stamp = notice.stamp;
-        let room = self.room_for(notice.body_len());
-        let delivered = self.user_events.make_room(room, &mut self.cx.stats);
-        self.publish_events(&delivered, out);
+        self.trim_archive(now, self.room_for(notice.body_len()), out);
         self.user_events.archive.insert(now, notice);
         self.queue_event(now, stamp, own, out);
+    }
+
+    /// Drops old events until the archive has `room` bytes free, as far as no member needs them.
+    pub(crate) fn trim_archive<O: Output<P>>(&mut self, now: Time, room: usize, out: &mut O) {
+        let need = self.need(now);
+        let delivered = self.user_events.make_room(room, need, &mut self.cx.stats);
+        self.publish_events(&delivered, out);
     }
 
     pub(super) fn transmit_notices<O: Output<P>>(
@@ -240,6 +254,16 @@ impl<P: Profile> Engine<P> {
         out.send_notices(&self.cx.table.profiles, to, message);
     }
 
+    pub(super) fn send_notices_by_stream<O: Output<P>>(
+        &mut self,
+        to: MemberIdx,
+        message: NoticeMessage<'_, P::Body>,
+        out: &mut O,
+    ) {
+        self.cx.stats.messages_sent += 1;
+        out.send_notices_by_stream(&self.cx.table.profiles, Dest::Member(to), message);
+    }
+
     /// Returns the Lamport clock of events. It is not below any event received, up to the limit for
     /// clocks.
     pub fn notice_clock(&self) -> u64 {
@@ -249,7 +273,8 @@ impl<P: Profile> Engine<P> {
     /// Returns how many events wait to be gossiped.
     pub fn notices_waiting(&self) -> usize {
         let buffered = self.user_events.join_buffer.as_ref().map_or(0, JoinBuffer::count);
-        self.user_events.queue.len() + buffered + self.delayed_events()
+        let backlog = self.user_events.backlog.count();
+        self.user_events.queue.len() + buffered + backlog + self.delayed_events()
     }
 }
 
@@ -322,7 +347,7 @@ mod tests {
             engine.handle_timeout(now, &mut out);
             let events = &engine.user_events;
             events.archive.check();
-            assert!(events.queue.len() <= 8_192);
+            assert!(events.queue.len() <= 32_768);
             assert!(events.missing.len() <= 4_096);
             assert!(events.order.len() <= 9 * 4_096);
         }

@@ -314,6 +314,7 @@ impl<P: Profile> Engine<P> {
         let room = self.room_beside(0, false).bytes;
         for &target in targets.iter() {
             self.send_batches(target, room, out);
+            self.offer_events(now, target, out);
         }
         self.arm_spread(now, out);
     }
@@ -352,6 +353,7 @@ impl<P: Profile> Engine<P> {
         if self.join_attempts().is_none() {
             self.send_buffered_events(now, out);
         }
+        self.send_backlog(now, out);
         if self.user_events.has_waiting() {
             self.event_gossip_round(now, out);
         }

@@ -179,19 +179,19 @@ impl<P: Profile> Engine<P> {
         let Some(mut buffer) = self.user_events.join_buffer.take() else { return };
         buffer.remove_expired(now);
         for BufferedEvent { stamp, body, .. } in buffer.events {
+            self.pace(now, body.wire_len());
             self.send_delivered_event(now, stamp, body, out);
         }
     }
 
     /// Sends an event that this node's user has received already. No send limit applies.
-    fn send_delivered_event<O: Output<P>>(
+    pub(super) fn send_delivered_event<O: Output<P>>(
         &mut self,
         now: Time,
         stamp: Stamp,
         body: P::Body,
         out: &mut O,
     ) {
-        self.pace(now, body.wire_len());
         // A member that has just joined through this node takes earlier times for its past.
         let stamp = Stamp { ltime: self.next_event_time(), ..stamp };
         let after = self.user_events.order.predecessors_of(stamp);
@@ -240,6 +240,7 @@ impl<P: Profile> Engine<P> {
         for BufferedEvent { stamp, body, .. } in delayed.events {
             let ltime = self.next_event_time();
             let Some(buffer) = &mut self.user_events.join_buffer else {
+                self.pace(now, body.wire_len());
                 self.send_delivered_event(now, stamp, body, out);
                 continue;
             };

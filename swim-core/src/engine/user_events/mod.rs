@@ -4,6 +4,7 @@
 //! the body.
 
 mod archive;
+mod backlog;
 mod broadcast;
 mod causal_order;
 mod fetch;
@@ -16,6 +17,7 @@ mod send_limit;
 use std::time::Duration;
 
 use archive::Archive;
+use backlog::Backlog;
 use causal_order::CausalOrder;
 use fetch::MissingEvents;
 use gossip::EventQueue;
@@ -28,6 +30,8 @@ use crate::time::Time;
 
 /// Maximum number of comparisons of recent events that are answered in one period.
 const ANSWERS_PER_PERIOD: u32 = 64;
+/// Maximum number of streams in one period with which this node offers its events.
+const OFFERS_PER_PERIOD: u32 = 8;
 /// Maximum bytes of the bodies in one answer. A single event may be longer.
 const MAX_ANSWER: usize = 1 << 20;
 /// Time after a join in which events from before the join may still arrive by gossip. Later, such
@@ -45,6 +49,9 @@ pub(crate) struct UserEvents<B> {
     missing: MissingEvents,
     /// Time at which this node's long events are back within their rate.
     paced_until: Time,
+    backlog: Backlog<B>,
+    /// Offers of events by stream that may still be sent in this period.
+    offers: u32,
     /// Pings that still carry a hash of recent events.
     checks: u8,
     /// Comparisons that may still be answered in this period.
@@ -80,6 +87,8 @@ impl<B: Body> UserEvents<B> {
             order: CausalOrder::default(),
             missing: MissingEvents::default(),
             paced_until: Time::ZERO,
+            backlog: Backlog::new(),
+            offers: OFFERS_PER_PERIOD,
             checks: 0,
             answers: ANSWERS_PER_PERIOD,
             history: History::SingleNode,
@@ -107,9 +116,10 @@ impl<B: Body> UserEvents<B> {
         }
     }
 
-    /// Renews the quota of comparisons, and ends the waits for a clock and for earlier events.
+    /// Renews the quotas, and ends the waits for a clock and for earlier events.
     pub(crate) fn start_period(&mut self, now: Time, is_joining: bool, has_others: bool) {
         self.answers = ANSWERS_PER_PERIOD;
+        self.offers = OFFERS_PER_PERIOD;
         match self.history {
             History::AwaitsClock if !is_joining && has_others => {
                 // Members whose clock is zero do not send it.

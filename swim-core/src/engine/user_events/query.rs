@@ -122,6 +122,7 @@ impl<P: Profile> Engine<P> {
     /// Closes a query before its timeout, so that another one can start. Late answers are ignored.
     pub fn close_query(&mut self, id: u64) {
         self.queries.close(id);
+        self.user_events.backlog.remove(id);
         if let Some(buffer) = &mut self.user_events.join_buffer {
             buffer.remove(id);
         }
@@ -150,6 +151,11 @@ impl<P: Profile> Engine<P> {
             return;
         }
         self.transmit_notices(Dest::Member(origin), NoticeMessage::Answer(answer), out);
+        // This node may not have probed the origin yet, which then reports its bad paths itself.
+        let is_degraded = self.cx.config.mechanisms.by_stream && self.cx.table.is_degraded(origin);
+        if is_degraded || self.detection.stream_fallback.only_streams_reach(&self.cx, origin) {
+            self.send_notices_by_stream(origin, NoticeMessage::Answer(answer), out);
+        }
         let mut targets = self.cx.sample(relays.min(MAX_RELAYS), |member| member != origin);
         for relay in self.detection.contacts.useful_relays(now, self.cx.config.probe_interval) {
             let is_other = relay != origin && !targets.contains(&relay);

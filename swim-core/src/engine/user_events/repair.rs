@@ -3,6 +3,9 @@
 //! They compare one hash over recent IDs, then the IDs, and fetch the missing events by stream.
 //! They leave out events that may still be on their way, and events that one of the two members has
 //! forgotten.
+//!
+//! Where only streams pass, this exchange replaces gossip. A stream does not show which member has
+//! opened it, so the receiver would reject gossiped events. A list of IDs names its sender.
 
 use super::{History, MAX_ANSWER, UserEvents};
 use crate::engine::Engine;
@@ -16,6 +19,8 @@ use crate::time::{Time, micros};
 const WINDOW: usize = 1_024;
 /// Number of gossip intervals after which an event has reached all members.
 pub(super) const ON_THE_WAY: u32 = 5;
+/// Number of probe intervals for which an event is offered to members that only streams reach.
+const OFFERED: u32 = 10;
 
 impl<B: Body> UserEvents<B> {
     /// Returns the range of Lamport times to compare: events that arrived until `settled`. The
@@ -125,6 +130,30 @@ impl<P: Profile> Engine<P> {
                 self.send_summary(Dest::Member(member), above, upto, out);
             }
         }
+    }
+
+    /// Sends the IDs of the latest events to a member, if only streams reach it. The member fetches
+    /// those that it lacks, and answers with those that this node lacks.
+    pub(crate) fn offer_events<O: Output<P>>(&mut self, now: Time, to: MemberIdx, out: &mut O) {
+        let events = &mut self.user_events;
+        if !self.detection.stream_fallback.only_streams_reach(&self.cx, to)
+            || events.offers == 0
+            || events.history == History::AwaitsClock
+        {
+            return;
+        }
+        let since = Time(now.0.saturating_sub(micros(OFFERED * self.cx.config.probe_interval)));
+        let oldest = events.archive.between(0, u64::MAX).rev().nth(2 * WINDOW);
+        let above = events.archive.last_before(since).max(events.archive.whole_above());
+        let above = oldest.map_or(above, |stamp| stamp.ltime.max(above));
+        let stamps: Vec<Stamp> = events.archive.between(above, u64::MAX).collect();
+        // A node that receives datagrams needs no events of this member.
+        if stamps.is_empty() && !self.detection.stream_fallback.only_streams_pass(&self.cx.config) {
+            return;
+        }
+        events.offers -= 1;
+        let held = NoticeMessage::Held { above, upto: u64::MAX, stamps: &stamps };
+        self.send_notices_by_stream(to, held, out);
     }
 
     fn is_from_live_member(&self, source: &Source<P::Address>) -> bool {

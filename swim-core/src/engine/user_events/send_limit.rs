@@ -2,8 +2,7 @@
 //!
 //! Events that are too long for a datagram are fetched from other members, so no member may drop
 //! them too early. Events of other nodes count too, but this node learns of them later. So it also
-//! limits the rate of its own long events: the bursts of up to nine nodes fit into the archives
-//! together.
+//! limits the rate of its own long events. The backlog keeps the bursts of many nodes apart.
 
 use std::time::Duration;
 
@@ -13,7 +12,7 @@ use super::repair::ON_THE_WAY;
 use crate::engine::Engine;
 use crate::engine::output::Profile;
 use crate::error::EventError;
-use crate::event_envelope::Notice;
+use crate::event_envelope::{Body, Notice};
 use crate::time::Time;
 
 /// Number of gossip intervals after which hardly a member still requests a long event.
@@ -29,16 +28,40 @@ const RESERVED: usize = MAX_BYTES / 8;
 /// About the most bytes that the IDs of an event and its predecessors take beside the body.
 const IDS: usize = 100;
 
+/// Decides which archived events other members may still need.
+#[derive(Clone, Copy)]
+pub(super) struct Need {
+    now: Time,
+    gossip_interval: Duration,
+    max_gossiped_len: usize,
+}
+
+impl Need {
+    pub(super) fn includes<B: Body>(self, arrived: Time, event: &ArchivedEvent<B>) -> bool {
+        let len = event.notice.as_ref().map_or(0, Notice::body_len);
+        let intervals = if IDS + len > self.max_gossiped_len { FETCHED } else { ON_THE_WAY };
+        event.queued.is_some() || self.now.since(arrived) < intervals * self.gossip_interval
+    }
+}
+
 impl<P: Profile> Engine<P> {
+    pub(super) fn need(&self, now: Time) -> Need {
+        // The events of a single-node cluster are needed by no other member.
+        let has_others = self.cx.table.others() > 0;
+        let gossip_interval = self.cx.config.gossip_interval * u32::from(has_others);
+        Need { now, gossip_interval, max_gossiped_len: self.max_gossiped_len() }
+    }
+
+    /// Returns true if an event of `len` bytes displaces none that other members may still need.
+    pub(super) fn has_room(&self, now: Time, len: usize) -> bool {
+        let need = self.need(now);
+        let mut displaced = self.user_events.archive.next_to_drop(self.room_for(len));
+        !displaced.any(|(arrived, event)| need.includes(arrived, event))
+    }
+
     /// Returns true if an event of `len` bytes is fetched, because it does not fit into a datagram.
     fn is_long(&self, len: usize) -> bool {
         IDS + len > self.max_gossiped_len()
-    }
-
-    /// Returns the time for which other members may still need an event of `len` bytes.
-    fn time_to_keep(&self, len: usize) -> Duration {
-        let intervals = if self.is_long(len) { FETCHED } else { ON_THE_WAY };
-        intervals * self.cx.config.gossip_interval
     }
 
     /// Returns the bytes that an event of `len` bytes needs in the archive.
@@ -59,11 +82,7 @@ impl<P: Profile> Engine<P> {
         // A node that is within its rate may send an event of any length.
         let is_ahead =
             self.is_long(len) && !ahead.is_zero() && ahead + self.time_at_rate(len) > burst;
-        let is_needed = |(arrived, event): (Time, &ArchivedEvent<P::Body>)| {
-            let len = event.notice.as_ref().map_or(0, Notice::body_len);
-            event.queued.is_some() || now.since(arrived) < self.time_to_keep(len)
-        };
-        if is_ahead || events.archive.next_to_drop(self.room_for(len)).any(is_needed) {
+        if is_ahead || !self.has_room(now, len) {
             let recent = events.archive.count_since(now, FETCHED * self.cx.config.gossip_interval);
             return Err(EventError::Busy { waiting: recent.max(events.queue.len()) });
         }
@@ -82,6 +101,6 @@ impl<P: Profile> Engine<P> {
 
     /// Returns the time that a long event of `len` bytes takes at the rate of all nodes together.
     fn time_at_rate(&self, len: usize) -> Duration {
-        self.time_to_keep(len) * len as u32 / MAX_BYTES as u32
+        FETCHED * self.cx.config.gossip_interval * len as u32 / MAX_BYTES as u32
     }
 }

@@ -154,13 +154,13 @@ fn digest_answers_are_limited_per_period() {
 #[test]
 fn full_archive_drops_oldest_events() {
     let mut lone = Lone::settled(3, Options::default());
-    let all: Vec<_> = (1..=8_300).map(|number| event(number, 0)).collect();
+    let all: Vec<_> = (1..=32_876).map(|number| event(number, 0)).collect();
     for part in all.chunks(100) {
         receive_events(&mut lone, 2, part.to_vec());
     }
-    assert_eq!(lone.protocol.events_waiting(), 8_192);
+    assert_eq!(lone.protocol.events_waiting(), 32_768);
     assert_eq!(lone.protocol.stats().notices_dropped, 108);
-    assert_eq!(lone.protocol.stats().notices_heard, 8_300);
+    assert_eq!(lone.protocol.stats().notices_heard, 32_876);
     for (number, answers) in [(108, 0), (109, 1)] {
         lone.clear_log();
         lone.receive(1, GossipMessage::Fetch { stamps: vec![stamp(number)] });

@@ -277,10 +277,33 @@ fn long_events_leave_an_eighth_of_the_archive() {
     let mut lone = Lone::settled(3, Options::default());
     // The archive counts 200 bytes more for each event.
     let event = |number| sized(number, 65_536 - 200, Notice::body_len);
+    let has_first = |lone: &mut Lone| {
+        lone.clear_log();
+        lone.receive(1, GossipMessage::Fetch { stamps: vec![event(1).stamp] });
+        !sent_events(lone).is_empty()
+    };
     receive_events(&mut lone, 2, (1..=56).map(event).collect());
-    assert_eq!(lone.protocol.stats().notices_dropped, 0);
+    lone.run(10.0);
+    assert!(has_first(&mut lone));
     receive_events(&mut lone, 2, vec![event(57)]);
-    assert_eq!(lone.protocol.stats().notices_dropped, 1);
+    assert!(!has_first(&mut lone));
+}
+
+#[test]
+fn archive_shrinks_after_a_burst() {
+    let mut lone = Lone::settled(3, Options::default());
+    let event = |number| sized(number, 65_536 - 200, Notice::body_len);
+    let kept = |lone: &mut Lone| {
+        lone.clear_log();
+        (1..=400).for_each(|at| {
+            _ = lone.receive(1, GossipMessage::Fetch { stamps: vec![event(at).stamp] })
+        });
+        sent_events(lone).len()
+    };
+    receive_events(&mut lone, 2, (1..=400).map(event).collect());
+    assert_eq!(kept(&mut lone), 400);
+    lone.run(30.0);
+    assert_eq!((kept(&mut lone), lone.protocol.stats().notices_dropped), (63, 0));
 }
 
 #[test]
