@@ -93,7 +93,7 @@ pub struct OutboundStream {
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Answer {
-    /// The packet to write.
+    /// The packet to write. It is one zero byte if the request could not be read.
     pub packet: BytesMut,
     /// Set if the peer watches this node. Leave both halves of the stream open until the peer
     /// closes it, at most for this time, and pass it to
@@ -110,8 +110,11 @@ pub enum FailureKind {
     NoListener,
     /// The connection was not accepted: the peer is silent or overloaded.
     NotAccepted,
-    /// The peer accepted the connection and did not answer. It is overloaded or rejects this node.
+    /// The peer accepted the connection and did not answer. It is overloaded or a proxy. Agents
+    /// before 0.3.0 also reject a node in this way.
     Unanswered,
+    /// The peer is an agent that cannot read the packet.
+    Unreadable,
     /// The answer shows that the peer rejects this node, or that it is no member.
     Rejected,
 }
@@ -119,12 +122,17 @@ pub enum FailureKind {
 impl FailureKind {
     /// Returns whether the peer had accepted the connection.
     pub(crate) fn was_connected(self) -> bool {
-        matches!(self, Self::Unanswered | Self::Rejected)
+        matches!(self, Self::Unanswered | Self::Unreadable | Self::Rejected)
+    }
+
+    /// Returns whether an agent runs at the address, and does not accept this node.
+    pub(crate) fn is_rejection(self) -> bool {
+        matches!(self, Self::Unreadable | Self::Rejected)
     }
 
     /// Returns whether another request can succeed soon.
     pub(crate) fn is_temporary(self) -> bool {
-        matches!(self, Self::NotAccepted | Self::Unanswered)
+        matches!(self, Self::NotAccepted | Self::Unanswered | Self::Unreadable)
     }
 }
 

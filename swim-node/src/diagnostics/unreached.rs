@@ -44,8 +44,8 @@ impl Unreached {
                  (NodeBuilder::max_members)"
             ),
             UnreachedReason::NameConflict => format!(
-                "{member} lists another agent with the name of this one at {}: change one of the \
-                 names (NodeBuilder::name)",
+                "{member} lists another agent with the name of this one at {}, and this one is at \
+                 {advertised}: change one of the names (NodeBuilder::name)",
                 self.listed_addr
             ),
             _ => format!("{member} rejects this agent: its log has the reason"),

@@ -14,6 +14,7 @@ mod former_members;
 pub(crate) mod identification;
 pub(crate) mod member_hosts;
 mod member_sources;
+pub(crate) mod namesakes;
 mod new_addresses;
 pub(crate) mod packet;
 mod peer_log;
@@ -51,6 +52,7 @@ use decoder::{Decoder, PacketError};
 use former_members::FormerMembers;
 use identification::{Identification, Identified};
 use member_sources::MemberSources;
+use namesakes::Namesakes;
 use new_addresses::NewAddresses;
 use packet::{Packet, Via};
 use rate_limit::{Rate, SourceLimits};
@@ -72,6 +74,7 @@ pub(crate) struct Guard {
     pub(crate) signatures: SignatureChecks,
     pub(crate) admission: Admission,
     pub(crate) contacts: Contacts,
+    pub(crate) namesakes: Namesakes,
     limits: RateLimits,
     secret: Secret,
     unknown_peers: SourceLimits,
@@ -101,6 +104,7 @@ impl Guard {
             signatures: SignatureChecks::new(secret.derive("signatures")),
             admission: Admission::new(config),
             contacts: Contacts::default(),
+            namesakes: Namesakes::default(),
             limits,
             secret: secret.derive("streams"),
             unknown_peers: SourceLimits::new(Rate::new(limits.stranger_datagrams, BURST), secret),
@@ -129,7 +133,8 @@ impl Guard {
     }
 
     pub(crate) fn reachability<'a>(&'a mut self, env: &'a Env) -> ReachabilityCheck<'a> {
-        ReachabilityCheck { env, challenges: &mut self.challenges, admission: &mut self.admission }
+        let Self { challenges, admission, namesakes, .. } = self;
+        ReachabilityCheck { env, challenges, admission, namesakes }
     }
 
     /// Checks the allowed networks and the rate limit of unknown peers, before a packet is read.

@@ -13,6 +13,7 @@ use crate::env::Env;
 use crate::guard::admission::Admission;
 use crate::guard::challenge::joining_node::{Check, PingResult};
 use crate::guard::challenge::{Challenge, Challenges, Quota, State, Target, cookie};
+use crate::guard::namesakes::Namesakes;
 use crate::join::own_address::is_host_address;
 use crate::outbox::Outbox;
 use crate::outbox::streams::Purpose;
@@ -22,6 +23,7 @@ pub(crate) struct ReachabilityCheck<'a> {
     pub(super) env: &'a Env,
     pub(super) challenges: &'a mut Challenges,
     pub(super) admission: &'a mut Admission,
+    pub(super) namesakes: &'a Namesakes,
 }
 
 impl ReachabilityCheck<'_> {
@@ -33,8 +35,9 @@ impl ReachabilityCheck<'_> {
         incarnation: Incarnation,
     ) -> GossipMessage {
         let listed = self.env.live_address(node.as_str());
-        let answer = match self.rejection_of(node, address, incarnation) {
-            Some(reason) => Reachability::Unreached(reason),
+        let rejection = self.rejection_of(node, address, incarnation).map(Reachability::Unreached);
+        let answer = match rejection.or(self.namesakes.refusal()) {
+            Some(answer) => answer,
             None => self.check_reachability(node, address, listed),
         };
         let address = listed.unwrap_or(address);

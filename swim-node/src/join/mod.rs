@@ -203,6 +203,7 @@ impl Joiner {
     ) {
         found.iter_mut().for_each(|lookup| lookup.remove_forbidden(&env.allowed));
         let is_member = |address: &SocketAddr| has_live_member(&env.protocol, address);
+        self.seeds.live_members = env.protocol.cluster_size();
         if self.seeds.handle_lookup(found, is_last, is_alone, is_member, env.now) {
             self.send_requests(env, None);
         }
@@ -354,6 +355,22 @@ impl Joiner {
         {
             self.send_requests(env, Some(address));
         }
+    }
+
+    /// Joins through one member, so that it learns the new address of this node by stream. Its
+    /// firewall or its rate limits may drop the datagrams of an unknown address.
+    pub(crate) fn handle_new_address(&mut self, env: &mut Env) {
+        let address = env.protocol.local_member().address;
+        self.seeds.own_address.advertised = address;
+        self.calls.own_address.advertised = address;
+        if let Some(member) = reachability::other_member(env, address) {
+            self.send_requests(env, Some(member));
+        }
+    }
+
+    pub(crate) fn set_bound(&mut self, bound: SocketAddr) {
+        self.seeds.own_address.bound = bound;
+        self.calls.own_address.bound = bound;
     }
 
     pub(crate) fn handle_member_event(&mut self, event: &ProtocolEvent, now: Instant) {

@@ -44,7 +44,7 @@ struct PendingCall {
 /// All calls of `join` that wait.
 #[derive(Debug)]
 pub(crate) struct PendingCalls {
-    own_address: OwnAddress,
+    pub(super) own_address: OwnAddress,
     random: Random,
     calls: Vec<PendingCall>,
     next_id: u64,

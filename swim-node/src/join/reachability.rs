@@ -261,15 +261,18 @@ impl ReachabilityQuestion {
         let is_unanswered = reason == UnreachedReason::NoAnswer;
         let other = if is_unanswered { other_member(env, from) } else { None };
         self.handle_unreached(unreached, other, now);
-        // A member that lists this node has answered the join before.
-        let is_rejected =
-            !matches!(reason, UnreachedReason::NoAnswer | UnreachedReason::NameConflict);
-        is_rejected.then_some(why)
+        // A member that lists this node has answered the join before. So has an older agent that
+        // lists another node with this name.
+        let is_answered = match reason {
+            UnreachedReason::NameConflict => self.member.is_some(),
+            _ => is_unanswered,
+        };
+        (!is_answered).then_some(why)
     }
 }
 
 /// Returns the address of a random live member other than this node and the one at `except`. O(n).
-fn other_member(env: &mut Env, except: SocketAddr) -> Option<SocketAddr> {
+pub(super) fn other_member(env: &mut Env, except: SocketAddr) -> Option<SocketAddr> {
     let own_address = env.protocol.local_member().address;
     let mut members = env.protocol.all_members();
     members.retain(|it| it.state.is_live() && ![own_address, except].contains(&it.address));

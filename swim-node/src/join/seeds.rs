@@ -47,6 +47,9 @@ const LOOKUP_AFTER_LOSS: Duration = Duration::from_secs(5);
 const ATTEMPTS_PER_WARNING: u32 = 32;
 /// Maximum remembered addresses that answered although no member has them.
 const MAX_ANSWERED: usize = 256;
+/// About the number of members that ask such an address again at a lookup. Another cluster may be
+/// behind a load balancer. Each answer has all members, so a large cluster must not ask more often.
+const ASKING_MEMBERS: u64 = 8;
 
 /// Progress of the join through the seeds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -64,13 +67,15 @@ enum Progress {
 /// The join through the seeds.
 #[derive(Debug)]
 pub(crate) struct SeedJoin {
-    own_address: OwnAddress,
+    pub(super) own_address: OwnAddress,
+    /// Number of live members at the last lookup.
+    pub(super) live_members: usize,
     random: Random,
     addresses: SeedAddresses,
     /// The addresses that are asked.
     targets: Vec<SocketAddr>,
-    /// Addresses that answered although no member has them, such as a load balancer's. They would
-    /// answer every time, so they are not asked again.
+    /// Addresses that answered although no member has them, such as a load balancer's. They answer
+    /// every time, so only some members ask them again.
     answered: VecDeque<SocketAddr>,
     is_resolving: bool,
     next_lookup: Option<Instant>,
@@ -90,7 +95,7 @@ pub(crate) struct SeedJoin {
     /// When this node starts the cluster if it is a seed. `None` before the first request, and
     /// while `rejecting` has a seed.
     answer_deadline: Option<Instant>,
-    /// The `targets` that accept connections but do not answer, and when they last did that.
+    /// The `targets` that reject this node, and when they last did that.
     rejecting: BTreeMap<SocketAddr, Instant>,
     /// Number of requests that came back to this node, and whose streams have not ended.
     returned_requests: usize,
@@ -111,6 +116,7 @@ impl SeedJoin {
         let has_seeds = !seeds.is_empty();
         Self {
             own_address,
+            live_members: 1,
             random,
             addresses: SeedAddresses::new(seeds),
             targets: Vec::new(),
@@ -227,7 +233,9 @@ impl SeedJoin {
             } else {
                 self.next_warning = None;
                 let answered = &self.answered;
-                addresses.retain(|address| !is_member(address) && !answered.contains(address));
+                let is_chosen = !answered.is_empty()
+                    && self.random.word() % (self.live_members.max(1) as u64) < ASKING_MEMBERS;
+                addresses.retain(|at| !is_member(at) && (is_chosen || !answered.contains(at)));
             }
             return self.ask_unknown_seeds(addresses, is_alone && is_last, now);
         }
@@ -316,7 +324,10 @@ impl SeedJoin {
     fn handle_no_address(&mut self, now: Instant) {
         self.update_answer_deadline(now);
         if self.addresses.are_resolved() {
-            // This node is the only seed: others join through it.
+            log!(
+                WARN,
+                "the only seed is this agent itself, so it starts a cluster that others can join"
+            );
             self.progress = Progress::Joined;
         } else if self.progress == Progress::Unresolved {
             self.handle_failed_attempt(now);
@@ -454,8 +465,9 @@ impl SeedJoin {
         }
     }
 
-    /// Handles a request that brought no answer. A peer that accepted the connection rejects this
-    /// node or is overloaded, unless it is this node.
+    /// Handles a request that brought no answer. A peer that only accepts the connection may be a
+    /// proxy without an agent behind it. It counts as down, but a load balancer may lead to
+    /// rejecting agents too.
     pub(super) fn handle_failure(
         &mut self,
         to: SocketAddr,
@@ -463,10 +475,8 @@ impl SeedJoin {
         kind: FailureKind,
         now: Instant,
     ) {
-        let was_connected = kind.was_connected();
-        // Each returned request explains one failure. Its address is unknown, but only the number
-        // of seeds that reject this node matters.
-        let is_own = was_connected && self.returned_requests > 0;
+        // Each returned request explains one failure, although its address is unknown.
+        let is_own = kind == FailureKind::Unanswered && self.returned_requests > 0;
         if is_own {
             self.returned_requests -= 1;
         }
@@ -476,9 +486,9 @@ impl SeedJoin {
         let is_returned = "it leads back to this agent".into();
         self.note_failure(to, if is_own { &is_returned } else { why });
         self.addresses.hasten_fallback(&self.targets, now);
-        if !was_connected {
+        if !kind.was_connected() {
             self.rejecting.remove(&to);
-        } else if !is_own {
+        } else if kind.is_rejection() {
             self.rejecting.insert(to, now);
         }
         self.rejecting.retain(|_, at| now - *at < REJECTION_LIFETIME);

@@ -93,7 +93,10 @@ impl NodeCore {
                 self.view.remove_failed(update.id);
                 let standing =
                     if is_forced_leave(&update) { Standing::Removed } else { Standing::Left };
-                self.joiner.stop_expecting(&mut self.env, update.id, standing);
+                let was_expected = self.joiner.stop_expecting(&mut self.env, update.id, standing);
+                if was_expected && standing == Standing::Left {
+                    self.view.left.add(update.id, self.env.clock.system_time());
+                }
             }
         }
     }
@@ -171,6 +174,7 @@ impl NodeCore {
         self.joiner.handle_member_event(&event, self.env.now);
         if event.kind == EventKind::Joined || event.reason == Reason::Restarted {
             self.guard.contacts.forget_failure(&event.address);
+            self.guard.namesakes.forget(&event.address);
         }
         let is_new_run =
             matches!(event.kind, EventKind::Joined | EventKind::Died | EventKind::Left)

@@ -1,6 +1,8 @@
 //! The commands of a node's user.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use swim_core::{
@@ -16,6 +18,7 @@ use crate::queries;
 use crate::requests::Requests;
 use crate::requests::types::{IncomingRequest, RequestError, RequestId};
 use crate::stored::Standing;
+use crate::transport::TransportInfo;
 use crate::view::failed_members::send_removal;
 
 /// Commands. Each is an input, so poll the outputs after it.
@@ -40,6 +43,21 @@ impl NodeCore {
     /// Ends a call of [`join`](Self::join) with the next timeout, which is due at once.
     pub fn cancel_join(&mut self, now: Instant, id: JoinId) {
         self.input(now, |node| node.joiner.calls.cancel(id, now));
+    }
+
+    /// Changes the advertised address, because the host has got another one.
+    pub fn set_address(&mut self, now: Instant, address: SocketAddr) {
+        self.input(now, |Self { env, joiner, .. }| {
+            env.actions.extend(env.protocol.set_address(address));
+            joiner.handle_new_address(env);
+        });
+    }
+
+    /// Replaces the transport by one of the same kind that is bound to another address.
+    pub fn set_transport(&mut self, transport: Arc<dyn TransportInfo>, bound: SocketAddr) {
+        self.env.transport = Arc::clone(&transport);
+        self.outbox.set_transport(transport, bound);
+        self.joiner.set_bound(bound);
     }
 
     /// Starts a graceful leave, which ends with [`Event::Stopped`](crate::Event::Stopped). During a

@@ -46,9 +46,15 @@ use crate::wake_up::WakeUp;
 use crate::watcher::Watcher;
 
 /// Reason of a request that brought no answer.
-const UNANSWERED: &str = "the peer closed the connection without an answer: if it is not \
-    overloaded, check that the cluster name and the encryption keys are equal, and that the peer \
-    accepts this agent";
+const UNANSWERED: &str = "the peer closed the connection without an answer: it is overloaded, or a \
+    proxy without an agent behind it; otherwise check that the cluster name and the encryption \
+    keys are equal, and that the peer accepts this agent";
+/// The answer to a request that cannot be read. It reveals nothing, but shows that an agent is there
+/// and not a proxy. A stream cannot carry an empty packet.
+const UNREADABLE_ANSWER: &[u8] = &[0];
+/// Reason of a request with that answer.
+const UNREADABLE: &str = "the peer cannot read the packets of this agent: check that the cluster \
+    name and the encryption keys are equal; its log has the reason";
 
 /// A whole member, without I/O.
 ///
@@ -169,11 +175,15 @@ impl NodeCore {
             let Self { env, guard, joiner, .. } = node;
             if let Err(error) = received {
                 env.counters.streams_failed += 1;
-                if error.is_own_packet() {
-                    joiner.seeds.handle_own_request();
-                }
                 guard.decoder.log_refused_request(env, from, &error);
                 log!(DEBUG, %from, "an inbound stream failed: a packet was rejected: {error}");
+                if error.is_own_packet() {
+                    joiner.seeds.handle_own_request();
+                    return None;
+                }
+                let is_allowed = !matches!(error, PacketError::Source);
+                return is_allowed
+                    .then(|| Answer { packet: UNREADABLE_ANSWER.into(), watch: None });
             }
             let Origin::Stream { answer, .. } = packet.origin else { return None };
             let mut answer = answer.finish()?;
@@ -188,6 +198,12 @@ impl NodeCore {
     pub fn handle_answer(&mut self, now: Instant, id: StreamId, answer: &mut [u8]) -> bool {
         self.input(now, |node| {
             let Some(stream) = node.outbox.streams.get_mut(id) else { return false };
+            if answer == UNREADABLE_ANSWER {
+                let failure = StreamFailure::new(FailureKind::Unreadable, UNREADABLE, None);
+                let is_request = stream.purpose == Purpose::Request;
+                node.end_stream(id, is_request.then_some(failure));
+                return false;
+            }
             stream.answers += 1;
             let stream = *stream;
             let is_challenge = stream.purpose.is_challenge();
@@ -240,6 +256,7 @@ impl NodeCore {
             failure = None;
             self.report_connection(stream.to, Connection::Closed);
         } else if is_refused {
+            self.guard.namesakes.handle_refusal(stream.to);
             self.report_connection(stream.to, Connection::Refused);
         }
         let Self { env, guard, joiner, outbox, watcher, .. } = self;

@@ -46,6 +46,7 @@ impl NodeCore {
     fn check_sender(&mut self, packet: &mut Packet, messages: &mut Messages<'_>) -> bool {
         let Self { env, guard, joiner, outbox, renewal, .. } = self;
         if packet.via == (Via::Answer { is_challenge: true }) {
+            guard.namesakes.handle_answer(env, packet.from, messages);
             messages.retain(|message| cookie::parse_ack(message).is_some());
         }
         guard.sender_names.remove_false(env, packet.source, messages);
@@ -79,7 +80,15 @@ impl NodeCore {
     /// Checks the updates in a packet, and handles its messages. Messages that have waited for the
     /// answer to a challenge come back here.
     fn apply(&mut self, packet: &mut Packet, messages: &mut Messages<'_>) {
-        self.guard.hold_back_updates(&mut self.env, packet, messages);
+        let Self { env, guard, outbox, .. } = self;
+        if packet.via == Via::Request {
+            guard.namesakes.remove_newcomers((env, outbox), packet, messages);
+            guard.hold_back_updates(env, packet, messages);
+        } else {
+            // The source can be forged, so the newcomer has to answer first.
+            guard.hold_back_updates(env, packet, messages);
+            guard.namesakes.remove_newcomers((env, outbox), packet, messages);
+        }
         self.guard.admit(&mut self.env, &self.joiner, packet, messages);
         self.execute_queued();
         let question = self.identification().question_to_sender(packet, messages);

@@ -115,6 +115,12 @@ impl NodeCore {
         self.joiner.expected.missing_address(name)
     }
 
+    /// Returns the other members that left in the last hour, at most 1,024.
+    pub fn recently_left(&self) -> impl Iterator<Item = &str> {
+        let names = self.view.left.names(self.env.clock.system_time());
+        names.filter(|name| *name != self.env.own_name())
+    }
+
     /// Returns the members that may come back although they are not in the member table, each with
     /// the reason of its absence in the words of `swim-cluster`'s report on keys.
     #[doc(hidden)]

@@ -105,6 +105,12 @@ impl Outbox {
         }
     }
 
+    /// Replaces the transport by one of the same kind at another address.
+    pub(crate) fn set_transport(&mut self, transport: Arc<dyn TransportInfo>, bound: SocketAddr) {
+        self.signatures.transport = Arc::clone(&transport);
+        (self.transport, self.bound) = (transport, bound);
+    }
+
     pub(crate) fn codec(&self) -> &Arc<dyn Codec> {
         &self.codec
     }
@@ -429,8 +435,18 @@ impl Outbox {
         ping: MessageRef<'_>,
         purpose: Purpose,
     ) -> Option<StreamId> {
+        self.ask_by_stream(to, &[ping], purpose)
+    }
+
+    /// Like [`ping_by_stream`](Self::ping_by_stream), with further messages.
+    pub(crate) fn ask_by_stream(
+        &mut self,
+        to: SocketAddr,
+        messages: &[MessageRef<'_>],
+        purpose: Purpose,
+    ) -> Option<StreamId> {
         let mut packet = self.new_packet();
-        self.codec.append_ref(ping, &mut packet);
+        messages.iter().for_each(|message| self.codec.append_ref(*message, &mut packet));
         let (id, now) = (self.streams.next_id(), self.clock.now());
         (self.check_destination(&to) && self.streams.send(to, packet, purpose, now)).then_some(id)
     }

@@ -27,7 +27,7 @@ const MAX_LEAVES_SENT: usize = 4;
 
 /// The signatures that this node made or checked. Empty if the transport authenticates nobody.
 pub(crate) struct Signatures {
-    transport: Arc<dyn TransportInfo>,
+    pub(crate) transport: Arc<dyn TransportInfo>,
     cluster: String,
     /// The name of this node.
     name: MemberId,

@@ -4,6 +4,7 @@ pub(crate) mod failed_members;
 mod history;
 mod isolation;
 mod lease;
+mod left_members;
 mod log;
 pub(crate) mod member_info;
 pub(crate) mod members;
@@ -12,7 +13,7 @@ mod presence;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use swim_core::{
     EventKind, GossipProtocol, Member, MemberEvent as ProtocolEvent, MemberId, MemberState,
@@ -30,6 +31,7 @@ use crate::stored::{Change, Standing};
 use failed_members::FailedMembers;
 use history::History;
 use isolation::{IsolationMonitor, Turn};
+use left_members::LeftMembers;
 use log::MemberLog;
 use member_info::{MemberInfo, Version, shown_metadata, version};
 use members::Members;
@@ -50,6 +52,7 @@ pub(crate) struct View {
     first_new_event: Option<usize>,
     /// The last clock of user events that was stored.
     stored_clock: u64,
+    pub(crate) left: LeftMembers,
     pub(crate) history: History,
     pub(crate) isolation: IsolationMonitor,
     own_death: OwnDeath,
@@ -66,9 +69,14 @@ impl View {
         let own_death = OwnDeath::new(env, Duration::from_millis(config.options.dead_retention));
         members.set_lease(own_death.lease());
         let mut failed = FailedMembers::new(config.failed_retention);
+        let mut left = LeftMembers::default();
         for (name, place) in config.stored.iter().flat_map(|stored| &stored.members) {
             if place.standing == Standing::Dead {
                 failed.add(MemberInfo::dead(name, place, &env.clock), &mut members, env.now);
+            } else if place.standing == Standing::Left
+                && let Some(time) = UNIX_EPOCH.checked_add(Duration::from_secs(place.since))
+            {
+                left.add(name, time);
             }
         }
         Self {
@@ -79,6 +87,7 @@ impl View {
             changed_members: Vec::new(),
             first_new_event: None,
             stored_clock: 0,
+            left,
             history: History::default(),
             // The interval at the start is the configured one.
             isolation: IsolationMonitor::new(env.protocol.probe_interval()),
@@ -205,6 +214,7 @@ impl View {
         self.log.log_event(&event, &mut env.counters, env.now);
         self.changed_members.push(event.member.clone());
         self.update_failed(env, &event);
+        self.left.handle_event(&event, env.clock.system_time());
         let event = MemberEvent::new(event, &env.clock);
         self.history.add_event(&event);
         self.first_new_event.get_or_insert(env.events.len());

@@ -274,7 +274,7 @@ fn rejection_by_load_balancer_counts_for_minutes() {
     let now = Instant::now();
     let mut join = seed_join(now);
     join.handle_lookup(found(&[OWN, 2]), true, true, nobody, now);
-    join.handle_failure(addr(2), &"no answer".into(), FailureKind::Unanswered, now);
+    join.handle_failure(addr(2), &"another key".into(), FailureKind::Unreadable, now);
     for seconds in (20..=300).step_by(20) {
         let later = now + Duration::from_secs(seconds);
         join.handle_timeout(later);
@@ -368,6 +368,7 @@ fn joined_node_asks_only_unknown_seeds() {
     let mut join = seed_join(now);
     assert!(join.handle_lookup(found(&[2]), true, true, nobody, now));
     join.remember_answer(addr(2));
+    join.live_members = 1_000_000;
     join.follow_attempts(None, false, now);
     assert!(join.start_attempt().is_empty());
     assert!(join.handle_timeout(now + LOOKUP_AFTER_JOIN).is_some());
@@ -389,6 +390,23 @@ fn joined_node_asks_only_unknown_seeds() {
 }
 
 #[test]
+fn eight_members_ask_a_load_balancer_again() {
+    let now = Instant::now();
+    for (members, expected) in [(4, 1_000..=1_000), (80, 70..=130)] {
+        let mut join = seed_join(now);
+        join.handle_lookup(found(&[2]), true, true, nobody, now);
+        join.remember_answer(addr(2));
+        join.live_members = members;
+        let asks = |_: &u32| {
+            join.follow_attempts(None, false, now);
+            join.handle_lookup(found(&[2]), true, false, nobody, now)
+        };
+        let asked = (0..1_000).filter(asks).count();
+        assert!(expected.contains(&asked), "{asked} of {members}");
+    }
+}
+
+#[test]
 fn newest_answering_address_is_remembered() {
     let now = Instant::now();
     let mut join = seed_join(now);
@@ -400,6 +418,7 @@ fn newest_answering_address_is_remembered() {
     for address in addresses {
         join.remember_answer(address);
     }
+    join.live_members = 1_000_000;
     join.follow_attempts(None, false, now);
     assert!(!join.handle_lookup(lookup(vec![newest]), true, false, nobody, now), "no new address");
     assert!(join.start_attempt().is_empty());

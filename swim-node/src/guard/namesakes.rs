@@ -1,0 +1,241 @@
+//! Refuses a newcomer with the name of a live member while that member answers at its address.
+//!
+//! A cloned machine and a restarted member look the same: a known name, a new address and a higher
+//! incarnation. Only the old address shows the difference. So this node asks the agent there for
+//! its record. A ping would not do, because the old address may lead to the restarted member too.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::time::{Duration, Instant};
+
+use swim_core::{
+    GossipMessage, MemberId, MemberState, MemberUpdate, MessageRef, Reachability, UnreachedReason,
+    UpdateRef, has_restarted,
+};
+use swim_wire::Messages;
+
+use crate::env::Env;
+use crate::guard::challenge::cookie::{self, COOKIE};
+use crate::guard::packet::{Packet, Via};
+use crate::guard::rules::all_updates;
+use crate::outbox::Outbox;
+use crate::outbox::origin::Origin;
+use crate::outbox::streams::Purpose;
+
+/// Longest time in which the member must answer. TCP repeats the opening of a connection after a
+/// second. It is two probe intervals if that is less, so that a restart is accepted before a death.
+const MAX_TIMEOUT: Duration = Duration::from_secs(2);
+/// Time for which the result of a check counts. A restarted member repeats its join within it.
+const VALIDITY: Duration = Duration::from_secs(30);
+/// Time after which a member that has answered is asked again.
+const ANSWER_VALIDITY: Duration = Duration::from_secs(5);
+/// Maximum number of checks. Further newcomers wait.
+const MAX_CHECKS: usize = 1_024;
+/// Sequence number of the ping that goes with the question. No other ping has it.
+pub(crate) const PING_SEQ: u64 = COOKIE + 4;
+
+/// Whether a member is at its address.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Presence {
+    Unknown,
+    Present,
+    Absent,
+}
+
+/// The part that the node in an update has in the packet.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Role {
+    Joining,
+    Sender,
+    Mentioned,
+}
+
+/// The question to the address of one member.
+#[derive(Debug)]
+struct Check {
+    name: MemberId,
+    newcomer: SocketAddr,
+    started: Instant,
+    timeout: Duration,
+    presence: Presence,
+}
+
+impl Check {
+    fn presence(&self, now: Instant) -> Presence {
+        let is_late = now.duration_since(self.started) >= self.timeout;
+        if self.presence == Presence::Unknown && is_late { Presence::Absent } else { self.presence }
+    }
+
+    fn is_valid(&self, now: Instant) -> bool {
+        let is_present = self.presence == Presence::Present;
+        now.duration_since(self.started) < if is_present { ANSWER_VALIDITY } else { VALIDITY }
+    }
+}
+
+/// The checks of members whose names a newcomer uses.
+#[derive(Debug, Default)]
+pub(crate) struct Namesakes {
+    /// By the address of the member.
+    checks: BTreeMap<SocketAddr, Check>,
+    /// When a newcomer with this node's name was last reported.
+    own_reported: Option<Instant>,
+    /// The answer to the join request in the current packet, if the request was removed.
+    refusal: Option<Reachability>,
+}
+
+impl Namesakes {
+    /// Removes the updates with which a newcomer would replace a member, and its join request.
+    /// Gossip of members is not checked, because the first of them has done that.
+    pub(crate) fn remove_newcomers(
+        &mut self,
+        (env, outbox): (&mut Env, &mut Outbox),
+        packet: &Packet,
+        messages: &mut Messages<'_>,
+    ) {
+        self.refusal = None;
+        let requester = messages.iter().find_map(|message| match message {
+            MessageRef::SyncRequest { from } => Some(MemberId::from(from)),
+            _ => None,
+        });
+        let is_from_member = match packet.via {
+            Via::Datagram => matches!(packet.origin, Origin::Validated),
+            // A clone's datagram has the member's name, and counts as sent by that member.
+            Via::ValidatedAddress => {
+                let is_sender = |it: UpdateRef<'_>| env.live_address(it.id) == Some(packet.from);
+                matches!(packet.origin, Origin::Validated) && !all_updates(messages).any(is_sender)
+            }
+            Via::Request => requester.is_none() && env.is_member_stream(packet.from),
+            Via::Answer { .. } => env.is_validated(&packet.from),
+            Via::IdentifiedSender { .. } => false,
+        };
+        if is_from_member {
+            return;
+        }
+        let is_answer = matches!(packet.via, Via::Answer { .. });
+        messages.retain_updates(|update| {
+            let is_joining = requester.as_ref().is_some_and(|name| name.as_str() == update.id);
+            // A seed passes on the records of other members, as gossip does.
+            if is_answer && update.address != Some(packet.from) {
+                return true;
+            }
+            let is_sender = update.address.is_some_and(|address| match packet.via {
+                // A stream does not show the port.
+                Via::Request => address.ip() == packet.from.ip(),
+                _ => address == packet.from,
+            });
+            let role = match (is_joining, is_sender) {
+                (true, _) => Role::Joining,
+                (false, true) => Role::Sender,
+                (false, false) => Role::Mentioned,
+            };
+            let answer = match self.presence_of_namesake((env, outbox), update, role) {
+                Presence::Absent => return true,
+                Presence::Unknown => Reachability::Pending,
+                Presence::Present => Reachability::Unreached(UnreachedReason::NameConflict),
+            };
+            if is_joining {
+                self.refusal = Some(answer);
+            }
+            false
+        });
+        if self.refusal.is_some() {
+            messages.retain(|message| !matches!(message, MessageRef::SyncRequest { .. }));
+            env.counters.joins_refused += 1;
+        }
+    }
+
+    /// Returns the answer to the join request in the current packet, if it was removed.
+    pub(super) fn refusal(&self) -> Option<Reachability> {
+        self.refusal
+    }
+
+    /// Returns whether another run with the name in an update is at another address. Starts a check
+    /// if that is not known.
+    fn presence_of_namesake(
+        &mut self,
+        (env, outbox): (&mut Env, &mut Outbox),
+        update: &UpdateRef<'_>,
+        role: Role,
+    ) -> Presence {
+        let (Some(newcomer), Some(known)) = (update.address, env.protocol.member_named(update.id))
+        else {
+            return Presence::Absent;
+        };
+        let is_same_run = update.incarnation > known.incarnation
+            && !has_restarted(known.incarnation, update.incarnation);
+        // The protocol ignores a lower incarnation, but a joining node would override the record.
+        let is_ignored = role != Role::Joining && update.incarnation < known.incarnation;
+        let is_live = known.state.is_live() && update.state.is_live();
+        let is_elsewhere = newcomer != known.address && env.allowed.has(&newcomer);
+        if !is_elsewhere || !is_live || is_same_run || is_ignored {
+            return Presence::Absent;
+        }
+        let (address, now) = (known.address, env.now);
+        if update.id == env.own_name() {
+            // Other updates may be left over from this node's last run, and must be refuted.
+            let is_running = role != Role::Mentioned;
+            return if is_running { self.report_own(env, newcomer) } else { Presence::Absent };
+        }
+        if let Some(check) = self.checks.get(&address).filter(|check| check.is_valid(now)) {
+            return check.presence(now);
+        }
+        self.checks.retain(|_, check| check.is_valid(now));
+        if self.checks.len() < MAX_CHECKS && ask(outbox, update.id, address) {
+            let presence = Presence::Unknown;
+            let timeout = MAX_TIMEOUT.min(2 * env.protocol.probe_interval());
+            self.checks.insert(
+                address,
+                Check { name: update.id.into(), newcomer, started: now, timeout, presence },
+            );
+        }
+        Presence::Unknown
+    }
+
+    fn report_own(&mut self, env: &mut Env, newcomer: SocketAddr) -> Presence {
+        if self.own_reported.is_none_or(|at| env.now.duration_since(at) >= ANSWER_VALIDITY) {
+            self.own_reported = Some(env.now);
+            let name = env.own_name().to_owned();
+            env.actions.extend(env.protocol.report_conflict(&name, newcomer));
+        }
+        Presence::Present
+    }
+
+    /// Handles a packet on a stream to `from`, which may answer a check.
+    pub(crate) fn handle_answer(&mut self, env: &mut Env, from: SocketAddr, answer: &Messages<'_>) {
+        let Some(check) = self.checks.get_mut(&from) else { return };
+        let mut acks = answer.iter().filter_map(cookie::parse_ack);
+        let Some((_, sender)) = acks.find(|(seq, _)| *seq == PING_SEQ) else { return };
+        let name = check.name.as_str();
+        let is_own_record = |it: UpdateRef<'_>| {
+            it.id == name && it.address == Some(from) && it.state == MemberState::Alive
+        };
+        if sender == name && all_updates(answer).any(is_own_record) {
+            check.presence = Presence::Present;
+            env.actions.extend(env.protocol.report_conflict(name, check.newcomer));
+        } else {
+            check.presence = Presence::Absent;
+        }
+    }
+
+    /// Handles a refused connection.
+    pub(crate) fn handle_refusal(&mut self, from: SocketAddr) {
+        if let Some(check) = self.checks.get_mut(&from) {
+            check.presence = Presence::Absent;
+        }
+    }
+
+    /// Forgets that a member was absent, because it has returned to this address.
+    pub(crate) fn forget(&mut self, address: &SocketAddr) {
+        self.checks.remove(address);
+    }
+}
+
+/// Asks the agent at an address for its name, and for its record of a member: every release answers
+/// an outdated update with the current record. Returns false if no stream is free.
+fn ask(outbox: &mut Outbox, name: &str, address: SocketAddr) -> bool {
+    let (id, state) = (name.into(), MemberState::Alive);
+    let outdated = MemberUpdate { id, state, incarnation: 0, address: None, metadata: None };
+    let delta = GossipMessage::Delta { updates: vec![outdated], wanted: Vec::new() };
+    let messages = [cookie::ping(PING_SEQ, 0), (&delta).into()];
+    outbox.ask_by_stream(address, &messages, Purpose::Validate).is_some()
+}
