@@ -12,7 +12,10 @@ use swim_transport::{BindError, NetTransport, Transport};
 use swim_wire::{Codec, CodecError, ProtobufCodec};
 
 use crate::access::{Merge, Newcomer, RateLimits, Subnet};
+use crate::discovery::announcement::Discovery;
 use crate::discovery::{Resolver, Seed};
+use crate::driver::BoundTransport;
+use crate::driver::address_watch::Rebind;
 use crate::error::SpawnError;
 #[cfg(feature = "seal")]
 use crate::keys::{Keys, Mode};
@@ -48,6 +51,8 @@ pub(crate) struct Settings {
     /// If none is given, the seeds decide.
     pub(crate) bind: Option<SocketAddr>,
     pub(crate) advertise: Option<String>,
+    /// `None` if the transport can be bound only once. It may then be no real network.
+    pub(crate) rebind: Option<Rebind>,
     pub(crate) resolver: Resolver,
     pub(crate) discovery: Discovery,
     pub(crate) data_dir: Option<PathBuf>,
@@ -95,14 +100,6 @@ pub(crate) fn missing_feature(seed: &Seed) -> Option<&'static str> {
     }
 }
 
-/// The name to announce to the network segment, and the interface to use.
-#[derive(Debug, Default)]
-#[cfg_attr(not(feature = "mdns"), expect(dead_code, reason = "nothing can be announced"))]
-pub(crate) struct Discovery {
-    pub(crate) name: Option<String>,
-    pub(crate) interface: Option<String>,
-}
-
 /// Keys and the mode to use them in.
 #[cfg(feature = "seal")]
 pub(crate) type GivenKeys = (Keys, Mode);
@@ -113,6 +110,16 @@ type BindTransport<T> = Pin<Box<dyn Future<Output = Result<T, BindError>> + Send
 pub(crate) type MakeTransport<T> = Box<dyn FnOnce(SocketAddr) -> BindTransport<T> + Send>;
 pub(crate) type MakeCodec<C> = Box<dyn FnOnce(&str) -> Result<C, CodecError> + Send>;
 
+fn rebind<T: Transport, F>(bind: impl Fn(SocketAddr) -> F + Send + Sync + 'static) -> Rebind
+where
+    F: Future<Output = Result<T, BindError>> + Send + 'static,
+{
+    Arc::new(move |address| {
+        let bound = bind(address);
+        Box::pin(async move { bound.await.map(BoundTransport::new) })
+    })
+}
+
 impl Default for NodeBuilder {
     /// UDP and TCP with the protobuf wire format.
     fn default() -> Self {
@@ -122,6 +129,7 @@ impl Default for NodeBuilder {
             name: None,
             bind: None,
             advertise: None,
+            rebind: Some(rebind(|address| async move { NetTransport::bind(address) })),
             resolver: Resolver::default(),
             discovery: Discovery::default(),
             data_dir: None,
@@ -262,10 +270,19 @@ impl<T: Transport, C: Codec> NodeBuilder<T, C> {
     /// blocking thread, and returns an error message if the pattern is invalid. By default a
     /// pattern matches only the value that equals it.
     pub fn patterns(
-        mut self,
+        self,
         make: impl Fn(&str) -> Result<Pattern, String> + Send + Sync + 'static,
     ) -> Self {
-        self.settings.patterns = Patterns::Custom(Arc::new(make));
+        self.patterns_with_budget(move |(): &mut (), text| make(text))
+    }
+
+    /// Like [`patterns`](Self::patterns), with a value that all patterns of one query share. Count
+    /// their cost in it, because a query can have thousands of patterns.
+    pub fn patterns_with_budget<B: Default + 'static>(
+        mut self,
+        make: impl Fn(&mut B, &str) -> Result<Pattern, String> + Send + Sync + 'static,
+    ) -> Self {
+        self.settings.patterns = Patterns::custom(make);
         self.settings.core.has_own_patterns = true;
         self
     }
@@ -289,14 +306,30 @@ impl<T: Transport, C: Codec> NodeBuilder<T, C> {
     /// Replaces UDP and TCP by another transport, which is bound when the node starts. `bind` gets
     /// the address of [`bind`](Self::bind) or its default.
     pub fn bind_transport<U: Transport, F>(
-        self,
+        mut self,
         bind: impl FnOnce(SocketAddr) -> F + Send + 'static,
     ) -> NodeBuilder<U, C>
     where
         F: Future<Output = Result<U, BindError>> + Send + 'static,
     {
+        self.settings.rebind = None;
         let transport = Box::new(|address| Box::pin(bind(address)) as _);
         NodeBuilder { settings: self.settings, transport, codec: self.codec }
+    }
+
+    /// Like [`bind_transport`](Self::bind_transport), for a transport on the addresses of this
+    /// host. As with UDP and TCP, the node then notices when the host loses its address. If the
+    /// node has chosen the address, it calls `bind` again with the new one.
+    pub fn bind_host_transport<U: Transport, F>(
+        self,
+        bind: impl Fn(SocketAddr) -> F + Clone + Send + Sync + 'static,
+    ) -> NodeBuilder<U, C>
+    where
+        F: Future<Output = Result<U, BindError>> + Send + 'static,
+    {
+        let mut builder = self.bind_transport(bind.clone());
+        builder.settings.rebind = Some(rebind(bind));
+        builder
     }
 
     /// Replaces [`ProtobufCodec`]. All members must use the same codec.

@@ -105,12 +105,19 @@ impl Node {
 
     /// Returns the bound address, with the real port.
     pub fn local_addr(&self) -> SocketAddr {
-        self.context.local_addr
+        self.context.local_addr()
     }
 
-    /// Returns the address that other members send to.
+    /// Returns the address that other members send to. If the node has chosen it, it changes when
+    /// the host gets another one.
     pub fn advertise_addr(&self) -> SocketAddr {
-        self.context.advertise_addr
+        self.members.borrow().local().address
+    }
+
+    /// Returns the members that were live before the restart, once; for the handlers of `swim`.
+    #[doc(hidden)]
+    pub fn take_stored_members(&self) -> Vec<(String, SocketAddr)> {
+        self.context.take_stored_members()
     }
 
     /// Returns a snapshot of all members. Until the node has [joined](Self::joined), it knows only

@@ -1,8 +1,9 @@
-//! Data that is constant while a node runs, shared by its handles and its task.
+//! Settings and resources that the handles of a node share with its task.
 
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 
+use swim_node::stored::{Standing, Stored};
 use tokio::time::Instant;
 
 use crate::access::Subnet;
@@ -15,8 +16,10 @@ use crate::queries::Patterns;
 pub(crate) struct NodeContext {
     pub(crate) name: String,
     pub(crate) cluster: String,
-    pub(crate) local_addr: SocketAddr,
-    pub(crate) advertise_addr: SocketAddr,
+    /// Changes if the node follows its host to another address.
+    pub(crate) local_addr: Mutex<SocketAddr>,
+    /// The members that were live before the restart, until a handle takes them.
+    pub(crate) stored_members: Mutex<Vec<(String, SocketAddr)>>,
     pub(crate) allow: Vec<Subnet>,
     pub(crate) max_members: usize,
     pub(crate) started_at: Instant,
@@ -32,7 +35,26 @@ pub(crate) struct NodeContext {
     pub(crate) keys: Option<Arc<Keyholder>>,
 }
 
+/// Returns the members that were live before the restart.
+pub(crate) fn stored_members(stored: Option<&Stored>) -> Vec<(String, SocketAddr)> {
+    let members = stored.into_iter().flat_map(|stored| &stored.members);
+    let live = members.filter(|(_, place)| place.standing == Standing::Live);
+    live.map(|(name, place)| (name.clone(), place.address)).collect()
+}
+
 impl NodeContext {
+    pub(crate) fn local_addr(&self) -> SocketAddr {
+        *self.local_addr.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn set_local_addr(&self, address: SocketAddr) {
+        *self.local_addr.lock().unwrap_or_else(PoisonError::into_inner) = address;
+    }
+
+    pub(crate) fn take_stored_members(&self) -> Vec<(String, SocketAddr)> {
+        std::mem::take(&mut self.stored_members.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
     /// Creates the span for the log events of the node's tasks.
     pub(crate) fn span(&self) -> tracing::Span {
         tracing::info_span!("agent", name = %self.name.escape_debug())

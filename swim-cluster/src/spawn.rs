@@ -1,8 +1,8 @@
 //! Starts a node: checks its settings, opens its state, binds its sockets and spawns its task.
 
 use std::net::SocketAddr;
-use std::path::Path;
-use std::sync::Arc;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
 use swim_node::{Config, NodeCore};
@@ -11,31 +11,21 @@ use swim_wire::Codec;
 use tokio::time::{Instant, sleep};
 
 use crate::builder::{
-    DEFAULT_PORT, Discovery, GivenKeys, MakeCodec, MakeTransport, NodeBuilder, Settings,
-    check_seeds, missing_feature,
+    DEFAULT_PORT, GivenKeys, MakeCodec, MakeTransport, NodeBuilder, Settings, check_seeds,
+    missing_feature,
 };
 use crate::diagnostics::meter::Meter;
 use crate::discovery::host::{host_name, is_local};
-#[cfg(feature = "mdns")]
-use crate::discovery::mdns::Segment;
-use crate::discovery::{self, Announcement, Lookup, Resolver, advertised_address};
+use crate::discovery::{Lookup, Resolver, advertised_address};
+use crate::driver::address_watch::AddressWatch;
 use crate::driver::dyn_transport::{BoxFuture, DynTransport};
 use crate::driver::{self, BoundTransport, Setup};
 use crate::error::SpawnError;
 use crate::keys::Keyholder;
 use crate::node::Node;
 use crate::panics::{catch, catch_future};
-use crate::shared::NodeContext;
-use crate::state::{Owner, StateError, StateWriter, Store};
-
-/// Longest time that a start waits for the addresses of the seeds. Without them, the default route
-/// decides which address is advertised.
-const SEED_LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
-/// Longest wait for a data directory that is in use. The previous node may be about to end: its
-/// last handle was dropped, or its process was killed.
-const UNLOCK_TIMEOUT: Duration = Duration::from_secs(1);
-/// Pause between two attempts to lock the directory.
-const UNLOCK_PAUSE: Duration = Duration::from_millis(10);
+use crate::shared::{NodeContext, stored_members};
+use crate::state::{Opening, Request};
 
 impl<T: Transport, C: Codec> NodeBuilder<T, C> {
     /// Starts the node as a task of the current Tokio runtime. The runtime must have timers
@@ -71,7 +61,7 @@ async fn start(
     let runtime = tokio::runtime::Handle::try_current().map_err(|_| SpawnError::NoRuntime)?;
     // A runtime without timers or I/O panics when they are used, and has no other way to ask.
     catch(|| drop(sleep(Duration::ZERO))).ok_or(SpawnError::NoRuntime)?;
-    let Settings { core: mut config, mut resolver, .. } = settings;
+    let Settings { core: mut config, resolver, .. } = settings;
     let has_default_name = settings.name.is_none();
     config.name = settings.name.or_else(host_name).ok_or(SpawnError::HostName)?;
     config.codec = Some(make_codec(&config.cluster)?.into());
@@ -84,14 +74,15 @@ async fn start(
     let keys = keyholder(&mut config, settings.keys)?;
     // The settings are checked before any resource is taken. The address is not known yet.
     config.check().map_err(SpawnError::from_start)?;
-    let store = match settings.data_dir {
-        Some(path) => Some(restore(&path, &mut config, has_default_name).await?),
+    let meter = Arc::new(Meter::default());
+    let opening = match settings.data_dir {
+        Some(path) => Some(restore(path, &mut config, has_default_name, Arc::clone(&meter)).await?),
         None => None,
     };
 
     let found_seeds = match settings.bind {
         Some(bind) if !bind.ip().is_unspecified() || settings.advertise.is_some() => Vec::new(),
-        _ => look_up_seeds(&config.seeds, &resolver).await,
+        _ => advertised_address::look_up_seeds(&config.seeds, &resolver).await,
     };
     let default_ip = || advertised_address::default_bind_ip(&found_seeds);
     let bind = settings.bind.unwrap_or_else(|| (default_ip(), DEFAULT_PORT).into());
@@ -101,7 +92,8 @@ async fn start(
     let local_addr = bound.transport.local_addr();
     check_own_name(&*bound.transport, &config.name)?;
     config.address =
-        address_to_advertise(settings.advertise, local_addr, &resolver, &found_seeds).await?;
+        address_to_advertise(settings.advertise.clone(), local_addr, &resolver, &found_seeds)
+            .await?;
     check_allowed(&config, "advertise", config.address)?;
     config.transport = Arc::clone(&bound.transport) as _;
     config.bound = Some(local_addr);
@@ -110,23 +102,29 @@ async fn start(
     config.monotonic_clock = Some(driver::now);
     config.system_clock = Some(SystemTime::now);
 
-    let addresses = (local_addr, config.address);
-    let announcement = settings.discovery.start(addresses, &mut resolver, &mut config.seeds)?;
-    let meter = Arc::new(Meter::default());
+    let announcement = settings.discovery.start((local_addr, config.address), &resolver)?;
+    config.seeds.extend(settings.discovery.seed());
     // The last step that can fail. Until here, an error unlocks the data directory at once.
-    let writer = match store {
-        Some(mut store) => {
-            store.claim(&config.name, &config.cluster)?;
-            Some(StateWriter::start(store, Arc::clone(&meter))?)
-        }
+    let writer = match opening {
+        Some(opening) => Some(opening.claim(&config.name).await?),
         None => None,
     };
+    let watch = settings.rebind.map(|rebind| AddressWatch {
+        bound: local_addr,
+        advertised: config.address,
+        is_bind_given: settings.bind.is_some(),
+        advertise: settings.advertise,
+        seeds: config.seeds.clone(),
+        resolver: resolver.clone(),
+        discovery: settings.discovery,
+        rebind,
+    });
 
     let context = Arc::new(NodeContext {
         name: config.name.clone(),
         cluster: config.cluster.clone(),
-        local_addr,
-        advertise_addr: config.address,
+        local_addr: Mutex::new(local_addr),
+        stored_members: Mutex::new(stored_members(config.stored.as_ref())),
         allow: config.allow.clone(),
         max_members: config.max_members,
         started_at: Instant::now(),
@@ -141,7 +139,7 @@ async fn start(
         tracing::info!(%address, bound = %local_addr, cluster, "agent started");
         NodeCore::new(config, driver::now()).map_err(SpawnError::from_start)
     })?;
-    let setup = Setup { context: Arc::clone(&context), core, meter, writer, announcement };
+    let setup = Setup { context: Arc::clone(&context), core, meter, writer, announcement, watch };
     let started = driver::start(setup, bound);
     Ok(Node {
         context,
@@ -162,50 +160,6 @@ fn check_own_name(transport: &dyn DynTransport, name: &str) -> Result<(), SpawnE
             Err(SpawnError::OtherName { name: name.to_owned(), proved: proved.to_vec() })
         }
         _ => Ok(()),
-    }
-}
-
-impl Discovery {
-    /// Checks that the name can be announced.
-    fn check(&self) -> Result<(), SpawnError> {
-        if let Some(name) = &self.name
-            && !discovery::is_announced_name(name)
-        {
-            let why = format!("expected {}", discovery::ANNOUNCED_NAME_FORMAT);
-            return Err(SpawnError::Discover { name: name.clone(), why });
-        }
-        Ok(())
-    }
-
-    /// Announces the node if a discovery name is set, and adds that name as a seed.
-    #[cfg(feature = "mdns")]
-    fn start(
-        self,
-        (bound, own): (SocketAddr, SocketAddr),
-        resolver: &mut Resolver,
-        seeds: &mut Vec<String>,
-    ) -> Result<Option<Announcement>, SpawnError> {
-        let segment = Segment { interface: self.interface, bound, own };
-        let mut announcement = None;
-        if let Some(name) = self.name {
-            seeds.push(format!("mdns:{name}"));
-            match segment.announce(&name) {
-                Ok(announced) => announcement = Some(announced),
-                Err(why) => return Err(SpawnError::Discover { name, why }),
-            }
-        }
-        resolver.segment = Some(segment);
-        Ok(announcement)
-    }
-
-    #[cfg(not(feature = "mdns"))]
-    fn start(
-        self,
-        _: (SocketAddr, SocketAddr),
-        _: &mut Resolver,
-        _: &mut Vec<String>,
-    ) -> Result<Option<Announcement>, SpawnError> {
-        Ok(None)
     }
 }
 
@@ -235,13 +189,6 @@ fn check_allowed(
     config.check_allowed(address).map_err(|outside| SpawnError::Outside { what, address, outside })
 }
 
-/// Looks up the seeds to find out from which address they are reached. One on another host is
-/// enough. Multicast needs that address first, so it finds no seeds here.
-async fn look_up_seeds(seeds: &[String], resolver: &Resolver) -> Vec<Lookup> {
-    let seeds = seeds.iter().filter(|seed| !seed.starts_with("mdns:")).cloned().collect();
-    resolver.resolve_all(seeds, SEED_LOOKUP_TIMEOUT, advertised_address::is_on_other_host).await
-}
-
 /// Returns the address to advertise. `given` may be a name.
 async fn address_to_advertise(
     given: Option<String>,
@@ -259,26 +206,18 @@ async fn address_to_advertise(
     advertised_address::choose_address(bound, given, &advertised_address::known_addresses(seeds))
 }
 
-/// Opens the data directory. Waits for a moment while it is in use.
-async fn open_store(path: &Path, owner: Owner<'_>, epoch: u32) -> Result<Store, StateError> {
-    let latest = Instant::now() + UNLOCK_TIMEOUT;
-    loop {
-        match Store::open(path, owner, epoch) {
-            Err(StateError::InUse { .. }) if Instant::now() < latest => sleep(UNLOCK_PAUSE).await,
-            opened => return opened,
-        }
-    }
-}
-
 /// Opens the data directory, and adds its state to the settings.
 async fn restore(
-    path: &Path,
+    path: PathBuf,
     config: &mut Config,
     has_default_name: bool,
-) -> Result<Store, SpawnError> {
-    let owner = Owner { name: &config.name, has_default_name, cluster: &config.cluster };
-    let store = open_store(path, owner, config.boot_epoch()).await?;
-    if let Some((kept, _)) = &store.state().owner
+    meter: Arc<Meter>,
+) -> Result<Opening, SpawnError> {
+    let (name, cluster, epoch) = (config.name.clone(), config.cluster.clone(), config.boot_epoch());
+    let request = Request { path, name, has_default_name, cluster, epoch };
+    let (opening, state) = Opening::start(request, meter).await?;
+    let state = state.unwrap_or_default();
+    if let Some((kept, _)) = &state.owner
         && *kept != config.name
     {
         // A recreated container has its old volume and a new host name.
@@ -289,7 +228,7 @@ async fn restore(
              use a new directory"
         );
     }
-    config.stored = Some(store.state().to_stored());
+    config.stored = Some(state.to_stored());
     config.check().map_err(SpawnError::from_start)?;
-    Ok(store)
+    Ok(opening)
 }

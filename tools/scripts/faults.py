@@ -308,6 +308,33 @@ def address(world):
             ([] if moved else ["the new addresses are not known to all"]) + false_deaths(early + deaths))
 
 
+def lease(world):
+    """Changes the addresses of three hosts. Two agents have chosen theirs, and one has a given one."""
+    given, chosen = world[6], {world[7]: "0.0.0.0:7946", world[8]: ""}
+    for host, bind in chosen.items():
+        host.stop()
+        host.start(bind=bind)
+    wait_for_agreement(world.hosts)
+    world.mark()
+    for host in chosen:
+        host.address(f"10.77.2.{host.index}")
+    moved = until(lambda: all(other.members()[host.name]["address"] == f"{host.ip}:7946"
+                              for other in world.hosts for host in chosen))
+    former = given.ip
+    given.address("10.77.2.6")
+    lost = until(lambda: all_report([host for host in world.hosts if host is not given], [given], "dead"))
+    time.sleep(8)
+    rejoins = [event for event in world.events("joined") if event[1] == given.name]
+    is_reported = given.logged("has lost the bound address")
+    given.address(former)
+    back = wait_for_agreement(world.hosts)
+    deaths = [event for event in world.events("died") if event[1] != given.name]
+    return (f"chosen addresses are known after {duration_text(moved)}; a given one is dead after "
+            f"{duration_text(lost)}, and back {duration_text(back)} after its address",
+            ([] if moved else ["the agents did not follow"]) + ([] if is_reported else ["no warning"])
+            + ([f"rejoins without its address: {rejoins}"] if rejoins else []) + false_deaths(deaths))
+
+
 def kills(world):
     """Kills and starts half of the agents repeatedly, with and without a data directory."""
     victims, over, counts = [world[index] for index in (3, 4, 7, 8)], time.monotonic() + world.kills, []
@@ -427,5 +454,6 @@ def latency(world):
 
 
 CASES = [partition, one_way, deaf, mute, loss_30, loss_20, udp_one, udp_all, udp_all_lossy, udp_halves,
-         tcp_one, tcp_all, verdicts, bridge, frozen_5, frozen_15, frozen_60, clock, address, kills, disk, latency]
-QUICK = [partition, deaf, udp_all, verdicts, bridge, address, disk]
+         tcp_one, tcp_all, verdicts, bridge, frozen_5, frozen_15, frozen_60, clock, address, lease, kills, disk,
+         latency]
+QUICK = [partition, deaf, udp_all, verdicts, bridge, address, lease, disk]

@@ -169,9 +169,12 @@ class Host:
     def inside(self, *command):
         return ["nsenter", f"--net=/run/netns/h{self.index}", *command]
 
-    def start(self, seeds=("10.77.0.1", "10.77.0.5")):
-        command = [self.binary, "agent", "--name", self.name, "--bind", f"{self.ip}:7946", "--http-addr",
+    def start(self, seeds=("10.77.0.1", "10.77.0.5"), bind=None):
+        """Starts the agent, by default on the host's address. An empty `bind` lets it choose."""
+        command = [self.binary, "agent", "--name", self.name, "--http-addr",
                    f"unix:{self.socket}", "--log-format", "json"]
+        if bind != "":
+            command += ["--bind", bind or f"{self.ip}:7946"]
         for seed in seeds:
             command += ["--join", f"{seed}:7946"]
         if self.data:

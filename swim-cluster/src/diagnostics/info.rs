@@ -27,6 +27,10 @@ pub struct Info {
     pub local_addr: SocketAddr,
     /// Address that other members send to.
     pub advertise_addr: SocketAddr,
+    /// An address of the node that its host no longer has. The node sends nothing meanwhile.
+    pub lost_addr: Option<SocketAddr>,
+    /// How long the data directory has not responded, if that is three seconds or more.
+    pub disk_hang: Option<Duration>,
     /// State of the node itself: Alive, or Left once it is leaving.
     pub state: MemberState,
     /// Incarnation of the node itself.
@@ -110,8 +114,10 @@ impl Info {
         Self {
             name: context.name.clone(),
             cluster: context.cluster.clone(),
-            local_addr: context.local_addr,
-            advertise_addr: context.advertise_addr,
+            local_addr: context.local_addr(),
+            advertise_addr: protocol.local_member().address,
+            lost_addr: None,
+            disk_hang: None,
             state: protocol.local_member().state,
             incarnation: protocol.local_member().incarnation,
             overlay: status.overlay,

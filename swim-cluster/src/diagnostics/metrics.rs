@@ -199,7 +199,7 @@ impl Info {
 
     fn add_gauges(&self, metrics: &mut Vec<Metric>) {
         let convergence = &self.convergence;
-        let is_ready = self.ready && self.state != MemberState::Left;
+        let is_ready = self.ready && self.state != MemberState::Left && self.lost_addr.is_none();
         if let Some(expiry) = self.certificate_expiry {
             let expiry = expiry.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs_f64();
             let help = "When the certificate of the agent expires, as Unix time.";
@@ -215,6 +215,16 @@ impl Info {
                 "isolated",
                 f64::from(self.isolation.is_some()),
                 "1 while the agent receives nothing from other members.",
+            ),
+            (
+                "address_lost",
+                f64::from(self.lost_addr.is_some()),
+                "1 while the host does not have the address of the agent.",
+            ),
+            (
+                "data_dir_hang_seconds",
+                self.disk_hang.unwrap_or_default().as_secs_f64(),
+                "How long the data directory has not responded; 0 below three seconds.",
             ),
             (
                 "unreached",

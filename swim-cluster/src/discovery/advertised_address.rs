@@ -1,6 +1,7 @@
 //! Chooses the address that a node advertises.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
+use std::time::Duration;
 
 use swim_node::{is_host_name, no_host};
 
@@ -9,6 +10,9 @@ use crate::discovery::scoped_address::parse_socket_addr;
 use crate::discovery::{Lookup, Resolver, Seed};
 use crate::error::SpawnError;
 
+/// Longest time that a start waits for the addresses of the seeds. Without them, the default route
+/// decides which address is advertised.
+const SEED_LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
 /// Destinations whose routes show the outbound address, in addition to the seeds. Documentation
 /// addresses follow the default route, and private ones follow routes to private networks.
 const ROUTE_TARGETS_V4: [Ipv4Addr; 4] = [
@@ -78,8 +82,33 @@ pub(crate) fn known_addresses(seeds: &[Lookup]) -> Vec<SocketAddr> {
     known
 }
 
+/// Looks up the seeds to find out from which address they are reached. One on another host is
+/// enough. Multicast needs that address first, so it finds no seeds here.
+pub(crate) async fn look_up_seeds(seeds: &[String], resolver: &Resolver) -> Vec<Lookup> {
+    let seeds = seeds.iter().filter(|seed| !seed.starts_with("mdns:")).cloned().collect();
+    resolver.resolve_all(seeds, SEED_LOOKUP_TIMEOUT, is_on_other_host).await
+}
+
+/// Returns whether this host has an address. The route costs less than the list of interfaces.
+pub(crate) fn has_address(ip: IpAddr) -> bool {
+    let ip = ip.to_canonical();
+    source_towards(ip) == Some(ip) || is_local(ip)
+}
+
+/// Returns the source address of the route to one of the peers. Only a node without peers takes any
+/// address, because that of a bridge for containers would not reach them.
+pub(crate) fn routed_ip(bound: IpAddr, peers: &[SocketAddr]) -> Option<IpAddr> {
+    if peers.is_empty() { outbound_ip(bound, &[]) } else { source_towards_seeds(bound, peers) }
+}
+
+/// Parses an IP address with or without a port.
+pub(crate) fn literal(given: &str) -> Option<SocketAddr> {
+    let without_port = given.parse::<IpAddr>().ok().map(|ip| (ip, 0).into());
+    parse_socket_addr(given).ok().or(without_port)
+}
+
 /// Returns whether a seed has an address on another host.
-pub(crate) fn is_on_other_host(seed: &Lookup) -> bool {
+fn is_on_other_host(seed: &Lookup) -> bool {
     seed.addresses.iter().flatten().any(|seed| !is_local(seed.ip().to_canonical()))
 }
 
@@ -151,11 +180,8 @@ pub(crate) async fn resolve_address(
     bound: SocketAddr,
     resolver: &Resolver,
 ) -> Result<SocketAddr, String> {
-    if let Ok(address) = parse_socket_addr(given) {
+    if let Some(address) = literal(given) {
         return Ok(address);
-    }
-    if let Ok(ip) = given.parse::<IpAddr>() {
-        return Ok((ip, 0).into());
     }
     let (name, port) = match given.rsplit_once(':') {
         None => (given, 0),

@@ -3,6 +3,7 @@
 //! Lookups are not cached, so that a changed address is used from the next lookup on.
 
 pub(crate) mod advertised_address;
+pub(crate) mod announcement;
 #[cfg(feature = "dns")]
 mod dns;
 pub(crate) mod host;
@@ -141,9 +142,9 @@ pub(crate) struct Resolver {
     /// DNS server that replaces those of the system.
     pub(crate) server: Option<SocketAddr>,
     system: SystemPermits,
-    /// Local network to search for announced nodes.
+    /// Local network to search for announced nodes. It changes with the address of the node.
     #[cfg(feature = "mdns")]
-    pub(crate) segment: Option<mdns::Segment>,
+    segment: tokio::sync::watch::Sender<Option<mdns::Segment>>,
 }
 
 impl Resolver {
@@ -237,10 +238,10 @@ impl Resolver {
                 return dns::service(self.server, &name).await.map_err(|why| unresolved(&why));
             }
             #[cfg(feature = "mdns")]
-            Seed::Announced(name) => match &self.segment {
-                Some(segment) => segment.find(&name).await?,
-                None => return Err("multicast DNS is not set up".to_owned()),
-            },
+            Seed::Announced(name) => {
+                let segment = self.segment.borrow().clone();
+                segment.ok_or("multicast DNS is not set up")?.find(&name).await?
+            }
             #[cfg(not(feature = "mdns"))]
             Seed::Announced(_) => return Err(unresolved(&missing_feature("mdns"))),
             #[cfg(not(feature = "dns"))]

@@ -7,16 +7,43 @@ use swim_core::Decline;
 use swim_node::{Answer, IncomingQuery, Lookup, StreamFailure, StreamId};
 use tokio::sync::oneshot;
 
+use crate::discovery::Announcement;
+use crate::driver::BoundTransport;
+
 /// Input of the driver besides datagrams and commands.
 pub(crate) enum Input {
     /// The packet of an inbound stream. The reply is the packet that answers it.
-    Request { from: SocketAddr, packet: BytesMut, reply: oneshot::Sender<Option<Answer>> },
+    Request {
+        from: SocketAddr,
+        packet: BytesMut,
+        reply: oneshot::Sender<Option<Answer>>,
+    },
     /// A packet on a stream that this node opened. The reply says whether to read another one.
-    Answer { id: StreamId, packet: BytesMut, reply: oneshot::Sender<bool> },
+    Answer {
+        id: StreamId,
+        packet: BytesMut,
+        reply: oneshot::Sender<bool>,
+    },
     /// A stream that this node opened has ended.
     StreamEnd(StreamId, Result<(), StreamFailure>),
     /// Whether the patterns of a query match this node's metadata, or why it is declined.
     Matched(IncomingQuery, Result<bool, Decline>),
     /// Addresses of some seeds.
-    Resolved { found: Vec<Lookup>, is_last: bool },
+    Resolved {
+        found: Vec<Lookup>,
+        is_last: bool,
+    },
+    Address(AddressChange),
+}
+
+/// A change of the addresses of the host that concerns the node.
+pub(crate) enum AddressChange {
+    /// The host has lost this address, or has it again.
+    Lost(Option<SocketAddr>),
+    /// The node has a new address. The transport is `None` if the old one receives there too.
+    Moved {
+        advertised: SocketAddr,
+        transport: Option<BoundTransport>,
+        announcement: Option<Announcement>,
+    },
 }

@@ -4,10 +4,12 @@
 //! Its inputs are datagrams, reports of other tasks, commands and one timer. It handles each input
 //! to the end without waiting, and then passes on the outputs of the core.
 
+pub(crate) mod address_watch;
 mod callers;
 pub(crate) mod command;
 pub(crate) mod dyn_transport;
-mod input;
+pub(crate) mod input;
+mod late_state;
 mod publisher;
 mod query_router;
 pub(crate) mod request_router;
@@ -22,6 +24,7 @@ use bytes::BytesMut;
 use swim_node::{Event, NodeCore, Transmit};
 use swim_transport::Transport;
 use tokio::sync::{broadcast, mpsc, watch};
+use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 use tracing::Instrument as _;
 
@@ -38,10 +41,11 @@ use crate::queries::received::SharedQuery;
 use crate::requests::{Outcome, RequestHandlers};
 use crate::shared::NodeContext;
 use crate::state::StateWriter;
+use address_watch::AddressWatch;
 use callers::Callers;
 use command::reply_with;
 use dyn_transport::{BoxFuture, DynTransport};
-use input::Input;
+use input::{AddressChange, Input};
 use publisher::Publisher;
 use query_router::QueryRouter;
 use request_router::RequestRouter;
@@ -76,14 +80,17 @@ pub(crate) fn now() -> std::time::Instant {
 /// A transport, and the only code of the driver that depends on its type.
 pub(crate) struct BoundTransport {
     pub(crate) transport: Arc<dyn DynTransport>,
-    run: Box<dyn FnOnce(Driver, Channels) -> BoxFuture<'static, ()> + Send>,
+    run: Run,
 }
+
+/// Runs a driver until it is over, or has another transport.
+type Run = Box<dyn FnOnce(Driver, Channels) -> BoxFuture<'static, (Driver, Channels)> + Send>;
 
 impl BoundTransport {
     pub(crate) fn new<T: Transport>(transport: T) -> Self {
         let transport = Arc::new(dyn_transport::Erased(transport));
         let receiver = DatagramReceiver::new(Arc::clone(&transport));
-        let run = |driver: Driver, channels| -> BoxFuture<'static, ()> {
+        let run = |driver: Driver, channels| -> BoxFuture<'static, _> {
             Box::pin(driver.run(Sources { receiver, channels }))
         };
         Self { transport, run: Box::new(run) }
@@ -99,6 +106,7 @@ pub(crate) struct Setup {
     pub(crate) writer: Option<StateWriter>,
     /// Announces this node by multicast DNS until it is dropped.
     pub(crate) announcement: Option<Announcement>,
+    pub(crate) watch: Option<AddressWatch>,
 }
 
 /// The ends of a running driver's channels that belong to its handles.
@@ -133,13 +141,18 @@ struct Driver {
     has_send_failed: bool,
     /// Number and bytes of the datagrams that the core counts as sent, and the transport refused.
     unsent: (u64, u64),
+    /// The node's address while the host does not have it. Nothing is sent then: streams would
+    /// come from another address, and revive a member that nobody can reach.
+    lost_addr: Option<SocketAddr>,
+    /// The transport at the node's new address, until the driver receives from it.
+    next_run: Option<Run>,
     /// Whether the driver handles no more input.
     is_over: bool,
 }
 
 /// Starts the tasks of a node.
 pub(crate) fn start(setup: Setup, bound: BoundTransport) -> Started {
-    let Setup { context, core, meter, writer, announcement } = setup;
+    let Setup { context, core, meter, writer, announcement, watch } = setup;
     let BoundTransport { transport, run } = bound;
     let (commands, received_commands) = mpsc::channel(MAX_COMMANDS);
     let (inputs, received_inputs) = mpsc::channel(MAX_INPUTS);
@@ -157,9 +170,17 @@ pub(crate) fn start(setup: Setup, bound: BoundTransport) -> Started {
     };
     let (runtime, span) = (context.runtime.clone(), context.span());
     let exchange = Arc::new(Exchange::new(Arc::clone(&meter), inputs.clone()));
-    let accept =
-        streams::server::accept(Arc::clone(&transport), Arc::clone(&exchange), core.stream_queue());
-    let accepting = runtime.spawn(accept.instrument(span.clone()));
+    if let Some(watch) = watch.filter(AddressWatch::is_needed) {
+        let (members, inputs) = (started.members.clone(), inputs.clone());
+        let watching = async move {
+            tokio::select! {
+                biased;
+                () = inputs.closed() => {}
+                () = watch.run(members, inputs.clone()) => {}
+            }
+        };
+        runtime.spawn(watching.instrument(span.clone()));
+    }
     let driver = Driver {
         streams: OutboundStreams::new(Arc::clone(&transport), exchange),
         context,
@@ -176,20 +197,39 @@ pub(crate) fn start(setup: Setup, bound: BoundTransport) -> Started {
         packet: BytesMut::new(),
         has_send_failed: false,
         unsent: (0, 0),
+        lost_addr: None,
+        next_run: None,
         is_over: false,
     };
-    runtime.spawn(
-        run(driver, Channels::new(received_inputs, received_commands, accepting)).instrument(span),
-    );
+    let channels = Channels::new(received_inputs, received_commands, driver.accept_streams());
+    runtime.spawn(drive(driver, channels, run).instrument(span));
     started
 }
 
+/// Runs a driver on one transport after another, and closes it.
+async fn drive(mut driver: Driver, mut channels: Channels, mut run: Run) {
+    loop {
+        (driver, channels) = run(driver, channels).await;
+        let Some(next) = driver.next_run.take().filter(|_| !driver.is_over) else { break };
+        std::mem::replace(&mut channels.accepting, driver.accept_streams()).abort();
+        run = next;
+    }
+    driver.close(channels).await;
+}
+
 impl Driver {
-    async fn run<T: Transport>(mut self, mut sources: Sources<T>) {
+    fn accept_streams(&self) -> JoinHandle<()> {
+        let (transport, exchange) = (Arc::clone(&self.transport), &self.streams.exchange);
+        let accept =
+            streams::server::accept(transport, Arc::clone(exchange), self.core.stream_queue());
+        self.context.runtime.spawn(accept.instrument(self.context.span()))
+    }
+
+    async fn run<T: Transport>(mut self, mut sources: Sources<T>) -> (Self, Channels) {
         self.pass_on_outputs();
         let mut datagram = BytesMut::new();
         let mut sleep = std::pin::pin!(sleep(IDLE_SLEEP));
-        while !self.is_over {
+        while !self.is_over && self.next_run.is_none() {
             let timeout = self
                 .core
                 .next_timeout()
@@ -207,8 +247,7 @@ impl Driver {
                 self.handle_waiting_datagrams(MAX_DATAGRAMS, &mut sources, &mut datagram).await;
             }
         }
-        drop(sources.receiver);
-        self.close(sources.channels).await;
+        (self, sources.channels)
     }
 
     /// Handles the inputs that have arrived, before the timers that were due at `timeout` fire.
@@ -288,6 +327,9 @@ impl Driver {
             Wake::Timeout => {
                 self.callers.cancel_abandoned_joins(&mut self.core, now);
                 self.requests.cancel_abandoned(&mut self.core, now);
+                if let Some(state) = self.writer.as_mut().and_then(StateWriter::watch) {
+                    late_state::apply(&mut self.core, &state, now);
+                }
                 self.core.handle_timeout(now);
             }
         }
@@ -309,6 +351,23 @@ impl Driver {
             Input::Matched(query, Err(why)) => core.decline_query(now, &query, why),
             Input::Resolved { found, is_last: true } => core.handle_lookup(now, found),
             Input::Resolved { found, .. } => core.handle_partial_lookup(now, found),
+            Input::Address(change) => self.handle_address(change, now),
+        }
+    }
+
+    fn handle_address(&mut self, change: AddressChange, now: std::time::Instant) {
+        match change {
+            AddressChange::Lost(address) => self.lost_addr = address,
+            AddressChange::Moved { advertised, transport, announcement } => {
+                if let Some(BoundTransport { transport, run }) = transport {
+                    self.context.set_local_addr(transport.local_addr());
+                    self.core.set_transport(Arc::clone(&transport) as _, transport.local_addr());
+                    self.streams.transport = Arc::clone(&transport);
+                    (self.transport, self.next_run) = (transport, Some(run));
+                }
+                (self.lost_addr, self.announcement) = (None, announcement);
+                self.core.set_address(now, advertised);
+            }
         }
     }
 
@@ -323,6 +382,8 @@ impl Driver {
                 info.counters.datagram_bytes_sent -= self.unsent.1;
                 info.net = self.transport.net_stats();
                 info.certificate_expiry = self.transport.certificate_expiry();
+                info.lost_addr = self.lost_addr;
+                info.disk_hang = self.writer.as_ref().and_then(StateWriter::hang);
                 info.queries_open = queries.count_open();
                 callers.reply(reply_with(reply, info));
             }
@@ -363,6 +424,8 @@ impl Driver {
             while let Some(Transmit { to, stream, .. }) = self.core.poll_transmit(&mut self.packet)
             {
                 match stream {
+                    Some(stream) if self.lost_addr.is_some() => self.streams.refuse(stream),
+                    None if self.lost_addr.is_some() => self.count_unsent(),
                     Some(stream) => self.streams.open(to, stream, std::mem::take(&mut self.packet)),
                     None => self.send_datagram(to),
                 }
@@ -375,12 +438,16 @@ impl Driver {
         self.callers.send_replies(&self.core);
     }
 
+    fn count_unsent(&mut self) {
+        self.unsent.0 += 1;
+        self.unsent.1 += self.packet.len() as u64;
+    }
+
     fn send_datagram(&mut self, to: SocketAddr) {
         let sent = self.transport.send_to(to, &self.packet);
         if let Err(error) = &sent {
             self.meter.transport_errors.one();
-            self.unsent.0 += 1;
-            self.unsent.1 += self.packet.len() as u64;
+            self.count_unsent();
             if !self.has_send_failed {
                 tracing::warn!(%to, %error, "cannot send datagrams");
             }

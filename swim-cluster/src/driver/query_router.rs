@@ -24,8 +24,11 @@ use crate::queries::received::{QueryStream, SharedQuery};
 use crate::queries::{Patterns, Query, Reply, ReplySender};
 use crate::shared::NodeContext;
 
-/// Received queries that other threads work on at a time.
-const MAX_BACKGROUND_QUERIES: usize = 16;
+/// Received queries about keys that are answered at a time.
+#[cfg(feature = "seal")]
+const MAX_KEY_QUERIES: usize = 16;
+/// Received queries whose patterns are compiled at a time. Each may take megabytes.
+const MAX_BACKGROUND_QUERIES: usize = 4;
 /// Received queries whose patterns are matched or wait for that. Further ones are declined.
 const MAX_MATCHING_QUERIES: usize = 256;
 
@@ -43,6 +46,8 @@ pub(crate) struct QueryRouter {
     /// Declines a received query when its last reader drops it.
     commands: mpsc::WeakSender<Command>,
     background: Arc<Semaphore>,
+    #[cfg(feature = "seal")]
+    key_queries: Arc<Semaphore>,
     /// Permits for queries whose patterns other threads match.
     matching: Arc<Semaphore>,
 }
@@ -63,6 +68,8 @@ impl QueryRouter {
             handlers: Arc::default(),
             commands,
             background: Arc::new(Semaphore::new(MAX_BACKGROUND_QUERIES)),
+            #[cfg(feature = "seal")]
+            key_queries: Arc::new(Semaphore::new(MAX_KEY_QUERIES)),
             matching: Arc::new(Semaphore::new(MAX_MATCHING_QUERIES)),
         }
     }
@@ -153,7 +160,7 @@ impl QueryRouter {
     #[cfg(feature = "seal")]
     pub(crate) fn answer_key_query(&self, core: &mut NodeCore, incoming: IncomingQuery) {
         let Some(keys) = &self.context.keys else { return };
-        let Ok(permit) = Arc::clone(&self.background).try_acquire_owned() else {
+        let Ok(permit) = Arc::clone(&self.key_queries).try_acquire_owned() else {
             return self.decline_as_busy(core, &incoming);
         };
         let query = crate::ReceivedQuery { shared: self.share(incoming) };

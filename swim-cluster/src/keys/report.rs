@@ -1,6 +1,6 @@
 //! Lists and changes the keys of all members.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -28,6 +28,8 @@ pub struct KeyReport {
     /// remembers the latest 256 dead members that were reaped. Members from before its start are
     /// included only with a data directory.
     pub silent: BTreeMap<String, String>,
+    /// Members that left in the last hour, and were not asked. Their hosts may only be rebooting.
+    pub left: BTreeSet<String>,
 }
 
 impl KeyReport {
@@ -178,7 +180,8 @@ impl Node {
             silent.entry(member.name.clone()).or_insert(why);
         }
         silent.retain(|name, _| !members.contains_key(name));
-        Ok(KeyReport { members, silent })
+        let left = self.call(|core, _| core.recently_left().map(str::to_owned).collect()).await?;
+        Ok(KeyReport { members, silent, left })
     }
 }
 

@@ -9,7 +9,8 @@ use crate::panics::catch;
 /// Returns whether a value matches a pattern.
 pub type Pattern = Box<dyn Fn(&str) -> bool + Send>;
 
-pub(crate) type MakePattern = dyn Fn(&str) -> Result<Pattern, String> + Send + Sync;
+/// Compiles the patterns of one query.
+type Compiler = Box<dyn FnMut(&str) -> Result<Pattern, String>>;
 
 /// Compiles patterns from text, or returns the reason why one is invalid.
 #[derive(Clone)]
@@ -17,7 +18,7 @@ pub(crate) enum Patterns {
     /// A pattern matches only the value that equals it.
     Exact,
     /// Patterns of the embedding program. They may be slow, and they may panic.
-    Custom(Arc<MakePattern>),
+    Custom(Arc<dyn Fn() -> Compiler + Send + Sync>),
 }
 
 impl fmt::Debug for Patterns {
@@ -27,17 +28,23 @@ impl fmt::Debug for Patterns {
 }
 
 impl Patterns {
-    /// Compiles one pattern.
-    fn make(&self, text: &str) -> Result<Pattern, String> {
+    pub(crate) fn custom<B: Default + 'static>(
+        make: impl Fn(&mut B, &str) -> Result<Pattern, String> + Send + Sync + 'static,
+    ) -> Self {
+        let make = Arc::new(make);
+        Self::Custom(Arc::new(move || {
+            let (make, mut budget) = (Arc::clone(&make), B::default());
+            Box::new(move |text| make(&mut budget, text))
+        }))
+    }
+
+    fn compiler(&self) -> Compiler {
         match self {
-            Self::Exact => {
+            Self::Exact => Box::new(|text| {
                 let text = text.to_owned();
                 Ok(Box::new(move |value| value == text))
-            }
-            Self::Custom(make) => match catch(|| make(text)) {
-                Some(result) => result,
-                None => Err("it panicked while it was compiled".to_owned()),
-            },
+            }),
+            Self::Custom(compiler) => compiler(),
         }
     }
 
@@ -47,8 +54,11 @@ impl Patterns {
         metadata: &[(String, String)],
     ) -> Result<CompiledPatterns, BroadcastError> {
         let mut compiled = CompiledPatterns(Vec::new());
+        let mut compiler = None;
         for (key, text) in metadata {
-            let pattern = self.make(text).map_err(|why| invalid(key, text, why))?;
+            let made = catch(|| compiler.get_or_insert_with(|| self.compiler())(text));
+            let made = made.unwrap_or_else(|| Err("it panicked while it was compiled".to_owned()));
+            let pattern = made.map_err(|why| invalid(key, text, why))?;
             compiled.0.push(CompiledPattern {
                 key: key.clone(),
                 text: text.clone(),

@@ -17,6 +17,8 @@ pub(super) const OVERHEAD: usize = 10;
 /// Longest payload in bytes. It is far above the size of metadata, and limits the effect of a
 /// damaged length.
 const MAX_PAYLOAD: usize = 1 << 20;
+/// Bytes of a payload that is always checked. The record of a member is shorter.
+const SHORT_PAYLOAD: usize = 512;
 
 /// Appends one frame to `out`.
 pub(super) fn append(kind: u8, payload: &[u8], out: &mut Vec<u8>) {
@@ -49,9 +51,10 @@ pub(super) struct Damage {
 pub(super) fn scan(bytes: &[u8], mut each: impl FnMut(u8, &[u8])) -> Damage {
     let mut damage = Damage::default();
     let (mut at, mut end) = (HEADER.len().min(bytes.len()), HEADER.len().min(bytes.len()));
+    let mut budget = 4 * bytes.len() + 16 * MAX_PAYLOAD;
     while let Some(skipped) = bytes[at..].iter().position(|&byte| byte == MARK) {
         at += skipped;
-        let Some((kind, payload)) = read_frame(&bytes[at..]) else {
+        let Some((kind, payload)) = read_frame(&bytes[at..], &mut budget) else {
             at += 1;
             continue;
         };
@@ -66,13 +69,17 @@ pub(super) fn scan(bytes: &[u8], mut each: impl FnMut(u8, &[u8])) -> Damage {
     damage
 }
 
-/// Returns the frame at the start of `bytes`, if it is intact.
-fn read_frame(bytes: &[u8]) -> Option<(u8, &[u8])> {
+/// Returns the frame at the start of `bytes`, if it is intact. Long payloads are checked only
+/// within a `budget` of bytes, because each byte of a damaged file can look like the start of one.
+fn read_frame<'a>(bytes: &'a [u8], budget: &mut usize) -> Option<(u8, &'a [u8])> {
     let (head, rest) = bytes.split_at_checked(OVERHEAD)?;
     let length: [u8; 4] = head[2..6].try_into().ok()?;
     let stored: [u8; 4] = head[6..].try_into().ok()?;
     let payload = usize::try_from(u32::from_le_bytes(length)).ok()?;
     let payload = rest.get(..payload).filter(|payload| payload.len() <= MAX_PAYLOAD)?;
+    if payload.len() > SHORT_PAYLOAD {
+        *budget = budget.checked_sub(payload.len())?;
+    }
     (checksum(head[1], length, payload) == u32::from_le_bytes(stored)).then_some((head[1], payload))
 }
 

@@ -42,6 +42,7 @@
 mod error;
 mod frame;
 mod model;
+mod opening;
 mod record;
 mod store;
 mod writer;
@@ -52,7 +53,7 @@ pub use error::StateError;
 pub use model::State;
 pub use swim_node::stored::{Overlay, Place, Standing};
 
-pub(crate) use store::{Owner, Store};
+pub(crate) use opening::{Opening, Request};
 pub(crate) use writer::{PendingSave, StateWriter};
 
 /// Parses the bytes of a state file; for fuzzers, which have no disk.

@@ -1,7 +1,7 @@
 //! The state file: read at the start, appended to, and rewritten when it has grown.
 
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, Write};
+use std::io::{self, Read as _, Write};
 #[cfg(unix)]
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -59,9 +59,16 @@ impl Store {
     /// decades ahead is dropped, because other members would reject it. All this is on disk on
     /// return. A new directory has no owner before [`claim`](Self::claim). O(bytes).
     ///
+    /// `on_read` gets the state before it is written.
+    ///
     /// # Errors
     /// The directory cannot be used, is in use, or belongs to another node.
-    pub(crate) fn open(directory: &Path, owner: Owner<'_>, epoch: u32) -> Result<Self, StateError> {
+    pub(super) fn open_with(
+        directory: &Path,
+        owner: Owner<'_>,
+        epoch: u32,
+        on_read: impl FnOnce(&State),
+    ) -> Result<Self, StateError> {
         let failed = |path: PathBuf| move |source| StateError::Io { path, source };
         if directory.as_os_str().is_empty() {
             let nowhere = io::Error::new(io::ErrorKind::InvalidInput, "a path must not be empty");
@@ -90,6 +97,7 @@ impl Store {
         }
         let epoch = state.epoch.saturating_add(1).max(epoch).min(MAX_EPOCH);
         state.apply(Record::Epoch(epoch));
+        on_read(&state);
         let (file, length) = write_compacted(directory, &state).map_err(failed(path))?;
         Ok(Self {
             directory: directory.to_owned(),
@@ -106,10 +114,11 @@ impl Store {
     /// free for any node. O(bytes).
     ///
     /// # Errors
-    /// The directory cannot be written.
+    /// The directory cannot be written, or belongs to another node.
     pub(crate) fn claim(&mut self, name: &str, cluster: &str) -> Result<(), StateError> {
-        if self.state.owner.is_some() {
-            return Ok(());
+        if let Some(stored) = &self.state.owner {
+            let owner = Owner { name, has_default_name: false, cluster };
+            return check_owner(&self.directory, Some(stored), owner);
         }
         self.state.apply(Record::Owner { name: name.to_owned(), cluster: cluster.to_owned() });
         let written = write_compacted(&self.directory, &self.state);
@@ -133,11 +142,6 @@ impl Store {
         }
         self.broken = was_broken || !is_at_path(&self.file, &self.directory.join(FILE))?;
         Ok(())
-    }
-
-    /// Returns the path of the directory.
-    pub(crate) fn directory(&self) -> &Path {
-        &self.directory
     }
 
     /// Returns the stored state.
@@ -227,12 +231,18 @@ pub(super) fn read(path: &Path) -> Result<(State, Damage), StateError> {
     let failed = |source| StateError::Io { path: path.to_owned(), source };
     match fs::metadata(path) {
         Ok(about) if about.len() > MAX_FILE => {
-            return Err(StateError::Foreign { path: path.to_owned() });
+            let why = "it is larger than 1 GiB, so it is not a state file; move it away";
+            return Err(failed(io::Error::new(io::ErrorKind::FileTooLarge, why)));
         }
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Default::default()),
         found => found.map_err(failed)?,
     };
-    let bytes = fs::read(path).map_err(failed)?;
+    let (mut file, mut bytes) = (File::open(path).map_err(failed)?.take(MAX_FILE), Vec::new());
+    // The header comes first, so that a wrong file is refused at once.
+    (&mut file).take(HEADER.len() as u64).read_to_end(&mut bytes).map_err(failed)?;
+    if bytes == HEADER {
+        file.read_to_end(&mut bytes).map_err(failed)?;
+    }
     let Some((state, damage, skipped)) = parse(&bytes) else {
         return Err(StateError::Foreign { path: path.to_owned() });
     };

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -16,6 +17,7 @@ use tokio::time::timeout;
 use crate::diagnostics::meter::Meter;
 use crate::error::{SaveError, Stopped};
 use crate::state::error::StateError;
+use crate::state::model::State;
 use crate::state::record::{Record, Remembered};
 use crate::state::store::Store;
 
@@ -29,6 +31,8 @@ const RETRY_PAUSE: Duration = Duration::from_secs(5);
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Longest wait of a caller for its changes to reach the disk.
 const SAVE_TIMEOUT: Duration = Duration::from_secs(2);
+/// Time of one access to the disk after which it counts as hanging.
+const HANG: Duration = Duration::from_secs(3);
 /// Most members in the queue, which then takes about 20 MB. If the disk hangs and the queue is
 /// full, changes of further members are dropped. The limit is several times the largest cluster
 /// that was tested.
@@ -55,6 +59,10 @@ struct Progress {
     failure: Option<String>,
     /// Whether the thread has ended. The directory is unlocked then.
     has_ended: bool,
+    /// Start of the access to the disk that is under way.
+    accessing_since: Option<Instant>,
+    /// The state of a directory that was opened after the node had started without it.
+    late_state: Option<State>,
 }
 
 #[derive(Debug, Default)]
@@ -74,6 +82,45 @@ pub(crate) struct StateWriter {
     meter: Arc<Meter>,
     /// Number of saves so far.
     saves: u64,
+    path: PathBuf,
+    /// Whether the log has said that the disk hangs.
+    is_hang_logged: bool,
+}
+
+/// The thread's side of the shared state.
+pub(super) struct Disk {
+    shared: Arc<Shared>,
+    meter: Arc<Meter>,
+}
+
+impl Disk {
+    /// Accesses the disk, and lets the node see how long that takes.
+    pub(super) fn access<R>(&self, access: impl FnOnce() -> R) -> R {
+        self.shared.progress().accessing_since = Some(Instant::now());
+        let result = access();
+        self.shared.progress().accessing_since = None;
+        result
+    }
+
+    /// Reports that the directory of a running node cannot be opened, and waits for the next
+    /// attempt. Returns false if the node stops.
+    pub(super) fn pause_after(&self, error: &StateError) -> bool {
+        if self.meter.state_errors.get() == 0 {
+            tracing::error!("{error}; this agent runs without it, and tries again");
+        }
+        self.meter.state_errors.one();
+        let is_running = |waiting: &mut Waiting| !waiting.is_closing;
+        let woken =
+            self.shared.wake.wait_timeout_while(self.shared.lock(), RETRY_PAUSE, is_running);
+        !woken.unwrap_or_else(PoisonError::into_inner).0.is_closing
+    }
+
+    /// Passes the state to a node that has started without it. The stored metadata is kept until
+    /// the node has merged it with its own.
+    pub(super) fn hand_over(&self, state: &State) {
+        self.shared.lock().overlay.take_if(|overlay| *overlay == Overlay::default());
+        self.shared.progress().late_state = Some(state.clone());
+    }
 }
 
 /// A save that is under way.
@@ -84,29 +131,51 @@ pub(crate) struct PendingSave {
 }
 
 impl StateWriter {
-    /// Starts the thread.
+    /// Starts the thread, which first calls `open`.
     ///
     /// # Errors
     /// The system cannot start a thread.
-    pub(crate) fn start(store: Store, meter: Arc<Meter>) -> Result<Self, StateError> {
-        let shared = Arc::new(Shared::default());
-        let path = store.directory().to_owned();
-        let writer = WriterThread {
-            store,
-            shared: Arc::clone(&shared),
-            meter: Arc::clone(&meter),
-            sync_at: None,
-            failure: None,
-        };
+    pub(super) fn start(
+        path: &Path,
+        meter: Arc<Meter>,
+        open: impl FnOnce(&Disk) -> Option<Store> + Send + 'static,
+    ) -> Result<Self, StateError> {
+        let (shared, path) = (Arc::new(Shared::default()), path.to_owned());
+        let disk = Disk { shared: Arc::clone(&shared), meter: Arc::clone(&meter) };
         let end = ThreadEnd(Arc::clone(&shared));
+        let log = tracing::dispatcher::get_default(Clone::clone);
         let run = move || {
             // Dropped after the writer, which unlocks the directory.
             let _end = end;
-            writer.run();
+            let _log = tracing::dispatcher::set_default(&log);
+            if let Some(store) = open(&disk) {
+                WriterThread { store, disk, sync_at: None, failure: None }.run();
+            }
         };
         let thread = thread::Builder::new().name("state".to_owned());
-        thread.spawn(run).map_err(|source| StateError::Io { path, source })?;
-        Ok(Self { shared, meter, saves: 0 })
+        thread.spawn(run).map_err(|source| StateError::Io { path: path.clone(), source })?;
+        Ok(Self { shared, meter, saves: 0, path, is_hang_logged: false })
+    }
+
+    /// Returns for how long the disk has been hanging, if it does.
+    pub(crate) fn hang(&self) -> Option<Duration> {
+        let lasted = self.shared.progress().accessing_since?.elapsed();
+        (lasted >= HANG).then_some(lasted)
+    }
+
+    /// Logs that the disk hangs or responds again. Returns the state of a directory that has just
+    /// been opened, if the node has started without it.
+    pub(crate) fn watch(&mut self) -> Option<State> {
+        if self.is_hang_logged != self.hang().is_some() {
+            self.is_hang_logged = !self.is_hang_logged;
+            let path = &self.path;
+            if self.is_hang_logged {
+                tracing::warn!("the data directory {path:?} hangs: changes are not stored");
+            } else {
+                tracing::info!("the data directory {path:?} responds again");
+            }
+        }
+        self.shared.progress().late_state.take()
     }
 
     /// Queues a change.
@@ -152,8 +221,11 @@ impl StateWriter {
 impl Drop for StateWriter {
     fn drop(&mut self) {
         self.shared.start_closing();
-        if self.shared.wait_until(CLOSE_TIMEOUT, |progress| progress.has_ended).is_none() {
-            tracing::warn!("the disk is too slow: the last changes may be lost");
+        let waited = self.shared.progress().accessing_since.map(|since| since.elapsed());
+        let timeout = CLOSE_TIMEOUT.saturating_sub(waited.unwrap_or_default());
+        if self.shared.wait_until(timeout, |progress| progress.has_ended).is_none() {
+            let path = &self.path;
+            tracing::warn!("the data directory {path:?} is too slow: the last changes may be lost");
         }
     }
 }
@@ -204,6 +276,10 @@ impl Shared {
         self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    fn progress(&self) -> MutexGuard<'_, Progress> {
+        self.progress.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// Makes the thread write the remaining changes and end.
     fn start_closing(&self) {
         self.lock().is_closing = true;
@@ -212,7 +288,7 @@ impl Shared {
 
     /// Changes the progress and wakes those that wait for it.
     fn advance(&self, change: impl FnOnce(&mut Progress)) {
-        change(&mut self.progress.lock().unwrap_or_else(PoisonError::into_inner));
+        change(&mut self.progress());
         self.advanced.notify_all();
     }
 
@@ -223,7 +299,7 @@ impl Shared {
         timeout: Duration,
         is_reached: impl Fn(&Progress) -> bool,
     ) -> Option<MutexGuard<'_, Progress>> {
-        let progress = self.progress.lock().unwrap_or_else(PoisonError::into_inner);
+        let progress = self.progress();
         let is_early = |progress: &mut Progress| !is_reached(progress);
         let waited = self.advanced.wait_timeout_while(progress, timeout, is_early);
         let (progress, end) = waited.unwrap_or_else(PoisonError::into_inner);
@@ -265,8 +341,7 @@ impl Waiting {
 /// State of the thread.
 struct WriterThread {
     store: Store,
-    shared: Arc<Shared>,
-    meter: Arc<Meter>,
+    disk: Disk,
     /// Time of the next sync, if anything is unsynced.
     sync_at: Option<Instant>,
     /// The last write, if it failed.
@@ -283,14 +358,15 @@ impl WriterThread {
     fn run(mut self) {
         loop {
             let retry_at = self.failure.as_ref().map(|failure| failure.retry_at);
-            let mut waiting = self.shared.next(self.sync_at.into_iter().chain(retry_at).min());
+            let mut waiting = self.disk.shared.next(self.sync_at.into_iter().chain(retry_at).min());
             let is_awaited = waiting.save.is_some() || waiting.is_closing;
             let urgent = is_awaited || waiting.overlay.is_some();
             let records = waiting.take_records();
             // After a failure, another node may have locked the directory.
             let is_retry = self.failure.is_some() && (is_awaited || !self.is_paused());
             let needs_restore = waiting.save.is_some() || is_retry;
-            let restored = if needs_restore { self.store.restore() } else { Ok(()) };
+            let restored =
+                if needs_restore { self.disk.access(|| self.store.restore()) } else { Ok(()) };
             match restored {
                 Ok(()) => self.write(records, is_awaited),
                 Err(_) => {
@@ -301,13 +377,13 @@ impl WriterThread {
                 }
             }
             if self.sync_at.is_some_and(|at| urgent || at <= Instant::now()) {
-                let synced = self.store.sync();
+                let synced = self.disk.access(|| self.store.sync());
                 self.sync_at = None;
                 self.handle_result(synced);
             }
             if let Some(save) = waiting.save {
                 let failure = self.failure.as_ref().map(|failure| failure.why.clone());
-                self.shared.advance(|progress| {
+                self.disk.shared.advance(|progress| {
                     progress.saved = save;
                     progress.failure = failure;
                 });
@@ -336,7 +412,7 @@ impl WriterThread {
         if records.is_empty() && !self.store.is_broken() {
             return;
         }
-        let written = self.store.write(records);
+        let written = self.disk.access(|| self.store.write(records));
         match written {
             Ok(()) => self.sync_at = self.sync_at.or(Some(Instant::now() + SYNC_DELAY)),
             Err(_) => self.sync_at = None,
@@ -352,7 +428,7 @@ impl WriterThread {
             }
             Ok(()) => {}
             Err(error) => {
-                self.meter.state_errors.one();
+                self.disk.meter.state_errors.one();
                 let (why, retry_at) = (error.to_string(), Instant::now() + RETRY_PAUSE);
                 if self.failure.replace(Failure { why, retry_at }).is_none() {
                     tracing::error!(%error, "state cannot be written to the data directory; trying again");
@@ -372,7 +448,8 @@ mod tests {
         let shared = Arc::<Shared>::default();
         // The drop need not wait for a thread.
         shared.advance(|progress| progress.has_ended = true);
-        StateWriter { shared, meter: Arc::default(), saves: 0 }
+        let path = PathBuf::new();
+        StateWriter { shared, meter: Arc::default(), saves: 0, path, is_hang_logged: false }
     }
 
     fn member(name: &str, since: u64) -> Change {

@@ -4,6 +4,9 @@
 mod admission;
 mod allowed_networks;
 mod amplification;
+mod balancers;
+mod bursts;
+mod clones;
 mod cluster;
 mod connections;
 mod coordination;
@@ -40,6 +43,7 @@ mod slow_readers;
 mod sockets;
 mod state;
 mod streams;
+mod streams_only;
 mod support;
 mod transport_identity;
 mod unknown_peers;

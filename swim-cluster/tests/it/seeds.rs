@@ -1,15 +1,13 @@
 //! Tests of agents that have the same list of seeds, which names the agents themselves. Virtual
 //! time.
 
-use std::io;
-use std::net::SocketAddr;
 use std::time::Duration;
 
+use crate::support::rerouted::Rerouted;
 use crate::support::{addr, alive, builder, options, over};
-use bytes::BytesMut;
 use swim_cluster::{Node, NodeBuilder};
 use swim_core::Options;
-use swim_transport::{Faulty, MemoryStream, MemoryTransport, Network, Transport};
+use swim_transport::{Faulty, Network, Transport};
 use tokio::time::{Instant, sleep};
 
 /// Returns the seeds of agents 1 to `count`: all of them.
@@ -145,40 +143,10 @@ async fn isolated_agent_lists_no_unanswered_seeds() {
     assert_eq!(info.unanswered_seeds, [], "it still has its members");
 }
 
-/// Transport behind a load balancer, which sends all streams for agent 99 to this node itself.
-struct Balanced(MemoryTransport);
-
-impl Transport for Balanced {
-    type Stream = MemoryStream;
-
-    fn local_addr(&self) -> SocketAddr {
-        self.0.local_addr()
-    }
-
-    fn max_datagram(&self) -> usize {
-        self.0.max_datagram()
-    }
-
-    fn send_to(&self, to: SocketAddr, datagram: &[u8]) -> io::Result<()> {
-        self.0.send_to(to, datagram)
-    }
-
-    async fn recv_from(&self, buf: &mut BytesMut) -> io::Result<SocketAddr> {
-        self.0.recv_from(buf).await
-    }
-
-    async fn connect(&self, to: SocketAddr) -> io::Result<Self::Stream> {
-        self.0.connect(if to == addr(99) { self.local_addr() } else { to }).await
-    }
-
-    async fn accept(&self) -> io::Result<(Self::Stream, SocketAddr)> {
-        self.0.accept().await
-    }
-}
-
-async fn check_own_answer(adapt: impl FnOnce(NodeBuilder<Balanced>) -> NodeBuilder<Balanced>) {
+/// The load balancer passes every stream to the node that opened it.
+async fn check_own_answer(adapt: impl FnOnce(NodeBuilder<Rerouted>) -> NodeBuilder<Rerouted>) {
     let network = Network::new();
-    let transport = Balanced(network.bind(addr(1)).unwrap());
+    let transport = Rerouted::balanced(&network, 1, || 1);
     let agent = over(transport, 1).options(options(1)).join([addr(99).to_string()]);
     let agent = adapt(agent).spawn().await.unwrap();
     sleep(Duration::from_secs(9)).await;

@@ -231,15 +231,21 @@ async fn large_view_is_sent_by_stream() {
 async fn check_name_conflict(bytes: [usize; 2]) {
     let network = Network::new();
     let agents = cluster(&network, 3).await;
-    let duplicate = |(number, bytes): (u8, usize)| {
+    let other_seed = Node::builder().name("n20").transport(network.bind(addr(20)).unwrap());
+    let other_seed = other_seed.options(options(20)).spawn().await.unwrap();
+    let duplicate = |(number, bytes): (u8, usize), seed: u8| {
         let options = Options { boot_epoch: number.into(), ..options(number.into()) };
         let metadata = (bytes > 0).then(|| ("note", "x".repeat(bytes)));
-        builder(&network, number).name("db-1").options(options).metadata(metadata).spawn()
+        let node = Node::builder().transport(network.bind(addr(number)).unwrap());
+        node.join([addr(seed).to_string()]).name("db-1").options(options).metadata(metadata).spawn()
     };
     // The second agent has the greater address and therefore keeps the name.
-    let first = duplicate((10, bytes[0])).await.unwrap();
+    let first = duplicate((10, bytes[0]), 1).await.unwrap();
     alive(&agents[0], 4).await;
-    let second = duplicate((200, bytes[1])).await.unwrap();
+    let second = duplicate((200, bytes[1]), 20).await.unwrap();
+    // A newcomer would be refused, but here two clusters merge that both have the name.
+    alive(&other_seed, 2).await;
+    other_seed.join(vec![addr(1).to_string()]).await.unwrap();
     let reported = async |agent: &Node| {
         let places = [addr(10), addr(200)];
         agent.history("db-1").await.unwrap().into_iter().any(|incident| match incident {

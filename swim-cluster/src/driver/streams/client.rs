@@ -17,8 +17,8 @@ use crate::panics::catch_future;
 
 /// Streams that this node opens. The core limits their number.
 pub(crate) struct OutboundStreams {
-    transport: Arc<dyn DynTransport>,
-    exchange: Arc<Exchange>,
+    pub(crate) transport: Arc<dyn DynTransport>,
+    pub(crate) exchange: Arc<Exchange>,
     tasks: JoinSet<()>,
     /// The task of the latest watch.
     watch: Option<AbortHandle>,
@@ -50,6 +50,16 @@ impl OutboundStreams {
         {
             former.abort();
         }
+    }
+
+    /// Reports a stream as failed without opening it, because the host has lost the node's address.
+    pub(crate) fn refuse(&mut self, stream: OutboundStream) {
+        while self.tasks.try_join_next().is_some() {}
+        let failure = Failure::Connect(std::io::ErrorKind::AddrNotAvailable.into());
+        let inputs = self.exchange.inputs.clone();
+        self.tasks.spawn(async move {
+            let _ = inputs.send(Input::StreamEnd(stream.id, Err(failure.for_core()))).await;
+        });
     }
 
     /// Closes all streams.

@@ -9,6 +9,10 @@ use crate::state::record::Remembered;
 use crate::state::store::*;
 use crate::state::{Overlay, Place, Standing};
 
+fn open(directory: &Path, owner: Owner<'_>, epoch: u32) -> Result<Store, StateError> {
+    Store::open_with(directory, owner, epoch, |_| {})
+}
+
 const OWNER: Owner<'_> = Owner { name: "a", has_default_name: false, cluster: "prod" };
 
 /// A directory that is deleted at the end of the test.
@@ -21,7 +25,7 @@ impl Directory {
     }
 
     fn open(&self, epoch: u32) -> Store {
-        let mut store = Store::open(&self.0, OWNER, epoch).expect("a usable directory");
+        let mut store = open(&self.0, OWNER, epoch).expect("a usable directory");
         store.claim(OWNER.name, OWNER.cluster).expect("a usable directory");
         store
     }
@@ -179,12 +183,12 @@ fn leftovers_of_a_crash_are_ignored() {
 fn directory_belongs_to_one_node() {
     let directory = Directory::new("owner");
     let first = directory.open(1);
-    let second = Store::open(&directory.0, OWNER, 1).unwrap_err();
+    let second = open(&directory.0, OWNER, 1).unwrap_err();
     assert!(matches!(second, StateError::InUse { .. }), "{second}");
     drop(first);
     let [renamed, moved] = [Owner { name: "b", ..OWNER }, Owner { cluster: "test", ..OWNER }];
     for owner in [renamed, moved, Owner { has_default_name: true, ..moved }] {
-        let error = Store::open(&directory.0, owner, 1).unwrap_err();
+        let error = open(&directory.0, owner, 1).unwrap_err();
         let line = error.to_string();
         assert!(line.contains("\"a\" of cluster \"prod\", not to"), "{line}");
     }
@@ -204,7 +208,7 @@ fn restored_backup_is_locked_and_overwritten() {
     store.restore().unwrap();
     store.write(vec![Record::Clock(7)]).unwrap();
     assert_eq!(read(&directory.file()).unwrap().0.clock, 7);
-    let second = Store::open(&directory.0, OWNER, 1).unwrap_err();
+    let second = open(&directory.0, OWNER, 1).unwrap_err();
     assert!(matches!(second, StateError::InUse { .. }), "{second}");
 }
 
@@ -213,8 +217,8 @@ fn default_name_yields_to_the_stored_name() {
     let directory = Directory::new("default-name");
     for (host, stored) in [("old-host", "old-host"), ("new-host", "old-host")] {
         let owner = Owner { name: host, has_default_name: true, ..OWNER };
-        let mut store = Store::open(&directory.0, owner, 1).expect("a usable directory");
-        store.claim(host, OWNER.cluster).expect("a usable directory");
+        let mut store = open(&directory.0, owner, 1).expect("a usable directory");
+        store.claim(stored, OWNER.cluster).expect("a usable directory");
         assert_eq!(store.state().owner, Some((stored.to_owned(), "prod".to_owned())));
     }
 }
@@ -227,7 +231,7 @@ fn foreign_file_is_not_changed() {
         [&b"somebody's notes"[..], b"SWIMST\x00\x02 a later version", b"\0\0\0\0\0\0\0\0\0"]
     {
         fs::write(directory.file(), bytes).unwrap();
-        let error = Store::open(&directory.0, OWNER, 1).unwrap_err();
+        let error = open(&directory.0, OWNER, 1).unwrap_err();
         assert!(matches!(error, StateError::Foreign { .. }), "{error}");
         assert_eq!(fs::read(directory.file()).unwrap(), bytes);
     }

@@ -6,6 +6,7 @@ pub(crate) mod dns;
 #[cfg(feature = "seal")]
 pub(crate) mod encryption;
 pub(crate) mod identifying;
+pub(crate) mod rerouted;
 #[cfg(feature = "mdns")]
 pub(crate) mod skip;
 
@@ -220,7 +221,8 @@ impl Raw {
         stream.write_all(packet).await.unwrap();
         let mut answer = Vec::new();
         stream.read_to_end(&mut answer).await.unwrap();
-        if answer.is_empty() { (0, Vec::new()) } else { (answer.len(), self.decode(&answer[4..])) }
+        // One byte stands for a request that could not be read.
+        if answer.len() <= 5 { (0, Vec::new()) } else { (answer.len(), self.decode(&answer[4..])) }
     }
 
     /// Becomes a member in the view of the agent with that number. The stream validates the

@@ -1,0 +1,89 @@
+//! Newcomers that have the name of a live member.
+
+use std::time::Duration;
+
+use swim_cluster::diagnostics::UnreachedReason;
+use swim_cluster::{EventItem, EventKind, Node, Options};
+use swim_transport::Network;
+use tokio::time::sleep;
+
+use crate::support::rerouted::{BALANCER, Rerouted};
+use crate::support::{addr, cluster, options, until};
+
+/// Starts a node with the name of an agent at address 50.
+async fn namesake(network: &Network, name: &str, boot_epoch: u32, seeds: &[u8]) -> Node {
+    let node = Node::builder().name(name).transport(network.bind(addr(50)).unwrap());
+    let node = node.options(Options { boot_epoch, ..options(50) });
+    node.join(seeds.iter().map(|seed| addr(*seed).to_string())).spawn().await.unwrap()
+}
+
+async fn assert_original_stays(agents: &[Node], original: u8) {
+    let mut streams: Vec<_> = agents.iter().map(Node::events).collect();
+    sleep(Duration::from_secs(120)).await;
+    for (agent, events) in agents.iter().zip(&mut streams) {
+        assert_eq!(agent.members().get(&format!("n{original}")).unwrap().address, addr(original));
+        while let Some(EventItem::Event(event)) = events.try_next() {
+            assert_eq!(event.kind, EventKind::Conflict, "{}: {event:?}", agent.name());
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn clone_is_refused_until_the_original_ends() {
+    // The original may be the seed, and the clone may have the same incarnation.
+    for (original, boot_epoch) in [(3, 9), (3, 1), (1, 9)] {
+        let network = Network::new();
+        let mut agents = cluster(&network, 4).await;
+        let name = format!("n{original}");
+        let clone = namesake(&network, &name, boot_epoch, &[1, 2]).await;
+        assert_original_stays(&agents, original).await;
+        let info = clone.info().await.unwrap();
+        assert_eq!(info.unreached.map(|it| it.reason), Some(UnreachedReason::NameConflict));
+        assert!(!info.ready && clone.members().len() == 1);
+        drop(agents.remove(usize::from(original) - 1));
+        until(&agents[2], "the clone", |it| it.get(&name).unwrap().address == addr(50)).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn cloned_seed_evicts_nobody() {
+    for (size, joining) in [(4, 1), (4, 2), (9, 0), (9, 7)] {
+        let network = Network::new();
+        let agents = cluster(&network, size).await;
+        let _clone = namesake(&network, "n3", 9, &[]).await;
+        // Whether the join succeeds does not matter.
+        let _ = agents[joining].join(vec![addr(50).to_string()]).await;
+        assert_original_stays(&agents, 3).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn restart_from_a_silent_host_is_no_death() {
+    let network = Network::new();
+    let mut agents = cluster(&network, 3).await;
+    let mut events = agents[0].events();
+    [1, 2].into_iter().for_each(|other| network.cut(addr(3), addr(other)));
+    drop(agents.pop());
+    let _restarted = namesake(&network, "n3", 9, &[1]).await;
+    until(&agents[1], "the new address", |it| it.get("n3").unwrap().address == addr(50)).await;
+    let mut kinds = std::iter::from_fn(|| events.try_next());
+    assert!(!kinds.any(|it| matches!(it, EventItem::Event(it) if it.kind == EventKind::Died)));
+}
+
+/// The old address still leads to the node, as after a change of `advertise` alone.
+#[tokio::test(start_paused = true)]
+async fn restarted_member_is_not_its_own_original() {
+    let network = Network::new();
+    let seed = Node::builder().name("n1").options(options(1)).crash_evidence(false);
+    let seed = seed.transport(Rerouted::balanced(&network, 1, || 2)).spawn().await.unwrap();
+    let start = async |advertised: u8, boot_epoch| {
+        let node = Node::builder().name("n2").transport(network.bind(addr(2)).unwrap());
+        let node = node.advertise(addr(advertised)).join([addr(1).to_string()]);
+        node.options(Options { boot_epoch, ..options(2) }).spawn().await.unwrap()
+    };
+    let first = start(2, 1).await;
+    until(&seed, "the first run", |members| members.len() == 2).await;
+    first.abort().await;
+    let _second = start(BALANCER, 2).await;
+    until(&seed, "the new address", |it| it.get("n2").unwrap().address == addr(BALANCER)).await;
+}
