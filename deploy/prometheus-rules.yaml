@@ -211,12 +211,14 @@ groups:
             restarted on another address.
 
       - alert: SwimStateNotWritten
-        expr: increase(swim_state_errors_total[10m]) > 0 or increase(swim_state_dropped_total[10m]) > 0
+        expr: >-
+          increase(swim_state_errors_total[10m]) > 0 or increase(swim_state_dropped_total[10m]) > 0
+          or swim_data_dir_hang_seconds > 0
         labels: {severity: warning}
         annotations:
           summary: "Agent {{ or $labels.pod $labels.instance }} cannot write its data directory"
           runbook: >-
-            The disk is full, slow or not writable; the agent's log has the reason. The agent
+            The disk is full, hangs or is not writable; the agent's log has the reason. The agent
             continues, and tries again every five seconds. If it restarts before that succeeds, it
             starts from the last state that was saved.
 

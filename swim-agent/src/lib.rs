@@ -41,6 +41,8 @@ mod demo;
 #[cfg(all(doctest, feature = "admin"))]
 mod doc_examples;
 #[cfg(feature = "cli")]
+mod files;
+#[cfg(feature = "cli")]
 mod home;
 #[cfg(feature = "cli")]
 mod output;

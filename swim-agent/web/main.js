@@ -191,7 +191,10 @@ async function followEvents() {
         signal: hidden.signal,
         onOpen() {
           onConnected();
-          setTimeout(() => { live = true; }, 1_000);
+          setTimeout(() => {
+            live = true;
+            byId('announce').setAttribute('aria-busy', 'false');
+          }, 1_000);
         },
         onEvent(id, event) {
           markRestart(id);

@@ -68,6 +68,7 @@ mod field_descriptions;
 mod host;
 mod listener;
 pub(crate) mod metrics;
+pub(crate) mod patterns;
 pub(crate) mod payload;
 pub(crate) mod routes;
 pub(crate) mod types;

@@ -112,7 +112,7 @@ impl BoundEndpoint {
     pub(crate) fn endpoint_settings(&self, settings: &Settings) -> EndpointSettings {
         EndpointSettings {
             address: self.address.to_string(),
-            token: settings.http_token.clone(),
+            token: settings.http_token.as_ref().map(|file| file.token.clone()),
             any_host: false,
             event_limit: settings.options.event_limit,
             unready_when_isolated: settings.unready_when_isolated,

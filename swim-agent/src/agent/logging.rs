@@ -4,7 +4,7 @@
 //! reads. An agent that waited for it would miss its probes.
 
 use std::fmt;
-use std::io::{self, Write};
+use std::io::{self, PipeWriter, Read as _, Write};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::SeqCst};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
@@ -197,6 +197,34 @@ impl Log {
         self.level.clone()
     }
 
+    /// Returns a pipe that leads to standard error, and is always read. Its bytes may fill half of
+    /// the queue, so that they displace no log lines.
+    ///
+    /// # Errors
+    /// The system cannot start another thread.
+    pub(crate) fn pipe(&self) -> io::Result<PipeWriter> {
+        let ((mut reader, writer), log) = (io::pipe()?, self.clone());
+        thread::Builder::new().name("pipe".to_owned()).spawn(move || {
+            let mut bytes = [0; 4_096];
+            loop {
+                match reader.read(&mut bytes) {
+                    Ok(len @ 1..) => log.queue(bytes[..len].to_vec(), QUEUE_SIZE / 2),
+                    Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+                    _ => return,
+                }
+            }
+        })?;
+        Ok(writer)
+    }
+
+    /// Queues a line, unless `limit` lines wait.
+    fn queue(&self, line: Vec<u8>, limit: usize) {
+        if self.counts.waiting.fetch_add(1, SeqCst) >= limit || self.lines.try_send(line).is_err() {
+            self.counts.waiting.fetch_sub(1, SeqCst);
+            self.counts.lost.fetch_add(1, SeqCst);
+        }
+    }
+
     /// Waits for the last lines, with a time limit.
     pub(crate) fn finish(&self) {
         let start = Instant::now();
@@ -209,12 +237,7 @@ impl Log {
 /// Expects one line per call, which is how the subscriber writes.
 impl Write for Log {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        self.counts.waiting.fetch_add(1, SeqCst);
-        let text = with_flags(&String::from_utf8_lossy(line));
-        if self.lines.try_send(text.into_bytes()).is_err() {
-            self.counts.waiting.fetch_sub(1, SeqCst);
-            self.counts.lost.fetch_add(1, SeqCst);
-        }
+        self.queue(with_flags(&String::from_utf8_lossy(line)).into_bytes(), QUEUE_SIZE);
         Ok(line.len())
     }
 

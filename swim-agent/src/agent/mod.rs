@@ -9,6 +9,7 @@ mod orphans;
 mod reload;
 mod transport;
 
+use std::cell::Cell;
 use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -19,11 +20,11 @@ use swim_cluster::access::Subnet;
 use swim_cluster::{Node, SpawnError};
 use tokio::runtime;
 use tokio::sync::mpsc;
-use tokio::task;
+use tokio::{task, time};
 use tracing::info;
 
 use crate::admin::routes::query;
-use crate::admin::{Admin, LeaveRequest, Token};
+use crate::admin::{Admin, LeaveRequest};
 use crate::client::address::{self, HttpAddr};
 use crate::commands::meta;
 use crate::output::failure::Failure;
@@ -31,12 +32,12 @@ use crate::signals::{EarlySignals, Hangups, Signals};
 use admin_endpoint::{BoundEndpoint, Server};
 use config::choices::{Profile, SocketMode};
 use config::keyring::{KeyringFile, Sealing};
-use config::secret_file;
+use config::secret_file::{self, TokenFile};
 use config::settings::Settings;
 use config::tls::TlsSettings;
 use config::validation;
-use handlers::Handlers;
 use handlers::filter::Handler;
+use handlers::{Handlers, Surroundings};
 use logging::{LogFormat, LogLevel};
 use reload::Reload;
 use transport::Certificates;
@@ -44,6 +45,9 @@ use transport::Certificates;
 /// Maximum number of threads for blocking work, such as filters over all members and reading files.
 /// Tokio's default of 512 exceeds the task limit of many services.
 const BLOCKING_THREADS: usize = 16;
+
+/// Time limit for the leave. With the endpoint and the log, a stop then takes less than 10 s.
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(7);
 
 /// Run an agent until SIGINT, SIGTERM or `swim leave`.
 #[derive(Debug, Clone, clap::Args)]
@@ -120,8 +124,8 @@ pub(crate) struct Args {
     #[arg(long, value_name = "ADDR")]
     http_addr: Option<HttpAddr>,
     /// File with the token for the admin endpoint; required if other machines can reach it.
-    #[arg(long, value_name = "FILE", value_parser = secret_file::read::<Token>)]
-    http_token_file: Option<Token>,
+    #[arg(long, value_name = "FILE", value_parser = secret_file::read::<TokenFile>)]
+    http_token_file: Option<TokenFile>,
     /// Permissions of the Unix socket of the admin endpoint [default: 600].
     #[arg(long, value_enum, value_name = "MODE")]
     http_socket_mode: Option<SocketMode>,
@@ -177,7 +181,8 @@ pub(crate) fn run(args: Args, early_signals: EarlySignals) -> Result<(), Failure
     let runtime = runtime.enable_all().max_blocking_threads(BLOCKING_THREADS).build();
     let runtime = runtime.map_err(cannot_start)?;
     let reload = Reload::new(args, settings.clone(), log.level());
-    let done = runtime.block_on(serve(settings, reload, early_signals));
+    let done =
+        runtime.block_on(serve(settings, reload, log.pipe().map_err(cannot_start)?, early_signals));
     // An open DNS lookup must not delay the exit.
     runtime.shutdown_background();
     log.finish();
@@ -187,6 +192,7 @@ pub(crate) fn run(args: Args, early_signals: EarlySignals) -> Result<(), Failure
 async fn serve(
     settings: Settings,
     reload: Reload,
+    stderr: io::PipeWriter,
     early_signals: EarlySignals,
 ) -> Result<(), Failure> {
     let mut signals = Signals::new().map_err(|error| failed("cannot handle signals", &error))?;
@@ -202,8 +208,18 @@ async fn serve(
             return Ok(());
         }
     };
+    let surroundings = Surroundings {
+        node: handle.clone(),
+        http_addr: bound.as_ref().map_or(&HttpAddr::None, |it| &it.address).for_commands(),
+        token_file: settings
+            .http_token
+            .as_ref()
+            .map(|it| it.path.clone().into())
+            .unwrap_or_default(),
+        stderr,
+    };
     // No member has joined yet, so handlers receive every event.
-    let handlers = Handlers::start(&handle, settings.handlers.clone())
+    let mut handlers = Handlers::start(surroundings, settings.handlers.clone())
         .map_err(|error| failed("cannot start event handlers", &error))?;
     let (sender, mut leave) = mpsc::channel(1);
     let http_addr = bound.as_ref().map_or(&HttpAddr::None, |bound| &bound.address);
@@ -223,26 +239,26 @@ async fn serve(
     });
     let renewal = tokio::spawn(certificates.clone().renew(handle.name().to_owned(), settings.tls));
     let hangup = tokio::spawn(reload.run(handle.clone(), handlers.lists(), certificates, hangups));
-    let left = run_until_left(&handle, signals, &mut leave).await;
+    let request = wait_for_stop(&handle, &mut signals, &mut leave).await;
     hangup.abort();
     renewal.abort();
     ready.abort();
-    handlers.finish().await;
-    if let Some(request) = left? {
-        // The client may have gone.
-        let _ = request.send(());
-    }
-    tokio::spawn(async move {
-        // Further requests to leave get the same response.
-        while let Some(request) = leave.recv().await {
-            let _ = request.send(());
-        }
-    });
-    if let Some(server) = server {
-        server.finish().await;
-    }
-    info!("left the cluster");
-    Ok(())
+    let commands_ended = handlers.stop();
+    let has_left = Cell::new(false);
+    let stop = async {
+        leave_cluster(&handle, request?, leave, server).await;
+        has_left.set(true);
+        Ok(())
+    };
+    let stopped = tokio::select! {
+        (stopped, ()) = async { tokio::join!(stop, commands_ended) } => stopped,
+        signal = signals.next() => match has_left.get() {
+            true => Ok(()),
+            false => Err(Failure::Failed(format!("{signal} again: stopped before the leave message was sent"))),
+        },
+    };
+    handlers.kill().await;
+    stopped
 }
 
 /// Binds the admin endpoint, then starts the node. A node without its endpoint must not join.
@@ -262,7 +278,7 @@ async fn spawn(settings: &Settings, certificates: &Certificates) -> Result<Node,
         .options(settings.options.clone())
         .allow(settings.allow.iter().copied())
         .rate_limits(settings.rate_limits)
-        .patterns(query::pattern);
+        .patterns_with_budget(query::pattern);
     if let Some(name) = &settings.name {
         builder = builder.name(name);
     }
@@ -298,8 +314,11 @@ async fn spawn(settings: &Settings, certificates: &Certificates) -> Result<Node,
         builder = builder.data_dir(directory);
     }
     let (certificates, tls) = (certificates.clone(), settings.tls.clone());
-    let bind = async move |address| certificates.bind(address, tls).await;
-    builder.bind_transport(bind).spawn().await.map_err(spawn_failure)
+    let bind = move |address| {
+        let (certificates, tls) = (certificates.clone(), tls.clone());
+        async move { certificates.bind(address, tls).await }
+    };
+    builder.bind_host_transport(bind).spawn().await.map_err(spawn_failure)
 }
 
 /// Distinguishes invalid settings from a host or network that is not ready.
@@ -325,32 +344,47 @@ fn spawn_failure(error: SpawnError) -> Failure {
     }
 }
 
-/// Waits for a signal or a request to leave, then leaves the cluster. Returns the request.
-async fn run_until_left(
+/// Waits for a signal or a request to leave. Returns the request.
+async fn wait_for_stop(
     handle: &Node,
-    mut signals: Signals,
+    signals: &mut Signals,
     leave: &mut mpsc::Receiver<LeaveRequest>,
 ) -> Result<Option<LeaveRequest>, Failure> {
-    let mut leave_request = None;
     tokio::select! {
-        signal = signals.next() => info!("{signal}: leaving the cluster"),
+        signal = signals.next() => {
+            info!("{signal}: leaving the cluster");
+            Ok(None)
+        }
         Some(request) = leave.recv() => {
             info!("asked to leave the cluster");
-            leave_request = Some(request);
+            Ok(Some(request))
         }
         () = handle.stopped() => {
-            return Err(Failure::Failed("the agent has stopped: its sockets failed".to_owned()));
+            Err(Failure::Failed("the agent has stopped: its sockets failed".to_owned()))
         }
     }
-    tokio::select! {
-        // This fails only when the node has already stopped.
-        _ = handle.leave() => {}
-        signal = signals.next() => {
-            let why = format!("{signal} again: stopped before the leave message was sent");
-            return Err(Failure::Failed(why));
+}
+
+/// Leaves the cluster, answers the requests to do so, and stops the admin endpoint.
+async fn leave_cluster(
+    handle: &Node,
+    first: Option<LeaveRequest>,
+    mut further: mpsc::Receiver<LeaveRequest>,
+    server: Option<Server>,
+) {
+    // This fails when the node has already stopped, or waits for a disk that hangs.
+    let _ = time::timeout(LEAVE_TIMEOUT, handle.leave()).await;
+    tokio::spawn(async move {
+        // The clients may have gone.
+        let _ = first.map(|request| request.send(()));
+        while let Some(request) = further.recv().await {
+            let _ = request.send(());
         }
+    });
+    if let Some(server) = server {
+        server.finish().await;
     }
-    Ok(leave_request)
+    info!("left the cluster");
 }
 
 fn failed(what: &str, error: &io::Error) -> Failure {

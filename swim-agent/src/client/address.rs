@@ -61,6 +61,9 @@ pub(crate) const UNIX_PREFIX: &str = "unix:";
 
 /// Checks the address of an admin endpoint: `HOST:PORT`, `http://HOST:PORT` or `unix:/PATH`.
 pub(crate) fn admin(text: &str) -> Result<String, String> {
+    if text == "none" {
+        return Err("the agent has no admin endpoint (its http_addr is none)".to_owned());
+    }
     if text.starts_with(UNIX_PREFIX) {
         return text.parse::<HttpAddr>().map(|_| text.to_owned());
     }
@@ -77,6 +80,19 @@ pub(crate) enum HttpAddr {
     Tcp(SocketAddr),
     /// A Unix socket.
     Unix(PathBuf),
+}
+
+impl HttpAddr {
+    /// Returns the address at which commands on this host reach the endpoint.
+    pub(crate) fn for_commands(&self) -> String {
+        match self {
+            Self::Tcp(address) if address.ip().is_unspecified() => {
+                let host = if address.is_ipv4() { "127.0.0.1" } else { "[::1]" };
+                format!("{host}:{}", address.port())
+            }
+            other => other.to_string(),
+        }
+    }
 }
 
 impl FromStr for HttpAddr {

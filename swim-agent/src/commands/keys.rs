@@ -10,7 +10,7 @@ use swim_cluster::keys::{KeyId, Keys, Zeroizing};
 use crate::admin::routes::keys::{ChangeBody, IdRequest, InstallRequest, KeysBody};
 use crate::client::{Client, Endpoint, Format};
 use crate::output;
-use crate::output::failure::Failure;
+use crate::output::failure::{Failure, print_stderr};
 
 /// List or replace the encryption keys of all members.
 #[derive(clap::Args)]
@@ -109,10 +109,18 @@ fn check_confirmed(body: &ChangeBody, result: &str) -> Result<(), Failure> {
 }
 
 fn print_change(body: &ChangeBody, result: &str, format: Format) -> Result<(), Failure> {
+    if !body.left.is_empty() {
+        let names: Vec<_> = body.left.iter().map(|name| output::printable(name)).collect();
+        print_stderr(&format!(
+            "warning: these members left in the last hour and miss this change: {}; copy a current \
+             keyring file to each before it returns",
+            names.join(", ")
+        ));
+    }
     if format == Format::Json {
         return output::print_json(body);
     }
-    let ChangeBody { id, confirmed, members, unconfirmed } = body;
+    let ChangeBody { id, confirmed, members, unconfirmed, .. } = body;
     let id = output::printable(id);
     let unconfirmed = unconfirmed_lines(unconfirmed);
     output::print(&format!("{id} {result} [{confirmed}/{members}]{unconfirmed}"))

@@ -5,9 +5,8 @@ use std::thread;
 use std::time::Duration;
 
 use clap::ValueEnum;
-use regex::Regex;
 
-use crate::admin::routes::members::regex_error;
+use crate::admin::patterns::Budget;
 use crate::admin::types::{ContactBody, MemberBody, MembersBody, PathBody};
 use crate::client::{Client, Endpoint, Format, ResponseBody};
 use crate::commands::meta;
@@ -46,7 +45,7 @@ enum StateFilter {
 
 /// Checks a regular expression before it is sent, so that a mistake is a usage error.
 fn regex(text: &str) -> Result<String, String> {
-    Regex::new(text).map(|_| text.to_owned()).map_err(|error| regex_error(&error))
+    Budget::default().compile(text).map(|_| text.to_owned())
 }
 
 pub(crate) fn key_regex(text: &str) -> Result<String, String> {

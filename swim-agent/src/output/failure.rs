@@ -7,8 +7,8 @@ use std::process::ExitCode;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 
 use crate::output::log_line::error_line;
-use crate::output::serf_flags;
 pub(crate) use crate::output::stderr::print_stderr;
+use crate::output::{secrets, serf_flags};
 
 /// The failure of a command. Its exit code is not 0.
 #[derive(Debug, thiserror::Error)]
@@ -119,7 +119,15 @@ pub(crate) fn usage_text(error: &clap::Error) -> String {
             return format!("unexpected argument '{flag}' found; tip: {instead}; see '--help'");
         }
     }
-    one_line(&error.to_string())
+    let mut text = error.to_string();
+    if let Some(ContextValue::String(flag)) = error.get(ContextKind::InvalidArg)
+        && let Some(ContextValue::String(value)) = error.get(ContextKind::InvalidValue)
+        && secrets::is_secret_name(flag)
+    {
+        text =
+            text.replacen(&format!("'{value}'"), &format!("'{}'", secrets::shown_path(value)), 1);
+    }
+    one_line(&text)
 }
 
 /// Joins the paragraphs of an error of clap to one line.

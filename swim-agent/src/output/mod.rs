@@ -3,6 +3,7 @@
 pub(crate) mod failure;
 pub(crate) mod flags;
 pub(crate) mod log_line;
+pub(crate) mod secrets;
 mod serf_flags;
 mod stderr;
 

@@ -22,6 +22,7 @@ class Members(PageTest):
         b = self.agent("b", "--join", a.bind)
         self.until_rows("a:alive", "b:alive")
         self.until_tagged("a")
+        until("past events are over", lambda: self.one("#announce").get_attribute("aria-busy") == "false")
         b.process.kill()
         self.until_rows("a:alive", "b:dead")
         until("a screen reader announces it", lambda: "b died" in self.text("#announce"))

@@ -14,11 +14,7 @@ use serde_json::json;
 
 /// Returns an empty directory for one test.
 fn empty_dir(test: &str) -> PathBuf {
-    let path = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(format!("bad-{test}"));
-    // The directory exists only if the test ran before.
-    let _ = fs::remove_dir_all(&path);
-    fs::create_dir_all(&path).expect("a directory");
-    path
+    crate::common::directory(&format!("bad-{test}"))
 }
 
 /// Writes a file in that directory and returns its path as text.

@@ -29,7 +29,7 @@ fn check_config_reports_all_errors_at_once() {
     let errors = stderr(&output);
     let expected = [
         (1, "name = \"\": a name of 0 bytes"),
-        (2, "bnd = \"x\": unknown field `bnd`"),
+        (2, "bnd: unknown field `bnd`"),
         (3, "bind = \"localhost:1\": expected IP:PORT, such as"),
         (4, "join = [\"a:1\", \"node-1\", \"node-2\"]: expected HOST:PORT"),
         (4, "not \"node-2\""),
@@ -38,7 +38,7 @@ fn check_config_reports_all_errors_at_once() {
         (9, "metadata.role = 3: "),
         (10, "metadata.swim.x = \"y\": the metadata key \"swim.x\" is reserved"),
         (13, "protocol.probe_interval = 0: probe_interval of 0 is not within 2 ms to 7 days"),
-        (14, "protocol.fan_out = 3: unknown field `fan_out`"),
+        (14, "protocol.fan_out: unknown field `fan_out`"),
         (15, "protocol.fanout = -1: "),
         (16, "protocol.indirect_probes = 99: indirect_probes of 99 is not within 0 to 8"),
     ];
@@ -202,7 +202,7 @@ fn agent_reports_the_expected_value_like_check_config() {
         ("bind = \"localhost\"", "bind: expected IP:PORT, such as 127.0.0.1:7946"),
         ("dns_server = \"dns\"", "dns_server: expected IP:PORT"),
         (
-            "[protocol]\nprobe_interval = \"1s\"",
+            "[protocol]\nprobe_interval = \"soon\"",
             "expected milliseconds, a whole number such as 1000",
         ),
         ("[protocol]\nfanout = -1", "fanout: invalid value: integer `-1`, expected a whole number"),
@@ -339,7 +339,7 @@ fn every_event_handler_is_checked() {
             "event_handlers[0].filter = \"member-jion\": unknown filter \"member-jion\", expected one of *,",
         ),
         (5, "event_handlers[1].command = 3: "),
-        (6, "event_handlers[1].comand = \"x\": unknown field `comand`"),
+        (6, "event_handlers[1].comand: unknown field `comand`"),
         (7, "event_handlers[2].command: expected a command for /bin/sh -c"),
         (10, "event_handlers[3].command = \" \": expected a command"),
         (11, "event_handlers[3].timeout = \"soon\": expected a time"),
@@ -381,10 +381,10 @@ fn unreadable_file_is_named() {
     let path = std::path::PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join("latin1.toml");
     std::fs::write(&path, b"name = \"\xe9\"\n").unwrap();
     assert_fails(&run(&["check-config", path.to_str().unwrap()]), 2, "UTF-8");
-    // A name of ten megabytes, and characters that would control a terminal.
-    let huge = file("huge-check.toml", &format!("name = \"{}\"\n", "n".repeat(10_000_000)));
+    // A name of a megabyte, and characters that would control a terminal.
+    let huge = file("huge-check.toml", &format!("name = \"{}\"\n", "n".repeat(1_000_000)));
     let output = run(&["check-config", &huge]);
-    assert_fails(&output, 2, "a name of 10000000 bytes");
+    assert_fails(&output, 2, "a name of 1000000 bytes");
     assert!(output.stderr.len() < 1_000, "the error does not repeat the whole value");
     let steering = file("steering-check.toml", "bind = \"\u{202e}\u{200b}\"\n");
     let errors = stderr(&run(&["check-config", &steering]));

@@ -236,7 +236,7 @@ fn invalid_retention_is_rejected() {
 }
 
 #[test]
-fn all_agents_report_both_conflicting_addresses() {
+fn clone_is_refused_and_both_addresses_are_named() {
     let a = Agent::start("a", &[]);
     let b = Agent::join("b", &a);
     let start_duplicate = |seed: &Agent| {
@@ -246,7 +246,7 @@ fn all_agents_report_both_conflicting_addresses() {
     let first = start_duplicate(&a);
     b.until_states("a:alive b:alive web:alive");
     let second = start_duplicate(&b);
-    for agent in [&a, &b, &first, &second] {
+    for agent in [&b, &second] {
         until(&format!("{} at {} warns of both", agent.name, agent.gossip), || {
             let log = agent.process.stderr();
             let mut warnings = log.lines().filter(|line| line.contains(" WARN "));
@@ -255,7 +255,8 @@ fn all_agents_report_both_conflicting_addresses() {
             })
         });
     }
-    // An agent that misses the changes in between sees one new address, as after a restart.
+    assert_eq!(second.states(), "web:alive");
+    assert_eq!(a.members()["web"]["address"], first.gossip.to_string());
     let counts = |agent: &&Agent| agent.json(&["info"])["counters"]["conflicts"] != 0;
     let agents = [&a, &b, &first, &second];
     until("an agent counts it", || agents.iter().any(counts));

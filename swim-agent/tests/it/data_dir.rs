@@ -13,11 +13,7 @@ use swim_agent::state;
 
 /// Returns an empty directory for one test.
 fn empty_dir(test: &str) -> PathBuf {
-    let path = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(format!("state-{test}"));
-    // The directory exists only if the test ran before.
-    let _ = fs::remove_dir_all(&path);
-    fs::create_dir_all(&path).expect("a directory");
-    path
+    crate::common::directory(&format!("state-{test}"))
 }
 
 fn path(place: &Path, name: &str) -> String {

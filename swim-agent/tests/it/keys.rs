@@ -2,20 +2,11 @@
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use crate::common::{Agent, assert_fails, file, run, stderr, stdout, text, until};
+use crate::common::{Agent, assert_fails, directory, file, run, stderr, stdout, text, until};
 use rustix::process::Signal;
 use serde_json::json;
-
-/// Returns an empty directory for one test.
-fn empty_dir(name: &str) -> PathBuf {
-    let place = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
-    // The directory exists only if the test ran before.
-    let _ = fs::remove_dir_all(&place);
-    fs::create_dir_all(&place).unwrap();
-    place
-}
 
 /// Creates a file with a new key. Returns its path and the key's ID.
 fn key(place: &Path, name: &str) -> (String, String) {
@@ -47,7 +38,7 @@ fn cluster(ring: &str) -> [Agent; 3] {
 
 #[test]
 fn keygen_writes_a_private_file_and_never_overwrites() {
-    let place = empty_dir("keygen");
+    let place = directory("keygen");
     for algorithm in ["aes-256-gcm", "chacha20-poly1305"] {
         let [one, other] = [0, 1].map(|_| stdout(&run(&["keygen", "--algorithm", algorithm])));
         assert!(one.starts_with(&format!("{algorithm}:")) && one.lines().count() == 1, "{one}");
@@ -69,7 +60,7 @@ fn keygen_writes_a_private_file_and_never_overwrites() {
 
 #[test]
 fn key_rotation_reports_member_counts() {
-    let place = empty_dir("replaced");
+    let place = directory("replaced");
     let ((ring, old), (new, id)) = (key(&place, "ring"), key(&place, "new"));
     let [a, b, c] = cluster(&ring);
     let list = a.ok(&["keys", "list"]);
@@ -94,7 +85,7 @@ fn key_rotation_reports_member_counts() {
 
 #[test]
 fn failed_member_blocks_rotation_and_rejoins_by_file() {
-    let place = empty_dir("down");
+    let place = directory("down");
     let ((ring, old), (new, id)) = (key(&place, "ring"), key(&place, "new"));
     let [a, b, mut c] = cluster(&ring);
     c.process.kill();
@@ -133,7 +124,7 @@ fn failed_member_blocks_rotation_and_rejoins_by_file() {
 
 #[test]
 fn invalid_keyring_file_is_rejected_without_leaking_keys() {
-    let place = empty_dir("refused");
+    let place = directory("refused");
     let (ring, _) = key(&place, "ring");
     let secret = fs::read_to_string(&ring).unwrap();
     let half = secret[..secret.len() / 2].to_owned();
@@ -179,7 +170,7 @@ fn invalid_keyring_file_is_rejected_without_leaking_keys() {
 
 #[test]
 fn sighup_reloads_sealing_and_keys_or_changes_nothing() {
-    let place = empty_dir("hangup");
+    let place = directory("hangup");
     let ((ring, old), (new, id)) = (key(&place, "ring"), key(&place, "new"));
     let config = |sealing: &str| {
         let text = format!("keyring_file = \"{ring}\"\nsealing = \"{sealing}\"\n");
@@ -213,7 +204,7 @@ fn sighup_reloads_sealing_and_keys_or_changes_nothing() {
 
 #[test]
 fn cluster_enables_encryption_step_by_step() {
-    let place = empty_dir("migration");
+    let place = directory("migration");
     let (ring, _) = key(&place, "ring");
     let plain = Agent::start("a", &[]);
     let config = |name: &str, sealing: &str| {
@@ -246,7 +237,7 @@ fn cluster_enables_encryption_step_by_step() {
 
 #[test]
 fn unwritable_keyring_is_reported_and_unchanged() {
-    let place = empty_dir("disk");
+    let place = directory("disk");
     let ((ring, old), (new, id)) = (key(&place, "ring"), key(&place, "new"));
     let [a, b, _c] = cluster(&ring);
     // Not even root can write a file at the path of a directory.
@@ -267,8 +258,23 @@ fn unwritable_keyring_is_reported_and_unchanged() {
 }
 
 #[test]
+fn rotation_names_members_that_left() {
+    let place = directory("rebooting");
+    let ((ring, _), (new, id)) = (key(&place, "ring"), key(&place, "new"));
+    let [a, _b, c] = cluster(&ring);
+    c.ok(&["leave"]);
+    a.until_states("a:alive b:alive c:left");
+    for step in [&["keys", "install", "--key-file", &new][..], &["keys", "use", &id]] {
+        let output = a.run(step);
+        let warning = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.success() && warning.contains("miss this change: c;"), "{warning}");
+    }
+    assert_eq!(a.json(&["keys", "use", &id])["left"], serde_json::json!(["c"]));
+}
+
+#[test]
 fn secrets_appear_in_no_output_or_file() {
-    let place = empty_dir("nowhere");
+    let place = directory("nowhere");
     let ((ring, old), (new, id)) = (key(&place, "ring"), key(&place, "new"));
     let secrets = [&ring, &new].map(|path| {
         let text = fs::read_to_string(path).unwrap();
@@ -327,7 +333,7 @@ fn secrets_appear_in_no_output_or_file() {
 
 #[test]
 fn invalid_keys_command_is_rejected_in_one_line() {
-    let place = empty_dir("senseless");
+    let place = directory("senseless");
     let ((ring, old), (new, _)) = (key(&place, "ring"), key(&place, "new"));
     let open = Agent::start("open", &[]);
     assert_fails(&open.run(&["keys", "list"]), 1, "this agent has no keyring");

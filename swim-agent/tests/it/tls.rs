@@ -14,11 +14,7 @@ use crate::common::{assert_fails, run, stderr, stdout};
 
 /// Returns an empty directory for one test.
 fn empty_dir(test: &str) -> PathBuf {
-    let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("tls-{test}"));
-    // The directory exists only if the test ran before.
-    let _ = fs::remove_dir_all(&path);
-    fs::create_dir_all(&path).unwrap();
-    path
+    crate::common::directory(&format!("tls-{test}"))
 }
 
 /// Returns a directory with an authority.

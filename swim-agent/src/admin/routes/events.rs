@@ -109,7 +109,7 @@ fn user_event_body(kind: &str, event: UserEvent) -> UserEventBody {
     }
 }
 
-fn event_body(event: MemberEvent) -> EventBody {
+pub(crate) fn event_body(event: MemberEvent) -> EventBody {
     EventBody {
         kind: event.kind.as_str().to_owned(),
         name: event.name,

@@ -84,6 +84,9 @@ fn reason(info: &Info, seeds: &str) -> Option<String> {
     if info.state == MemberState::Left {
         return Some("the agent is leaving".to_owned());
     }
+    if info.lost_addr.is_some() {
+        return Some("this host has lost the address of the agent".to_owned());
+    }
     if info.ready {
         return None;
     }

@@ -1,7 +1,7 @@
 //! `GET /v1/keys`, `POST /v1/keys/install`, `/v1/keys/use` and `/v1/keys/remove`: encryption keys
 //! by their IDs. No response contains a key.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use axum::Json;
 use axum::extract::State;
@@ -64,6 +64,9 @@ pub(crate) struct ChangeBody {
     pub(crate) members: usize,
     /// Members that have not confirmed the change, each with the reason.
     pub(crate) unconfirmed: BTreeMap<String, String>,
+    /// Members that left in the last hour, and so miss the change.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) left: BTreeSet<String>,
 }
 
 fn write_secret<S: Serializer>(text: &Zeroizing<String>, serializer: S) -> Result<S::Ok, S::Error> {
@@ -144,7 +147,13 @@ fn change_body(
     let unconfirmed = report.unconfirmed(is_changed);
     let members = report.total();
     let confirmed = members - unconfirmed.len();
-    Json(ChangeBody { id: id.to_string(), confirmed, members, unconfirmed })
+    Json(ChangeBody {
+        id: id.to_string(),
+        confirmed,
+        members,
+        unconfirmed,
+        left: report.left.clone(),
+    })
 }
 
 impl From<KeysError> for ApiError {

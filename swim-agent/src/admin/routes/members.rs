@@ -6,7 +6,7 @@ use axum::Json;
 use axum::extract::rejection::{PathRejection, QueryRejection};
 use axum::extract::{Path, Query, State};
 use axum::response::{IntoResponse, Response};
-use regex::{Regex, RegexBuilder};
+use regex_automata::meta::Regex;
 use swim_cluster::MemberState;
 use swim_cluster::diagnostics::Contact;
 use swim_cluster::{MemberInfo, Members};
@@ -14,6 +14,7 @@ use tokio::task;
 
 use crate::admin::Shared;
 use crate::admin::error::ApiError;
+use crate::admin::patterns::Budget;
 use crate::admin::routes::{events, history};
 use crate::admin::types::{
     ContactBody, MemberBody, MemberDetailBody, MembersBody, PathBody, PathsBody, millis,
@@ -148,17 +149,17 @@ struct MemberFilter {
 
 impl MemberFilter {
     fn parse(query: &[(String, String)]) -> Result<Self, ApiError> {
-        let mut filter = Self::default();
+        let (mut filter, budget) = (Self::default(), &mut Budget::default());
         for (key, value) in query {
             match key.as_str() {
                 "state" => filter.states.push(parse_state(value)?),
-                "name" => filter.names.push(parse_regex("name", value)?),
+                "name" => filter.names.push(parse_regex(budget, "name", value)?),
                 "meta" => {
                     let Some((key, pattern)) = value.split_once('=') else {
                         let message = format!("meta: expected KEY=REGEX, not {value:?}");
                         return Err(ApiError::bad_request(message));
                     };
-                    filter.metadata.push((key.to_owned(), parse_regex("meta", pattern)?));
+                    filter.metadata.push((key.to_owned(), parse_regex(budget, "meta", pattern)?));
                 }
                 _ => {
                     let message =
@@ -190,21 +191,9 @@ fn parse_state(text: &str) -> Result<MemberState, ApiError> {
 }
 
 /// Compiles the regular expression of a parameter.
-fn parse_regex(parameter: &str, pattern: &str) -> Result<Regex, ApiError> {
-    compile_regex(pattern)
-        .map_err(|reason| ApiError::bad_request(format!("{parameter}: {pattern:?}: {reason}")))
-}
-
-/// Compiles a regular expression of a client, within limits for its memory.
-pub(crate) fn compile_regex(pattern: &str) -> Result<Regex, String> {
-    let compiled = RegexBuilder::new(pattern).size_limit(1 << 20).dfa_size_limit(1 << 20).build();
-    compiled.map_err(|error| regex_error(&error))
-}
-
-/// Shortens the error of a pattern to its last line. The other lines show the position of the
-/// error.
-pub(crate) fn regex_error(error: &regex::Error) -> String {
-    error.to_string().lines().last().unwrap_or_default().trim().to_owned()
+fn parse_regex(budget: &mut Budget, parameter: &str, pattern: &str) -> Result<Regex, ApiError> {
+    let invalid = |reason| ApiError::bad_request(format!("{parameter}: {pattern:?}: {reason}"));
+    budget.compile(pattern).map_err(invalid)
 }
 
 #[cfg(test)]
@@ -235,6 +224,7 @@ mod tests {
 
     #[test]
     fn pattern_may_contain_an_equals_sign() {
-        assert_eq!(parse("meta", "k=a=b").unwrap().metadata[0].1.as_str(), "a=b");
+        let (key, regex) = parse("meta", "k=a=b").unwrap().metadata.remove(0);
+        assert!(key == "k" && regex.is_match("a=b") && !regex.is_match("a"));
     }
 }

@@ -20,8 +20,8 @@ use tokio::time;
 use crate::admin::Shared;
 use crate::admin::body::LargeBody;
 use crate::admin::error::ApiError;
+use crate::admin::patterns::Budget;
 use crate::admin::payload::PayloadBody;
-use crate::admin::routes::members;
 use crate::admin::types::millis;
 
 /// Interval of empty lines in a silent stream, so that clients and proxies keep it open.
@@ -156,8 +156,8 @@ fn parse(request: QueryRequest) -> Result<Query, ApiError> {
 }
 
 /// Compiles a metadata pattern of a query. Like all filters, it matches any part of the value.
-pub(crate) fn pattern(text: &str) -> Result<Pattern, String> {
-    let regex = members::compile_regex(text)?;
+pub(crate) fn pattern(budget: &mut Budget, text: &str) -> Result<Pattern, String> {
+    let regex = budget.compile(text)?;
     Ok(Box::new(move |value| regex.is_match(value)))
 }
 

@@ -20,7 +20,7 @@ use crate::agent::config::environment;
 use crate::agent::config::file::{self, File};
 use crate::agent::config::keyring::{KeyringFile, NO_KEYRING};
 use crate::agent::config::settings::Settings;
-use crate::agent::config::validation;
+use crate::agent::config::{serf, validation};
 use crate::agent::handlers::filter::HandlerTable;
 use crate::agent::transport::Tls;
 use crate::client::Format;
@@ -28,6 +28,7 @@ use crate::client::address;
 use crate::home;
 use crate::output;
 use crate::output::failure::{self, Failure};
+use crate::output::secrets;
 
 /// Check a configuration file and list all errors with their lines.
 #[derive(Debug, clap::Args)]
@@ -73,14 +74,16 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
     let mut warnings = Vec::new();
     if ok {
         let parsed = File::parse(&text).map_err(|why| Failure::Usage(format!("{file}{why}")))?;
-        warnings = parsed.warnings();
         // The remaining errors are contradictions between the file and the environment.
-        Settings::merge(environment, parsed).map_err(|(source, why)| {
+        let mut settings = Settings::merge(environment, parsed).map_err(|(source, why)| {
             Failure::Usage(format!("{}: {why}", environment::source(&source)))
         })?;
+        settings.warn_of_scripts();
+        warnings = settings.warnings;
     }
-    for warning in &warnings {
-        failure::print_stderr(&format!("warning: {}: {warning}", output::printable(&file)));
+    if !warnings.is_empty() {
+        let line = |warning| format!("warning: {}: {warning}", output::printable(&file));
+        failure::print_stderr(&warnings.iter().map(line).collect::<Vec<_>>().join("\n"));
     }
     match args.format {
         Format::Json => {
@@ -121,9 +124,13 @@ pub(crate) struct Check<'i> {
     text: &'i str,
     /// Settings from the environment, which override the file.
     environment: &'i AgentArgs,
+    /// The offset at which each line begins.
+    line_starts: Vec<usize>,
     problems: Vec<Problem>,
 }
 
+/// Maximum number of errors of each step. A file with more is no configuration file.
+const MAX_PROBLEMS: usize = 1_000;
 /// The tables whose entries are checked one by one.
 const TABLES: [&str; 2] = ["metadata", "protocol"];
 /// The array of tables with event handlers.
@@ -136,16 +143,24 @@ const MAX_VALUE_LENGTH: usize = 60;
 
 impl<'i> Check<'i> {
     pub(crate) fn new(text: &'i str, environment: &'i AgentArgs) -> Self {
-        Self { text, environment, problems: Vec::new() }
+        let line_starts = [0].into_iter().chain(text.match_indices('\n').map(|(at, _)| at + 1));
+        Self { text, environment, line_starts: line_starts.collect(), problems: Vec::new() }
     }
 
     /// Returns all errors, sorted by line.
     pub(crate) fn problems(mut self) -> Vec<Problem> {
+        if serf::is_json(self.text) {
+            return self.json_problems();
+        }
         let (root, errors) = DeTable::parse_recoverable(self.text);
+        let mut last_line = 0;
         for error in errors {
             let line = error.span().map_or(1, |span| self.line(span.start));
+            if std::mem::replace(&mut last_line, line) == line || self.is_full() {
+                continue;
+            }
             let mut error = error.message().trim().replace('\n', " ");
-            let text = self.text.lines().nth(line - 1).unwrap_or_default();
+            let text = self.text[self.line_starts[line - 1]..].lines().next().unwrap_or_default();
             if let Some(char) = text.chars().find(|char| LOOKALIKES.contains(char)) {
                 error.push_str(&format!(
                     " (replace U+{:04X} by a plain quote or space)",
@@ -158,6 +173,9 @@ impl<'i> Check<'i> {
         self.check_handlers(root.get_ref());
         let mut valid = DeTable::new();
         for entry in &entries {
+            if self.is_full() {
+                break;
+            }
             let file = entry.as_file();
             match parse::<File>(file.clone()) {
                 Ok(_) => merge(&mut valid, file),
@@ -170,7 +188,29 @@ impl<'i> Check<'i> {
         self.problems.sort();
         // Only the first error of a line that is not TOML is reported.
         self.problems.dedup_by(|next, first| next.line == first.line && first.key.is_none());
+        if self.is_full() {
+            let error = "further errors are not listed".to_owned();
+            let line = self.line_starts.len();
+            self.problems.push(Problem { line, key: None, value: None, error });
+        }
         self.problems
+    }
+
+    fn is_full(&self) -> bool {
+        self.problems.len() >= MAX_PROBLEMS
+    }
+
+    /// Returns that the file is JSON, and our setting for each of its keys. No value is shown.
+    fn json_problems(&self) -> Vec<Problem> {
+        let mut problems = Vec::new();
+        for (key, instead) in serf::translate::<File>(self.text) {
+            let line = self.text.find(&format!("\"{key}\"")).map_or(1, |at| self.line(at));
+            let (key, error) = (Some(shortened(&key)), instead.to_owned());
+            problems.push(Problem { line, key, value: None, error });
+        }
+        problems.push(Problem { line: 1, key: None, value: None, error: serf::IS_JSON.to_owned() });
+        problems.sort();
+        problems
     }
 
     /// Checks all event handlers.
@@ -182,6 +222,9 @@ impl<'i> Check<'i> {
             return;
         };
         for (number, value) in tables.iter().enumerate() {
+            if self.is_full() {
+                return;
+            }
             let Some(table) = value.get_ref().as_table() else {
                 self.report(&Entry { value, ..array }, "expected a table".to_owned());
                 continue;
@@ -195,7 +238,7 @@ impl<'i> Check<'i> {
         let entry = |(key, value)| Entry { table: Some(name), key, value };
         let entries: Vec<_> = table.iter().map(entry).collect();
         let mut valid = DeTable::new();
-        for entry in &entries {
+        for entry in entries.iter().take(MAX_PROBLEMS) {
             match parse::<HandlerTable>(entry.as_table()) {
                 Ok(_) => merge(&mut valid, entry.as_table()),
                 Err(error) => self.report(entry, error),
@@ -302,6 +345,9 @@ impl<'i> Check<'i> {
         keys: &[&str],
         error: String,
     ) {
+        if self.is_full() {
+            return;
+        }
         let find = |key: &str| {
             entries.iter().find(|entry| entry.table == table && entry.key.get_ref() == key)
         };
@@ -318,13 +364,17 @@ impl<'i> Check<'i> {
     /// Reports an error of an entry.
     fn report(&mut self, entry: &Entry<'_>, error: String) {
         let line = self.line(entry.key.span().start);
-        let value = self.text.get(entry.value.span()).map(shortened);
+        let mut value = self.text.get(entry.value.span()).map(shortened);
+        let mut error = error;
+        if entry.may_be_secret(&error) {
+            (value, error) = (None, secrets::without_value(error));
+        }
         self.problems.push(Problem { line, key: Some(entry.name()), value, error });
     }
 
     /// Returns the number of the line at an offset.
     fn line(&self, offset: usize) -> usize {
-        self.text.get(..offset).unwrap_or(self.text).matches('\n').count() + 1
+        self.line_starts.partition_point(|start| *start <= offset)
     }
 }
 
@@ -335,6 +385,17 @@ impl<'i> Entry<'i> {
             Some(table) => format!("{table}.{key}"),
             None => key.to_string(),
         }
+    }
+
+    /// Returns whether the value of an entry with this error must not be shown. An unknown key may
+    /// hold anything.
+    fn may_be_secret(&self, error: &str) -> bool {
+        let key = self.key.get_ref();
+        let is_file = ["keyring_file", "http_token_file", "tls_key"].contains(&key.as_ref());
+        let text = self.value.get_ref().as_str();
+        let is_path = is_file && text.is_some_and(|text| secrets::shown_path(text) == text);
+        let is_nested = self.value.get_ref().is_table();
+        error.starts_with("unknown field") || is_nested || secrets::is_secret_name(key) && !is_path
     }
 
     /// Returns a table with only this entry.

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::fs;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -17,12 +16,20 @@ use toml::de::DeTable;
 
 use crate::agent::config::choices::{Profile, SocketMode};
 use crate::agent::config::keyring::Sealing;
+use crate::agent::config::serf;
 use crate::agent::config::tls::{TlsMode, TlsNames, TlsSettings, Transport};
-use crate::agent::config::value;
+use crate::agent::config::value::{self, Millis};
 use crate::agent::handlers::filter::HandlerTable;
 use crate::agent::logging::{LogFormat, LogLevel};
 use crate::client::address::HttpAddr;
+use crate::files;
 use crate::output::failure::Failure;
+use crate::output::secrets;
+
+/// Size limit of the file in MiB. That is room for 30,000 seeds or 10,000 handlers.
+const MAX_MEBIBYTES: u64 = 1;
+/// Longest key that an error repeats.
+const MAX_SHOWN_KEY: usize = 40;
 
 /// A configuration file in TOML. Each key is optional, and unknown ones are errors.
 #[derive(Debug, Default, Deserialize)]
@@ -157,28 +164,52 @@ macro_rules! protocol {
 }
 
 protocol! {
-    "value::millis" probe_interval: u64 => gossip.base.probe_interval,
-    "value::millis" probe_timeout: u64 => gossip.base.probe_timeout,
+    "value::millis" probe_interval: Millis => gossip.base.probe_interval,
+    "value::millis" probe_timeout: Millis => gossip.base.probe_timeout,
     "value::number" indirect_probes: usize => gossip.base.indirect_probes,
     "value::number" suspicion_multiplier: u32 => gossip.base.suspicion_multiplier,
     "value::number" fanout: usize => gossip.base.fanout,
     "value::number" max_piggyback: usize => gossip.base.max_piggyback,
-    "value::millis" anti_entropy_interval: u64 => gossip.anti_entropy_interval,
+    "value::millis" anti_entropy_interval: Millis => gossip.anti_entropy_interval,
     "value::number" broadcast_queue_size: usize => gossip.broadcast_queue_size,
     "value::number" retransmit_mult: u32 => gossip.retransmit_mult,
     "Option::deserialize" dynamic_tuning: bool => gossip.dynamic_tuning,
-    "value::millis" gossip_interval: u64 => gossip_interval,
+    "value::millis" gossip_interval: Millis => gossip_interval,
     "value::number" datagram_budget: usize => datagram_budget,
     "value::number" metadata_limit: usize => metadata_limit,
     "value::number" suspicion_ratio: u32 => suspicion_ratio,
     "value::number" confirmations: u32 => confirmations,
-    "value::millis" reconnect_interval or healing_interval: u64 => healing_interval,
-    "value::millis" tombstone_retention or dead_retention: u64 => dead_retention,
+    "value::millis" reconnect_interval or healing_interval: Millis => healing_interval,
+    "value::millis" tombstone_retention or dead_retention: Millis => dead_retention,
     "Option::deserialize" coordinates: bool => coordinates,
     "value::choice" mechanisms: MechanismSet => mechanisms,
 }
 
 impl Protocol {
+    /// Returns a warning for each duration that was probably meant as seconds.
+    fn warnings(&self, usual: &Options) -> Vec<String> {
+        let (gossip, base) = (&usual.gossip, &usual.gossip.base);
+        let mut warnings = Vec::new();
+        for (key, time, usual) in [
+            ("probe_interval", self.probe_interval, base.probe_interval),
+            ("probe_timeout", self.probe_timeout, base.probe_timeout),
+            ("anti_entropy_interval", self.anti_entropy_interval, gossip.anti_entropy_interval),
+            ("gossip_interval", self.gossip_interval, usual.gossip_interval),
+            ("reconnect_interval", self.reconnect_interval, usual.healing_interval),
+            ("healing_interval", self.healing_interval, usual.healing_interval),
+            ("tombstone_retention", self.tombstone_retention, usual.dead_retention),
+            ("dead_retention", self.dead_retention, usual.dead_retention),
+        ] {
+            if let Some(number) = time.and_then(|time| time.as_likely_seconds(usual)) {
+                warnings.push(format!(
+                    "protocol.{key} = {number} means {number} milliseconds: write \"{number}s\" \
+                     for seconds, or \"{number}ms\""
+                ));
+            }
+        }
+        warnings
+    }
+
     /// Names the key in an error as the file does.
     pub(crate) fn with_written_key(&self, mut error: ConfigError) -> ConfigError {
         if let ConfigError::OutOfRange { name, .. } = &mut error {
@@ -250,7 +281,11 @@ pub(crate) fn message(error: &toml::de::Error) -> String {
         Some((key, _)) if value::has_key::<Protocol>(key) => {
             format!("unknown field `{key}` outside of [protocol]: write it in that table")
         }
-        _ => text,
+        Some((key, _)) => match serf::replacement(key) {
+            Some(instead) => format!("unknown field `{key}`, which is a key of Serf: {instead}"),
+            None => text,
+        },
+        None => text,
     }
 }
 
@@ -279,13 +314,13 @@ impl File {
         }
     }
 
-    /// Returns a warning for each metadata key that could be meant as a setting.
-    pub(crate) fn warnings(&self) -> Vec<String> {
+    /// Returns a warning for each value that is valid, but probably a mistake.
+    pub(crate) fn warnings(&self, profile: Profile) -> Vec<String> {
         let keys = self.metadata.keys().filter(|key| COMMON_KEYS.contains(&key.as_str()));
         let warning = |key| {
             format!("metadata.{key} is not the agent's {key}: that is set above the first [table]")
         };
-        keys.map(warning).collect()
+        keys.map(warning).chain(self.protocol.warnings(&profile.options())).collect()
     }
 
     /// Returns the settings that the file contains under both their old and their new name.
@@ -312,19 +347,26 @@ impl File {
 
     /// Parses the text of a file. An error is one line that begins with the position.
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
+        if serf::is_json(text) {
+            return Err(format!(":1: {}", serf::IS_JSON));
+        }
         toml::from_str(text).map_err(|error| {
             let position = match error.span() {
                 Some(span) => position(text, span.start),
                 None => String::new(),
             };
-            format!("{position}: {}", message(&error))
+            match secrets::is_secret_name(&position) {
+                true => format!("{position}: {}", secrets::without_value(message(&error))),
+                false => format!("{position}: {}", message(&error)),
+            }
         })
     }
 }
 
 /// Reads the text of a configuration file.
 pub(crate) fn read_text(path: &Path) -> Result<String, Failure> {
-    let text = fs::read(path).and_then(|bytes| utf8_text(&bytes).map(str::to_owned));
+    let text =
+        files::read(path, MAX_MEBIBYTES).and_then(|bytes| utf8_text(&bytes).map(str::to_owned));
     text.map_err(|error| Failure::Usage(format!("{}: {error}", path.display())))
 }
 
@@ -355,8 +397,13 @@ fn position(text: &str, offset: usize) -> String {
     let number = before.matches('\n').count() + 1;
     let line = text.lines().nth(number - 1).unwrap_or_default();
     match line.split_once('=') {
-        Some((key, _)) => format!(":{number}: {}", key.trim()),
-        None => format!(":{number}"),
+        // A line of a keyring ends with `=` too.
+        Some((key, value))
+            if key.trim().len() <= MAX_SHOWN_KEY && !value.trim_start_matches('=').is_empty() =>
+        {
+            format!(":{number}: {}", key.trim())
+        }
+        _ => format!(":{number}"),
     }
 }
 

@@ -8,6 +8,7 @@ pub(crate) mod file;
 pub(crate) mod fuzz;
 pub(crate) mod keyring;
 pub(crate) mod secret_file;
+mod serf;
 pub(crate) mod settings;
 pub(crate) mod tls;
 pub(crate) mod validation;

@@ -3,6 +3,7 @@
 use std::error::Error;
 use std::fs;
 use std::io::ErrorKind;
+use std::path::{self, PathBuf};
 use std::str::FromStr;
 
 use swim_cluster::keys::read_private;
@@ -30,6 +31,23 @@ impl FromStr for Token {
             token if token.bytes().all(|byte| byte.is_ascii_graphic()) => Ok(Self::new(token)),
             _ => Err("a token is one line of visible ASCII characters without spaces".to_owned()),
         }
+    }
+}
+
+/// The token of an agent, and its file for the commands of event handlers.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct TokenFile {
+    pub(crate) token: Token,
+    pub(crate) path: PathBuf,
+}
+
+impl FromStr for TokenFile {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let token = text.parse()?;
+        let path = path::absolute(home::expand(text)?).map_err(|error| error.to_string())?;
+        Ok(Self { token, path })
     }
 }
 

@@ -11,20 +11,21 @@ use swim_cluster::Options;
 use swim_cluster::access::{RateLimits, Subnet};
 use swim_cluster::keys::{Keys, Mode};
 
-use crate::admin::Token;
 use crate::agent::Args;
 use crate::agent::config::choices::{Profile, SocketMode};
 use crate::agent::config::file::{self, File, Protocol, RestartSetting, protocol_settings};
+use crate::agent::config::secret_file::TokenFile;
 use crate::agent::config::tls;
 use crate::agent::config::{environment, keyring, secret_file, validation};
-use crate::agent::handlers::check_shell;
 use crate::agent::handlers::filter::{self, Handler};
+use crate::agent::handlers::{check_shell, script};
 use crate::agent::logging::{LogFormat, LogLevel};
 use crate::agent::transport::Tls;
 use crate::client::address::{self, HttpAddr};
 use crate::home;
 use crate::output::failure::Failure;
 use crate::output::log_line;
+use crate::output::secrets::shown_path;
 
 /// The settings of an agent.
 #[derive(Debug, Clone)]
@@ -55,7 +56,7 @@ pub(crate) struct Settings {
     pub(crate) rate_limits: RateLimits,
     pub(crate) data_dir: Option<PathBuf>,
     pub(crate) http_addr: HttpAddr,
-    pub(crate) http_token: Option<Token>,
+    pub(crate) http_token: Option<TokenFile>,
     pub(crate) http_socket_mode: SocketMode,
     /// Keys, and which packets must be encrypted.
     pub(crate) sealing: Option<(Keys, Mode)>,
@@ -90,14 +91,20 @@ impl Settings {
         let file = File::parse(&text?)
             .map_err(|why| file::invalid_file(path.as_deref().unwrap_or("".as_ref()), &why))?;
         find_secrets(&args, &file)?;
-        let settings = Self::merge(args, file).map_err(|(source, why)| match path {
+        let mut settings = Self::merge(args, file).map_err(|(source, why)| match path {
             Some(path) if source == path.display().to_string() => {
                 file::invalid_file(&path, &format!(": {why}"))
             }
             _ => Failure::Usage(format!("{}: {why}", environment::source(&source))),
         })?;
         check_shell(&settings.handlers).map_err(Failure::Usage)?;
+        settings.warn_of_scripts();
         Ok(settings)
+    }
+
+    /// Adds the warnings about the scripts of the event handlers.
+    pub(crate) fn warn_of_scripts(&mut self) {
+        self.warnings.extend(self.handlers.iter().filter_map(script::warning));
     }
 
     /// Logs the warnings about the file.
@@ -164,10 +171,10 @@ impl Settings {
     /// Combines flags, file and defaults, in this order. An error comes with its source.
     pub(crate) fn merge(args: Args, file: File) -> Result<Self, (String, String)> {
         let path = args.config.as_deref().unwrap_or("".as_ref()).display().to_string();
-        let warnings = file.warnings();
         let rate_limits = rate_limits(&args, &file);
         let tls = tls::merged(args.tls, file.tls(), &path, Tls::read)?;
         let profile = args.profile.or(file.profile).unwrap_or(Profile::Lan);
+        let warnings = file.warnings(profile);
         let mut options = profile.options();
         file.protocol.apply(&mut options);
         options.validate().map_err(|error| {
@@ -254,11 +261,14 @@ fn find_secrets(args: &Args, file: &File) -> Result<(), Failure> {
         if let Some(path) = path
             && secret_file::is_missing(path)
         {
+            let path = shown_path(path);
             return Err(Failure::Failed(format!("{config}: {key}: there is no file {path:?}")));
         }
     }
     if let Some((key, path)) = args.tls.clone().or(file.tls()).missing_file() {
-        return Err(Failure::Failed(format!("{key}: there is no file {}", path.display())));
+        let path = path.to_string_lossy();
+        let path = if key == "tls_key" { shown_path(&path) } else { &path };
+        return Err(Failure::Failed(format!("{key}: there is no file {path}")));
     }
     Ok(())
 }
@@ -305,7 +315,7 @@ fn flag_or_key<T: FromStr<Err = String>>(
     let Some(text) = text else { return Ok(None) };
     match text.parse() {
         Ok(value) => Ok(Some(value)),
-        Err(why) => Err((path.to_owned(), format!("{key}: {why}: {text:?}"))),
+        Err(why) => Err((path.to_owned(), format!("{key}: {why}: {:?}", shown_path(text)))),
     }
 }
 

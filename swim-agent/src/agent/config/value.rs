@@ -13,12 +13,55 @@ use serde::{Deserialize, Deserializer};
 
 use crate::agent::config::validation;
 use crate::client::address;
+use crate::commands::query;
 
-/// Parses a number of milliseconds.
-pub(crate) fn millis<'de, D: Deserializer<'de>, T: TryFrom<u64>>(
-    from: D,
-) -> Result<Option<T>, D::Error> {
-    from.deserialize_any(Number("milliseconds, a whole number such as 1000", PhantomData))
+/// A duration of the table `[protocol]`.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Millis {
+    value: u64,
+    has_unit: bool,
+}
+
+impl Millis {
+    /// Returns the number if it has no unit, and as seconds it would be closer to `usual`.
+    pub(crate) fn as_likely_seconds(self, usual: u64) -> Option<u64> {
+        (!self.has_unit && self.value > 0 && self.value < usual / 32).then_some(self.value)
+    }
+}
+
+impl From<Millis> for u64 {
+    fn from(millis: Millis) -> Self {
+        millis.value
+    }
+}
+
+/// Parses a number of milliseconds, or a time with a unit.
+pub(crate) fn millis<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Millis>, D::Error> {
+    from.deserialize_any(Time).map(Some)
+}
+
+struct Time;
+
+impl Visitor<'_> for Time {
+    type Value = Millis;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("milliseconds, a whole number such as 1000, or a time such as \"1s\"")
+    }
+
+    fn visit_i64<E: Error>(self, value: i64) -> Result<Millis, E> {
+        match u64::try_from(value) {
+            Ok(value) => Ok(Millis { value, has_unit: false }),
+            Err(_) => Err(E::invalid_value(Unexpected::Signed(value), &self)),
+        }
+    }
+
+    fn visit_str<E: Error>(self, text: &str) -> Result<Millis, E> {
+        match query::time(text).map(|time| u64::try_from(time.as_millis())) {
+            Ok(Ok(value)) => Ok(Millis { value, has_unit: true }),
+            _ => Err(E::invalid_value(Unexpected::Str(text), &self)),
+        }
+    }
 }
 
 /// Parses any other number.

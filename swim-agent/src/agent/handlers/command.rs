@@ -1,39 +1,63 @@
 //! Runs one command of an event handler.
 
-use std::io;
+use std::ffi::OsString;
+use std::io::{self, PipeWriter};
 use std::process::{ExitStatus, Stdio};
+use std::time::Duration;
 
 use swim_cluster::{Decline, Node, RespondError};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::process::{Child, ChildStdout, Command};
+use tokio::sync::watch;
 use tokio::time;
 use tracing::{debug, warn};
 
 use crate::admin::payload::MAX_PAYLOAD;
 use crate::agent::handlers::filter::Handler;
-use crate::agent::handlers::{SHELL, Trigger, input};
+use crate::agent::handlers::trigger::Trigger;
+use crate::agent::handlers::{SHELL, input, script};
 
-/// Runs one command to its end. Its output is the answer to a query.
-pub(super) async fn run(handle: &Node, handler: &Handler, trigger: &Trigger) {
-    let timeout = match &trigger.query {
+/// Pause between two checks whether the processes of a command have ended after SIGTERM.
+const END_CHECK_INTERVAL: Duration = Duration::from_millis(20);
+
+/// The parts of a command's environment that are the same for all.
+pub(crate) struct Surroundings {
+    pub(crate) node: Node,
+    /// The values of `SWIM_HTTP_ADDR` and `SWIM_TOKEN_FILE` that lead to this agent.
+    pub(crate) http_addr: String,
+    pub(crate) token_file: OsString,
+    /// Leads to the agent's log. Its own standard error may be closed or full.
+    pub(crate) stderr: PipeWriter,
+}
+
+/// Runs one command to its end. Its output is the answer to a query. When `terminate` becomes true,
+/// its processes get SIGTERM.
+pub(super) async fn run(
+    surroundings: &Surroundings,
+    handler: &Handler,
+    trigger: &Trigger,
+    terminate: watch::Receiver<bool>,
+) {
+    let timeout = match trigger.query() {
         Some(query) => handler.timeout.min(query.time_left()),
         None => handler.timeout,
     };
     let command = handler.command.escape_debug();
-    let output = match time::timeout(timeout, execute(handle, handler, trigger)).await {
+    let executed = execute(surroundings, handler, trigger, terminate);
+    let output = match time::timeout(timeout, executed).await {
         Ok(Ok(output)) => output,
         Ok(Err(error)) => {
-            warn!(event = trigger.kind, "event handler {command}: {error}");
+            warn!(event = trigger.kind(), "event handler {command}: {error}");
             trigger.decline(Decline::Failed);
             return;
         }
         Err(_) => {
-            warn!(event = trigger.kind, "event handler {command}: killed after {timeout:?}");
+            warn!(event = trigger.kind(), "event handler {command}: killed after {timeout:?}");
             trigger.decline(Decline::Failed);
             return;
         }
     };
-    let Some(query) = &trigger.query else { return };
+    let Some(query) = trigger.query() else { return };
     if output.is_empty() {
         // Empty output is not an answer. Another handler may still answer.
         return;
@@ -52,10 +76,32 @@ pub(super) async fn run(handle: &Node, handler: &Handler, trigger: &Trigger) {
 /// Kills the process group of a command when dropped. The ID is `None` when the command has ended.
 struct ProcessGroup(Option<u32>);
 
+impl ProcessGroup {
+    #[cfg(unix)]
+    fn pid(&self) -> Option<rustix::process::Pid> {
+        rustix::process::Pid::from_raw(self.0?.cast_signed())
+    }
+
+    /// Sends SIGTERM, and waits until the shell and its children have ended.
+    async fn terminate(&self, shell: &mut Child) {
+        #[cfg(unix)]
+        if let Some(pid) = self.pid() {
+            // These calls fail if no process of the group is left.
+            let _ = rustix::process::kill_process_group(pid, rustix::process::Signal::TERM);
+            let _ = shell.wait().await;
+            while rustix::process::test_kill_process_group(pid).is_ok() {
+                time::sleep(END_CHECK_INTERVAL).await;
+            }
+        }
+        #[cfg(not(unix))]
+        let _ = (shell.kill().await, END_CHECK_INTERVAL);
+    }
+}
+
 impl Drop for ProcessGroup {
     fn drop(&mut self) {
         #[cfg(unix)]
-        if let Some(pid) = self.0.and_then(|id| rustix::process::Pid::from_raw(id.cast_signed())) {
+        if let Some(pid) = self.pid() {
             // This fails if no process of the group is left.
             let _ = rustix::process::kill_process_group(pid, rustix::process::Signal::KILL);
         }
@@ -64,11 +110,20 @@ impl Drop for ProcessGroup {
 
 /// Runs a command and returns its output, which is empty unless the trigger is a query. Processes
 /// that it leaves in the background continue. They can write to its output until its timeout.
-async fn execute(handle: &Node, handler: &Handler, trigger: &Trigger) -> io::Result<Vec<u8>> {
+async fn execute(
+    surroundings: &Surroundings,
+    handler: &Handler,
+    trigger: &Trigger,
+    mut terminate: watch::Receiver<bool>,
+) -> io::Result<Vec<u8>> {
+    let Surroundings { node, http_addr, token_file, stderr } = surroundings;
     let mut command = Command::new(SHELL);
-    command.arg("-c").arg(&handler.command).envs(input::environment(handle, trigger));
+    command.arg("-c").arg(&handler.command).stderr(stderr.try_clone()?);
+    command.envs(input::environment(node.members().local(), trigger, handler.input));
+    command.env("SWIM_HTTP_ADDR", http_addr).env("SWIM_TOKEN_FILE", token_file);
+    command.env("PATH", script::search_path());
     command.stdin(Stdio::piped()).kill_on_drop(true);
-    command.stdout(if trigger.query.is_some() { Stdio::piped() } else { Stdio::null() });
+    command.stdout(if trigger.query().is_some() { Stdio::piped() } else { Stdio::null() });
     #[cfg(unix)]
     command.process_group(0);
     let mut child = command.spawn().map_err(|error| {
@@ -76,8 +131,16 @@ async fn execute(handle: &Node, handler: &Handler, trigger: &Trigger) -> io::Res
         io::Error::other(format!("cannot run {SHELL}: {error}"))
     })?;
     let mut group = ProcessGroup(child.id());
-    let input = input::stdin(handle, trigger, handler.json);
-    let (status, output, pipe) = communicate(&mut child, &input).await?;
+    let input = input::stdin(trigger, handler.input);
+    let ended = tokio::select! {
+        ended = communicate(&mut child, &input) => Some(ended?),
+        _ = terminate.wait_for(|is_due| *is_due) => None,
+    };
+    let Some((status, output, pipe)) = ended else {
+        group.terminate(&mut child).await;
+        group.0 = None;
+        return Err(io::Error::other("ended after SIGTERM"));
+    };
     if let Some(mut pipe) = pipe {
         // Background processes may still write to the pipe, and a closed pipe would end them.
         let timeout = handler.timeout;

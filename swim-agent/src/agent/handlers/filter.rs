@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde::Deserialize;
 
-use crate::agent::handlers::Trigger;
+use crate::agent::handlers::trigger::Trigger;
 use crate::commands::query;
 
 /// Default time limit of a command.
@@ -14,12 +14,22 @@ pub(crate) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Handler {
     filters: Vec<EventFilter>,
-    /// Whether the standard input is JSON.
-    pub(crate) json: bool,
+    pub(crate) input: Input,
+    /// Whether commands for member events run side by side.
+    pub(crate) is_parallel: bool,
     /// The argument of `/bin/sh -c`.
     pub(crate) command: String,
     /// Time limit after which the command is killed.
     pub(crate) timeout: Duration,
+}
+
+/// The form in which a command gets its event.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Input {
+    Plain,
+    Json,
+    /// The variables and columns of Serf.
+    Serf,
 }
 
 /// A table `[[event_handlers]]` of the configuration file.
@@ -89,6 +99,9 @@ const KINDS: [&str; 11] = [
     "query",
 ];
 
+/// Kinds that a script for Serf gets only if its filter names them.
+const UNKNOWN_TO_SERF: [&str; 3] = ["member-suspect", "member-refute", "member-conflict"];
+
 impl Handler {
     /// Parses comma-separated filters. An error contains the invalid key.
     fn new(filters: &str, command: &str) -> Result<Self, (&'static str, String)> {
@@ -98,15 +111,20 @@ impl Handler {
         }
         let mut handler = Self {
             filters: Vec::new(),
-            json: false,
+            input: Input::Plain,
+            is_parallel: false,
             command: command.to_owned(),
             timeout: DEFAULT_TIMEOUT,
         };
         for filter in filters.split(',').map(str::trim) {
-            if filter == "json" {
-                handler.json = true;
-            } else {
-                handler.filters.push(parse_filter(filter).map_err(|why| ("filter", why))?);
+            match (filter, handler.input) {
+                ("json", Input::Serf) | ("serf", Input::Json) => {
+                    return Err(("filter", "expected json or serf, not both".to_owned()));
+                }
+                ("json", _) => handler.input = Input::Json,
+                ("serf", _) => handler.input = Input::Serf,
+                ("parallel", _) => handler.is_parallel = true,
+                _ => handler.filters.push(parse_filter(filter).map_err(|why| ("filter", why))?),
             }
         }
         Ok(handler)
@@ -114,13 +132,15 @@ impl Handler {
 
     /// Returns whether an event triggers the command.
     pub(crate) fn matches(&self, trigger: &Trigger) -> bool {
-        self.filters.is_empty() || self.filters.iter().any(|filter| filter.matches(trigger))
+        let is_known = self.input != Input::Serf || !UNKNOWN_TO_SERF.contains(&trigger.kind());
+        let takes_all = self.filters.is_empty() || self.filters.iter().any(|it| it.kind == "*");
+        takes_all && is_known || self.filters.iter().any(|filter| filter.matches(trigger))
     }
 }
 
 impl EventFilter {
     fn matches(&self, trigger: &Trigger) -> bool {
-        let is_kind = self.kind == "*" || self.kind == trigger.kind;
+        let is_kind = self.kind == trigger.kind();
         let is_name = match &self.name {
             Some(name) => trigger.user_event().is_some_and(|event| event.name == *name),
             None => true,
@@ -184,13 +204,15 @@ mod tests {
         ] {
             let parsed = handler(text).unwrap();
             assert_eq!((parsed.filters.len(), parsed.command.as_str()), (filters, command));
-            assert_eq!(parsed.json, text.starts_with("json"));
+            assert_eq!(parsed.input == super::Input::Json, text.starts_with("json"));
         }
     }
 
     #[test]
     fn invalid_filters_are_rejected() {
-        for text in ["", "user=", "member-jion=x", "foo=1 ./x", "member-join:a=x", "user:=x"] {
+        for text in
+            ["", "user=", "member-jion=x", "foo=1 ./x", "member-join:a=x", "user:=x", "json,serf=x"]
+        {
             assert!(handler(text).is_err(), "{text}");
         }
     }

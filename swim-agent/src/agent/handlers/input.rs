@@ -1,65 +1,98 @@
 //! The environment and standard input of an event handler, as `docs/events.md` describes them.
 
-use swim_cluster::{EventItem, MemberEvent, Node};
+use swim_cluster::{EventItem, MemberInfo};
 
 use crate::admin::routes::events;
-use crate::agent::handlers::Trigger;
+use crate::agent::handlers::filter::Input;
+use crate::agent::handlers::trigger::{MemberChange, Trigger};
 
-/// Returns the environment variables of a command.
-pub(crate) fn environment(handle: &Node, trigger: &Trigger) -> Vec<(String, String)> {
-    let mut variables = vec![
-        ("SWIM_EVENT".to_owned(), trigger.kind.to_owned()),
-        ("SWIM_SELF_NAME".to_owned(), handle.name().to_owned()),
-    ];
-    for (key, value) in &handle.members().local().metadata {
-        let upper = key.to_ascii_uppercase();
-        let key = upper.replace(|char: char| !char.is_ascii_alphanumeric(), "_");
-        variables.push((format!("SWIM_META_{key}"), value.clone()));
+/// Returns the environment variables of a command. `own` is this agent.
+pub(super) fn environment(
+    own: &MemberInfo,
+    trigger: &Trigger,
+    input: Input,
+) -> Vec<(String, String)> {
+    let mut variables = Vec::new();
+    // Environment variables cannot contain zero bytes.
+    let mut set = |name: &str, value: &str| {
+        variables.push((name.to_owned(), value.replace('\0', "\u{fffd}")));
+    };
+    let kind = if trigger.query().is_some() { "QUERY" } else { "USER" };
+    set("SWIM_EVENT", trigger.kind());
+    set("SWIM_SELF_NAME", &own.name);
+    for (key, value) in &own.metadata {
+        set(&format!("SWIM_META_{}", variable_name(key)), value);
     }
     if let Some(event) = trigger.user_event() {
-        let prefix = if trigger.kind == "query" { "SWIM_QUERY" } else { "SWIM_USER" };
-        variables.push((format!("{prefix}_NAME"), event.name.clone()));
-        variables.push((format!("{prefix}_ORIGIN"), event.origin.clone()));
-        variables.push((format!("{prefix}_LTIME"), event.ltime.to_string()));
+        set(&format!("SWIM_{kind}_NAME"), &event.name);
+        set(&format!("SWIM_{kind}_ORIGIN"), &event.origin);
+        set(&format!("SWIM_{kind}_LTIME"), &event.ltime.to_string());
     }
-    for (_, value) in &mut variables {
-        // Environment variables cannot contain zero bytes.
-        *value = value.replace('\0', "\u{fffd}");
+    if input == Input::Serf {
+        set("SERF_EVENT", trigger.kind());
+        set("SERF_SELF_NAME", &own.name);
+        set("SERF_SELF_ROLE", own.metadata.get("role").map_or("", String::as_str));
+        for (key, value) in &own.metadata {
+            set(&format!("SERF_TAG_{}", variable_name(key)), value);
+        }
+        if let Some(event) = trigger.user_event() {
+            set(if kind == "QUERY" { "SERF_QUERY_NAME" } else { "SERF_USER_EVENT" }, &event.name);
+            set(&format!("SERF_{kind}_LTIME"), &event.ltime.to_string());
+        }
     }
     variables
 }
 
+fn variable_name(key: &str) -> String {
+    key.to_ascii_uppercase().replace(|char: char| !char.is_ascii_alphanumeric(), "_")
+}
+
 /// Returns the standard input of a command.
-pub(crate) fn stdin(handle: &Node, trigger: &Trigger, json: bool) -> Vec<u8> {
-    if json {
-        let body = events::stream_body(trigger.item.clone());
-        // This cannot fail: `serde_json` rejects only maps whose keys are not text.
-        let mut text = serde_json::to_vec(&body).unwrap_or_default();
-        text.push(b'\n');
-        return text;
+pub(super) fn stdin(trigger: &Trigger, input: Input) -> Vec<u8> {
+    let mut bytes = match (input, trigger) {
+        (Input::Json, trigger) => json(trigger),
+        (Input::Plain, Trigger::Member(change)) => member_line(change).into_bytes(),
+        (Input::Serf, Trigger::Member(change)) => serf_line(change).into_bytes(),
+        (_, trigger) => trigger.user_event().map(|it| it.payload.clone()).unwrap_or_default(),
+    };
+    if input != Input::Plain && bytes.last().is_some_and(|last| *last != b'\n') {
+        bytes.push(b'\n');
     }
-    match &trigger.item {
-        EventItem::Event(event) => member_line(handle, event).into_bytes(),
-        EventItem::User(event) | EventItem::Query(event) => event.payload.clone(),
-        _ => Vec::new(),
-    }
+    bytes
+}
+
+fn json(trigger: &Trigger) -> Vec<u8> {
+    let of_item = |item| serde_json::to_vec(&events::stream_body(item));
+    let text = match trigger {
+        Trigger::Member(change) => serde_json::to_vec(&change.body),
+        Trigger::User(event) => of_item(EventItem::User(event.clone())),
+        Trigger::Query(query) => of_item(EventItem::Query(query.event().clone())),
+    };
+    // This cannot fail: `serde_json` rejects only maps whose keys are not text.
+    text.unwrap_or_default()
 }
 
 /// Returns a line of columns: name, address, state, and one for each metadata entry.
-fn member_line(handle: &Node, event: &MemberEvent) -> String {
-    let state = event.state.map_or_else(|| "forgotten".to_owned(), |state| state.to_string());
-    let mut line = format!("{}\t{}\t{state}", escape(&event.name), event.address);
-    if let Some(member) = handle.members().get(&event.name) {
-        for (key, value) in &member.metadata {
-            let key = escape(key).replace('=', "\\=");
-            line.push_str(&format!("\t{key}={}", escape(value)));
-        }
+fn member_line(MemberChange { address, metadata, body, .. }: &MemberChange) -> String {
+    let escape = |text: &str| escape(&text.replace('\\', "\\\\"));
+    let state = body.state.as_deref().unwrap_or("forgotten");
+    let mut line = format!("{}\t{address}\t{state}", escape(&body.name));
+    for (key, value) in metadata {
+        let key = escape(key).replace('=', "\\=");
+        line.push_str(&format!("\t{key}={}", escape(value)));
     }
-    line.push('\n');
-    line
+    line + "\n"
+}
+
+/// Returns Serf's columns: name, IP address, role, and all metadata separated by commas.
+fn serf_line(MemberChange { address, metadata, body, .. }: &MemberChange) -> String {
+    let role = metadata.get("role").map_or("", String::as_str);
+    let tags: Vec<_> = metadata.iter().map(|(key, value)| format!("{key}={value}")).collect();
+    let [name, role, tags] = [&body.name, role, &tags.join(",")].map(escape);
+    format!("{name}\t{}\t{role}\t{tags}\n", address.ip())
 }
 
 /// Escapes the characters that separate columns and lines.
 fn escape(text: &str) -> String {
-    text.replace('\\', "\\\\").replace('\t', "\\t").replace('\n', "\\n")
+    text.replace('\t', "\\t").replace('\n', "\\n")
 }

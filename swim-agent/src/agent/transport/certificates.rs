@@ -40,7 +40,12 @@ impl Certificates {
         tls: Option<Tls>,
     ) -> Result<UdpOrQuic, BindError> {
         let Some(tls) = tls else { return Ok(UdpOrQuic::Udp(NetTransport::bind(address)?.into())) };
-        let transport = Arc::new(QuicTransport::bind(address, tls.identity, tls.mode).await?);
+        // A node that moves to another address keeps its renewed certificate.
+        let (identity, mode) = match self.with_state(|state| state.transport.upgrade()) {
+            Some(former) => (former.identity(), former.mode()),
+            None => (tls.identity, tls.mode),
+        };
+        let transport = Arc::new(QuicTransport::bind(address, identity, mode).await?);
         self.with_state(|state| state.transport = Arc::downgrade(&transport));
         Ok(UdpOrQuic::Quic(transport))
     }

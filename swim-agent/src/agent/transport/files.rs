@@ -1,16 +1,18 @@
 //! The complete settings for QUIC, and the identity in the files that they name.
 
-use std::fs;
 use std::path::{Path, PathBuf};
 
 use swim_cluster::keys::read_private;
 use swim_quic::{Identity, Mode, NameRule};
 
 use crate::agent::config::tls::{TlsMode, TlsNames, TlsSettings};
-use crate::home;
+use crate::output::secrets::shown_path;
+use crate::{files, home};
 
 /// Maximum size of a private key file. A longer one means that the path names a wrong file.
 const MAX_KEY: usize = 1 << 16;
+/// Size limit of a file with certificates, in MiB.
+const MAX_MEBIBYTES: u64 = 16;
 
 /// The complete settings for QUIC.
 #[derive(Debug, Clone)]
@@ -77,10 +79,13 @@ impl Tls {
 /// Reads an identity. An error comes with the key of the file that has it.
 fn read(ca: &Path, cert: &Path, key: &Path) -> Result<Identity, (&'static str, String)> {
     let failed = |setting, path: &Path, why: &dyn std::fmt::Display| {
-        (setting, format!("{}: {why}", path.display()))
+        let path = path.to_string_lossy();
+        let path = if setting == "tls_key" { shown_path(&path) } else { &path };
+        (setting, format!("{path}: {why}"))
     };
-    let authority = fs::read(ca).map_err(|error| failed("tls_ca", ca, &error))?;
-    let certificate = fs::read(cert).map_err(|error| failed("tls_cert", cert, &error))?;
+    let authority = files::read(ca, MAX_MEBIBYTES).map_err(|error| failed("tls_ca", ca, &error))?;
+    let certificate =
+        files::read(cert, MAX_MEBIBYTES).map_err(|error| failed("tls_cert", cert, &error))?;
     let secret = read_private(key, MAX_KEY).map_err(|error| failed("tls_key", key, &error))?;
     Identity::from_pem(&authority, &certificate, &secret).map_err(|error| {
         use swim_quic::IdentityError;

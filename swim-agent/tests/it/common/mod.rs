@@ -35,6 +35,15 @@ pub(crate) fn long_suspicions() -> [&'static str; 2] {
     ["--config", &PATH]
 }
 
+/// Returns an empty directory. No two tests may use the same name.
+pub(crate) fn directory(name: &str) -> PathBuf {
+    let path = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(name);
+    // The directory exists only if the test ran before.
+    let _ = std::fs::remove_dir_all(&path);
+    std::fs::create_dir_all(&path).expect("a directory");
+    path
+}
+
 /// Returns the command under test without environment variables that would change its behaviour.
 pub(crate) fn swim(args: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_swim"));

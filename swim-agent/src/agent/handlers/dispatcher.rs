@@ -1,0 +1,236 @@
+//! Passes events to the queues of the handlers, starts their commands, and ends them at a stop.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use swim_cluster::{Decline, EventItem, EventStream, MemberState, QueryItem, QueryStream};
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+use tracing::{info, warn};
+
+use crate::agent::handlers::command::{self, Surroundings};
+use crate::agent::handlers::filter::{Handler, Input};
+use crate::agent::handlers::missed::MissedEvents;
+use crate::agent::handlers::queue::Queue;
+use crate::agent::handlers::restart::{self, FormerMembers};
+use crate::agent::handlers::trigger::Trigger;
+
+/// Time after a stop in which waiting member events still start.
+const DRAIN_TIME: Duration = Duration::from_secs(2);
+/// Further time that running commands have before SIGTERM.
+const FINISH_TIME: Duration = Duration::from_secs(3);
+/// Time from SIGTERM to SIGKILL.
+const TERMINATE_TIME: Duration = Duration::from_secs(2);
+
+/// A handler with its queue.
+struct Runner {
+    id: u64,
+    handler: Arc<Handler>,
+    queue: Queue,
+    missed: MissedEvents,
+}
+
+/// The inputs of the dispatcher.
+pub(super) struct Sources {
+    pub(super) events: EventStream,
+    pub(super) queries: QueryStream,
+    pub(super) lists: watch::Receiver<Vec<Handler>>,
+}
+
+/// Runs all handlers.
+pub(super) struct Dispatcher {
+    surroundings: Arc<Surroundings>,
+    /// Events that arrived faster than this task reads them.
+    missed: MissedEvents,
+    runners: Vec<Runner>,
+    /// Each command returns the ID of its runner, and whether it was for a member event.
+    commands: JoinSet<(u64, bool)>,
+    /// The last number of a runner or an event.
+    last_number: u64,
+    terminate: watch::Sender<bool>,
+}
+
+impl Dispatcher {
+    pub(super) fn new(surroundings: Surroundings, missed: MissedEvents) -> Self {
+        let (runners, commands, terminate) = Default::default();
+        let surroundings = Arc::new(surroundings);
+        Self { surroundings, missed, runners, commands, last_number: 0, terminate }
+    }
+
+    /// Runs commands until the node has stopped. Cancel safe.
+    pub(super) async fn run(&mut self, Sources { mut events, mut queries, mut lists }: Sources) {
+        let node = self.surroundings.node.clone();
+        let mut former = FormerMembers::new(node.take_stored_members());
+        let mut missing = std::pin::pin!(restart::missing(&node, former.names()));
+        self.replace(lists.borrow_and_update().clone());
+        self.announce_self();
+        loop {
+            self.start_commands();
+            tokio::select! {
+                // A new list comes first, so that later events go to the new handlers.
+                biased;
+                Ok(()) = lists.changed() => self.replace(lists.borrow_and_update().clone()),
+                Some(ended) = self.commands.join_next() => self.finish(ended.ok()),
+                item = events.next() => match item {
+                    Some(EventItem::Event(event)) => {
+                        former.remove(&event.name);
+                        if let Some(trigger) = Trigger::of_member(event, &node.members()) {
+                            self.dispatch(trigger);
+                        }
+                    }
+                    Some(EventItem::User(event)) => self.dispatch(Trigger::User(event)),
+                    Some(EventItem::Missed(missed)) => self.count_missed(missed),
+                    // Queries for this agent come from the query stream.
+                    Some(_) => {}
+                    None => return,
+                },
+                item = queries.next() => match item {
+                    Some(QueryItem::Query(query)) => self.dispatch(Trigger::Query(query)),
+                    Some(QueryItem::Missed(missed)) => self.count_missed(missed),
+                    Some(_) => {}
+                    None => return,
+                },
+                missing = &mut missing, if !former.is_empty() => {
+                    former.take_gone(&missing).for_each(|trigger| self.dispatch(trigger));
+                }
+            }
+        }
+    }
+
+    /// Passes the join of this agent to Serf's scripts, which expect it.
+    fn announce_self(&mut self) {
+        let own = self.surroundings.node.members().local().clone();
+        let join = Trigger::before_start((own.name, own.address), MemberState::Alive, own.metadata);
+        self.dispatch_to(join, |handler| handler.input == Input::Serf);
+    }
+
+    fn count_missed(&self, missed: u64) {
+        // Without handlers, nothing was missed.
+        if !self.runners.is_empty()
+            && let Some(missed) = self.missed.add(missed)
+        {
+            warn!("all event handlers missed {missed} events so far: too many at once");
+        }
+    }
+
+    /// Replaces the list of handlers. Handlers that are in both lists keep their queues.
+    fn replace(&mut self, handlers: Vec<Handler>) {
+        let mut previous = std::mem::take(&mut self.runners);
+        let mut added = 0;
+        for handler in handlers {
+            let runner = match previous.iter().position(|runner| *runner.handler == handler) {
+                Some(index) => previous.swap_remove(index),
+                None => {
+                    added += 1;
+                    self.last_number += 1;
+                    let (id, missed) = (self.last_number, self.missed.for_handler());
+                    Runner { id, handler: Arc::new(handler), queue: Queue::default(), missed }
+                }
+            };
+            self.runners.push(runner);
+        }
+        if added + previous.len() > 0 {
+            info!("event handlers: {added} added, {} removed", previous.len());
+        }
+        for Runner { handler, mut queue, missed, .. } in previous {
+            missed.add(queue.drop_all());
+            let command = handler.command.escape_debug();
+            match missed.count() {
+                0 => info!("event handler {command}: removed"),
+                missed => warn!("event handler {command}: removed, it missed {missed} events"),
+            }
+        }
+    }
+
+    fn dispatch(&mut self, trigger: Trigger) {
+        self.dispatch_to(trigger, |_| true);
+    }
+
+    /// Passes a trigger to the handlers that match it. A query without a matching handler is
+    /// declined when the trigger is dropped.
+    fn dispatch_to(&mut self, trigger: Trigger, is_wanted: impl Fn(&Handler) -> bool) {
+        let trigger = Arc::new(trigger);
+        self.last_number += 1;
+        for Runner { handler, queue, missed, .. } in &mut self.runners {
+            let is_match = is_wanted(handler) && handler.matches(&trigger);
+            if is_match && !queue.push(self.last_number, &trigger) {
+                if let Some(missed) = missed.add(1) {
+                    let command = handler.command.escape_debug();
+                    warn!("event handler {command}: too slow, it missed {missed} events so far");
+                }
+                trigger.decline(Decline::Busy);
+            }
+        }
+    }
+
+    /// Starts the commands whose turn it is. Serf runs one script at a time, so its scripts share
+    /// one order of member events: a join script and a leave script often edit the same file.
+    fn start_commands(&mut self) {
+        let is_shared = |handler: &Handler| handler.input == Input::Serf && !handler.is_parallel;
+        let shared = self.runners.iter().filter(|runner| is_shared(&runner.handler));
+        let turn = shared.filter_map(|runner| Some((runner.queue.turn()?, runner.id))).min();
+        for Runner { id, handler, queue, .. } in &mut self.runners {
+            let has_turn = !is_shared(handler) || turn.is_some_and(|(_, first)| first == *id);
+            let mut next = || {
+                let event = has_turn.then(|| queue.start_member_event(handler.is_parallel));
+                event.flatten().or_else(|| queue.start_other())
+            };
+            while let Some(trigger) = next() {
+                let (id, handler) = (*id, Arc::clone(handler));
+                let (surroundings, stop) =
+                    (Arc::clone(&self.surroundings), self.terminate.subscribe());
+                self.commands.spawn(async move {
+                    command::run(&surroundings, &handler, &trigger, stop).await;
+                    (id, trigger.user_event().is_none())
+                });
+            }
+        }
+    }
+
+    fn finish(&mut self, ended: Option<(u64, bool)>) {
+        // The handler may have been removed.
+        if let Some((id, is_member_event)) = ended
+            && let Some(runner) = self.runners.iter_mut().find(|runner| runner.id == id)
+        {
+            runner.queue.finish(is_member_event);
+        }
+    }
+
+    /// Runs commands until none runs or waits, at most for this time.
+    async fn run_remaining(&mut self, time: Duration) {
+        let all = async {
+            self.start_commands();
+            while let Some(ended) = self.commands.join_next().await {
+                self.finish(ended.ok());
+                self.start_commands();
+            }
+        };
+        // The caller goes on with the commands that are left.
+        let _ = timeout(time, all).await;
+    }
+
+    /// Gives the commands time to finish, then sends them SIGTERM. Dropping this kills the rest.
+    pub(super) async fn stop(mut self) {
+        let mut dropped: Vec<u64> =
+            self.runners.iter_mut().map(|it| it.queue.drop_others()).collect();
+        self.run_remaining(DRAIN_TIME).await;
+        for (runner, dropped) in self.runners.iter_mut().zip(&mut dropped) {
+            *dropped += runner.queue.drop_all();
+        }
+        self.run_remaining(FINISH_TIME).await;
+        for (Runner { handler, queue, missed, .. }, dropped) in self.runners.iter().zip(dropped) {
+            missed.add(dropped);
+            if dropped > 0 || queue.running() > 0 {
+                let command = handler.command.escape_debug();
+                let (running, missed) = (queue.running(), missed.count());
+                warn!(
+                    "event handler {command}: stopped with the agent, which killed {running} \
+                     commands; it missed {missed} events"
+                );
+            }
+        }
+        self.terminate.send_replace(true);
+        self.run_remaining(TERMINATE_TIME).await;
+    }
+}

@@ -1,0 +1,173 @@
+//! The events that wait for one handler, and the number of its running commands.
+//!
+//! Member events wait apart from user events and queries. They run one after another, and a long
+//! queue keeps the final state of every member.
+
+use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::sync::Arc;
+
+use crate::agent::handlers::trigger::Trigger;
+
+/// Maximum number of commands that run side by side, for each of the two kinds.
+const MAX_COMMANDS: usize = 8;
+/// Maximum number of user events and queries that wait.
+const MAX_WAITING: usize = 256;
+/// Number of waiting member events from which a new one replaces the last one of the same member
+/// and kind.
+const LONG_QUEUE: usize = 4_096;
+/// Maximum number of member events that wait. They take about 100 MB.
+const MAX_MEMBER_EVENTS: usize = 131_072;
+
+/// The waiting events of one handler.
+#[derive(Debug, Default)]
+pub(super) struct Queue {
+    /// Member events by their numbers.
+    member_events: BTreeMap<u64, Arc<Trigger>>,
+    /// The number of the last waiting event of each member and kind.
+    last: HashMap<(String, &'static str), u64>,
+    others: VecDeque<Arc<Trigger>>,
+    running_member_events: usize,
+    running_others: usize,
+}
+
+fn key(trigger: &Trigger) -> Option<(String, &'static str)> {
+    match trigger {
+        Trigger::Member(change) => Some((change.body.name.clone(), change.kind)),
+        _ => None,
+    }
+}
+
+impl Queue {
+    /// Adds an event, whose `number` is above all earlier ones. Returns false if this or an earlier
+    /// event was dropped.
+    pub(super) fn push(&mut self, number: u64, trigger: &Arc<Trigger>) -> bool {
+        let Some(key) = key(trigger) else {
+            let has_room = self.others.len() < MAX_WAITING;
+            if has_room {
+                self.others.push_back(Arc::clone(trigger));
+            }
+            return has_room;
+        };
+        let waiting = self.member_events.len();
+        self.member_events.insert(number, Arc::clone(trigger));
+        match self.last.insert(key, number) {
+            Some(earlier) if waiting >= LONG_QUEUE => self.member_events.remove(&earlier).is_none(),
+            _ if waiting >= MAX_MEMBER_EVENTS => self.pop_member_event().is_none(),
+            _ => true,
+        }
+    }
+
+    fn pop_member_event(&mut self) -> Option<Arc<Trigger>> {
+        let (number, trigger) = self.member_events.pop_first()?;
+        let key = key(&trigger)?;
+        if self.last.get(&key) == Some(&number) {
+            self.last.remove(&key);
+        }
+        Some(trigger)
+    }
+
+    /// Returns the next member event, if its command may start.
+    pub(super) fn start_member_event(&mut self, is_parallel: bool) -> Option<Arc<Trigger>> {
+        if self.running_member_events >= if is_parallel { MAX_COMMANDS } else { 1 } {
+            return None;
+        }
+        let trigger = self.pop_member_event()?;
+        self.running_member_events += 1;
+        Some(trigger)
+    }
+
+    /// Returns the next user event or query, if its command may start.
+    pub(super) fn start_other(&mut self) -> Option<Arc<Trigger>> {
+        if self.running_others >= MAX_COMMANDS {
+            return None;
+        }
+        let trigger = self.others.pop_front()?;
+        self.running_others += 1;
+        Some(trigger)
+    }
+
+    /// Notes that a command has ended.
+    pub(super) fn finish(&mut self, is_member_event: bool) {
+        match is_member_event {
+            true => self.running_member_events -= 1,
+            false => self.running_others -= 1,
+        }
+    }
+
+    /// Returns the number of the member event that waits first, or 0 while one runs.
+    pub(super) fn turn(&self) -> Option<u64> {
+        match self.running_member_events {
+            0 => self.member_events.keys().next().copied(),
+            _ => Some(0),
+        }
+    }
+
+    pub(super) fn running(&self) -> usize {
+        self.running_member_events + self.running_others
+    }
+
+    /// Drops the waiting user events and queries, which declines these. Returns their number.
+    pub(super) fn drop_others(&mut self) -> u64 {
+        std::mem::take(&mut self.others).len() as u64
+    }
+
+    /// Drops all waiting events. Returns their number.
+    pub(super) fn drop_all(&mut self) -> u64 {
+        self.last.clear();
+        std::mem::take(&mut self.member_events).len() as u64 + self.drop_others()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use swim_cluster::MemberState::{self, Alive, Dead, Left};
+
+    use super::*;
+
+    fn event(member: u64, state: MemberState) -> Arc<Trigger> {
+        let member = (member.to_string(), ([127, 0, 0, 1], 1).into());
+        Arc::new(Trigger::before_start(member, state, BTreeMap::new()))
+    }
+
+    /// Runs all member events. Returns their names and kinds.
+    fn drain(queue: &mut Queue) -> Vec<(String, &'static str)> {
+        let mut run = Vec::new();
+        while let Some(trigger) = queue.start_member_event(false) {
+            assert!(queue.start_member_event(false).is_none(), "one runs at a time");
+            run.extend(key(&trigger));
+            queue.finish(true);
+        }
+        run
+    }
+
+    #[test]
+    fn burst_keeps_every_event_in_order() {
+        let mut queue = Queue::default();
+        let events: Vec<_> =
+            (0..1_000).map(|at| event(at / 2, [Alive, Left][at as usize % 2])).collect();
+        assert!((1..).zip(&events).all(|(number, event)| queue.push(number, event)));
+        assert_eq!(drain(&mut queue), events.iter().filter_map(|it| key(it)).collect::<Vec<_>>());
+    }
+
+    #[test]
+    fn long_queue_keeps_the_final_states() {
+        let (mut queue, mut expected) = (Queue::default(), HashMap::new());
+        for number in 1..50_000 {
+            let event =
+                event(number % 1_001, [Alive, Dead, Left][(number * number % 7 % 3) as usize]);
+            expected.extend(key(&event));
+            queue.push(number, &event);
+        }
+        let run = drain(&mut queue);
+        assert!(run.len() <= LONG_QUEUE + 3 * 1_001, "{}", run.len());
+        assert_eq!(run.into_iter().collect::<HashMap<_, _>>(), expected);
+        assert!(queue.last.is_empty());
+    }
+
+    #[test]
+    fn parallel_handler_runs_eight_member_events() {
+        let mut queue = Queue::default();
+        (1..20).for_each(|number| _ = queue.push(number, &event(number, Alive)));
+        assert_eq!(std::iter::from_fn(|| queue.start_member_event(true)).count(), MAX_COMMANDS);
+    }
+}

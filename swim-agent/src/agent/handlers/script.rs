@@ -1,0 +1,107 @@
+//! Finds the script in a handler's command, to warn of mistakes that would otherwise stay silent.
+//!
+//! The command is not parsed as a shell would. If it is not plain, there is no warning.
+
+use std::fs::File;
+use std::io::Read as _;
+use std::path::{Path, PathBuf};
+
+use crate::agent::handlers::filter::{Handler, Input};
+use crate::home;
+
+/// Programs whose first argument is a script.
+const INTERPRETERS: [&str; 8] = ["sh", "bash", "dash", "python", "python3", "perl", "ruby", "node"];
+/// Words of the shell that can begin a command and are no programs.
+const SHELL_WORDS: &str = ". : alias case cd command echo eval exec exit export false for if kill \
+    printf pwd read set test trap true type ulimit umask unset until wait while";
+/// Bytes of a script in which Serf's variables are looked for.
+const SEARCHED_BYTES: u64 = 64 * 1024;
+
+/// Returns a warning if the script is missing, or was written for Serf and does not get its input.
+pub(crate) fn warning(handler: &Handler) -> Option<String> {
+    let command = handler.command.escape_debug();
+    let path = match script(&handler.command) {
+        Some(Err(why)) => return Some(format!("event handler {command}: {why}")),
+        found => found.and_then(Result::ok),
+    };
+    let mut text = handler.command.clone().into_bytes();
+    if let Some(file) = path.and_then(|path| File::open(path).ok()) {
+        // An unreadable script gets no warning.
+        let _ = file.take(SEARCHED_BYTES).read_to_end(&mut text);
+    }
+    let is_for_serf = text.windows(5).any(|word| word == b"SERF_") && !text.contains(&0);
+    (is_for_serf && handler.input != Input::Serf).then(|| {
+        format!("event handler {command}: it reads Serf's variables: add `serf` to its filter")
+    })
+}
+
+/// Returns the file that a command runs, or why it cannot. `None` if that is unclear.
+fn script(command: &str) -> Option<Result<PathBuf, String>> {
+    let is_plain = |word: &&str| {
+        word.chars().all(|char| char.is_alphanumeric() || "/._-+~".contains(char))
+            && !word.starts_with('-')
+    };
+    let mut words = command.split_whitespace().skip_while(|word| word.contains('='));
+    let program = words.next().filter(is_plain)?;
+    if SHELL_WORDS.split_whitespace().any(|word| word == program) || command.contains("PATH=") {
+        return None;
+    }
+    let is_interpreter = INTERPRETERS.contains(&program.rsplit('/').next()?);
+    let (word, is_run) = match is_interpreter {
+        true => (words.next().filter(is_plain)?, false),
+        false => (program, true),
+    };
+    let path = home::expand(word).ok()?;
+    if is_run && !word.contains('/') {
+        let directories: Vec<_> = std::env::split_paths(&search_path()).collect();
+        let found = directories.iter().map(|it| it.join(word)).find(|path| path.is_file());
+        return Some(found.ok_or_else(|| format!("there is no program {word} in PATH")));
+    }
+    Some(match path.is_file() {
+        false => Err(format!("there is no file {word}")),
+        true if is_run && !is_executable(&path) => Err(format!("run chmod +x {word}")),
+        true => Ok(path),
+    })
+}
+
+/// Returns the `PATH` of commands. It ends with the directory of this program, so they find `swim`.
+pub(super) fn search_path() -> std::ffi::OsString {
+    let path = std::env::var_os("PATH").unwrap_or_else(|| "/usr/local/bin:/usr/bin:/bin".into());
+    let own = std::env::current_exe().ok().and_then(|own| Some(own.parent()?.to_owned()));
+    std::env::join_paths(std::env::split_paths(&path).chain(own)).unwrap_or(path)
+}
+
+#[cfg(unix)]
+fn is_executable(path: &Path) -> bool {
+    use std::os::unix::fs::PermissionsExt as _;
+    path.metadata().is_ok_and(|about| about.permissions().mode() & 0o111 != 0)
+}
+
+#[cfg(not(unix))]
+fn is_executable(_: &Path) -> bool {
+    true
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::agent::handlers::filter::handler;
+
+    #[test]
+    fn only_certain_mistakes_get_a_warning() {
+        for (text, expected) in [
+            ("/no/such/script now", Some("no file /no/such/script")),
+            ("A=1 bash missing.sh", Some("no file missing.sh")),
+            ("no-such-program", Some("no program no-such-program")),
+            ("echo $SERF_EVENT", Some("add `serf`")),
+            ("serf=echo $SERF_EVENT", None),
+            ("sh -c missing.sh", None),
+            ("cd /opt && ./missing", None),
+            ("$HOME/missing", None),
+        ] {
+            let warning = warning(&handler(text).unwrap());
+            assert_eq!(warning.is_some(), expected.is_some(), "{text}: {warning:?}");
+            assert!(warning.unwrap_or_default().contains(expected.unwrap_or_default()), "{text}");
+        }
+    }
+}

@@ -1,0 +1,114 @@
+//! The events and queries that run the commands of handlers.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::time::SystemTime;
+
+use swim_cluster::{
+    Decline, EventKind, MemberEvent, MemberState, Members, ReceivedQuery, UserEvent,
+};
+
+use crate::admin::routes::events;
+use crate::admin::types::EventBody;
+
+/// An event or a query that can trigger handlers.
+#[derive(Debug)]
+pub(crate) enum Trigger {
+    Member(Box<MemberChange>),
+    User(UserEvent),
+    Query(ReceivedQuery),
+}
+
+/// A member event, with the metadata that the member had then. Its command may run much later.
+#[derive(Debug)]
+pub(crate) struct MemberChange {
+    /// The name of the kind in filters.
+    pub(super) kind: &'static str,
+    pub(super) address: SocketAddr,
+    pub(super) metadata: BTreeMap<String, String>,
+    pub(super) body: EventBody,
+}
+
+impl Trigger {
+    /// Returns `None` for events that trigger no handlers.
+    pub(super) fn of_member(event: MemberEvent, members: &Members) -> Option<Self> {
+        let (kind, address) = (filter_name(event.kind)?, event.address);
+        let metadata = members.get(&event.name).map(|it| it.metadata.clone()).unwrap_or_default();
+        let body = events::event_body(event);
+        Some(Self::Member(Box::new(MemberChange { kind, address, metadata, body })))
+    }
+
+    /// Creates the event of a member that entered `state` before this agent started.
+    pub(super) fn before_start(
+        (name, address): (String, SocketAddr),
+        state: MemberState,
+        metadata: BTreeMap<String, String>,
+    ) -> Self {
+        let (kind, event) = match state {
+            MemberState::Left => ("member-leave", EventKind::Left),
+            MemberState::Dead => ("member-failed", EventKind::Died),
+            MemberState::Alive | MemberState::Suspect => ("member-join", EventKind::Joined),
+        };
+        let body = EventBody {
+            kind: event.as_str().to_owned(),
+            name,
+            address: address.to_string(),
+            old_address: None,
+            old_state: (!state.is_live()).then(|| MemberState::Alive.to_string()),
+            state: Some(state.to_string()),
+            incarnation: "0".to_owned(),
+            by: None,
+            reason: "agent_restarted".to_owned(),
+            changed: BTreeMap::new(),
+            time: events::rfc3339(SystemTime::now()),
+        };
+        Self::Member(Box::new(MemberChange { kind, address, metadata, body }))
+    }
+
+    /// Returns the name of the kind in filters.
+    pub(super) fn kind(&self) -> &'static str {
+        match self {
+            Self::Member(change) => change.kind,
+            Self::User(_) => "user",
+            Self::Query(_) => "query",
+        }
+    }
+
+    /// Returns the user event or query, if it is one.
+    pub(super) fn user_event(&self) -> Option<&UserEvent> {
+        match self {
+            Self::Member(_) => None,
+            Self::User(event) => Some(event),
+            Self::Query(query) => Some(query.event()),
+        }
+    }
+
+    pub(super) fn query(&self) -> Option<&ReceivedQuery> {
+        match self {
+            Self::Query(query) => Some(query),
+            _ => None,
+        }
+    }
+
+    /// Reports that one handler does not answer. The query is declined if no handler answers.
+    pub(super) fn decline(&self, why: Decline) {
+        if let Some(query) = self.query() {
+            query.clone().decline(why);
+        }
+    }
+}
+
+fn filter_name(kind: EventKind) -> Option<&'static str> {
+    Some(match kind {
+        EventKind::Joined => "member-join",
+        EventKind::Left => "member-leave",
+        EventKind::Died => "member-failed",
+        EventKind::Updated => "member-update",
+        EventKind::Forgotten => "member-reap",
+        EventKind::Suspected => "member-suspect",
+        EventKind::Refuted => "member-refute",
+        EventKind::Conflict => "member-conflict",
+        // Filters have no names for newer kinds.
+        _ => return None,
+    })
+}
