@@ -83,11 +83,43 @@ impl<P: Profile> Context<P> {
         available
     }
 
-    /// Picks at most `k` random live members that `fit`. O(k), unless most members do not fit.
+    /// Picks at most `k` random live members that `fit`, neighbours first. O(k), unless most
+    /// members do not fit.
     pub(crate) fn sample(&mut self, k: usize, fits: impl Fn(MemberIdx) -> bool) -> Sample {
         let mut chosen = Sample::new();
-        chosen.fill(k, self.table.ring.members(), &mut self.rng, fits);
+        chosen.fill(k, self.table.nearest(), &mut self.rng, &fits);
+        if chosen.len() < k && self.table.neighbours.is_some() {
+            chosen.fill(k, self.table.ring.members(), &mut self.rng, fits);
+            chosen.iter().for_each(|member| self.adopt_neighbour(*member));
+        }
         chosen
+    }
+
+    /// Makes another live member a neighbour, if this node has neighbours.
+    #[inline]
+    pub(crate) fn adopt_neighbour(&mut self, member: MemberIdx) {
+        if self.table.neighbours.is_none() || member == self.table.me {
+            return;
+        }
+        let (is_live, others) = (self.table.is_live(member), self.table.others());
+        if let Some(neighbours) = self.table.neighbours.as_mut().filter(|_| is_live) {
+            neighbours.add(member, others, &mut self.rng);
+        }
+    }
+
+    /// Returns the member to probe in this period.
+    #[inline]
+    pub(crate) fn target_of_period(&mut self) -> Option<MemberIdx> {
+        let others = self.table.others();
+        if let Some(neighbours) = &mut self.table.neighbours
+            && !self.table.ring.has_promoted()
+            && let Some(neighbour) = neighbours.next_target(others)
+        {
+            return Some(neighbour);
+        }
+        let member = self.table.next_target(&mut self.rng)?;
+        self.adopt_neighbour(member);
+        Some(member)
     }
 
     /// Total weight of transmissions after which an update leaves the queue. One transmission

@@ -160,6 +160,10 @@ impl<P: Profile> Engine<P> {
         if source.member != Some(self.cx.table.me) {
             self.detection.receive_clock.record_message(now, self.cx.config.probe_interval);
         }
+        if let (Some(sender), Message::Ping { .. } | Message::Gossip(_)) = (source.member, &message)
+        {
+            self.cx.adopt_neighbour(sender);
+        }
         match message {
             Message::Ping { seq } => self.handle_ping(now, &source, seq, out),
             Message::Ack { seq, member, coordinate } => {

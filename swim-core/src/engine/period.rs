@@ -35,13 +35,18 @@ impl<P: Profile> Engine<P> {
         if !self.detection.suspicions.suspects.is_empty() && self.cx.config.mechanisms.buddy {
             self.suspector(out).remind_suspects(now);
         }
-        let Some(member) = self.cx.table.next_target(&mut self.cx.rng) else { return };
+        let Some(member) = self.cx.target_of_period() else { return };
         let carried_updates = self.probe(now, member, out);
         if !carried_updates {
             self.check_view(member, out);
             self.check_recent_events(now, member, out);
         }
         self.offer_events(now, member, out);
+    }
+
+    /// Makes this node probe and gossip mostly among its neighbours.
+    pub(crate) fn prefer_neighbours(&mut self) {
+        self.cx.table.neighbours = Some(Box::default());
     }
 
     /// The length of a protocol period, scaled by local health and automatic tuning.

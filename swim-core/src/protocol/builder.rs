@@ -25,6 +25,7 @@ pub struct Builder {
     extensions: String,
     options: Options,
     tolerate_pause: Option<Duration>,
+    prefer_neighbours: bool,
     boot_nanos: u32,
     clock: Box<dyn Clock>,
 }
@@ -53,6 +54,7 @@ impl Builder {
             extensions,
             options,
             tolerate_pause: None,
+            prefer_neighbours: false,
             boot_nanos: 0,
             clock,
         }
@@ -85,6 +87,14 @@ impl Builder {
     #[must_use]
     pub fn tolerate_pause(mut self, pause: Duration) -> Self {
         self.tolerate_pause = Some(pause);
+        self
+    }
+
+    /// Makes this node probe and gossip mostly among about log n members, default false. Set it if
+    /// the first packet to each member costs a handshake. Other members need not have it.
+    #[must_use]
+    pub fn prefer_neighbours(mut self, prefer: bool) -> Self {
+        self.prefer_neighbours = prefer;
         self
     }
 
@@ -151,10 +161,17 @@ impl Builder {
             }
             config = config.tolerate_pause(pause);
         }
-        let Self { id, address, mut metadata, extensions, options, clock, .. } = self;
+        let Self {
+            id, address, mut metadata, extensions, options, clock, prefer_neighbours, ..
+        } = self;
         if !extensions.is_empty() {
             metadata.insert(Member::EXTENSIONS.to_owned(), extensions);
         }
-        Ok(GossipProtocol::assemble(id, address, metadata, (&options, config), clock))
+        let mut protocol =
+            GossipProtocol::assemble(id, address, metadata, (&options, config), clock);
+        if prefer_neighbours {
+            protocol.engine.prefer_neighbours();
+        }
+        Ok(protocol)
     }
 }

@@ -243,7 +243,9 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         let lacks_relays = self.detection.contacts.lacks_relays(now, config.probe_interval);
         let needs_more = wanted > 0 && (shows_crash || checks_verdicts && lacks_relays);
         let wanted = if needs_more { MAX_RELAYS } else { wanted };
-        relays.fill(wanted, live, rng, |relay| is_alive(relay) && !table.is_degraded(relay));
+        // The neighbours may be among the failed members.
+        let near = if needs_more { live } else { table.nearest() };
+        relays.fill(wanted, near, rng, |relay| is_alive(relay) && !table.is_degraded(relay));
         if relays.len() < wanted {
             relays.fill(wanted, live, rng, is_alive);
         }

@@ -8,6 +8,7 @@ pub(crate) mod leave;
 pub(crate) mod local_profile;
 pub(crate) mod merge;
 pub(crate) mod name_conflict;
+pub(crate) mod neighbours;
 pub(crate) mod probe_order;
 pub(crate) mod reconnect;
 pub(crate) mod records;

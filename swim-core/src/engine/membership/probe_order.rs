@@ -38,6 +38,11 @@ impl ProbeOrder {
         &self.order
     }
 
+    /// Returns true if a member was promoted, and is not probed yet.
+    pub(crate) fn has_promoted(&self) -> bool {
+        self.promoted > 0
+    }
+
     /// Makes room for so many members.
     pub(crate) fn reserve(&mut self, members: usize) {
         make_room(&mut self.order, members);

@@ -1,5 +1,6 @@
 //! The member table: 24 bytes for each member, and its profile.
 
+use super::neighbours::Neighbours;
 use super::probe_order::ProbeOrder;
 use crate::engine::anti_entropy::view_hash::{ViewHash, version};
 use crate::engine::detection::rtt::Rtt;
@@ -61,6 +62,8 @@ pub(crate) struct Table<P> {
     rtts: Vec<Rtt>,
     pub(crate) profiles: Vec<P>,
     pub(crate) ring: ProbeOrder,
+    /// `None` if this node talks to all members alike.
+    pub(crate) neighbours: Option<Box<Neighbours>>,
     pub(crate) view: ViewHash,
     alive: usize,
     suspects: usize,
@@ -74,6 +77,7 @@ impl<P: Profile> Table<P> {
             rtts: Vec::new(),
             profiles: Vec::new(),
             ring: ProbeOrder::default(),
+            neighbours: None,
             view: ViewHash::default(),
             alive: 0,
             suspects: 0,
@@ -279,6 +283,9 @@ impl<P: Profile> Table<P> {
         } else {
             ring.remove(place, moved);
             records[member.0 as usize].place = NONE;
+            if let Some(neighbours) = &mut self.neighbours {
+                neighbours.remove(member);
+            }
         }
     }
 
@@ -286,6 +293,11 @@ impl<P: Profile> Table<P> {
     pub(crate) fn next_target(&mut self, rng: &mut crate::rng::SwimRng) -> Option<MemberIdx> {
         let Self { records, ring, .. } = self;
         ring.next(rng, &mut |member, place| records[member.0 as usize].place = place)
+    }
+
+    /// Returns the members that cost least as targets: the neighbours, or else all live ones.
+    pub(crate) fn nearest(&self) -> &[MemberIdx] {
+        self.neighbours.as_ref().map_or(self.ring.members(), |neighbours| neighbours.members())
     }
 
     /// Makes a live member the next one to probe.

@@ -296,8 +296,13 @@ impl<P: Profile> Engine<P> {
 
     /// Returns the next `fanout` members of the walk.
     pub(crate) fn next_event_targets(&mut self) -> Sample {
+        if self.cx.table.neighbours.is_some()
+            && self.cx.table.nearest().len() < self.cx.config.fanout
+        {
+            return self.cx.sample(self.cx.config.fanout, |_| true);
+        }
         let mut targets = Sample::new();
-        let ring = self.cx.table.ring.members();
+        let ring = self.cx.table.nearest();
         for _ in 0..self.cx.config.fanout.min(ring.len()) {
             let position = self.user_events.queue.walk.next(ring.len(), &mut self.cx.rng);
             targets.push(ring[position]);

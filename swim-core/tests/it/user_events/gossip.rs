@@ -296,7 +296,7 @@ fn archive_shrinks_after_a_burst() {
     let kept = |lone: &mut Lone| {
         lone.clear_log();
         (1..=400).for_each(|at| {
-            _ = lone.receive(1, GossipMessage::Fetch { stamps: vec![event(at).stamp] })
+            lone.receive(1, GossipMessage::Fetch { stamps: vec![event(at).stamp] });
         });
         sent_events(lone).len()
     };
