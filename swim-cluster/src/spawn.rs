@@ -155,8 +155,9 @@ async fn start(
 
 /// Checks that the transport proves the name of the node, if it proves names at all.
 fn check_own_name(transport: &dyn DynTransport, name: &str) -> Result<(), SpawnError> {
+    let is_name = |proved: &String| transport.matches_name(proved, name);
     match transport.authenticated_names(transport.local_addr()) {
-        Some(proved) if !proved.is_empty() && !proved.iter().any(|proved| proved == name) => {
+        Some(proved) if !proved.is_empty() && !proved.iter().any(is_name) => {
             Err(SpawnError::OtherName { name: name.to_owned(), proved: proved.to_vec() })
         }
         _ => Ok(()),

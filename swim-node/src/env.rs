@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
-use swim_core::{GossipAction, GossipProtocol};
+use swim_core::{GossipAction, GossipProtocol, Member};
 
 use crate::access::Allowed;
 use crate::clock::NodeClock;
@@ -51,8 +51,9 @@ pub(crate) enum Location {
     Unknown,
 }
 
-pub(crate) fn has_name(names: &[String], name: &str) -> bool {
-    names.iter().any(|proved| proved == name)
+/// Returns true if a peer that has proved these names may be this member.
+pub(crate) fn has_name(transport: &dyn TransportInfo, names: &[String], name: &str) -> bool {
+    names.iter().any(|proved| transport.matches_name(proved, name))
 }
 
 impl Env {
@@ -76,11 +77,18 @@ impl Env {
     /// them is there.
     pub(crate) fn is_validated(&self, address: &SocketAddr) -> bool {
         match self.transport.authenticated_names(*address) {
-            Some(names) if !names.is_empty() => {
-                names.iter().any(|name| self.live_address(name) == Some(*address))
-            }
+            Some(names) if !names.is_empty() => self.proved_member_at(&names, address).is_some(),
             _ => self.protocol.member_at(address).is_some_and(|member| member.state.is_live()),
         }
+    }
+
+    /// Returns the live member at an address whose peer has proved these names.
+    pub(crate) fn proved_member_at(&self, names: &[String], at: &SocketAddr) -> Option<&Member> {
+        let named = names.iter().filter_map(|name| self.protocol.member_named(name));
+        // A proved name can be a pattern.
+        let matching = self.protocol.member_at(at).into_iter();
+        let matching = matching.filter(|it| has_name(&*self.transport, names, it.id.as_str()));
+        named.chain(matching).find(|member| member.state.is_live() && member.address == *at)
     }
 
     /// Returns true if another live member opened the stream. Without authenticated names, any peer
@@ -88,7 +96,13 @@ impl Env {
     pub(crate) fn is_member_stream(&self, from: SocketAddr) -> bool {
         match self.transport.authenticated_names(from) {
             // Another host may have this node's certificate.
-            Some(names) => names.iter().any(|name| name != self.own_name() && self.is_live(name)),
+            Some(names) => {
+                let is_other = |name: &str| name != self.own_name();
+                names.iter().any(|name| is_other(name) && self.is_live(name))
+                    || self
+                        .proved_member_at(&names, &from)
+                        .is_some_and(|it| is_other(it.id.as_str()))
+            }
             None => self.hosts.has_member(from.ip()),
         }
     }
@@ -98,7 +112,7 @@ impl Env {
     pub(crate) fn location(&self, member: &str, address: SocketAddr) -> Location {
         match self.transport.authenticated_names(address) {
             Some(names) if names.is_empty() => Location::Unknown,
-            Some(names) if !has_name(&names, member) => Location::Contradicted,
+            Some(names) if !has_name(&*self.transport, &names, member) => Location::Contradicted,
             Some(_) if self.transport.has_validated(address) => Location::Confirmed,
             _ => Location::Unknown,
         }

@@ -17,6 +17,11 @@ pub trait TransportInfo: Send + Sync + 'static {
         usize::MAX
     }
 
+    /// Returns true if the first packet to each peer costs a handshake.
+    fn needs_handshakes(&self) -> bool {
+        false
+    }
+
     /// Returns false if a datagram to this address needs a connection, and too many are opened.
     fn may_connect(&self, _to: SocketAddr) -> bool {
         true
@@ -36,6 +41,11 @@ pub trait TransportInfo: Send + Sync + 'static {
     /// Returns the names that the peer has proved. For the bound address, those of this node.
     fn authenticated_names(&self, _peer: SocketAddr) -> Option<Arc<[String]>> {
         None
+    }
+
+    /// Returns true if a peer that has proved the name `proved` may be the member `name`.
+    fn matches_name(&self, proved: &str, name: &str) -> bool {
+        proved == name
     }
 
     /// Signs a text under the names of this node.

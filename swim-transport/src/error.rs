@@ -119,3 +119,17 @@ impl From<BacklogFull> for io::Error {
         Self::new(io::ErrorKind::ConnectionRefused, full)
     }
 }
+
+/// A problem with the certificate of a node; from
+/// [`Transport::certificate_problem`](crate::Transport::certificate_problem). Its text says what to
+/// do.
+#[derive(Debug, Clone, PartialEq, Eq, Error)]
+#[non_exhaustive]
+pub enum CertificateProblem {
+    /// The certificate or one of its authorities should have been renewed by now.
+    #[error("{0}")]
+    ExpiresSoon(String),
+    /// Members do not accept the certificate.
+    #[error("{0}")]
+    Rejected(String),
+}

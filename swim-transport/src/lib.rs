@@ -155,7 +155,7 @@ pub mod memory;
 mod net;
 mod transport;
 
-pub use error::{BacklogFull, BindError, Oversize, Protocol};
+pub use error::{BacklogFull, BindError, CertificateProblem, Oversize, Protocol};
 pub use faulty::Faulty;
 pub use faulty::faults::{FaultStats, Faults};
 pub use memory::link::Traffic;

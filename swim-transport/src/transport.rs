@@ -11,6 +11,8 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::net::stats::NetStats;
 
+use crate::error::CertificateProblem;
+
 /// Datagrams and streams from one address.
 ///
 /// Datagrams carry the protocol's small messages. They may be lost, duplicated or reordered.
@@ -99,6 +101,14 @@ pub trait Transport: Send + Sync + 'static {
     /// its stream was accepted.
     fn accept(&self) -> impl Future<Output = io::Result<(Self::Stream, SocketAddr)>> + Send;
 
+    /// Returns true if the first packet to each peer costs a handshake. Nodes then probe and gossip
+    /// mostly among about log n members. They ask once, at their start.
+    ///
+    /// The default returns false: all peers cost the same.
+    fn needs_handshakes(&self) -> bool {
+        false
+    }
+
     /// Returns true if a datagram that is not urgent may be sent to `to`. New connections for such
     /// datagrams are opened at intervals. If false, nodes drop gossip about members that have not
     /// left, and delay the pings of new addresses. Otherwise, hundreds of nodes that start together
@@ -151,6 +161,14 @@ pub trait Transport: Send + Sync + 'static {
         None
     }
 
+    /// Returns true if a peer that has proved the name `proved` may be the member `name`. A proved
+    /// name can so be a pattern, or be compared without case.
+    ///
+    /// The default compares both exactly.
+    fn matches_name(&self, proved: &str, name: &str) -> bool {
+        proved == name
+    }
+
     /// Returns true if the host of a process that has ended closes its streams and refuses new ones
     /// with [`ConnectionRefused`](io::ErrorKind::ConnectionRefused), as with TCP. Nodes then keep
     /// one idle stream open, and report a crash within a second.
@@ -172,9 +190,15 @@ pub trait Transport: Send + Sync + 'static {
         None
     }
 
+    /// Returns what is wrong with the certificate of this node. The default returns `None`.
+    fn certificate_problem(&self) -> Option<CertificateProblem> {
+        None
+    }
+
     /// Signs a text that other members pass on, so that its receivers can check who wrote it. The
     /// signature has everything that [`verify`](Self::verify) needs, such as a certificate. Nodes
-    /// reject signatures of more than 4,096 bytes. Above about 900 bytes, events no longer fit into
+    /// reject signatures of more than 16 KiB, and those before 0.3.0 of more than 4 KiB.
+    /// Above about 900 bytes, events no longer fit into
     /// a datagram beside their signature, and are sent by stream.
     ///
     /// The default returns `None`: this transport authenticates nobody.
@@ -231,6 +255,14 @@ impl<T: Transport> Transport for Arc<T> {
         (**self).authenticated_names(peer)
     }
 
+    fn needs_handshakes(&self) -> bool {
+        (**self).needs_handshakes()
+    }
+
+    fn matches_name(&self, proved: &str, name: &str) -> bool {
+        (**self).matches_name(proved, name)
+    }
+
     fn reports_crashes(&self) -> bool {
         (**self).reports_crashes()
     }
@@ -241,6 +273,10 @@ impl<T: Transport> Transport for Arc<T> {
 
     fn certificate_expiry(&self) -> Option<SystemTime> {
         (**self).certificate_expiry()
+    }
+
+    fn certificate_problem(&self) -> Option<CertificateProblem> {
+        (**self).certificate_problem()
     }
 
     fn sign(&self, text: &[u8]) -> Option<Vec<u8>> {

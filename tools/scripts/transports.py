@@ -4,12 +4,12 @@
     cargo build --release
     tools/scripts/transports.py [--nodes 32] [--kills 9] [--idle 60]
 
-For each transport, N agents start at once. The idle time of QUIC begins N seconds later than that of
-the others: by then, each member has probed all others, and so has a connection to each.
+For each transport, N agents start at once. A silent host is an agent that is stopped by SIGSTOP.
 Linux only; needs Python 3.8 and no packages.
 """
 import argparse
 import os
+import signal
 import statistics
 import subprocess
 import sys
@@ -52,7 +52,7 @@ def measure(binary: str, directory: str, transport: str, args: argparse.Namespac
         if not wait(lambda: all(complete(node) for node in nodes), 300, 1):
             sys.exit(f"{transport}: the agents did not join each other")
         joined = max(complete(node) or 0 for node in nodes) - started
-        time.sleep(SETTLE + (args.nodes if transport == "quic" else 0))
+        time.sleep(SETTLE)
         usage, (octets, packets), start = [node.usage() for node in nodes], lo_bytes(), time.time()
         time.sleep(args.idle)
         passed, (octets2, packets2) = time.time() - start, lo_bytes()
@@ -61,9 +61,9 @@ def measure(binary: str, directory: str, transport: str, args: argparse.Namespac
         false = sum(kind in ("suspected", "died") for node in nodes for _, kind, _ in node.events())
         detected = []
         for victim in nodes[1:args.kills + 1]:
-            others = [node for node in nodes if node.process.poll() is None and node is not victim]
+            others = nodes[:1] + nodes[nodes.index(victim) + 1:]
             at = time.time()
-            victim.kill()
+            victim.process.send_signal(signal.SIGSTOP)
             died, missing = all_report(others, "died", victim.name, at, 60)
             detected.append(max(died) - at if not missing else float("inf"))
         return {
@@ -74,7 +74,7 @@ def measure(binary: str, directory: str, transport: str, args: argparse.Namespac
                 f"{(packets2 - packets) / passed / args.nodes:.2f} packets/s",
             "memory that is not shared": f"{statistics.mean(u[2] for u in usage2):.1f} MiB",
             "false suspicions and deaths": str(false),
-            "crash known to all, median": f"{statistics.median(detected):.1f} s",
+            "silent host known to all, median": f"{statistics.median(detected):.2f} s",
         }
     finally:
         for node in nodes:

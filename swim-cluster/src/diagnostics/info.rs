@@ -8,7 +8,7 @@ use swim_node::NodeCore;
 use swim_node::diagnostics::{
     Counters, Isolation, Missing, SessionCounts, Standstill, StateCounts, Unreached,
 };
-use swim_transport::NetStats;
+use swim_transport::{CertificateProblem, NetStats};
 
 use crate::access::Subnet;
 use crate::error::Unanswered;
@@ -58,8 +58,11 @@ pub struct Info {
     pub counters: Counters,
     /// Counters of the sockets; `None` if the transport has none.
     pub net: Option<NetStats>,
-    /// When the certificate of the node expires; `None` if the transport uses none.
+    /// When the certificate of the node or one of its authorities expires; `None` if the transport
+    /// uses none.
     pub certificate_expiry: Option<SystemTime>,
+    /// Set if the certificate should be renewed, or if members do not accept it.
+    pub certificate_problem: Option<CertificateProblem>,
     /// Queued updates.
     pub updates_waiting: usize,
     /// Queued user events and queries.
@@ -132,6 +135,7 @@ impl Info {
             counters: status.counters,
             net: None,
             certificate_expiry: None,
+            certificate_problem: None,
             updates_waiting: protocol.queue_len(),
             notices_waiting: protocol.events_waiting(),
             queries_open: 0,

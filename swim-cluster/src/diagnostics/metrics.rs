@@ -4,6 +4,7 @@ use std::fmt;
 use std::time::UNIX_EPOCH;
 
 use swim_core::MemberState;
+use swim_transport::CertificateProblem;
 
 use crate::diagnostics::info::Info;
 
@@ -199,11 +200,19 @@ impl Info {
 
     fn add_gauges(&self, metrics: &mut Vec<Metric>) {
         let convergence = &self.convergence;
-        let is_ready = self.ready && self.state != MemberState::Left && self.lost_addr.is_none();
+        let is_rejected = matches!(self.certificate_problem, Some(CertificateProblem::Rejected(_)));
+        let is_member = self.state != MemberState::Left && self.lost_addr.is_none();
+        let is_ready = self.ready && is_member && !is_rejected;
         if let Some(expiry) = self.certificate_expiry {
             let expiry = expiry.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs_f64();
-            let help = "When the certificate of the agent expires, as Unix time.";
+            let help =
+                "When the agent's certificate or one of its authorities expires, as Unix time.";
             metrics.push(Metric::gauge("certificate_expiry_timestamp_seconds", expiry, help));
+            let is_expiring = self.certificate_problem.is_some() && !is_rejected;
+            let help = "1 while the certificate of the agent is due for renewal.";
+            metrics.push(Metric::gauge("certificate_expires_soon", f64::from(is_expiring), help));
+            let help = "1 while members do not accept the certificate of the agent.";
+            metrics.push(Metric::gauge("certificate_rejected", f64::from(is_rejected), help));
         }
         for (name, value, help) in [
             (

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use swim_transport::BindError;
 use tokio::sync::{mpsc, watch};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use crate::Members;
 use crate::discovery::advertised_address::{self, has_address};
@@ -21,6 +21,8 @@ use crate::driver::input::{AddressChange, Input};
 
 /// Pause between two checks. A member must be back within the tolerated pause.
 const INTERVAL: Duration = Duration::from_millis(500);
+/// Pause between two lookups of the seeds, while no member has a route.
+const LOOKUP_INTERVAL: Duration = Duration::from_secs(3);
 /// Number of members whose routes show the new address.
 const ROUTED_MEMBERS: usize = 8;
 
@@ -46,16 +48,17 @@ impl AddressWatch {
         if self.bound.ip().is_unspecified() { self.advertised } else { self.bound }
     }
 
-    /// Returns false if the address is fixed, or was not chosen from those of the host.
+    /// Returns false if the address is fixed, or is none of the host's.
     pub(crate) fn is_needed(&self) -> bool {
-        let is_literal = self.advertise.as_deref().and_then(advertised_address::literal).is_some();
         let ip = self.watched().ip();
-        let is_nat = self.bound.ip().is_unspecified() && is_literal;
-        !is_nat && !ip.to_canonical().is_loopback() && has_address(ip)
+        !ip.to_canonical().is_loopback() && has_address(ip)
     }
 
+    /// Returns false if the user has named the watched address.
     fn can_move(&self) -> bool {
-        !self.is_bind_given || self.bound.ip().is_unspecified()
+        let literal = self.advertise.as_deref().and_then(advertised_address::literal);
+        let is_advertised = literal.is_some_and(|it| it.ip() == self.watched().ip());
+        !is_advertised && (!self.is_bind_given || self.bound.ip().is_unspecified())
     }
 
     /// Reports the changes of the address to the driver. Never returns.
@@ -64,6 +67,7 @@ impl AddressWatch {
         // first new address may be that of another interface.
         let mut peers: Option<Vec<SocketAddr>> = None;
         let (mut is_lost, mut last_error) = (false, String::new());
+        let mut last_lookup = Instant::now();
         loop {
             sleep(INTERVAL).await;
             let watched = self.watched();
@@ -78,7 +82,16 @@ impl AddressWatch {
                     peers = Some(self.peers(&members).await);
                 }
             }
-            let Some(peers) = &peers else { continue };
+            let Some(peers) = &mut peers else { continue };
+            let has_route = advertised_address::routed_ip(self.bound.ip(), peers).is_some();
+            if is_lost && !has_route && last_lookup.elapsed() >= LOOKUP_INTERVAL {
+                // The members may have moved to another network too.
+                last_lookup = Instant::now();
+                let seeds = self.seed_addresses().await;
+                if advertised_address::routed_ip(self.bound.ip(), &seeds).is_some() {
+                    *peers = seeds;
+                }
+            }
             match self.follow(peers, is_lost).await {
                 Ok(Some(change)) => {
                     is_lost = false;
@@ -101,8 +114,8 @@ impl AddressWatch {
             tracing::warn!("this host has lost the address {ip}: looking for a new one");
         } else {
             tracing::warn!(
-                "this host has lost the bound address {ip} (NodeBuilder::bind): this agent sends \
-                 nothing until it returns"
+                "this host has lost the bound address {ip} (NodeBuilder::bind; \
+                 NodeBuilder::advertise): this agent sends nothing until it returns"
             );
         }
     }
@@ -112,9 +125,10 @@ impl AddressWatch {
     async fn peers(&self, members: &Members) -> Vec<SocketAddr> {
         let others = members.iter().filter(|member| member.name != members.local().name);
         let peers: Vec<_> = others.map(|member| member.address).take(ROUTED_MEMBERS).collect();
-        if !peers.is_empty() {
-            return peers;
-        }
+        if peers.is_empty() { self.seed_addresses().await } else { peers }
+    }
+
+    async fn seed_addresses(&self) -> Vec<SocketAddr> {
         let seeds = advertised_address::look_up_seeds(&self.seeds, &self.resolver).await;
         advertised_address::known_addresses(&seeds)
     }

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use swim_node::TransportInfo;
-use swim_transport::{NetStats, Transport};
+use swim_transport::{CertificateProblem, NetStats, Transport};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 pub(crate) type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
@@ -32,6 +32,7 @@ pub(crate) trait DynTransport: TransportInfo {
     fn accept(&self) -> BoxFuture<'_, io::Result<(BoxStream, SocketAddr)>>;
     fn net_stats(&self) -> Option<NetStats>;
     fn certificate_expiry(&self) -> Option<SystemTime>;
+    fn certificate_problem(&self) -> Option<CertificateProblem>;
 }
 
 /// Implements both traits for any transport.
@@ -68,6 +69,10 @@ impl<T: Transport> DynTransport for Erased<T> {
     fn certificate_expiry(&self) -> Option<SystemTime> {
         self.0.certificate_expiry()
     }
+
+    fn certificate_problem(&self) -> Option<CertificateProblem> {
+        self.0.certificate_problem()
+    }
 }
 
 #[deny(clippy::missing_trait_methods, reason = "a wrapper must forward every method")]
@@ -82,6 +87,14 @@ impl<T: Transport> TransportInfo for Erased<T> {
 
     fn has_validated(&self, peer: SocketAddr) -> bool {
         self.0.has_validated(peer)
+    }
+
+    fn needs_handshakes(&self) -> bool {
+        self.0.needs_handshakes()
+    }
+
+    fn matches_name(&self, proved: &str, name: &str) -> bool {
+        self.0.matches_name(proved, name)
     }
 
     fn reports_crashes(&self) -> bool {

@@ -382,6 +382,7 @@ impl Driver {
                 info.counters.datagram_bytes_sent -= self.unsent.1;
                 info.net = self.transport.net_stats();
                 info.certificate_expiry = self.transport.certificate_expiry();
+                info.certificate_problem = self.transport.certificate_problem();
                 info.lost_addr = self.lost_addr;
                 info.disk_hang = self.writer.as_ref().and_then(StateWriter::hang);
                 info.queries_open = queries.count_open();

@@ -8,7 +8,7 @@ use swim_transport::Network;
 use tokio::time::sleep;
 
 use crate::support::rerouted::{BALANCER, Rerouted};
-use crate::support::{addr, cluster, options, until};
+use crate::support::{addr, alive, builder, cluster, options, until};
 
 /// Starts a node with the name of an agent at address 50.
 async fn namesake(network: &Network, name: &str, boot_epoch: u32, seeds: &[u8]) -> Node {
@@ -43,6 +43,33 @@ async fn clone_is_refused_until_the_original_ends() {
         drop(agents.remove(usize::from(original) - 1));
         until(&agents[2], "the clone", |it| it.get(&name).unwrap().address == addr(50)).await;
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn leave_of_a_clone_evicts_nobody() {
+    for original in [1, 3] {
+        let network = Network::new();
+        let agents = cluster(&network, 4).await;
+        let clone = namesake(&network, &format!("n{original}"), 9, &[1, 2]).await;
+        let leave = async {
+            sleep(Duration::from_secs(10)).await;
+            clone.leave().await.unwrap();
+        };
+        tokio::join!(assert_original_stays(&agents, original), leave);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn refused_clone_gains_nothing_from_pauses() {
+    let network = Network::new();
+    let start = |number| builder(&network, number).tolerate_pause(Duration::from_secs(60)).spawn();
+    let agents = [start(1).await.unwrap(), start(2).await.unwrap()];
+    alive(&agents[0], 2).await;
+    let _clone = namesake(&network, "n2", 9, &[1]).await;
+    sleep(Duration::from_secs(10)).await;
+    network.cut(addr(1), addr(2));
+    sleep(Duration::from_secs(50)).await;
+    assert_eq!(agents[0].members().get("n2").unwrap().address, addr(2));
 }
 
 #[tokio::test(start_paused = true)]

@@ -10,7 +10,7 @@ use std::time::Instant;
 use swim_core::{GossipMessage, MemberId, MessageRef};
 use swim_wire::Messages;
 
-use crate::env::Env;
+use crate::env::{Env, has_name};
 use crate::guard::challenge::cookie::{self, COOKIE};
 use crate::guard::challenge::question::{OpenQuestion, PAUSE, Question};
 use crate::guard::challenge::{Challenge, Challenges, Quota, State, Target};
@@ -76,13 +76,20 @@ impl Identification<'_> {
         if !self.env.protocol.remembers(&from) && !self.joiner.expected.has_address(&from) {
             return false;
         }
-        if let Some(names) = self.env.transport.authenticated_names(from) {
-            return names.iter().any(|name| self.was_member_at(name, from));
+        let names = self.env.transport.authenticated_names(from);
+        if names.iter().flat_map(|names| names.iter()).any(|name| self.was_member_at(name, from)) {
+            return true;
         }
         let own_record = all_updates(messages).find(|it| it.address == Some(from));
         let answer = messages.iter().find_map(cookie::parse_ack).map(|(_, name)| name);
         let name = messages.iter().find_map(sender).or(answer).or(own_record.map(|it| it.id));
-        name.is_none_or(|name| name.starts_with('?') || self.was_member_at(name, from))
+        match names {
+            // A proved name can be a pattern.
+            Some(names) => name.is_some_and(|name| {
+                has_name(&*self.env.transport, &names, name) && self.was_member_at(name, from)
+            }),
+            None => name.is_none_or(|name| name.starts_with('?') || self.was_member_at(name, from)),
+        }
     }
 
     /// Returns true if this member is or was at this address.

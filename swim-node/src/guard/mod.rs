@@ -268,12 +268,11 @@ impl Guard {
         name: &str,
     ) -> Option<&'e MemberId> {
         let names = env.transport.authenticated_names(packet.source);
-        let is_there = |name: &&String| env.live_address(name) == Some(packet.from);
         let member = match (packet.via, &names) {
             (Via::Request, _) => env.protocol.member_named(name)?,
             (Via::Datagram, _) if !packet.origin.is_validated() => return None,
             (Via::Datagram, Some(names)) if !names.is_empty() => {
-                env.protocol.member_named(names.iter().find(is_there)?)?
+                env.proved_member_at(names, &packet.from)?
             }
             (Via::Datagram, _) => env.protocol.member_at(&packet.from)?,
             _ => return None,
@@ -281,7 +280,7 @@ impl Guard {
         let host = packet.source.ip();
         let is_sender = match &names {
             _ if packet.via == Via::Datagram => true,
-            Some(names) => has_name(names, name),
+            Some(names) => has_name(&*env.transport, names, name),
             None => member.address.ip() == host || self.sources.has_host(&member.id, host),
         };
         let is_other = member.id.as_str() != env.own_name();

@@ -27,6 +27,9 @@ use crate::outbox::streams::Purpose;
 const MAX_TIMEOUT: Duration = Duration::from_secs(2);
 /// Time for which the result of a check counts. A restarted member repeats its join within it.
 const VALIDITY: Duration = Duration::from_secs(30);
+/// Time for which a refused newcomer counts as a clone. It then replaces no member that only
+/// pauses.
+const CLONE_RETENTION: Duration = Duration::from_secs(120);
 /// Time after which a member that has answered is asked again.
 const ANSWER_VALIDITY: Duration = Duration::from_secs(5);
 /// Maximum number of checks. Further newcomers wait.
@@ -58,16 +61,22 @@ struct Check {
     started: Instant,
     timeout: Duration,
     presence: Presence,
+    /// Whether the member has answered by datagram, or has answered the check before this one.
+    was_heard: bool,
 }
 
 impl Check {
     fn presence(&self, now: Instant) -> Presence {
         let is_late = now.duration_since(self.started) >= self.timeout;
-        if self.presence == Presence::Unknown && is_late { Presence::Absent } else { self.presence }
+        match self.presence {
+            Presence::Unknown if is_late && self.was_heard => Presence::Present,
+            Presence::Unknown if is_late => Presence::Absent,
+            presence => presence,
+        }
     }
 
     fn is_valid(&self, now: Instant) -> bool {
-        let is_present = self.presence == Presence::Present;
+        let is_present = self.presence(now) == Presence::Present;
         now.duration_since(self.started) < if is_present { ANSWER_VALIDITY } else { VALIDITY }
     }
 }
@@ -77,8 +86,8 @@ impl Check {
 pub(crate) struct Namesakes {
     /// By the address of the member.
     checks: BTreeMap<SocketAddr, Check>,
-    /// When a newcomer with this node's name was last reported.
-    own_reported: Option<Instant>,
+    /// The last newcomer with this node's name, and when it was reported.
+    own_reported: Option<(SocketAddr, Instant)>,
     /// The answer to the join request in the current packet, if the request was removed.
     refusal: Option<Reachability>,
 }
@@ -114,6 +123,9 @@ impl Namesakes {
         let is_answer = matches!(packet.via, Via::Answer { .. });
         messages.retain_updates(|update| {
             let is_joining = requester.as_ref().is_some_and(|name| name.as_str() == update.id);
+            if update.state == MemberState::Left {
+                return !self.is_refused(env, update.id, packet.source);
+            }
             // A seed passes on the records of other members, as gossip does.
             if is_answer && update.address != Some(packet.from) {
                 return true;
@@ -142,6 +154,18 @@ impl Namesakes {
             messages.retain(|message| !matches!(message, MessageRef::SyncRequest { .. }));
             env.counters.joins_refused += 1;
         }
+    }
+
+    /// Returns true if a peer on this host was not admitted under this name. Its leave is not that
+    /// of the member.
+    fn is_refused(&self, env: &Env, name: &str, source: SocketAddr) -> bool {
+        if name == env.own_name() {
+            return self.own_reported.is_some_and(|(newcomer, _)| newcomer.ip() == source.ip());
+        }
+        let check = env.live_address(name).and_then(|address| self.checks.get(&address));
+        check.is_some_and(|check| {
+            check.newcomer.ip() == source.ip() && check.presence(env.now) != Presence::Absent
+        })
     }
 
     /// Returns the answer to the join request in the current packet, if it was removed.
@@ -179,21 +203,33 @@ impl Namesakes {
         if let Some(check) = self.checks.get(&address).filter(|check| check.is_valid(now)) {
             return check.presence(now);
         }
-        self.checks.retain(|_, check| check.is_valid(now));
+        let is_clone = |check: &Check| {
+            check.presence(now) == Presence::Present && now - check.started < CLONE_RETENTION
+        };
+        let earlier = self.checks.remove(&address);
+        let was_heard = earlier.is_some_and(|it| it.newcomer == newcomer && is_clone(&it));
+        self.checks.retain(|_, check| check.is_valid(now) || is_clone(check));
         if self.checks.len() < MAX_CHECKS && ask(outbox, update.id, address) {
             let presence = Presence::Unknown;
             let timeout = MAX_TIMEOUT.min(2 * env.protocol.probe_interval());
             self.checks.insert(
                 address,
-                Check { name: update.id.into(), newcomer, started: now, timeout, presence },
+                Check {
+                    name: update.id.into(),
+                    newcomer,
+                    started: now,
+                    timeout,
+                    presence,
+                    was_heard,
+                },
             );
         }
         Presence::Unknown
     }
 
     fn report_own(&mut self, env: &mut Env, newcomer: SocketAddr) -> Presence {
-        if self.own_reported.is_none_or(|at| env.now.duration_since(at) >= ANSWER_VALIDITY) {
-            self.own_reported = Some(env.now);
+        if self.own_reported.is_none_or(|(_, at)| env.now.duration_since(at) >= ANSWER_VALIDITY) {
+            self.own_reported = Some((newcomer, env.now));
             let name = env.own_name().to_owned();
             env.actions.extend(env.protocol.report_conflict(&name, newcomer));
         }
@@ -217,6 +253,13 @@ impl Namesakes {
         }
     }
 
+    /// Handles the ack by datagram. It counts only if no stream reaches the address.
+    pub(crate) fn handle_ack(&mut self, from: SocketAddr, name: &str) {
+        if let Some(check) = self.checks.get_mut(&from) {
+            check.was_heard |= check.name.as_str() == name;
+        }
+    }
+
     /// Handles a refused connection.
     pub(crate) fn handle_refusal(&mut self, from: SocketAddr) {
         if let Some(check) = self.checks.get_mut(&from) {
@@ -237,5 +280,6 @@ fn ask(outbox: &mut Outbox, name: &str, address: SocketAddr) -> bool {
     let outdated = MemberUpdate { id, state, incarnation: 0, address: None, metadata: None };
     let delta = GossipMessage::Delta { updates: vec![outdated], wanted: Vec::new() };
     let messages = [cookie::ping(PING_SEQ, 0), (&delta).into()];
+    outbox.send(address, cookie::ping(PING_SEQ, 0));
     outbox.ask_by_stream(address, &messages, Purpose::Validate).is_some()
 }

@@ -5,6 +5,7 @@
 
 use std::cmp::Ordering;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use swim_core::{GossipProtocol, MemberState, MemberUpdate, MessageRef, UpdateRef};
@@ -69,6 +70,10 @@ impl NewAddresses {
         let is_member = !by_stream && env.is_validated(&from);
         let reporter = if is_member { Reporter::Member } else { Reporter::Unvalidated };
         let is_member_stream = by_stream && env.is_member_stream(from);
+        // The packet of an authenticated peer cannot be forged, and the peer can become a member. A
+        // ping to each address in it would cost a handshake for every pair of members.
+        let is_authenticated = env.transport.needs_handshakes()
+            && env.transport.authenticated_names(packet.source).is_some_and(|it| !it.is_empty());
         // Updates can name any address, even if the source is validated. So the pings to these
         // addresses have at most three times the bytes of a datagram.
         let mut own_budget = match packet.via {
@@ -84,8 +89,10 @@ impl NewAddresses {
         // A stream shows the IP address of its sender. Members may report any address, and an
         // unknown peer may report its own.
         let sender_names = if by_stream { env.transport.authenticated_names(from) } else { None };
+        let transport = Arc::clone(&env.transport);
         let is_about_sender = |name: &str, address: SocketAddr| {
-            let can_have_name = sender_names.as_ref().is_none_or(|names| has_name(names, name));
+            let can_have_name =
+                sender_names.as_ref().is_none_or(|names| has_name(&*transport, names, name));
             by_stream && address.ip() == from.ip() && can_have_name
         };
         let mut from_unknown = Vec::new();
@@ -115,7 +122,8 @@ impl NewAddresses {
                 from_unknown.push(update.to_update());
                 return false;
             }
-            if location == Location::Confirmed {
+            if location == Location::Confirmed || is_authenticated && location == Location::Unknown
+            {
                 return true;
             }
             let pending = PendingUpdate { from, by_stream, reporter, update: as_alive(update) };

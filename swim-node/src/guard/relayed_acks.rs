@@ -69,7 +69,7 @@ impl RelayedAcks {
         if receiver.as_str() != env.own_name() {
             // Only the first relay passes it on, so it cannot circulate.
             let is_from_author = match env.transport.authenticated_names(source) {
-                Some(names) => has_name(&names, author.as_str()),
+                Some(names) => has_name(&*env.transport, &names, author.as_str()),
                 None => env.protocol.member(author).is_some_and(|it| it.address == address),
             };
             if is_from_author && let Some(receiver) = env.protocol.member(receiver) {

@@ -34,7 +34,7 @@ impl SenderNames {
             let (Name::Sender(name) | Name::Author(name)) = rule(message).name else { return true };
             // The sender's name in the ping of a challenge stands for no member.
             let is_challenge = cookie::is_ping(message) && name.bytes().all(|byte| byte == b'?');
-            if is_challenge || has_name(&names, name) {
+            if is_challenge || has_name(&*env.transport, &names, name) {
                 return true;
             }
             if matches!(message, MessageRef::Ack { .. }) {

@@ -94,7 +94,7 @@ impl PacketCheck<'_> {
         messages.retain(|message| {
             if let MessageRef::QueryAnswer { from, to, .. } = message {
                 let own_name = self.env.protocol.local_member().id.as_str();
-                let is_direct = has_name(&names, from) && to == own_name;
+                let is_direct = has_name(&*self.env.transport, &names, from) && to == own_name;
                 return is_direct || self.check_answer(message, &mut received);
             }
             true
@@ -209,7 +209,7 @@ impl PacketCheck<'_> {
         });
         let is_accepted = is_gone
             || id == self.env.protocol.local_member().id.as_str()
-            || has_name(names, id)
+            || has_name(&*self.env.transport, names, id)
             || self.outbox.signatures.has(&Signed::Leave { member: id.into(), incarnation });
         if !is_accepted {
             self.env.counters.signatures_refused += 1;

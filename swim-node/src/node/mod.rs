@@ -49,8 +49,8 @@ use crate::watcher::Watcher;
 const UNANSWERED: &str = "the peer closed the connection without an answer: it is overloaded, or a \
     proxy without an agent behind it; otherwise check that the cluster name and the encryption \
     keys are equal, and that the peer accepts this agent";
-/// The answer to a request that cannot be read. It reveals nothing, but shows that an agent is there
-/// and not a proxy. A stream cannot carry an empty packet.
+/// The answer to a request that cannot be read. It reveals nothing, but shows that an agent is
+/// there and not a proxy. A stream cannot carry an empty packet.
 const UNREADABLE_ANSWER: &[u8] = &[0];
 /// Reason of a request with that answer.
 const UNREADABLE: &str = "the peer cannot read the packets of this agent: check that the cluster \

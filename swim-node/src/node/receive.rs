@@ -8,6 +8,7 @@ use crate::guard::challenge::address::PendingUpdate;
 use crate::guard::challenge::cookie;
 use crate::guard::decoder::PacketError;
 use crate::guard::identification::Identified;
+use crate::guard::namesakes;
 use crate::guard::packet::{Packet, Via};
 use crate::guard::{self, Response};
 use crate::join::reachability::PING_SEQ;
@@ -114,6 +115,7 @@ impl NodeCore {
         }
         match (cookie::parse_ack(message), message) {
             (Some((PING_SEQ, _)), _) => joiner.reachability.handle_ack(env, packet.from),
+            (Some((namesakes::PING_SEQ, name)), _) => guard.namesakes.handle_ack(packet.from, name),
             (Some((seq, _)), _) if watcher::is_own_seq(seq) => {
                 if let (Some(watcher), Via::Answer { .. }) = (watcher, packet.via) {
                     watcher.handle_ack(packet.from, seq);

@@ -13,13 +13,16 @@ use leaves::SignedLeaves;
 use statement::Statement;
 use swim_core::{GossipMessage, MemberId, MessageRef, Signature, Signed};
 
+use crate::env::has_name;
 use crate::transport::TransportInfo;
 
 /// Maximum signatures under events and queries. The protocol keeps at most as many events, and
 /// drops the oldest ones first too.
 const MAX_EVENTS: usize = 8_192;
 /// Maximum bytes of a signature, as documented for transports.
-const MAX_BYTES: usize = 4_096;
+const MAX_BYTES: usize = 16 << 10;
+/// Maximum bytes of all signatures under events and answers.
+const MAX_ALL_BYTES: usize = 32 << 20;
 /// Maximum signatures under answers. These are relayed at once.
 const MAX_ANSWERS: usize = 256;
 /// Maximum signatures under leaves that are sent with one message. They fill two datagrams.
@@ -32,6 +35,8 @@ pub(crate) struct Signatures {
     /// The name of this node.
     name: MemberId,
     by_subject: HashMap<Signed, Arc<[u8]>>,
+    /// Bytes of the signatures in `by_subject`.
+    bytes: usize,
     /// Signed events, oldest first.
     events: VecDeque<Signed>,
     /// Signed answers, oldest first.
@@ -48,6 +53,7 @@ impl Signatures {
             cluster: cluster.to_owned(),
             name: name.into(),
             by_subject: HashMap::new(),
+            bytes: 0,
             events: VecDeque::new(),
             answers: VecDeque::new(),
             leaves: SignedLeaves::default(),
@@ -67,14 +73,15 @@ impl Signatures {
             // Each is needed once.
             Signed::RelayedAck { .. } => return,
         };
-        if self.by_subject.insert(subject.clone(), signature).is_some() {
-            return;
+        self.bytes += signature.len();
+        match self.by_subject.insert(subject.clone(), signature) {
+            Some(replaced) => self.bytes -= replaced.len(),
+            None => order.push_back(subject),
         }
-        order.push_back(subject);
-        if order.len() > max
+        while (order.len() > max || (self.bytes > MAX_ALL_BYTES && order.len() > MAX_ANSWERS))
             && let Some(oldest) = order.pop_front()
         {
-            self.by_subject.remove(&oldest);
+            self.bytes -= self.by_subject.remove(&oldest).map_or(0, |it| it.len());
         }
     }
 
@@ -125,7 +132,7 @@ impl Signatures {
     }
 
     fn verify(&self, origin: &str, text: &[u8], signature: &[u8]) -> bool {
-        let is_origin = |names: Arc<[String]>| names.iter().any(|name| name == origin);
+        let is_origin = |names: Arc<[String]>| has_name(&*self.transport, &names, origin);
         signature.len() <= MAX_BYTES
             && self.transport.verify(text, signature).is_some_and(is_origin)
     }

@@ -147,6 +147,14 @@ impl<T: Transport> Transport for Faulty<T> {
         self.inner.authenticated_names(peer)
     }
 
+    fn needs_handshakes(&self) -> bool {
+        self.inner.needs_handshakes()
+    }
+
+    fn matches_name(&self, proved: &str, name: &str) -> bool {
+        self.inner.matches_name(proved, name)
+    }
+
     fn reports_crashes(&self) -> bool {
         self.inner.reports_crashes()
     }
@@ -157,6 +165,10 @@ impl<T: Transport> Transport for Faulty<T> {
 
     fn certificate_expiry(&self) -> Option<SystemTime> {
         self.inner.certificate_expiry()
+    }
+
+    fn certificate_problem(&self) -> Option<crate::CertificateProblem> {
+        self.inner.certificate_problem()
     }
 
     fn sign(&self, text: &[u8]) -> Option<Vec<u8>> {

@@ -22,6 +22,8 @@ pub struct Contender {
 enum Kind {
     /// Whole nodes with these options.
     Whole(Box<Options>),
+    /// Whole nodes with these options, over a model of QUIC.
+    Quic(Box<Options>),
     /// The bare engine.
     Engine(Box<Setup>),
     /// The crate foca, configured for a cluster of this size.
@@ -44,15 +46,18 @@ pub trait Experiment: Sync {
 
 /// Name of the shipped configuration with whole nodes.
 pub const WHOLE: &str = "swim";
+/// Name of the shipped configuration with whole nodes, over a model of QUIC.
+pub const QUIC: &str = "swim-quic";
 /// Name of the shipped configuration on the bare engine.
 pub const ENGINE: &str = "swim-engine";
 
 /// Names of the contenders. There are two more kinds: `lifeguard-a2b4` is Lifeguard with other
 /// factors of the suspicion timeout, and `swim-without-quiet` is `swim-engine` without one
 /// mechanism.
-pub const NAMES: [&str; 10] = [
+pub const NAMES: [&str; 11] = [
     WHOLE,
     ENGINE,
+    QUIC,
     "swim2002",
     "lifeguard-baseline",
     "lha-probe",
@@ -80,7 +85,7 @@ impl Contender {
         let base = Setup::memberlist_base();
         let family = |mechanisms| Setup::lifeguard_family(5, 1, mechanisms);
         let setup = match name {
-            WHOLE | ENGINE => return Self::shipped(name, n, Profile::Lan),
+            WHOLE | ENGINE | QUIC => return Self::shipped(name, n, Profile::Lan),
             "swim2002" => Setup::swim2002(),
             "lifeguard-baseline" => Setup::lifeguard_baseline(),
             "lha-probe" => {
@@ -104,11 +109,14 @@ impl Contender {
         Some(Self::engine(name, setup))
     }
 
-    /// Like [`named`](Self::named) for `swim` and `swim-engine`, with any profile.
+    /// Like [`named`](Self::named) for the shipped configurations, with any profile.
     pub fn shipped(name: &str, n: u32, profile: Profile) -> Option<Self> {
         match name {
             WHOLE if n <= MAX_WHOLE_NODES => {
                 Some(Self { name: name.to_owned(), kind: Kind::Whole(Box::new(profile.options())) })
+            }
+            QUIC => {
+                Some(Self { name: name.to_owned(), kind: Kind::Quic(Box::new(profile.options())) })
             }
             WHOLE | ENGINE => Some(Self::engine(ENGINE, Setup::of(profile.options()))),
             _ => None,
@@ -121,7 +129,8 @@ impl Contender {
 
     /// Returns about the bytes of memory that a cluster of this size takes.
     pub fn memory(&self, n: u32) -> u64 {
-        let per_record = if matches!(self.kind, Kind::Whole(_)) { 750 } else { 100 };
+        let per_record =
+            if matches!(self.kind, Kind::Whole(_) | Kind::Quic(_)) { 750 } else { 100 };
         per_record * u64::from(n) * u64::from(n)
     }
 
@@ -129,6 +138,7 @@ impl Contender {
     pub fn is_feasible(&self, n: u32) -> bool {
         match self.kind {
             Kind::Whole(_) | Kind::Engine(_) => true,
+            Kind::Quic(_) => n <= MAX_WHOLE_NODES,
             Kind::Foca(_) => n <= MAX_FOCA_NODES,
         }
     }
@@ -144,6 +154,12 @@ impl Contender {
             Kind::Whole(options) => {
                 let options = options.clone();
                 experiment.run(move |me, boot, seed| WholeNode::new(&options, me, boot, seed), seed)
+            }
+            Kind::Quic(options) => {
+                let options = options.clone();
+                let make =
+                    move |me, boot, seed| WholeNode::with_handshakes(&options, me, boot, seed);
+                experiment.run(make, seed)
             }
             Kind::Engine(setup) => {
                 let setup = setup.clone();

@@ -152,6 +152,11 @@ pub trait Node {
     /// Returns the number of members that are Alive or Suspect, itself included.
     fn live_count(&self) -> usize;
 
+    /// Returns the number of handshakes that the node has started.
+    fn handshakes(&self) -> u64 {
+        0
+    }
+
     /// Returns the number of updates in the broadcast queue.
     fn queue_len(&self) -> usize;
 

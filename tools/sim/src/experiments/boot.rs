@@ -43,6 +43,8 @@ pub struct BootOutcome {
     pub seed_bytes: f64,
     /// Number of different view sizes, sampled at all nodes once a second.
     pub sizes: usize,
+    /// Handshakes per node in the first minute; 0 if the transport has none.
+    pub handshakes: f64,
     /// Share of pairs that know each other, by seconds from the first join.
     pub progress: Vec<(f64, f64)>,
 }
@@ -94,6 +96,11 @@ impl Experiment for Boot {
         outcome.bytes = world.traffic().bytes() as f64 / f64::from(self.nodes);
         outcome.seed_bytes = world.traffic_of(first).bytes() as f64;
         outcome.sizes = sizes.len();
+        if world.running().any(|(_, node)| node.handshakes() > 0) {
+            world.run_until(world.now().max(begin + Duration::from_secs(60)));
+            let handshakes: u64 = world.running().map(|(_, node)| node.handshakes()).sum();
+            outcome.handshakes = handshakes as f64 / f64::from(self.nodes);
+        }
         outcome
     }
 }

@@ -77,6 +77,7 @@ fn boot(settings: &Settings) -> Report {
         ("sent", "kB/node"),
         ("sent by the seed", "MB"),
         ("view sizes seen", ""),
+        ("handshakes", "per node"),
     ];
     let mut table = Table::new("A cluster starts through one seed", columns);
     for ((way, trial), runs) in ways.iter().zip(&trials).zip(&outcomes) {
@@ -90,11 +91,13 @@ fn boot(settings: &Settings) -> Report {
             mean(runs, 0, |it| it.bytes / 1e3),
             mean(runs, 1, |it| it.seed_bytes / 1e6),
             mean(runs, 0, |it| it.sizes as f64),
+            mean(runs, 1, |it| it.handshakes),
         ]);
     }
     settings.note_conditions(&mut table);
     table.note(
-        "Seconds from the last join; 0 if reached before it. View sizes are sampled once a second.",
+        "Seconds from the last join; 0 if reached before it. View sizes are sampled once a second. \
+         Handshakes are those of the first minute.",
     );
     table.note(format!(
         "A busy seed spends {} ms on each packet, and {} us on each member that it reads or sends: \

@@ -7,6 +7,7 @@ mod experiments;
 mod foca;
 mod invariants;
 mod leadership;
+mod quic;
 mod reached;
 mod sizes;
 mod storm;

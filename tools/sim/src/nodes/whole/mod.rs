@@ -3,6 +3,7 @@
 //! This module takes the place of `swim-cluster`. It moves bytes and keeps the timeouts of streams.
 
 mod events;
+mod handshakes;
 mod preload;
 mod streams;
 
@@ -10,6 +11,7 @@ use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use swim_core::{Member, MemberIdx, MemberState, Options, Stamp, Time};
@@ -17,6 +19,7 @@ use swim_node::{BytesMut, Config, FailureKind, Lookup, NodeCore, StreamFailure, 
 
 use super::identity::{address, epoch, member_at, name};
 use crate::node::{ConnectError, Io, Node, Sent, Via};
+use handshakes::Connections;
 use streams::{OpenStreams, StreamTag};
 
 /// Source port of streams. As with TCP, it is not the port that the member listens on.
@@ -50,17 +53,32 @@ pub struct WholeNode {
     /// The latest stream of each member that has watched this node.
     watchers: BTreeMap<MemberIdx, Option<StreamTag>>,
     sent_events: u32,
+    /// Set if the first packet to each member waits for a handshake.
+    connections: Option<Arc<Connections>>,
 }
 
 impl WholeNode {
     /// Creates a node without members.
     pub fn new(options: &Options, me: MemberIdx, boot: u32, seed: u64) -> Self {
+        Self::create(options, (me, boot), seed, false)
+    }
+
+    /// Creates a node whose transport has the handshakes and the limits of QUIC.
+    pub fn with_handshakes(options: &Options, me: MemberIdx, boot: u32, seed: u64) -> Self {
+        Self::create(options, (me, boot), seed, true)
+    }
+
+    fn create(options: &Options, (me, boot): (MemberIdx, u32), seed: u64, is_quic: bool) -> Self {
         let started = UNIX_EPOCH + Duration::from_secs(epoch(me, boot).into());
         let mut config = Config::new(name(me), address(me), started);
         config.options = options.clone();
         config.secret = Some(u128::from(seed).to_le_bytes());
         config.monotonic_clock = Some(|| HOST_CLOCK.get());
         let origin = Instant::now();
+        let connections = is_quic.then(|| Arc::new(Connections::new(me, origin)));
+        if let Some(connections) = &connections {
+            config.transport = Arc::clone(connections) as _;
+        }
         let core = NodeCore::new(config, origin).expect("valid options");
         let (outbound, inbound) = (OpenStreams::new(boot), core.stream_queue());
         Self {
@@ -72,6 +90,7 @@ impl WholeNode {
             inbound,
             watchers: BTreeMap::new(),
             sent_events: 0,
+            connections,
         }
     }
 
@@ -81,7 +100,9 @@ impl WholeNode {
     }
 
     fn instant(&mut self, now: Time) -> Instant {
-        self.origin + now.since(*self.started.get_or_insert(now))
+        let now = self.origin + now.since(*self.started.get_or_insert(now));
+        self.connections.iter().for_each(|connections| connections.set_time(now));
+        now
     }
 
     /// Passes all outputs of the member to the world.
@@ -96,13 +117,18 @@ impl WholeNode {
             };
             packet.stream = transmit.stream.map(|stream| self.outbound.open(stream, now));
             let via = if packet.stream.is_some() { Via::Stream } else { Via::Datagram };
-            send(io, member_at(transmit.to), via, packet);
+            let (to, bytes) = (member_at(transmit.to), packet.bytes.len() as u32);
+            let after = self.connections.as_ref().map_or(Duration::ZERO, |it| it.send(to));
+            io.sent.push(Sent { to, via, bytes, after, packet });
         }
     }
 
     /// Serves a stream at once, unless the rate limit of its host forbids that.
     fn serve(&mut self, now: Instant, from: MemberIdx, request: &mut WirePacket) -> WirePacket {
-        let source = SocketAddr::new(address(from).ip(), EPHEMERAL_PORT);
+        let source = match self.connections {
+            Some(_) => address(from),
+            None => SocketAddr::new(address(from).ip(), EPHEMERAL_PORT),
+        };
         let mut answer = None;
         self.inbound.add((), source, now);
         self.inbound.serve(now, |(), _| {
@@ -168,6 +194,7 @@ impl Node for WholeNode {
         io: &mut Io<WirePacket>,
     ) {
         let now = self.instant(now);
+        self.connections.iter().for_each(|connections| connections.receive(from));
         match via {
             Via::Datagram => self.core.handle_datagram(now, address(from), &mut packet.bytes),
             Via::Stream => {
@@ -207,6 +234,11 @@ impl Node for WholeNode {
 
     fn preload(&mut self, now: Time, members: &[(MemberIdx, u32)], _: &mut Io<WirePacket>) {
         let now = self.instant(now);
+        // The members come from the first other one, as from a seed.
+        let seed = members.iter().map(|(member, _)| *member).find(|member| *member != self.me);
+        if let (Some(connections), Some(seed)) = (&self.connections, seed) {
+            connections.receive(seed);
+        }
         preload::add_members(&mut self.core, now, self.me, members);
     }
 
@@ -243,6 +275,10 @@ impl Node for WholeNode {
 
     fn live_count(&self) -> usize {
         self.core.members().live_count()
+    }
+
+    fn handshakes(&self) -> u64 {
+        self.connections.as_ref().map_or(0, |connections| connections.handshakes())
     }
 
     fn queue_len(&self) -> usize {
