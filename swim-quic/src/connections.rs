@@ -12,7 +12,7 @@ use tokio::task::AbortHandle;
 use tokio::time::Instant;
 
 use crate::error::Failure;
-use crate::identity::Certificate;
+use crate::identity::certificate::Certificate;
 
 /// Time for which the certificate of a peer is kept after its connection has ended. Its last
 /// packets are handled within it.
@@ -54,6 +54,9 @@ struct Attempt {
 /// An established connection.
 struct Established {
     connection: Connection,
+    opened: Instant,
+    /// Whether it is used only until a newer connection is open.
+    is_retired: bool,
     last_used: Instant,
     /// UDP datagrams received on the connection, when it was last used.
     received: u64,
@@ -101,7 +104,14 @@ pub(crate) struct Connections {
 impl Established {
     fn new(connection: &Connection, now: Instant) -> Self {
         let received = connection.stats().udp_rx.datagrams;
-        Self { connection: connection.clone(), last_used: now, received, unanswered_since: None }
+        Self {
+            connection: connection.clone(),
+            opened: now,
+            is_retired: false,
+            last_used: now,
+            received,
+            unanswered_since: None,
+        }
     }
 
     /// Notes that the connection is used. Returns false if the peer did not answer for too long.
@@ -175,7 +185,7 @@ impl Connections {
             && established.connection.close_reason().is_none()
         {
             connection = Some(established.connection.clone());
-            if established.touch(now) {
+            if established.touch(now) && !established.is_retired {
                 return Ok(Route { connection, handshake: None });
             }
         } else if let Some((at, failure)) = &peer.refusal
@@ -367,6 +377,17 @@ impl Connections {
                 peer.close(now, why);
             }
         }
+    }
+
+    /// Makes the next use of each connection from before this time open a new one. Returns them.
+    pub(crate) fn retire(&mut self, before: Instant) -> Vec<Connection> {
+        let all = self.peers.values_mut().flat_map(|peer| [&mut peer.newest, &mut peer.older]);
+        let old = all.flatten().filter(|established| established.opened <= before);
+        let retire = |established: &mut Established| {
+            established.is_retired = true;
+            established.connection.clone()
+        };
+        old.map(retire).collect()
     }
 
     /// Returns the number of peers with a connection.

@@ -20,8 +20,11 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::connections::{Connections, Progress, Route};
 use crate::error::Failure;
 use crate::handshakes::{Decision, Handshakes};
-use crate::identity::{Certificate, Identity};
+use crate::identity::Identity;
+use crate::identity::certificate::Certificate;
+use crate::identity::trust::Usage;
 use crate::log_limit::LogLimit;
+use crate::refusals::Refusals;
 use crate::settings::connection_settings;
 use crate::socket::{canonical, mapped};
 
@@ -40,6 +43,11 @@ const PAUSE_LIMITS: (Duration, Duration) = (Duration::from_millis(20), Duration:
 const PREFERENCE_TIME: Duration = Duration::from_secs(1);
 /// Time for the streams of a connection after two newer ones have replaced it.
 const REPLACED_LINGER: Duration = Duration::from_secs(5);
+/// Time for the last streams of a connection whose certificates are outdated.
+const RETIRED_LINGER: Duration = Duration::from_secs(2);
+/// Time after a renewal in which older peers, whose clocks are behind, reject the new certificate.
+/// Also the time before its expiry from which peers may reject the old one.
+const CLOCK_DIFFERENCE: Duration = Duration::from_secs(90);
 
 /// TLS needs the name of the server. It is neither sent nor checked here, because nodes know each
 /// other by address only.
@@ -80,11 +88,10 @@ impl Drop for Active {
     }
 }
 
-/// A connection, and the certificates that the peer has proved.
+/// A connection, and the certificate that the peer has proved.
 struct Proved {
     connection: Connection,
     certificate: Arc<Certificate>,
-    chain: Vec<CertificateDer<'static>>,
 }
 
 /// State that the tasks of a transport share.
@@ -95,8 +102,7 @@ pub(crate) struct Shared {
     connections: Mutex<Connections>,
     /// The identity of this node, and the settings that contain it.
     identity: Mutex<(Identity, ClientConfig)>,
-    /// When the identity was replaced.
-    identity_since: Mutex<Option<Instant>>,
+    pub(crate) refusals: Refusals,
     handshakes: Arc<Handshakes>,
     /// How long handshakes of this node took recently.
     handshake_time: Mutex<Duration>,
@@ -123,7 +129,7 @@ impl Shared {
             runtime: Handle::current(),
             connections: Mutex::new(Connections::new(max_connections)),
             identity: Mutex::new(identity),
-            identity_since: Mutex::default(),
+            refusals: Refusals::default(),
             handshakes: Arc::default(),
             handshake_time: Mutex::default(),
             log_limit: LogLimit::default(),
@@ -141,19 +147,41 @@ impl Shared {
     }
 
     /// Uses another identity for new connections, and closes those to peers that it rejects.
-    pub(crate) fn set_identity(&self, identity: Identity) {
+    pub(crate) fn set_identity(self: &Arc<Self>, identity: Identity) {
         let (client, server) = connection_settings(&identity);
         self.endpoint.set_server_config(Some(server));
         let previous = {
             let mut current = lock(&self.identity);
             std::mem::replace(&mut *current, (identity.clone(), client)).0
         };
-        *lock(&self.identity_since) = Some(Instant::now());
-        let has_other_rules = !identity.trusts_peers_of(&previous);
+        let has_lost_authority = !identity.has_authorities_of(&previous);
         self.connections().close_if(
-            |peer| has_other_rules || identity.is_revoked(peer),
+            |peer| has_lost_authority || identity.rejects(peer),
             b"this node has changed the certificates that it accepts",
         );
+        // A peer may have renewed since its handshake, and only its new certificate be revoked.
+        if !identity.has_revocations_of(&previous) {
+            self.replace_connections(Duration::ZERO);
+        }
+        if identity.certified.cert != previous.certified.cert {
+            self.refusals.clear();
+            let time_left = previous.time_left().saturating_sub(CLOCK_DIFFERENCE);
+            self.replace_connections(time_left.min(CLOCK_DIFFERENCE));
+        }
+    }
+
+    /// Replaces the connections that are open now, after a delay. Those in use get a successor
+    /// before they end.
+    fn replace_connections(self: &Arc<Self>, delay: Duration) {
+        let (shared, now) = (Arc::downgrade(self), Instant::now());
+        self.runtime.spawn(async move {
+            sleep(delay).await;
+            let retired = shared.upgrade().map(|shared| shared.connections().retire(now));
+            sleep(RETIRED_LINGER).await;
+            for connection in retired.into_iter().flatten() {
+                connection.close(0_u32.into(), b"the certificates have changed");
+            }
+        });
     }
 
     /// Sends a datagram, and starts a handshake if there is no connection that works.
@@ -261,10 +289,15 @@ impl Shared {
             .map_err(|error| Failure::from(&error))?;
         let chain = connection.peer_identity().and_then(|chain| chain.downcast().ok());
         let chain: Box<Vec<CertificateDer<'static>>> = chain.unwrap_or_default();
-        let certificate = Certificate::read(&chain, lock(&self.identity).0.rule);
-        let certificate = certificate
-            .ok_or_else(|| Failure::new(io::ErrorKind::PermissionDenied, "has no certificate"))?;
-        Ok(Proved { connection, certificate: Arc::new(certificate), chain: *chain })
+        let usage = if connection.side() == Side::Server { Usage::Client } else { Usage::Server };
+        // The handshake may have begun with the previous identity.
+        let certificate = self.identity().verify_chain(&chain, usage).map_err(|_| {
+            Failure::new(
+                io::ErrorKind::PermissionDenied,
+                "has a certificate that is no longer accepted",
+            )
+        })?;
+        Ok(Proved { connection, certificate })
     }
 
     /// Accepts connections until the endpoint is closed.
@@ -318,7 +351,7 @@ impl Shared {
 
     /// Receives on a connection until it ends.
     async fn serve(self: Arc<Self>, proved: Proved) {
-        let Proved { connection, certificate, chain } = proved;
+        let Proved { connection, certificate } = proved;
         let from = canonical(connection.remote_address());
         let is_inbound = connection.side() == Side::Server;
         let ends_attempt = is_inbound && self.prefers_own_handshake(from) == Some(false);
@@ -329,13 +362,10 @@ impl Shared {
                 replaced.close(0_u32.into(), b"there are two newer connections");
             });
         }
-        // The handshake may have begun with the previous identity.
-        let since = *lock(&self.identity_since);
-        let has_changed = since.is_some_and(|since| since.elapsed() < 2 * HANDSHAKE_TIMEOUT);
-        if has_changed && !self.identity().accepts(&chain, &certificate) {
+        // The identity may have changed since the check.
+        if self.identity().rejects(&certificate) {
             connection.close(0_u32.into(), b"the certificate is no longer accepted");
         }
-        drop(chain);
         let expiry = sleep(certificate.time_left());
         tokio::pin!(expiry);
         // A stream for which the queue has no room.
@@ -345,6 +375,7 @@ impl Shared {
                 datagram = connection.read_datagram() => match datagram {
                     Ok(datagram) => {
                         let certificate = Arc::clone(&certificate);
+                        self.refusals.clear();
                         // If the queue is full, the datagram is lost.
                         let _ = self.datagrams.try_send(Received { from, certificate, datagram });
                     }
@@ -369,6 +400,9 @@ impl Shared {
         // The peer checks the certificate of this node only after the handshake.
         if failure.kind == io::ErrorKind::PermissionDenied {
             self.log_failure(from, &failure);
+            if !is_inbound && failure.is_rejection_by_peer() {
+                self.refusals.add(format!("a member {}", failure.why));
+            }
             self.connections().remove(&connection, from, Some(failure));
         } else {
             tracing::debug!("connection ended: {from} {}", failure.why);

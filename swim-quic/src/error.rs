@@ -1,7 +1,7 @@
 //! Errors of reading certificates, and explanations of failed connections.
 
 use std::io;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use quinn::ConnectionError;
 use thiserror::Error;
@@ -44,22 +44,56 @@ pub enum IdentityError {
         max: usize,
     },
     /// No authority issued the certificate for clients and servers.
-    #[error("the certificate is not from the authority, or not for clients and servers: {0}")]
+    #[error("the certificate {}", problem(.0))]
     Unverified(#[source] webpki::Error),
+}
+
+/// Describes an error of the library, in words that follow "the certificate".
+pub(crate) fn problem(error: &webpki::Error) -> &'static str {
+    use webpki::Error as Why;
+    match error {
+        Why::UnknownIssuer => "is not from the authority, or an intermediate is missing",
+        Why::InvalidSignatureForPublicKey
+        | Why::UnsupportedSignatureAlgorithmForPublicKeyContext(_) => {
+            "is not from the authority, but from another one with the same name"
+        }
+        Why::RequiredEkuNotFoundContext(_) | Why::EmptyEkuExtension => {
+            "is not for clients and servers"
+        }
+        Why::UnsupportedSignatureAlgorithmContext(_) => {
+            "is signed with an unsupported algorithm: have it signed with SHA-256 or SHA-384"
+        }
+        Why::UnsupportedCriticalExtension => "has an unknown critical extension",
+        Why::CaUsedAsEndEntity => "is that of an authority (CA:TRUE): get one for a member",
+        Why::EndEntityUsedAsCa => "is from an issuer that is no authority (CA:FALSE)",
+        Why::UnsupportedCertVersion => {
+            "has version 1 and so no name: get one with a subject alternative name"
+        }
+        Why::NameConstraintViolation | Why::UnsupportedNameType => {
+            "has a name that the name constraints of its authority forbid, or that they constrain \
+             as a URI, which is not supported"
+        }
+        Why::PathLenConstraintViolated => "has more intermediates than its authority allows",
+        Why::MaximumPathDepthExceeded | Why::MaximumSignatureChecksExceeded => {
+            "has too many intermediates"
+        }
+        _ => "is malformed: get a new one",
+    }
 }
 
 /// Describes a time in the past, such as `3 days ago`.
 fn ago(time: SystemTime) -> String {
-    format!("{} ago", length(SystemTime::now().duration_since(time)))
+    format!("{} ago", length(SystemTime::now().duration_since(time).unwrap_or_default()))
 }
 
 /// Describes a time in the future, such as `in 3 days`.
 fn ahead(time: SystemTime) -> String {
-    format!("in {}", length(time.duration_since(SystemTime::now())))
+    format!("in {}", length(time.duration_since(SystemTime::now()).unwrap_or_default()))
 }
 
-fn length(time: Result<std::time::Duration, std::time::SystemTimeError>) -> String {
-    let seconds = time.unwrap_or_default().as_secs();
+/// Describes a duration in its largest unit of which it has two.
+pub(crate) fn length(time: Duration) -> String {
+    let seconds = time.as_secs();
     let (count, unit) = match seconds {
         0..=119 => (seconds, "second"),
         120..=7_199 => (seconds / 60, "minute"),
@@ -78,6 +112,11 @@ mod alert {
     pub(super) const MISSING: u64 = 116;
 }
 
+/// Begins the reason of a rejection that TLS has no alert for.
+pub(crate) const REJECTED: &str = "the certificate ";
+/// Begins a failure in which the peer has rejected this node.
+const REJECTS: &str = "rejects the certificate of this node";
+
 /// Why a connection failed or ended.
 #[derive(Debug)]
 pub(crate) struct Failure {
@@ -89,6 +128,10 @@ pub(crate) struct Failure {
 impl Failure {
     pub(crate) fn new(kind: io::ErrorKind, why: impl Into<String>) -> Self {
         Self { kind, why: why.into() }
+    }
+
+    pub(crate) fn is_rejection_by_peer(&self) -> bool {
+        self.why.starts_with(REJECTS)
     }
 
     /// Returns the failure as the error of an operation. Callers add the address of the peer.
@@ -119,12 +162,13 @@ impl From<&ConnectionError> for Failure {
             error => return Self::new(io::ErrorKind::ConnectionAborted, error.to_string()),
         };
         let alert = u64::from(code).checked_sub(0x100).filter(|alert| *alert < 0x100);
-        let problem = match alert {
-            Some(alert::UNKNOWN_AUTHORITY) => "from another authority",
-            Some(alert::EXPIRED) => "not valid at this time, or one of the clocks is wrong",
-            Some(alert::REVOKED) => "revoked",
-            Some(alert::MISSING) => "missing",
-            Some(alert::UNSUPPORTED) => "not for this use",
+        let problem = match (alert, reason.split_once(REJECTED)) {
+            (Some(alert::UNKNOWN_AUTHORITY), _) => "is from another authority",
+            (Some(alert::EXPIRED), _) => "is not valid at this time, or one of the clocks is wrong",
+            (Some(alert::REVOKED), _) => "is revoked",
+            (Some(alert::MISSING), _) => "is missing",
+            (Some(alert::UNSUPPORTED), _) => "is not for this use",
+            (Some(_), Some((_, problem))) => problem,
             _ => {
                 let why = match is_local {
                     true => format!("fails in the handshake: {code}: {reason}"),
@@ -134,10 +178,8 @@ impl From<&ConnectionError> for Failure {
             }
         };
         let why = match is_local {
-            true => format!("has a certificate that is {problem} ({reason})"),
-            false => {
-                format!("rejects the certificate of this node, because it is {problem} ({reason})")
-            }
+            true => format!("has a certificate that {problem}"),
+            false => format!("{REJECTS}, because it {problem}"),
         };
         Self::new(io::ErrorKind::PermissionDenied, why)
     }

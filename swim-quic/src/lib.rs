@@ -32,8 +32,9 @@
 //! # Certificates
 //!
 //! An [`Identity`] has the trusted authorities, and the certificate and the key of the node.
-//! [`QuicTransport::set_identity`] replaces it, for example after a renewal. Open connections stay
-//! until the certificate that the peer has shown expires.
+//! [`QuicTransport::set_identity`] replaces it, for example after a renewal. Open connections are
+//! then replaced, and those to revoked peers are closed. A connection also ends when a certificate
+//! in the peer's chain expires.
 
 #![forbid(unsafe_code)]
 
@@ -45,14 +46,14 @@ mod handshakes;
 mod identity;
 mod log_limit;
 mod provider;
+mod refusals;
 mod settings;
-mod signature;
 mod socket;
 mod stream;
 mod transport;
 mod verifier;
 
 pub use error::IdentityError;
-pub use identity::{Identity, NameRule};
+pub use identity::{Identity, IdentityFlaw, IdentityPart, NameRule};
 pub use stream::QuicStream;
 pub use transport::{Mode, QuicTransport};

@@ -1,5 +1,6 @@
 //! Settings of QUIC that suit a gossip agent: many connections with little traffic.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -56,17 +57,19 @@ pub(crate) fn connection_settings(identity: &Identity) -> (ClientConfig, ServerC
     let mut client = ClientConfig::new(Arc::new(client));
     client.transport_config(transport_settings());
     let mut server = ServerConfig::with_crypto(Arc::new(server));
-    // A peer has the address of its connection. After a change of its address, it opens another one.
+    // A peer has the address of its connection. After a change of its address, it opens another
+    // one.
     server.transport_config(transport_settings()).migration(false).max_incoming(MAX_INCOMING);
     (client, server)
 }
 
 /// Returns the settings of the endpoint.
-pub(crate) fn endpoint_settings(identity: &Identity) -> EndpointConfig {
+pub(crate) fn endpoint_settings(identity: &Identity, local: SocketAddr) -> EndpointConfig {
     // The same key after a restart: peers then learn at once that their old connections have ended
     // (RFC 9000, section 10.3).
     let key = hmac::Key::new(hmac::HMAC_SHA256, &identity.secret);
-    let reset_key = hmac::sign(&key, b"swim quic reset key");
+    // Members may share a private key, and must not reset each other's connections.
+    let reset_key = hmac::sign(&key, format!("swim quic reset key {local}").as_bytes());
     let reset_key = hmac::Key::new(hmac::HMAC_SHA256, reset_key.as_ref());
     let mut settings = EndpointConfig::new(Arc::new(reset_key));
     settings.cid_generator(|| Box::new(RandomIds(SystemRandom::new())));
@@ -75,8 +78,8 @@ pub(crate) fn endpoint_settings(identity: &Identity) -> EndpointConfig {
     settings
 }
 
-/// Makes random connection IDs. The default of `quinn` recognizes its own ones by a key that changes
-/// with a restart, and would not reset old connections.
+/// Makes random connection IDs. The default of `quinn` recognizes its own ones by a key that
+/// changes with a restart, and would not reset old connections.
 struct RandomIds(SystemRandom);
 
 impl ConnectionIdGenerator for RandomIds {

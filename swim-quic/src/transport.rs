@@ -9,7 +9,7 @@ use std::time::{Duration, SystemTime};
 
 use bytes::BytesMut;
 use quinn::{Endpoint, TokioRuntime};
-use swim_transport::{BindError, NetStats, NetTransport, Oversize, Transport};
+use swim_transport::{BindError, CertificateProblem, NetStats, NetTransport, Oversize, Transport};
 use tokio::sync::{Mutex, mpsc};
 use tokio::task::AbortHandle;
 use tokio::time::{sleep, timeout};
@@ -17,7 +17,8 @@ use tokio::time::{sleep, timeout};
 use crate::endpoint::{Accepted, Received, Shared};
 use crate::error::Failure;
 use crate::expiry;
-use crate::identity::{Certificate, Identity};
+use crate::identity::Identity;
+use crate::identity::certificate::Certificate;
 use crate::log_limit::LogLimit;
 use crate::settings::{PACKET, connection_settings, endpoint_settings};
 use crate::socket::{Plain, Socket, canonical};
@@ -141,7 +142,7 @@ impl<T: Transport> QuicTransport<T> {
         let socket = Arc::new(Socket::new(Arc::clone(&inner), plain_sender));
         let (client, server) = connection_settings(&identity);
         let endpoint = Endpoint::new_with_abstract_socket(
-            endpoint_settings(&identity),
+            endpoint_settings(&identity, inner.local_addr()),
             Some(server),
             Arc::clone(&socket) as _,
             Arc::new(TokioRuntime),
@@ -176,8 +177,7 @@ impl<T: Transport> QuicTransport<T> {
     }
 
     /// Uses a renewed certificate, other authorities or another list of revoked peers. Closes the
-    /// connections to revoked peers. If an authority was removed or the rule for names has changed,
-    /// closes all connections.
+    /// connections to peers that are no longer accepted, and all if an authority was removed.
     pub fn set_identity(&self, identity: Identity) {
         self.shared.set_identity(identity);
     }
@@ -303,6 +303,10 @@ impl<T: Transport> Transport for QuicTransport<T> {
         self.inner.net_stats()
     }
 
+    fn needs_handshakes(&self) -> bool {
+        true
+    }
+
     fn may_connect(&self, to: SocketAddr) -> bool {
         self.mode() == Mode::Accept || self.shared.may_connect(canonical(to))
     }
@@ -314,7 +318,14 @@ impl<T: Transport> Transport for QuicTransport<T> {
     /// Returns `None` while plain traffic is accepted, because its senders prove nothing.
     fn authenticated_names(&self, peer: SocketAddr) -> Option<Arc<[String]>> {
         if peer == self.local_addr() {
-            return Some(Arc::clone(&self.identity().own.names));
+            // A node without a name must not start, and an empty list would let it.
+            let identity = self.identity();
+            let has_name = !identity.names().is_empty();
+            return Some(if has_name {
+                Arc::clone(&identity.own.names)
+            } else {
+                identity.full_names().into()
+            });
         }
         if self.mode() != Mode::Require {
             return None;
@@ -324,8 +335,20 @@ impl<T: Transport> Transport for QuicTransport<T> {
         Some(certificate.map(|it| Arc::clone(&it.names)).unwrap_or_default())
     }
 
+    fn matches_name(&self, proved: &str, name: &str) -> bool {
+        // Exact names were checked with the certificate, and most calls need no lock.
+        proved == name && !proved.contains('*') || self.identity().matches_name(proved, name)
+    }
+
     fn certificate_expiry(&self) -> Option<SystemTime> {
         Some(self.identity().expires())
+    }
+
+    fn certificate_problem(&self) -> Option<CertificateProblem> {
+        match self.identity().problem() {
+            Some(rejected @ CertificateProblem::Rejected(_)) => Some(rejected),
+            other => self.shared.refusals.lasting().map(CertificateProblem::Rejected).or(other),
+        }
     }
 
     fn sign(&self, text: &[u8]) -> Option<Vec<u8>> {

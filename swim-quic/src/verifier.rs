@@ -15,7 +15,9 @@ use rustls::{
     SignatureScheme,
 };
 
-use crate::identity::{Certificate, Identity, verify_chain};
+use crate::error::{REJECTED, problem};
+use crate::identity::Identity;
+use crate::identity::trust::{Rejection, Usage};
 use crate::provider::{algorithms, provider};
 
 /// Name of the protocol in TLS handshakes (RFC 7301).
@@ -33,18 +35,11 @@ impl PeerVerifier {
         &self,
         certificate: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
-        now: UnixTime,
-        usage: webpki::KeyUsage,
+        usage: Usage,
     ) -> Result<(), Error> {
         let mut chain = vec![certificate.clone()];
         chain.extend_from_slice(intermediates);
-        let time = std::time::Duration::from_secs(now.as_secs());
-        verify_chain(&chain, &self.identity.roots, time, usage).map_err(tls_error)?;
-        match Certificate::read(&chain, self.identity.rule) {
-            None => Err(CertificateError::BadEncoding.into()),
-            Some(peer) if self.identity.is_revoked(&peer) => Err(CertificateError::Revoked.into()),
-            Some(_) => Ok(()),
-        }
+        self.identity.verify_chain(&chain, usage).map(drop).map_err(tls_error)
     }
 
     fn verify_signature(
@@ -61,8 +56,15 @@ impl PeerVerifier {
 }
 
 /// Converts an error to the one whose TLS alert names the problem.
-fn tls_error(error: webpki::Error) -> Error {
+fn tls_error(rejection: Rejection) -> Error {
     use webpki::Error as Why;
+    let error = match rejection {
+        Rejection::Invalid(error) => error,
+        Rejection::NotAllowed(names) => {
+            let name = names.first().map_or("", String::as_str).escape_debug();
+            return Error::General(format!("{REJECTED}is for {name}, which is no allowed name"));
+        }
+    };
     match error {
         Why::CertExpired { time, not_after } => {
             CertificateError::ExpiredContext { time, not_after }.into()
@@ -74,7 +76,8 @@ fn tls_error(error: webpki::Error) -> Error {
             CertificateError::UnknownIssuer.into()
         }
         Why::RequiredEkuNotFoundContext(_) => CertificateError::InvalidPurpose.into(),
-        error => Error::General(format!("invalid certificate: {error}")),
+        Why::CertRevoked => CertificateError::Revoked.into(),
+        error => Error::General(format!("{REJECTED}{}", problem(&error))),
     }
 }
 
@@ -85,9 +88,9 @@ impl ServerCertVerifier for PeerVerifier {
         intermediates: &[CertificateDer<'_>],
         _: &ServerName<'_>,
         _: &[u8],
-        now: UnixTime,
+        _: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        self.verify(certificate, intermediates, now, webpki::KeyUsage::server_auth())?;
+        self.verify(certificate, intermediates, Usage::Server)?;
         Ok(ServerCertVerified::assertion())
     }
 
@@ -124,9 +127,9 @@ impl ClientCertVerifier for PeerVerifier {
         &self,
         certificate: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
-        now: UnixTime,
+        _: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        self.verify(certificate, intermediates, now, webpki::KeyUsage::client_auth())?;
+        self.verify(certificate, intermediates, Usage::Client)?;
         Ok(ClientCertVerified::assertion())
     }
 

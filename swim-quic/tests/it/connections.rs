@@ -26,13 +26,13 @@ fn addr(number: u8) -> SocketAddr {
     ([10, 0, 0, number], 7946).into()
 }
 
-fn quic(network: &Network, number: u8, identity: Identity) -> Quic {
+pub(crate) fn quic(network: &Network, number: u8, identity: Identity) -> Quic {
     let inner = network.bind(addr(number)).expect("a free address");
     QuicTransport::over(inner, identity, Mode::Require)
 }
 
 /// Sends datagrams until one arrives. Returns how long that took.
-async fn deliver(from: &Quic, to: &Quic) -> Option<Duration> {
+pub(crate) async fn deliver(from: &Quic, to: &Quic) -> Option<Duration> {
     let start = Instant::now();
     let mut buf = BytesMut::new();
     while start.elapsed() < Duration::from_secs(30) {

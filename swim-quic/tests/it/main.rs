@@ -1,8 +1,10 @@
 //! Tests of the transport, over UDP on loopback and over a network in memory.
 
+mod authorities;
 mod conformance;
 mod connections;
 mod identity;
 mod modes;
 mod nodes;
+mod shared_identities;
 mod support;

@@ -20,11 +20,11 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::support::Authority;
 
-fn addr(number: u8) -> SocketAddr {
+pub(crate) fn addr(number: u8) -> SocketAddr {
     ([10, 0, 0, number], 7946).into()
 }
 
-fn transport(
+pub(crate) fn transport(
     network: &Network,
     number: u8,
     identity: Identity,
@@ -57,7 +57,7 @@ async fn cluster(network: &Network, authority: &Authority, modes: &[Mode]) -> Ve
 }
 
 /// Returns the origin of the next user event.
-async fn next_origin(events: &mut EventStream) -> String {
+pub(crate) async fn next_origin(events: &mut EventStream) -> String {
     loop {
         match timeout(Duration::from_secs(30), events.next()).await.expect("an event") {
             Some(EventItem::User(event)) => return event.origin,
@@ -67,7 +67,7 @@ async fn next_origin(events: &mut EventStream) -> String {
     }
 }
 
-async fn until(node: &Node, what: &str, is_so: impl Fn(&Node) -> bool) {
+pub(crate) async fn until(node: &Node, what: &str, is_so: impl Fn(&Node) -> bool) {
     let start = Instant::now();
     while !is_so(node) {
         assert!(start.elapsed() < Duration::from_secs(60), "{}: {what}", node.name());
@@ -118,6 +118,24 @@ async fn nodes_over_quic_detect_crashes_and_share_events() {
 
 /// The certificate of a member is from the same authority, and its cluster has another name. Another
 /// peer has no certificate.
+#[tokio::test(start_paused = true)]
+async fn start_connects_few_pairs() {
+    let (network, authority) = (Network::new(), Authority::new());
+    let (mut nodes, mut transports) = (Vec::new(), Vec::new());
+    for number in 1..=80 {
+        let name = format!("n{number}");
+        let quic = Arc::new(transport(&network, number, authority.identity(&name), Mode::Require));
+        transports.push(Arc::clone(&quic));
+        let options = Options { seed: Some(number.into()), ..Options::lan() };
+        let node = Node::builder().name(name).transport(quic).options(options);
+        nodes.push(node.join([addr(1).to_string()]).spawn().await.expect("a node"));
+    }
+    sleep(Duration::from_secs(60)).await;
+    assert!(nodes.iter().all(|node| node.members().live_count() == 80));
+    let pairs = transports.iter().map(|quic| quic.connections()).sum::<usize>() / 2;
+    assert!(pairs < 80 * 16, "{pairs} of 3,160 pairs");
+}
+
 #[tokio::test(start_paused = true)]
 async fn foreign_clusters_and_plain_peers_are_ignored() {
     let (network, authority) = (Network::new().with_mtu(1_232), Authority::new());

@@ -1,7 +1,11 @@
 //! An authority for tests, and transports with its certificates.
 
+use std::time::{Duration, SystemTime};
+
 use rcgen::{
-    BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair, PKCS_ECDSA_P256_SHA256, SanType,
+    BasicConstraints, CertificateParams, CertificateRevocationList,
+    CertificateRevocationListParams, DnType, IsCa, Issuer, KeyIdMethod, KeyPair,
+    PKCS_ECDSA_P256_SHA256, RevokedCertParams, SanType, date_time_ymd,
 };
 use swim_quic::Identity;
 
@@ -11,13 +15,68 @@ pub(crate) struct Authority {
     issuer: Issuer<'static, KeyPair>,
 }
 
+fn authority_params(name: &str) -> CertificateParams {
+    let mut params = CertificateParams::new(Vec::new()).expect("no names");
+    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    params.distinguished_name.push(DnType::CommonName, name);
+    params
+}
+
+/// Returns a time that is so many seconds from now.
+pub(crate) fn in_seconds<T: From<SystemTime>>(seconds: i64) -> T {
+    let length = Duration::from_secs(seconds.unsigned_abs());
+    if seconds < 0 { SystemTime::now() - length } else { SystemTime::now() + length }.into()
+}
+
 impl Authority {
     pub(crate) fn new() -> Self {
+        Self::named("root", |_| {})
+    }
+
+    pub(crate) fn named(name: &str, change: impl FnOnce(&mut CertificateParams)) -> Self {
         let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).expect("a key");
-        let mut params = CertificateParams::new(Vec::new()).expect("no names");
-        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        let mut params = authority_params(name);
+        change(&mut params);
         let pem = params.self_signed(&key).expect("a certificate").pem();
         Self { pem, issuer: Issuer::new(params, key) }
+    }
+
+    /// Returns an intermediate with this name. Its `pem` is its own certificate.
+    pub(crate) fn intermediate(
+        &self,
+        name: &str,
+        change: impl FnOnce(&mut CertificateParams),
+    ) -> Self {
+        let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).expect("a key");
+        let mut params = authority_params(name);
+        change(&mut params);
+        let pem = params.signed_by(&key, &self.issuer).expect("a certificate").pem();
+        Self { pem, issuer: Issuer::new(params, key) }
+    }
+
+    /// Returns another certificate for the name and the key of an intermediate.
+    pub(crate) fn cross_sign(&self, name: &str, other: &Self) -> String {
+        let signed = authority_params(name).signed_by(other.issuer.key(), &self.issuer);
+        signed.expect("a certificate").pem()
+    }
+
+    /// Returns a revocation list with these serial numbers.
+    pub(crate) fn revocation_list(&self, serials: &[u64]) -> CertificateRevocationList {
+        let entry = |serial: &u64| RevokedCertParams {
+            serial_number: (*serial).into(),
+            revocation_time: date_time_ymd(2020, 1, 1),
+            reason_code: None,
+            invalidity_date: None,
+        };
+        let params = CertificateRevocationListParams {
+            this_update: date_time_ymd(2020, 1, 1),
+            next_update: date_time_ymd(2100, 1, 1),
+            crl_number: 1.into(),
+            issuing_distribution_point: None,
+            revoked_certs: serials.iter().map(entry).collect(),
+            key_identifier_method: KeyIdMethod::Sha256,
+        };
+        params.signed_by(&self.issuer).expect("a list")
     }
 
     /// Issues a certificate after `change`, and returns it with its key as PEM text.
@@ -28,6 +87,7 @@ impl Authority {
     ) -> [String; 2] {
         let mut params = CertificateParams::new(Vec::new()).expect("no names");
         params.subject_alt_names = vec![SanType::DnsName(name.try_into().expect("a DNS name"))];
+        params.distinguished_name.push(DnType::CommonName, name);
         change(&mut params);
         let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).expect("a key");
         let certificate = params.signed_by(&key, &self.issuer).expect("a certificate");

@@ -11,7 +11,8 @@ use rustls::SignatureScheme;
 use rustls::pki_types::CertificateDer;
 use webpki::EndEntityCert;
 
-use crate::identity::{Certificate, Identity};
+use super::Identity;
+use super::trust::Usage;
 use crate::provider::algorithms;
 
 /// Begins each signed text, so that no signature is valid in another protocol with the same key.
@@ -44,8 +45,8 @@ impl Identity {
         let (_, algorithms) = algorithms().mapping.iter().find(|(known, _)| *known == scheme)?;
         let author = EndEntityCert::try_from(chain.first()?).ok()?;
         author.verify_signature(*algorithms.first()?, &[CONTEXT, text].concat(), signature).ok()?;
-        let certificate = Certificate::read(&chain, self.rule)?;
-        self.accepts(&chain, &certificate).then_some(certificate.names)
+        let certificate = self.verify_chain(&chain, Usage::Client).ok()?;
+        Some(Arc::clone(&certificate.names))
     }
 }
 

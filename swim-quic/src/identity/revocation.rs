@@ -1,0 +1,107 @@
+//! Revoked certificates: the entries of the configuration, and the lists of authorities.
+//!
+//! A list comes from the operator, like the authorities. So it counts even if it is outdated, or if
+//! only the peers have the certificate of its issuer.
+
+use std::collections::BTreeSet;
+
+use rustls::pki_types::CertificateDer;
+use x509_parser::oid_registry::OID_X509_EXT_ISSUER;
+use x509_parser::revocation_list::CertificateRevocationList;
+use x509_parser::x509::ReasonCode;
+
+use super::certificate::{self, AuthorityId, Certificate, Link, quoted, since_epoch, unix_time};
+use super::serial::{Entry, Serial};
+use crate::error::length;
+use crate::provider::algorithms;
+
+/// All revoked certificates.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct Revocations {
+    /// In lower case.
+    names: BTreeSet<String>,
+    serials: BTreeSet<Serial>,
+    lists: Vec<(AuthorityId, BTreeSet<Serial>)>,
+}
+
+impl Revocations {
+    pub(super) fn add_entry(&mut self, entry: Entry) {
+        self.names.extend(entry.name);
+        self.serials.extend(entry.serials);
+    }
+
+    /// Adds a revocation list in DER. Its signature is checked if its issuer is `known`. Returns
+    /// warnings about it.
+    pub(super) fn add_list(
+        &mut self,
+        der: &[u8],
+        known: &[(CertificateDer<'static>, Link)],
+    ) -> Result<Vec<String>, String> {
+        let Ok(([], list)) = x509_parser::parse_x509_crl(der) else {
+            return Err("this is no valid revocation list: get it from the authority again".into());
+        };
+        let name = format!("the revocation list of {}", quoted(list.issuer()));
+        let entries = || list.iter_revoked_certificates();
+        if entries().any(|entry| entry.find_extension(&OID_X509_EXT_ISSUER).is_some()) {
+            return Err(format!("{name} is indirect: use one list for each authority"));
+        }
+        let issuer = AuthorityId::of_issuer(list.issuer().as_raw(), list.extensions());
+        let mut signers = known.iter().filter(|(_, link)| link.subject.may_be(&issuer)).peekable();
+        let mut warnings = Vec::new();
+        if signers.peek().is_none() {
+            warnings.push(format!(
+                "{name} is from no authority in these files; it is used without a check of its \
+                 signature"
+            ));
+        } else if !signers.any(|(signer, _)| is_signed_by(&list, signer)) {
+            return Err(format!(
+                "{name} has no valid signature of that authority: get a list that is signed with \
+                 its key and SHA-256"
+            ));
+        }
+        let due = list.next_update().map(since_epoch);
+        if let Some(age) = due.and_then(|due| unix_time().checked_sub(due)) {
+            let age = length(age);
+            warnings.push(format!("{name} expired {age} ago and is still used: get a new one"));
+        }
+        let is_restored = |reason| matches!(reason, Some((_, ReasonCode::RemoveFromCRL)));
+        let revoked = entries().filter(|entry| !is_restored(entry.reason_code()));
+        self.lists.push((issuer, revoked.map(|it| Serial::from_bytes(it.raw_serial())).collect()));
+        Ok(warnings)
+    }
+
+    pub(super) fn has_name(&self, name: &str) -> bool {
+        self.names.contains(&name.to_ascii_lowercase())
+    }
+
+    /// Returns the first link of a chain that is revoked.
+    pub(super) fn find<'a>(&self, certificate: &'a Certificate) -> Option<&'a Link> {
+        let mut names = certificate.full_names.iter().chain(certificate.names.iter());
+        if names.any(|name| self.has_name(name)) {
+            return certificate.path.first();
+        }
+        let mut links = certificate.path.iter().enumerate();
+        links.find(|(at, link)| self.has_link(link, *at > 0)).map(|(_, link)| link)
+    }
+
+    fn has_link(&self, link: &Link, is_authority: bool) -> bool {
+        // Many roots have the serial number 1, and so has the first certificate that they issue.
+        let is_distinct = !(is_authority && link.is_root()) || link.serial.is_unique();
+        let is_listed = |(issuer, serials): &(AuthorityId, BTreeSet<Serial>)| {
+            issuer.may_be(&link.issuer) && serials.contains(&link.serial)
+        };
+        is_distinct && (self.serials.contains(&link.serial) || self.lists.iter().any(is_listed))
+    }
+
+    /// Returns the number of revocation lists, and of their entries.
+    pub(super) fn count_lists(&self) -> (usize, usize) {
+        (self.lists.len(), self.lists.iter().map(|(_, serials)| serials.len()).sum())
+    }
+}
+
+fn is_signed_by(list: &CertificateRevocationList<'_>, signer: &CertificateDer<'_>) -> bool {
+    let Some(signer) = certificate::parse(signer) else { return false };
+    let key = &signer.public_key().subject_public_key.data;
+    let (text, signature) = (list.tbs_cert_list.as_ref(), &list.signature_value.data);
+    algorithms().all.iter().any(|it| it.verify_signature(key, text, signature).is_ok())
+}
