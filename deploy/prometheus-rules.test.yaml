@@ -185,6 +185,8 @@ tests:
       - {series: 'swim_streams_failed_total{job="swim", instance="no-tcp"}', values: '0+1x60'}
       - {series: 'swim_degradations_total{job="swim", instance="degraded"}', values: '0x50 1x10'}
       - {series: 'swim_state_errors_total{job="swim", instance="no-disk"}', values: '0x50 1x10'}
+      - {series: 'swim_certificate_expires_soon{job="swim", instance="old-certificate"}', values: '0x50 1x10'}
+      - {series: 'swim_certificate_rejected{job="swim", instance="revoked"}', values: '0x50 1x10'}
       - {series: 'swim_data_dir_hang_seconds{job="swim", instance="hanging-disk"}', values: '0x50 60+60x9'}
       - {series: 'swim_notices_missed_total{job="swim", instance="missed-events"}', values: '0x50 2x10'}
       # Nodes in other programs have only the new names, and agents of 0.1.0 only the old ones.
@@ -228,6 +230,8 @@ tests:
           - {labels: '{alertname="SwimDegraded", instance="degraded"}', value: 1}
           - {labels: '{alertname="SwimStateNotWritten", instance="no-disk"}', value: 1}
           - {labels: '{alertname="SwimStateNotWritten", instance="hanging-disk"}', value: 1}
+          - {labels: '{alertname="SwimCertificateExpires", instance="old-certificate"}', value: 1}
+          - {labels: '{alertname="SwimCertificateRejected", instance="revoked"}', value: 1}
           - {labels: '{alertname="SwimNoticesMissed", instance="missed-events"}', value: 1}
           - {labels: '{alertname="SwimNoticesMissed", instance="embedded-missed-events"}', value: 1}
           - {labels: '{alertname="SwimHandlerDrops", instance="slow-handler"}', value: 1}

@@ -222,6 +222,27 @@ groups:
             continues, and tries again every five seconds. If it restarts before that succeeds, it
             starts from the last state that was saved.
 
+      - alert: SwimCertificateExpires
+        expr: swim_certificate_expires_soon == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The certificate of {{ or $labels.pod $labels.instance }} is due for renewal"
+          runbook: >-
+            The certificate or one of its authorities is in the last third of its validity, and
+            ends within 14 days. `swim info` names it. Renew it, or repair the program that should
+            have. The agent reads new files by itself.
+
+      - alert: SwimCertificateRejected
+        expr: swim_certificate_rejected == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Members do not accept the certificate of {{ or $labels.pod $labels.instance }}"
+          runbook: >-
+            The certificate has expired, is revoked or is not allowed; `swim info` has the reason.
+            The agent is no member until it has another one. Test new files with `swim tls check`.
+
       - alert: SwimNoticesMissed
         expr: increase(swim_events_missed_total[10m]) > 0 or increase(swim_notices_missed_total[10m]) > 0
         labels: {severity: warning}

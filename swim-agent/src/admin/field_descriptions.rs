@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::admin::metrics::Counter;
 
 /// Name and description of each field. `counters` describes the counters.
-const FIELDS: [(&str, &str); 35] = [
+const FIELDS: [(&str, &str); 36] = [
     ("name", "Node name, unique in the cluster."),
     ("address", "Advertised address, which other members send to."),
     ("bind_address", "Address that the gossip sockets are bound to."),
@@ -16,6 +16,7 @@ const FIELDS: [(&str, &str); 35] = [
         "Encryption mode. accept sends plaintext and accepts both kinds of packets, send \
          encrypts and accepts both, require allows encrypted packets only.",
     ),
+    ("certificate", "The earliest end of the certificate and its authorities, and any problem."),
     (
         "version",
         "Program version. Agents with the same major version of the wire format are \

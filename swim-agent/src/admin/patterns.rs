@@ -9,8 +9,10 @@ use regex_automata::nfa::thompson::WhichCaptures;
 const BUDGET: usize = 16 << 20;
 /// About the bytes that the parser needs for one byte of text.
 const BYTE_COST: usize = 64;
-/// The price of a class such as `\w`. Parsing it can take 20 kB and, without case, milliseconds.
+/// The price of a class such as `\w`. Parsing it can take 20 kB.
 const CLASS_COST: usize = 32 << 10;
+/// The price of a class without case. Parsing it can take milliseconds.
+const FOLDED_CLASS_COST: usize = 512 << 10;
 /// About the bytes of the smallest expression.
 const PATTERN_COST: usize = 4 << 10;
 
@@ -29,7 +31,8 @@ impl Budget {
     /// The expression is invalid or exceeds the budget. The reason is one line.
     pub(crate) fn compile(&mut self, pattern: &str) -> Result<Regex, String> {
         // The parser expands all classes before any limit applies, so they are paid for first.
-        self.used += PATTERN_COST + pattern.len() * BYTE_COST + count_classes(pattern) * CLASS_COST;
+        let class_cost = if ignores_case(pattern) { FOLDED_CLASS_COST } else { CLASS_COST };
+        self.used += PATTERN_COST + pattern.len() * BYTE_COST + count_classes(pattern) * class_cost;
         let left = BUDGET.checked_sub(self.used).ok_or(TOO_LARGE)?;
         // The memory of a search grows with the number of groups that it captures.
         let config = Regex::config().which_captures(WhichCaptures::Implicit);
@@ -42,6 +45,12 @@ impl Budget {
         self.used += regex.memory_usage();
         Ok(regex)
     }
+}
+
+fn ignores_case(pattern: &str) -> bool {
+    let has_flag =
+        |rest: &str| rest.split([')', ':', '<']).next().is_some_and(|it| it.contains('i'));
+    pattern.split("(?").skip(1).any(has_flag)
 }
 
 /// Returns at least the number of classes that can have all of Unicode.
@@ -73,7 +82,11 @@ mod tests {
 
     #[test]
     fn one_costly_pattern_is_refused() {
-        for pattern in [r"(\w{100}){1000}".to_owned(), r"\w".repeat(30_000)] {
+        for pattern in [
+            r"(\w{100}){1000}".to_owned(),
+            r"\w".repeat(30_000),
+            format!("(?i){}", r"\p{Any}".repeat(40)),
+        ] {
             assert_eq!(Budget::default().compile(&pattern).unwrap_err(), TOO_LARGE);
         }
     }

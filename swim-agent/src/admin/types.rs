@@ -136,6 +136,16 @@ pub(crate) struct PathBody {
     pub(crate) why: Option<String>,
 }
 
+/// The certificate of the agent, with its authorities.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct CertificateBody {
+    /// The earliest end in the chain.
+    pub(crate) expires: String,
+    pub(crate) expires_in_ms: u64,
+    /// Why it must be replaced.
+    pub(crate) problem: Option<String>,
+}
+
 /// Answer to `GET /v1/info`.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct InfoBody {
@@ -149,6 +159,9 @@ pub(crate) struct InfoBody {
     /// `off`, `accept`, `send` or `require`.
     #[serde(default)]
     pub(crate) sealing: String,
+    /// `null` without certificates.
+    #[serde(default)]
+    pub(crate) certificate: Option<CertificateBody>,
     pub(crate) version: String,
     pub(crate) state: String,
     pub(crate) incarnation: String,
@@ -429,7 +442,7 @@ pub(crate) enum StreamBody {
 }
 
 /// An event of a member.
-#[derive(Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct EventBody {
     /// `joined`, `suspected`, `refuted`, `died`, `left`, `updated`, `forgotten` or `conflict`.
     #[serde(rename = "type")]

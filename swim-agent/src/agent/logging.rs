@@ -4,7 +4,7 @@
 //! reads. An agent that waited for it would miss its probes.
 
 use std::fmt;
-use std::io::{self, PipeWriter, Read as _, Write};
+use std::io::{self, PipeReader, PipeWriter, Read as _, Write};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::SeqCst};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
@@ -202,8 +202,9 @@ impl Log {
     ///
     /// # Errors
     /// The system cannot start another thread.
-    pub(crate) fn pipe(&self) -> io::Result<PipeWriter> {
+    pub(crate) fn pipe(&self) -> io::Result<(PipeReader, PipeWriter)> {
         let ((mut reader, writer), log) = (io::pipe()?, self.clone());
+        let second_reader = reader.try_clone()?;
         thread::Builder::new().name("pipe".to_owned()).spawn(move || {
             let mut bytes = [0; 4_096];
             loop {
@@ -214,7 +215,7 @@ impl Log {
                 }
             }
         })?;
-        Ok(writer)
+        Ok((second_reader, writer))
     }
 
     /// Queues a line, unless `limit` lines wait.

@@ -7,7 +7,7 @@ mod handlers;
 mod logging;
 mod orphans;
 mod reload;
-mod transport;
+pub(crate) mod transport;
 
 use std::cell::Cell;
 use std::io;
@@ -192,7 +192,7 @@ pub(crate) fn run(args: Args, early_signals: EarlySignals) -> Result<(), Failure
 async fn serve(
     settings: Settings,
     reload: Reload,
-    stderr: io::PipeWriter,
+    (stderr_reader, stderr): (io::PipeReader, io::PipeWriter),
     early_signals: EarlySignals,
 ) -> Result<(), Failure> {
     let mut signals = Signals::new().map_err(|error| failed("cannot handle signals", &error))?;
@@ -217,6 +217,7 @@ async fn serve(
             .map(|it| it.path.clone().into())
             .unwrap_or_default(),
         stderr,
+        data_dir: settings.data_dir.clone(),
     };
     // No member has joined yet, so handlers receive every event.
     let mut handlers = Handlers::start(surroundings, settings.handlers.clone())
@@ -245,18 +246,29 @@ async fn serve(
     ready.abort();
     let commands_ended = handlers.stop();
     let has_left = Cell::new(false);
-    let stop = async {
-        leave_cluster(&handle, request?, leave, server).await;
+    let leaving = async {
+        leave_cluster(&handle, request?, leave).await;
         has_left.set(true);
         Ok(())
     };
+    let stop = async {
+        // The last commands may ask the endpoint for the members.
+        let (left, ()) = tokio::join!(leaving, commands_ended);
+        if let Some(server) = server {
+            server.finish().await;
+        }
+        left
+    };
     let stopped = tokio::select! {
-        (stopped, ()) = async { tokio::join!(stop, commands_ended) } => stopped,
+        stopped = stop => stopped,
         signal = signals.next() => match has_left.get() {
             true => Ok(()),
             false => Err(Failure::Failed(format!("{signal} again: stopped before the leave message was sent"))),
         },
     };
+    if !handlers.is_empty() {
+        handlers::keep_reading(stderr_reader);
+    }
     handlers.kill().await;
     stopped
 }
@@ -318,7 +330,10 @@ async fn spawn(settings: &Settings, certificates: &Certificates) -> Result<Node,
         let (certificates, tls) = (certificates.clone(), tls.clone());
         async move { certificates.bind(address, tls).await }
     };
-    builder.bind_host_transport(bind).spawn().await.map_err(spawn_failure)
+    builder.bind_host_transport(bind).spawn().await.map_err(|error| match (error, &settings.tls) {
+        (SpawnError::OtherName { name, .. }, Some(tls)) => Failure::Usage(tls.name_error(&name)),
+        (error, _) => spawn_failure(error),
+    })
 }
 
 /// Distinguishes invalid settings from a host or network that is not ready.
@@ -365,12 +380,11 @@ async fn wait_for_stop(
     }
 }
 
-/// Leaves the cluster, answers the requests to do so, and stops the admin endpoint.
+/// Leaves the cluster, and answers the requests to do so.
 async fn leave_cluster(
     handle: &Node,
     first: Option<LeaveRequest>,
     mut further: mpsc::Receiver<LeaveRequest>,
-    server: Option<Server>,
 ) {
     // This fails when the node has already stopped, or waits for a disk that hangs.
     let _ = time::timeout(LEAVE_TIMEOUT, handle.leave()).await;
@@ -381,9 +395,6 @@ async fn leave_cluster(
             let _ = request.send(());
         }
     });
-    if let Some(server) = server {
-        server.finish().await;
-    }
     info!("left the cluster");
 }
 

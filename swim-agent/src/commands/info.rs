@@ -83,6 +83,14 @@ fn standstill(standstill: &StandstillBody) -> String {
     format!("{:.1} s, until {} ago", duration.as_secs_f64(), output::age(age))
 }
 
+fn certificate(info: &InfoBody) -> String {
+    let Some(certificate) = &info.certificate else { return "none".to_owned() };
+    let text = certificate.problem.clone().unwrap_or_else(|| {
+        format!("expires in {}", output::age(Duration::from_millis(certificate.expires_in_ms)))
+    });
+    output::printable(&format!("{text} ({})", certificate.expires)).into_owned()
+}
+
 fn missing_members(missing: &MissingBody) -> String {
     if missing.count == 0 {
         return "none".to_owned();
@@ -108,6 +116,7 @@ fn fields(info: &InfoBody) -> Vec<(&'static str, &'static str, String)> {
         ("admin", "http_address", info.http_address.clone()),
         ("cluster", "cluster", output::printable(&info.cluster).into_owned()),
         ("sealing", "sealing", output::printable(&info.sealing).into_owned()),
+        ("certificate", "certificate", certificate(info)),
         ("version", "version", info.version.clone()),
         ("state", "state", info.state.clone()),
         ("incarnation", "incarnation", info.incarnation.clone()),

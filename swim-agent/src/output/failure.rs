@@ -127,6 +127,14 @@ pub(crate) fn usage_text(error: &clap::Error) -> String {
         text =
             text.replacen(&format!("'{value}'"), &format!("'{}'", secrets::shown_path(value)), 1);
     }
+    // Serf's commands take a key where ours take its ID or its file.
+    for kind in [ContextKind::InvalidArg, ContextKind::InvalidValue] {
+        if let Some(ContextValue::String(value)) = error.get(kind)
+            && secrets::is_key(value)
+        {
+            text = text.replace(value, secrets::HIDDEN);
+        }
+    }
     one_line(&text)
 }
 

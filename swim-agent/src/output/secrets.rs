@@ -14,6 +14,14 @@ pub(crate) fn is_secret_name(name: &str) -> bool {
     SECRET_WORDS.iter().any(|word| name.contains(word))
 }
 
+/// Returns whether a text ends like an encryption key in Base64.
+pub(crate) fn is_key(text: &str) -> bool {
+    let digits = text.rsplit(':').next().unwrap_or(text);
+    let is_digit = |it: char| it.is_ascii_alphanumeric() || "+/=".contains(it);
+    let is_padded = digits.ends_with('=') || digits.len() == 32;
+    digits.len() >= 24 && is_padded && digits.chars().all(is_digit)
+}
+
 /// Returns the path of a secret file, unless it may be the secret that was pasted in its place.
 pub(crate) fn shown_path(text: &str) -> &str {
     let path = Path::new(text);

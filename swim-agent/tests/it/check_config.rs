@@ -350,8 +350,8 @@ fn every_event_handler_is_checked() {
         assert!(line.starts_with(&format!("error: {path}:{number}: {text}")), "{line}");
     }
     for (text, culprit) in [
-        ("event_handlers = \"x\"\n", ":1: event_handlers = \"x\": expected tables"),
-        ("event_handlers = [3]\n", ":1: event_handlers = 3: expected a table"),
+        ("event_handlers = \"x\"\n", ":1: event_handlers: expected tables"),
+        ("event_handlers = [3]\n", ":1: event_handlers: expected a table"),
     ] {
         let path = file("handlers-shape.toml", text);
         assert_fails(&run(&["check-config", &path]), 2, culprit);

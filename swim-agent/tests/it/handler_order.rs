@@ -137,3 +137,41 @@ fn serf_scripts_get_their_input_in_one_order() {
     until("the user event has run", || read(&place.join("log")).len() >= expected.len());
     assert_eq!(read(&place.join("log")), expected);
 }
+
+#[test]
+fn leaves_that_wait_at_a_stop_run_after_the_restart() {
+    let place = directory("handler-waiting");
+    let [seed, c, d] = Agent::group(["b", "c", "d"], &["--meta=role=web"]);
+    let (join, data) = (format!("--join={}", seed.gossip), place.join("data"));
+    let command = "[ -e fast ] || sleep 600; cut -f1,4 >> log";
+    let args =
+        [&join, &handler("member-leave", &place, command), "--data-dir", data.to_str().unwrap()];
+    let mut first_run = Agent::start("a", &args);
+    first_run.until_states("a:alive b:alive c:alive d:alive");
+    [c, d].iter().for_each(|agent| drop(agent.ok(&["leave"])));
+    first_run.until_states("a:alive b:alive c:left d:left");
+    first_run.process.signal(Signal::TERM);
+    first_run.process.wait();
+    fs::write(place.join("fast"), "").unwrap();
+    let _agent = Agent::start("a", &args);
+    until("both have run", || read(&place.join("log")) == "c\trole=web\nd\trole=web\n");
+}
+
+#[test]
+fn commands_keep_endpoint_and_log_during_a_stop() {
+    let place = directory("handler-late");
+    let (stopped, ended) = (shell_until("[ -e stopped ]"), shell_until("[ -e ended ]"));
+    let command = format!(
+        "({ended}; echo late >&2; echo > done) & echo > begun; {stopped}; swim members > members"
+    );
+    let mut agent = Agent::start("a", &[&handler("user", &place, &command)]);
+    agent.ok(&["event", "e"]);
+    until("it runs", || place.join("begun").exists());
+    agent.process.signal(Signal::TERM);
+    until("it has left", || agent.process.stderr().contains("left the cluster"));
+    fs::write(place.join("stopped"), "").unwrap();
+    until("the agent has ended", || !agent.process.is_running());
+    assert!(read(&place.join("members")).contains(&agent.gossip.to_string()));
+    fs::write(place.join("ended"), "").unwrap();
+    until("the background process has survived its write", || place.join("done").exists());
+}

@@ -50,7 +50,13 @@ fn serf_keys_are_answered_with_ours() {
 #[test]
 fn no_error_prints_a_secret() {
     let lines = ["encrypt_key = \"@\"", "gossip = \"@\"", "keyring_file = \"@\"", "aes-256-gcm:@"];
-    let more = ["http_token_file = \"@\"", "encrypt_key = @", "[metadata]\ntoken = [\"@\"]", "@"];
+    let more = [
+        "http_token_file = \"@\"",
+        "encrypt_key = @",
+        "event_handlers = [\"user=T=@ x\"]",
+        "[metadata]\ntoken = [\"@\"]",
+        "@",
+    ];
     for line in lines.into_iter().chain(more) {
         let path = file("secret.toml", &line.replace('@', SECRET));
         for args in
@@ -61,7 +67,9 @@ fn no_error_prints_a_secret() {
             assert!(!output.status.success() && !said.contains(&SECRET[..20]), "{line}: {said}");
         }
     }
-    assert!(!stderr(&run(&["agent", "--keyring-file", SECRET])).contains(SECRET));
+    for command in [["agent", "--keyring-file"], ["keys", "use"], ["keys", "install"]] {
+        assert!(!stderr(&run(&[&command[..], &[SECRET]].concat())).contains(SECRET));
+    }
 }
 
 #[test]

@@ -37,6 +37,7 @@ mod reload;
 mod round_trip;
 mod start;
 mod tls;
+mod tls_issuers;
 mod top;
 mod usage;
 mod user_events;

@@ -6,6 +6,7 @@ use axum::Json;
 use axum::extract::State;
 use axum::http::HeaderMap;
 use swim_cluster::diagnostics::{Info, UnreachedReason};
+use swim_cluster::swim_transport::CertificateProblem;
 use swim_cluster::{MemberState, Unanswered};
 use tokio::time;
 
@@ -19,10 +20,21 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 /// Stands for the failed seeds where they must not be named.
 const SEE_INFO: &str = "see swim info";
 
-/// Responds with 200 while the protocol runs. Restart the agent on any other status.
+/// Responds with 200 while the protocol runs with a usable certificate. Restart the agent on any
+/// other status.
 pub(crate) async fn alive(State(admin): Shared) -> Result<Json<HealthBody>, ApiError> {
-    info(&admin).await?;
-    Ok(body("ok"))
+    match rejected_certificate(&info(&admin).await?) {
+        Some(why) => Err(ApiError::unavailable(why)),
+        None => Ok(body("ok")),
+    }
+}
+
+/// Returns why members do not accept the certificate of this agent, if they do not.
+fn rejected_certificate(info: &Info) -> Option<String> {
+    match &info.certificate_problem {
+        Some(CertificateProblem::Rejected(why)) => Some(why.clone()),
+        _ => None,
+    }
 }
 
 /// Responds with 200 while the agent is in its cluster, once other members reach it. Send no
@@ -83,6 +95,9 @@ pub(crate) async fn info(admin: &Admin) -> Result<Info, ApiError> {
 fn reason(info: &Info, seeds: &str) -> Option<String> {
     if info.state == MemberState::Left {
         return Some("the agent is leaving".to_owned());
+    }
+    if let Some(why) = rejected_certificate(info) {
+        return Some(why);
     }
     if info.lost_addr.is_some() {
         return Some("this host has lost the address of the agent".to_owned());

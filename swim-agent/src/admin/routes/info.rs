@@ -1,6 +1,7 @@
 //! `GET /v1/info`: state, health and counters of the agent.
 
 use std::collections::BTreeMap;
+use std::time::SystemTime;
 
 use axum::Json;
 use axum::extract::rejection::QueryRejection;
@@ -10,8 +11,8 @@ use swim_cluster::diagnostics::{Coordinate, Info};
 use crate::admin::metrics::{self, Counter};
 use crate::admin::routes::{events, health, history};
 use crate::admin::types::{
-    ConvergenceBody, CoordinateBody, InfoBody, InfoQuery, IsolatedBody, MemberCounts, MissingBody,
-    StandstillBody, UnansweredBody, millis,
+    CertificateBody, ConvergenceBody, CoordinateBody, InfoBody, InfoQuery, IsolatedBody,
+    MemberCounts, MissingBody, StandstillBody, UnansweredBody, millis,
 };
 use crate::admin::{Admin, ApiError, Shared, field_descriptions, with_flags};
 
@@ -41,6 +42,11 @@ fn body(info: Info, counters: BTreeMap<String, Counter>, admin: &Admin) -> InfoB
         started: events::rfc3339(admin.started),
         version: env!("CARGO_PKG_VERSION").to_owned(),
         sealing: sealing(admin).to_owned(),
+        certificate: info.certificate_expiry.map(|expiry| CertificateBody {
+            expires: events::rfc3339(expiry),
+            expires_in_ms: millis(expiry.duration_since(SystemTime::now()).unwrap_or_default()),
+            problem: info.certificate_problem.map(|problem| problem.to_string()),
+        }),
         state: info.state.to_string(),
         incarnation: info.incarnation.to_string(),
         uptime_ms: millis(info.uptime),

@@ -37,12 +37,16 @@ pub(crate) async fn members(
         return Err(ApiError::bad_request(message));
     }
     let members = admin.node.members();
-    let local = members.local().name.clone();
+    let (local, has_left) = (members.local().name.clone(), !members.local().state.is_live());
     // Many members or a costly expression must not block the thread that gossips.
     let matching = task::spawn_blocking(move || filter_members(&members, &query));
     let matching = matching.await.map_err(|_| shutting_down())??;
     let names = matching.iter().map(|member| member.name.clone()).collect();
-    let contacts = admin.node.contacts(names).await?;
+    let contacts = match admin.node.contacts(names).await {
+        // The last handlers of an agent that has left get its last view.
+        Err(_) if has_left => vec![Contact::default(); matching.len()],
+        contacts => contacts?,
+    };
     let response = task::spawn_blocking(move || members_response(&matching, contacts, &local));
     response.await.map_err(|_| shutting_down())
 }

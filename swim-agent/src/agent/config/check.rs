@@ -20,6 +20,7 @@ use crate::agent::config::environment;
 use crate::agent::config::file::{self, File};
 use crate::agent::config::keyring::{KeyringFile, NO_KEYRING};
 use crate::agent::config::settings::Settings;
+use crate::agent::config::tls::TlsError;
 use crate::agent::config::{serf, validation};
 use crate::agent::handlers::filter::HandlerTable;
 use crate::agent::transport::Tls;
@@ -80,6 +81,7 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
         })?;
         settings.warn_of_scripts();
         warnings = settings.warnings;
+        warnings.extend(settings.untimely_certificate);
     }
     if !warnings.is_empty() {
         let line = |warning| format!("warning: {}: {warning}", output::printable(&file));
@@ -209,6 +211,11 @@ impl<'i> Check<'i> {
             problems.push(Problem { line, key, value: None, error });
         }
         problems.push(Problem { line: 1, key: None, value: None, error: serf::IS_JSON.to_owned() });
+        if let Err(error) = serde_json::from_str::<serde::de::IgnoredAny>(self.text) {
+            let (line, error) =
+                (error.line(), "invalid JSON, so its keys are not translated".into());
+            problems.push(Problem { line, key: None, value: None, error });
+        }
         problems.sort();
         problems
     }
@@ -316,8 +323,8 @@ impl<'i> Check<'i> {
         let http_addr = file.http_addr.as_ref().filter(|_| environment.http_addr.is_none());
         let http_addr = http_addr.map(|address| validation::http_addr(address, has_token));
         let tls = environment.tls.clone().or(file.tls());
-        if let Err((key, error)) = tls.complete(Tls::read) {
-            self.report_keys(entries, None, &[key, "transport"], error);
+        if let Err(TlsError { key, why, is_untimely: false }) = tls.complete(Tls::read) {
+            self.report_keys(entries, None, &[key, "transport"], why);
         }
         for (key, error) in [
             ("keyring_file", keyring.and_then(Result::err)),
@@ -394,7 +401,8 @@ impl<'i> Entry<'i> {
         let is_file = ["keyring_file", "http_token_file", "tls_key"].contains(&key.as_ref());
         let text = self.value.get_ref().as_str();
         let is_path = is_file && text.is_some_and(|text| secrets::shown_path(text) == text);
-        let is_nested = self.value.get_ref().is_table();
+        // A command may have a secret too.
+        let is_nested = self.value.get_ref().is_table() || key == HANDLERS;
         error.starts_with("unknown field") || is_nested || secrets::is_secret_name(key) && !is_path
     }
 

@@ -19,7 +19,7 @@ use crate::agent::config::keyring::Sealing;
 use crate::agent::config::serf;
 use crate::agent::config::tls::{TlsMode, TlsNames, TlsSettings, Transport};
 use crate::agent::config::value::{self, Millis};
-use crate::agent::handlers::filter::HandlerTable;
+use crate::agent::handlers::filter::{self, HandlerTable};
 use crate::agent::logging::{LogFormat, LogLevel};
 use crate::client::address::HttpAddr;
 use crate::files;
@@ -76,6 +76,9 @@ pub(crate) struct File {
     pub(crate) tls_ca: Option<PathBuf>,
     pub(crate) tls_cert: Option<PathBuf>,
     pub(crate) tls_key: Option<PathBuf>,
+    pub(crate) tls_crl: Option<PathBuf>,
+    #[serde(default, deserialize_with = "value::list")]
+    pub(crate) tls_allowed: Option<Vec<String>>,
     #[serde(default, deserialize_with = "value::choice")]
     pub(crate) tls_mode: Option<TlsMode>,
     #[serde(default, deserialize_with = "value::choice")]
@@ -308,6 +311,8 @@ impl File {
             tls_ca: self.tls_ca.clone(),
             tls_cert: self.tls_cert.clone(),
             tls_key: self.tls_key.clone(),
+            tls_crl: self.tls_crl.clone(),
+            tls_allowed: self.tls_allowed.clone().unwrap_or_default(),
             tls_mode: self.tls_mode,
             tls_names: self.tls_names,
             tls_revoked: self.tls_revoked.clone().unwrap_or_default(),
@@ -355,7 +360,8 @@ impl File {
                 Some(span) => position(text, span.start),
                 None => String::new(),
             };
-            match secrets::is_secret_name(&position) {
+            // A command may have a secret too.
+            match secrets::is_secret_name(&position) || message(&error).ends_with(filter::TABLE) {
                 true => format!("{position}: {}", secrets::without_value(message(&error))),
                 false => format!("{position}: {}", message(&error)),
             }

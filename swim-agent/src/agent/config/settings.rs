@@ -62,6 +62,8 @@ pub(crate) struct Settings {
     pub(crate) sealing: Option<(Keys, Mode)>,
     /// Certificates for QUIC; `None` with UDP and TCP.
     pub(crate) tls: Option<Tls>,
+    /// Set in place of `tls` if a certificate is not valid at this time. No agent starts then.
+    pub(crate) untimely_certificate: Option<String>,
     /// Handlers of the flags, then those of the file.
     pub(crate) handlers: Vec<Handler>,
     pub(crate) log_level: LogLevel,
@@ -97,6 +99,9 @@ impl Settings {
             }
             _ => Failure::Usage(format!("{}: {why}", environment::source(&source))),
         })?;
+        if let Some(why) = settings.untimely_certificate.take() {
+            return Err(Failure::Failed(why));
+        }
         check_shell(&settings.handlers).map_err(Failure::Usage)?;
         settings.warn_of_scripts();
         Ok(settings)
@@ -173,8 +178,10 @@ impl Settings {
         let path = args.config.as_deref().unwrap_or("".as_ref()).display().to_string();
         let rate_limits = rate_limits(&args, &file);
         let tls = tls::merged(args.tls, file.tls(), &path, Tls::read)?;
+        let (tls, untimely_certificate) = tls.map_or_else(|why| (None, Some(why)), |it| (it, None));
         let profile = args.profile.or(file.profile).unwrap_or(Profile::Lan);
-        let warnings = file.warnings(profile);
+        let mut warnings = file.warnings(profile);
+        warnings.extend(tls.iter().flat_map(Tls::warnings));
         let mut options = profile.options();
         file.protocol.apply(&mut options);
         options.validate().map_err(|error| {
@@ -241,6 +248,7 @@ impl Settings {
             http_socket_mode: socket_mode.unwrap_or(SocketMode::Owner),
             sealing,
             tls,
+            untimely_certificate,
             handlers,
             log_level: args.log_level.or(file.log_level).unwrap_or(LogLevel::Info),
             log_format: args.log_format.or(file.log_format).unwrap_or(LogFormat::Text),

@@ -2,6 +2,7 @@
 
 use std::ffi::OsString;
 use std::io::{self, PipeWriter};
+use std::path::PathBuf;
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
@@ -28,6 +29,7 @@ pub(crate) struct Surroundings {
     pub(crate) token_file: OsString,
     /// Leads to the agent's log. Its own standard error may be closed or full.
     pub(crate) stderr: PipeWriter,
+    pub(crate) data_dir: Option<PathBuf>,
 }
 
 /// Runs one command to its end. Its output is the answer to a query. When `terminate` becomes true,
@@ -116,7 +118,7 @@ async fn execute(
     trigger: &Trigger,
     mut terminate: watch::Receiver<bool>,
 ) -> io::Result<Vec<u8>> {
-    let Surroundings { node, http_addr, token_file, stderr } = surroundings;
+    let Surroundings { node, http_addr, token_file, stderr, .. } = surroundings;
     let mut command = Command::new(SHELL);
     command.arg("-c").arg(&handler.command).stderr(stderr.try_clone()?);
     command.envs(input::environment(node.members().local(), trigger, handler.input));

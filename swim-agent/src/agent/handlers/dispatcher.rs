@@ -6,14 +6,14 @@ use std::time::Duration;
 use swim_cluster::{Decline, EventItem, EventStream, MemberState, QueryItem, QueryStream};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio::time::timeout;
+use tokio::time::{interval, timeout};
 use tracing::{info, warn};
 
 use crate::agent::handlers::command::{self, Surroundings};
 use crate::agent::handlers::filter::{Handler, Input};
 use crate::agent::handlers::missed::MissedEvents;
 use crate::agent::handlers::queue::Queue;
-use crate::agent::handlers::restart::{self, FormerMembers};
+use crate::agent::handlers::restart::KnownMembers;
 use crate::agent::handlers::trigger::Trigger;
 
 /// Time after a stop in which waiting member events still start.
@@ -22,6 +22,8 @@ const DRAIN_TIME: Duration = Duration::from_secs(2);
 const FINISH_TIME: Duration = Duration::from_secs(3);
 /// Time from SIGTERM to SIGKILL.
 const TERMINATE_TIME: Duration = Duration::from_secs(2);
+/// Pause between two writes of the members that handlers know.
+const SAVE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// A handler with its queue.
 struct Runner {
@@ -44,6 +46,7 @@ pub(super) struct Dispatcher {
     /// Events that arrived faster than this task reads them.
     missed: MissedEvents,
     runners: Vec<Runner>,
+    known: KnownMembers,
     /// Each command returns the ID of its runner, and whether it was for a member event.
     commands: JoinSet<(u64, bool)>,
     /// The last number of a runner or an event.
@@ -54,15 +57,16 @@ pub(super) struct Dispatcher {
 impl Dispatcher {
     pub(super) fn new(surroundings: Surroundings, missed: MissedEvents) -> Self {
         let (runners, commands, terminate) = Default::default();
+        let known = KnownMembers::new(surroundings.data_dir.as_deref());
         let surroundings = Arc::new(surroundings);
-        Self { surroundings, missed, runners, commands, last_number: 0, terminate }
+        Self { surroundings, missed, runners, known, commands, last_number: 0, terminate }
     }
 
     /// Runs commands until the node has stopped. Cancel safe.
     pub(super) async fn run(&mut self, Sources { mut events, mut queries, mut lists }: Sources) {
         let node = self.surroundings.node.clone();
-        let mut former = FormerMembers::new(node.take_stored_members());
-        let mut missing = std::pin::pin!(restart::missing(&node, former.names()));
+        let mut former = std::pin::pin!(self.known.former(node.clone()));
+        let mut saves = interval(SAVE_INTERVAL);
         self.replace(lists.borrow_and_update().clone());
         self.announce_self();
         loop {
@@ -74,7 +78,6 @@ impl Dispatcher {
                 Some(ended) = self.commands.join_next() => self.finish(ended.ok()),
                 item = events.next() => match item {
                     Some(EventItem::Event(event)) => {
-                        former.remove(&event.name);
                         if let Some(trigger) = Trigger::of_member(event, &node.members()) {
                             self.dispatch(trigger);
                         }
@@ -91,8 +94,12 @@ impl Dispatcher {
                     Some(_) => {}
                     None => return,
                 },
-                missing = &mut missing, if !former.is_empty() => {
-                    former.take_gone(&missing).for_each(|trigger| self.dispatch(trigger));
+                former = &mut former, if !self.known.is_compared() => {
+                    self.known.compare(former).into_iter().for_each(|it| self.dispatch(it));
+                }
+                _ = saves.tick(), if !self.runners.is_empty() => {
+                    self.settle();
+                    self.known.save();
                 }
             }
         }
@@ -144,7 +151,24 @@ impl Dispatcher {
     }
 
     fn dispatch(&mut self, trigger: Trigger) {
-        self.dispatch_to(trigger, |_| true);
+        let mut for_serf = None;
+        if let Trigger::Member(change) = &trigger
+            && !self.runners.is_empty()
+        {
+            self.known.add(change);
+            for_serf = change.as_serf_events();
+        }
+        self.dispatch_to(trigger, |handler| for_serf.is_none() || handler.input != Input::Serf);
+        for trigger in for_serf.into_iter().flatten() {
+            self.dispatch_to(trigger, |handler| handler.input == Input::Serf);
+        }
+    }
+
+    /// Notes that all member events are handled, if they are.
+    fn settle(&mut self) {
+        if self.runners.iter().all(|runner| runner.queue.turn().is_none()) {
+            self.known.settle();
+        }
     }
 
     /// Passes a trigger to the handlers that match it. A query without a matching handler is
@@ -215,10 +239,19 @@ impl Dispatcher {
         let mut dropped: Vec<u64> =
             self.runners.iter_mut().map(|it| it.queue.drop_others()).collect();
         self.run_remaining(DRAIN_TIME).await;
+        self.settle();
+        let mut is_complete = true;
         for (runner, dropped) in self.runners.iter_mut().zip(&mut dropped) {
-            *dropped += runner.queue.drop_all();
+            let member_events = runner.queue.drop_all();
+            is_complete &= member_events == 0;
+            *dropped += member_events;
         }
         self.run_remaining(FINISH_TIME).await;
+        // Otherwise the next start reports the members that went again.
+        if is_complete {
+            self.settle();
+        }
+        self.known.save();
         for (Runner { handler, queue, missed, .. }, dropped) in self.runners.iter().zip(dropped) {
             missed.add(dropped);
             if dropped > 0 || queue.running() > 0 {
@@ -232,5 +265,7 @@ impl Dispatcher {
         }
         self.terminate.send_replace(true);
         self.run_remaining(TERMINATE_TIME).await;
+        self.commands.shutdown().await;
+        self.known.flush().await;
     }
 }

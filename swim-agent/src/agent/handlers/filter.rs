@@ -32,9 +32,12 @@ pub(crate) enum Input {
     Serf,
 }
 
+/// The end of the error for a handler that is no table, as in Serf's list of strings.
+pub(crate) const TABLE: &str = "a table with filter and command";
+
 /// A table `[[event_handlers]]` of the configuration file.
 #[derive(Debug, Clone, Default, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, expecting = "a table with filter and command")]
 pub(crate) struct HandlerTable {
     filter: Option<String>,
     command: Option<String>,

@@ -30,7 +30,7 @@ use filter::Handler;
 use missed::MissedEvents;
 
 /// Time limit for the end of the commands. It is a little longer than the dispatcher takes.
-const STOP_TIMEOUT: Duration = Duration::from_millis(7_500);
+const STOP_TIMEOUT: Duration = Duration::from_millis(7_200);
 /// Time limit for killing the last commands.
 const KILL_TIMEOUT: Duration = Duration::from_millis(500);
 /// The program that runs commands.
@@ -42,6 +42,15 @@ const SHELL: &str = "/bin/sh";
 /// There is no shell, as in some container images.
 pub(crate) fn check_shell(handlers: &[Handler]) -> Result<(), String> {
     check_program(handlers, SHELL)
+}
+
+/// Leaves a process behind that reads the standard error of commands. Their background processes
+/// would otherwise get SIGPIPE once the agent has ended. It ends with the last of them.
+pub(crate) fn keep_reading(stderr: io::PipeReader) {
+    let mut reader = std::process::Command::new(SHELL);
+    reader.args(["-c", "cat >&2 || exec cat >/dev/null"]).stdin(stderr);
+    // Without it, only those processes are worse off.
+    let _ = reader.stdout(std::process::Stdio::null()).spawn();
 }
 
 fn check_program(handlers: &[Handler], shell: &str) -> Result<(), String> {
@@ -93,7 +102,7 @@ impl Handlers {
                 }
             });
             // This kills the running commands.
-            drop(runtime);
+            runtime.shutdown_background();
             drop(alive);
         })?;
         Ok(Self { lists, dropped, stop: Some(stop), kill, ended })
@@ -112,6 +121,10 @@ impl Handlers {
     pub(crate) async fn kill(mut self) {
         drop(self.kill);
         let _ = time::timeout(KILL_TIMEOUT, self.ended.changed()).await;
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.lists.borrow().is_empty()
     }
 
     /// Returns the channel that replaces the list of handlers.

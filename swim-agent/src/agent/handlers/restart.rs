@@ -1,65 +1,162 @@
 //! Finds the members that went while this agent was down. The cluster sends no event about them.
+//!
+//! The data directory has a file with the members that handlers take as live. The state of the node
+//! is not enough: it has no metadata, and a leave is in it before its handler has run.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
 use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use serde::{Deserialize, Serialize};
 use swim_cluster::{MemberState, Node};
-use tokio::time::sleep;
+use tokio::task::{JoinHandle, spawn_blocking};
+use tokio::time::{sleep, timeout};
 
-use crate::agent::handlers::trigger::Trigger;
+use crate::agent::handlers::trigger::{MemberChange, Trigger};
 
+const FILE: &str = "handlers.json";
+/// Size limit of the file, in MiB.
+const MAX_MEBIBYTES: u64 = 256;
+/// Longest wait for the join. All seeds may be among the members that went.
+const JOIN_TIME: Duration = Duration::from_secs(15);
 /// Time after the join in which further members may appear. The seed may have just started too.
 const SETTLE_TIME: Duration = Duration::from_secs(2);
 
-/// The members that were live before the restart, and have caused no event since.
-pub(super) struct FormerMembers(BTreeMap<String, SocketAddr>);
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct Member {
+    address: SocketAddr,
+    metadata: BTreeMap<String, String>,
+}
 
-impl FormerMembers {
-    pub(super) fn new(members: Vec<(String, SocketAddr)>) -> Self {
-        Self(members.into_iter().collect())
+/// The members from before the restart, each with the state to report if it has caused no event.
+pub(super) type Former = Vec<(String, Member, MemberState)>;
+
+/// The members that handlers take as live.
+pub(super) struct KnownMembers {
+    /// `None` without a data directory.
+    path: Option<PathBuf>,
+    members: BTreeMap<String, Member>,
+    /// Members whose last event may not have been handled yet.
+    gone: BTreeSet<String>,
+    /// The members that have caused an event, until the former ones are compared with them.
+    seen: Option<BTreeSet<String>>,
+    has_changed: bool,
+    writing: Option<JoinHandle<()>>,
+}
+
+impl KnownMembers {
+    pub(super) fn new(data_dir: Option<&Path>) -> Self {
+        Self {
+            path: data_dir.map(|dir| dir.join(FILE)),
+            members: BTreeMap::new(),
+            gone: BTreeSet::new(),
+            seen: Some(BTreeSet::new()),
+            has_changed: false,
+            writing: None,
+        }
     }
 
-    pub(super) fn names(&self) -> Vec<String> {
-        self.0.keys().cloned().collect()
+    /// Notes an event that handlers get.
+    pub(super) fn add(&mut self, change: &MemberChange) {
+        let name = &change.body.name;
+        if let Some(seen) = &mut self.seen {
+            seen.insert(name.clone());
+        }
+        if change.is_live() {
+            self.gone.remove(name);
+        } else {
+            self.gone.insert(name.clone());
+        }
+        let member = Member { address: change.address, metadata: change.metadata.clone() };
+        self.members.insert(name.clone(), member);
+        self.has_changed = true;
     }
 
-    pub(super) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+    /// Forgets the members that went, because no member event waits or runs any more.
+    pub(super) fn settle(&mut self) {
+        for name in std::mem::take(&mut self.gone) {
+            self.members.remove(&name);
+            self.has_changed = true;
+        }
     }
 
-    pub(super) fn remove(&mut self, name: &str) {
-        self.0.remove(name);
+    /// Returns a future for the members from before the restart. It waits for the join.
+    pub(super) fn former(&self, node: Node) -> impl Future<Output = Former> + use<> {
+        let path = self.path.clone();
+        async move {
+            let Some(path) = path else { return Vec::new() };
+            let mut members =
+                spawn_blocking(move || read(&path)).await.ok().flatten().unwrap_or_default();
+            // The file is written only every few seconds.
+            for (name, address) in node.take_stored_members() {
+                members.entry(name).or_insert(Member { address, metadata: BTreeMap::new() });
+            }
+            if !members.is_empty() {
+                let _ = timeout(JOIN_TIME, node.joined()).await;
+                sleep(SETTLE_TIME).await;
+            }
+            let (known, mut former) = (node.members(), Vec::new());
+            for (name, member) in members {
+                let state = match known.get(&name).or_else(|| known.get_failed(&name)) {
+                    Some(known) => known.state,
+                    None => match node.missing(name.as_str()).await {
+                        Ok(None) => MemberState::Left,
+                        Ok(Some(_)) => MemberState::Dead,
+                        // The node has stopped. The next start compares again.
+                        Err(_) => std::future::pending().await,
+                    },
+                };
+                former.push((name, member, state));
+            }
+            former
+        }
     }
 
-    /// Returns an event for each member. Those that are not `missing` are known to have left.
-    pub(super) fn take_gone<'a>(
-        &mut self,
-        missing: &'a BTreeSet<String>,
-    ) -> impl Iterator<Item = Trigger> + use<'a> {
-        std::mem::take(&mut self.0).into_iter().map(|(name, address)| {
-            let state = if missing.contains(&name) { MemberState::Dead } else { MemberState::Left };
-            Trigger::before_start((name, address), state, BTreeMap::new())
-        })
+    /// Returns an event for each former member that is gone, and has caused none since the start.
+    pub(super) fn compare(&mut self, mut former: Former) -> Vec<Trigger> {
+        let seen = self.seen.take().unwrap_or_default();
+        former.retain(|(name, _, state)| !state.is_live() && !seen.contains(name));
+        let event = |(name, member, state): (String, Member, MemberState)| {
+            Trigger::before_start((name, member.address), state, member.metadata)
+        };
+        former.into_iter().map(event).collect()
+    }
+
+    pub(super) fn is_compared(&self) -> bool {
+        self.seen.is_none()
+    }
+
+    /// Starts to write the file, unless it is current, still needed, or the last write hangs.
+    pub(super) fn save(&mut self) {
+        let is_busy = self.writing.as_ref().is_some_and(|task| !task.is_finished());
+        let Some(path) = self.path.clone().filter(|_| self.has_changed && !is_busy) else { return };
+        let (mut members, is_compared) = (self.members.clone(), self.is_compared());
+        self.has_changed = !is_compared;
+        self.writing = Some(spawn_blocking(move || {
+            if !is_compared {
+                members = read(&path).unwrap_or_default().into_iter().chain(members).collect();
+            }
+            let new = path.with_extension("new");
+            let text = serde_json::to_vec(&members).unwrap_or_default();
+            // The node reports a disk that cannot be written.
+            let _ = fs::write(&new, text).and_then(|()| fs::rename(&new, &path));
+        }));
+    }
+
+    /// Writes the file, and waits for that.
+    pub(super) async fn flush(&mut self) {
+        for _ in 0..2 {
+            self.save();
+            if let Some(task) = self.writing.take() {
+                let _ = task.await;
+            }
+        }
     }
 }
 
-/// Waits for the join, and returns those of the members that the node still expects. Never returns
-/// if the node stops first.
-pub(super) async fn missing(node: &Node, names: Vec<String>) -> BTreeSet<String> {
-    let find = async {
-        node.joined().await.ok()?;
-        sleep(SETTLE_TIME).await;
-        let (members, mut missing) = (node.members(), BTreeSet::new());
-        for name in names.into_iter().filter(|name| members.get(name).is_none()) {
-            if node.missing(name.as_str()).await.ok()?.is_some() {
-                missing.insert(name);
-            }
-        }
-        Some(missing)
-    };
-    match find.await {
-        Some(missing) => missing,
-        None => std::future::pending().await,
-    }
+/// Returns `None` for a missing or damaged file. The state of the node then serves alone.
+fn read(path: &Path) -> Option<BTreeMap<String, Member>> {
+    serde_json::from_slice(&crate::files::read(path, MAX_MEBIBYTES).ok()?).ok()
 }

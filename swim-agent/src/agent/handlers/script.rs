@@ -19,19 +19,20 @@ const SEARCHED_BYTES: u64 = 64 * 1024;
 
 /// Returns a warning if the script is missing, or was written for Serf and does not get its input.
 pub(crate) fn warning(handler: &Handler) -> Option<String> {
-    let command = handler.command.escape_debug();
+    // The command is not shown, because it may have a secret.
     let path = match script(&handler.command) {
-        Some(Err(why)) => return Some(format!("event handler {command}: {why}")),
+        Some(Err(why)) => return Some(format!("event handler: {why}")),
         found => found.and_then(Result::ok),
     };
     let mut text = handler.command.clone().into_bytes();
-    if let Some(file) = path.and_then(|path| File::open(path).ok()) {
+    if let Some(file) = path.as_ref().and_then(|path| File::open(path).ok()) {
         // An unreadable script gets no warning.
         let _ = file.take(SEARCHED_BYTES).read_to_end(&mut text);
     }
     let is_for_serf = text.windows(5).any(|word| word == b"SERF_") && !text.contains(&0);
     (is_for_serf && handler.input != Input::Serf).then(|| {
-        format!("event handler {command}: it reads Serf's variables: add `serf` to its filter")
+        let name = path.map_or("a command".to_owned(), |path| path.display().to_string());
+        format!("event handler: {name} reads Serf's variables: add `serf` to its filter")
     })
 }
 

@@ -20,13 +20,28 @@ pub(crate) enum Trigger {
 }
 
 /// A member event, with the metadata that the member had then. Its command may run much later.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct MemberChange {
     /// The name of the kind in filters.
     pub(super) kind: &'static str,
     pub(super) address: SocketAddr,
     pub(super) metadata: BTreeMap<String, String>,
     pub(super) body: EventBody,
+}
+
+impl MemberChange {
+    pub(super) fn is_live(&self) -> bool {
+        matches!(self.body.state.as_deref(), Some("alive" | "suspect"))
+    }
+
+    /// Returns a change of the address as a failure and a join. Serf's members never move, so its
+    /// scripts expect these.
+    pub(super) fn as_serf_events(&self) -> Option<[Trigger; 2]> {
+        let old = self.body.old_address.as_ref().filter(|_| self.kind == "member-update")?;
+        let failed = Self { kind: "member-failed", address: old.parse().ok()?, ..self.clone() };
+        let joined = Self { kind: "member-join", ..self.clone() };
+        Some([failed, joined].map(|change| Trigger::Member(Box::new(change))))
+    }
 }
 
 impl Trigger {
@@ -111,4 +126,24 @@ fn filter_name(kind: EventKind) -> Option<&'static str> {
         // Filters have no names for newer kinds.
         _ => return None,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn move_is_a_failure_and_a_join_for_serf() {
+        let member = ("a".to_owned(), ([10, 0, 0, 2], 1).into());
+        let trigger = Trigger::before_start(member, MemberState::Alive, BTreeMap::new());
+        let Trigger::Member(mut change) = trigger else { panic!("{trigger:?}") };
+        change.kind = "member-update";
+        assert!(change.as_serf_events().is_none());
+        change.body.old_address = Some("10.0.0.1:1".to_owned());
+        let events = change.as_serf_events().unwrap().map(|trigger| match trigger {
+            Trigger::Member(it) => format!("{} {}", it.kind, it.address),
+            other => panic!("{other:?}"),
+        });
+        assert_eq!(events, ["member-failed 10.0.0.1:1", "member-join 10.0.0.2:1"]);
+    }
 }

@@ -12,6 +12,7 @@ use tokio::time::sleep;
 
 use crate::agent::transport::files::Tls;
 use crate::agent::transport::udp_or_quic::UdpOrQuic;
+use crate::output;
 
 /// Pause between two readings of the certificate files.
 const PERIOD: Duration = Duration::from_secs(30);
@@ -67,7 +68,7 @@ impl Certificates {
     /// Reads the files regularly, until the node with this name stops.
     pub(crate) async fn renew(self, name: String, start: Option<Tls>) {
         let Some(mut tls) = start else { return };
-        let mut last_error = String::new();
+        let (mut last_error, mut warnings) = (String::new(), tls.warnings().len());
         loop {
             sleep(PERIOD).await;
             if let Some(reloaded) = self.with_state(|state| state.reloaded.take()) {
@@ -85,6 +86,11 @@ impl Certificates {
             match read {
                 Ok(identity) => {
                     last_error.clear();
+                    // The age in a warning changes, so their number decides.
+                    let current = identity.warnings();
+                    if std::mem::replace(&mut warnings, current.len()) < current.len() {
+                        current.iter().for_each(|warning| tracing::warn!("{warning}"));
+                    }
                     replace(&transport, identity);
                 }
                 Err(why) if why != last_error => {
@@ -99,9 +105,9 @@ impl Certificates {
 
 fn replace(transport: &QuicTransport, identity: Identity) {
     if transport.identity() != identity {
-        let days = identity.time_left().as_secs() / 86_400;
+        let left = output::age(identity.time_left());
         transport.set_identity(identity);
-        tracing::info!("certificate files have changed; the certificate expires in {days} days");
+        tracing::info!("certificate files have changed; the certificate expires in {left}");
     }
 }
 

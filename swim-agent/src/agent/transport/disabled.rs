@@ -6,15 +6,24 @@ use std::path::Path;
 use swim_cluster::NetTransport;
 use swim_cluster::swim_transport::BindError;
 
-use crate::agent::config::tls::TlsSettings;
+use crate::agent::config::tls::{TlsError, TlsSettings};
 
 /// Settings for QUIC, which cannot exist.
 #[derive(Debug, Clone)]
 pub(crate) enum Tls {}
 
 impl Tls {
-    pub(crate) fn read(_: TlsSettings) -> Result<Self, (&'static str, String)> {
-        Err(("transport", "this program was built without QUIC (feature quic)".to_owned()))
+    pub(crate) fn read(_: TlsSettings) -> Result<Self, TlsError> {
+        let why = "this program was built without QUIC (feature quic)";
+        Err(TlsError::new("transport", why.to_owned()))
+    }
+
+    pub(crate) fn warnings(&self) -> Vec<String> {
+        match *self {}
+    }
+
+    pub(crate) fn name_error(&self, _: &str) -> String {
+        match *self {}
     }
 
     pub(crate) fn cert(&self) -> &Path {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use bytes::BytesMut;
-use swim_cluster::swim_transport::NetStats;
+use swim_cluster::swim_transport::{CertificateProblem, NetStats};
 use swim_cluster::{NetTransport, Transport};
 use swim_quic::QuicTransport;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -75,6 +75,14 @@ impl Transport for UdpOrQuic {
         forward!(self, transport => transport.authenticated_names(peer))
     }
 
+    fn needs_handshakes(&self) -> bool {
+        forward!(self, transport => transport.needs_handshakes())
+    }
+
+    fn matches_name(&self, proved: &str, name: &str) -> bool {
+        forward!(self, transport => transport.matches_name(proved, name))
+    }
+
     fn reports_crashes(&self) -> bool {
         forward!(self, transport => transport.reports_crashes())
     }
@@ -85,6 +93,10 @@ impl Transport for UdpOrQuic {
 
     fn certificate_expiry(&self) -> Option<SystemTime> {
         forward!(self, transport => transport.certificate_expiry())
+    }
+
+    fn certificate_problem(&self) -> Option<CertificateProblem> {
+        forward!(self, transport => transport.certificate_problem())
     }
 
     fn sign(&self, text: &[u8]) -> Option<Vec<u8>> {

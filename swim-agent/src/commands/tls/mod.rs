@@ -1,6 +1,7 @@
-//! `swim tls`: creates a certificate authority and the certificates of members.
+//! `swim tls`: creates a certificate authority and the certificates of members, and checks them.
 
 mod authority;
+mod check;
 mod files;
 mod member_name;
 
@@ -17,7 +18,7 @@ use crate::output::failure::{self, Failure};
 use authority::{Authority, file_error};
 use member_name::MemberName;
 
-/// Create a certificate authority and certificates for `swim agent --transport quic`.
+/// Create or check certificates for `swim agent --transport quic`.
 #[derive(clap::Args)]
 pub(crate) struct Args {
     #[command(subcommand)]
@@ -31,6 +32,8 @@ enum TlsCommand {
     Init(InitArgs),
     /// Issue a certificate for a member: NAME.pem, and its private key NAME.key.
     Issue(IssueArgs),
+    /// Check certificate files as an agent would, without starting one.
+    Check(check::Args),
 }
 
 #[derive(clap::Args)]
@@ -69,11 +72,12 @@ fn days() -> RangedI64ValueParser<u32> {
     value_parser!(u32).range(1..=36_500)
 }
 
-/// Creates the files. It contacts no agent.
+/// Creates or checks the files. It contacts no agent.
 pub(crate) fn run(args: &Args) -> Result<(), Failure> {
     match &args.command {
         TlsCommand::Init(args) => init(args),
         TlsCommand::Issue(args) => issue(args),
+        TlsCommand::Check(args) => check::run(args),
     }
 }
 

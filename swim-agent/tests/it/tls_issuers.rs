@@ -1,0 +1,141 @@
+//! Files that OpenSSL has made, as `swim tls check` and the agent read them.
+
+use std::path::{Path, PathBuf};
+use std::process::{Command, Output};
+
+use crate::common::{Agent, assert_fails, directory, stderr, stdout, swim, until};
+
+/// `issue NAME ISSUER [OPTIONS]` writes a certificate and its key.
+const FUNCTIONS: &str = r#"
+    P256="-newkey ec -pkeyopt ec_paramgen_curve:P-256"
+    CA="-addext basicConstraints=critical,CA:TRUE"
+    SAN="-addext subjectAltName=DNS:a"
+    issue() {
+        name=$1 by=${2:+-CA $2.pem -CAkey $2.key}
+        shift 2
+        openssl req -config /dev/null -x509 -nodes -days 365 -subj /CN=$name $by "$@" \
+            -keyout $name.key -out $name.pem
+    }
+    revoke() {
+        printf '[ca]\ndefault_ca=d\n[d]\ndatabase=index\ndefault_md=sha256\n' > ca.cnf
+        touch index
+        openssl ca -config ca.cnf -cert ca.pem -keyfile ca.key -revoke $1.pem
+        openssl ca -config ca.cnf -cert ca.pem -keyfile ca.key -gencrl -crldays 7 >> ca.pem
+    }
+    expire() {
+        openssl req -config /dev/null -new -key $1.key -subj /CN=$1 $SAN -out request
+        openssl x509 -req -in request -copy_extensions copy -CA ca.pem -CAkey ca.key -days -1 \
+            -out $1.pem
+    }
+    umask 077
+"#;
+const FILES: [&str; 6] = ["--tls-ca", "ca.pem", "--tls-cert", "a.pem", "--tls-key", "a.key"];
+
+/// Returns a directory with an authority, or `None` without OpenSSL 3.
+fn authority(test: &str) -> Option<PathBuf> {
+    let version = Command::new("openssl").arg("version").output();
+    if !version.is_ok_and(|output| stdout(&output).starts_with("OpenSSL 3")) {
+        crate::common::skip::skipped("needs OpenSSL 3");
+        return None;
+    }
+    let dir = directory(&format!("issuers-{test}"));
+    shell(&dir, "issue ca '' $P256 $CA");
+    Some(dir)
+}
+
+fn shell(dir: &Path, script: &str) {
+    let mut shell = Command::new("sh");
+    let output = shell.args(["-ec", &[FUNCTIONS, script].concat()]).current_dir(dir).output();
+    let output = output.unwrap();
+    assert!(output.status.success(), "{script}: {}", stderr(&output));
+}
+
+fn check(dir: &Path, more: &[&str]) -> Output {
+    swim(&[&["tls", "check"][..], &FILES, more].concat()).current_dir(dir).output().unwrap()
+}
+
+fn get(agent: &Agent, path: &str) -> (u16, String) {
+    let request = ureq::get(format!("http://{}{path}", agent.http)).config();
+    let mut answer = request.http_status_as_error(false).proxy(None).build().call().unwrap();
+    (answer.status().as_u16(), answer.body_mut().read_to_string().unwrap())
+}
+
+#[test]
+fn errors_name_file_subject_and_cause() {
+    let Some(dir) = authority("errors") else { return };
+    shell(&dir, "issue sub ca $P256 $CA");
+    let plain = "issue a ca $P256 $SAN";
+    for (script, error) in [
+        (
+            "@ -addext extendedKeyUsage=serverAuth",
+            "a.pem: the certificate \"CN=a\" does not allow client",
+        ),
+        ("issue a sub $P256 $SAN", "a.pem: the certificate \"CN=a\" is from \"CN=sub\""),
+        ("@ -sha512", "\"CN=a\" is signed with the algorithm ECDSA with SHA-512"),
+        ("@ -addext certificatePolicies=critical,1.2.3", "unknown critical extension 2.5.29.32"),
+        ("@ $CA", "\"CN=a\" is that of an authority"),
+        ("@ -pkeyopt ec_paramgen_curve:P-521", "a.key: the key of \"CN=a\" has the curve P-521"),
+        ("issue a ca -newkey rsa:1024 $SAN", "RSA with 2,048 to 4,096 bits"),
+        ("@; openssl pkey -in a.key -aes256 -passout pass:x -out b; mv b a.key", "is encrypted"),
+        ("@; openssl ec -in a.key -aes256 -passout pass:x -out b; mv b a.key", "is encrypted"),
+        ("@; openssl x509 -in a.pem -outform der -out b; mv b a.pem", "a.pem: the file is DER"),
+        ("@; openssl pkey -in a.key -outform der -out b; mv b a.key", "a.key: the file is DER"),
+        (
+            "@; openssl pkcs12 -export -in a.pem -inkey a.key -passout pass: -out b; mv b a.pem",
+            "PKCS#12",
+        ),
+        ("issue a ca $P256 -addext subjectAltName=DNS:*.x.svc", "--tls-names shared"),
+    ] {
+        shell(&dir, &script.replace('@', plain));
+        assert_fails(&check(&dir, &[]), 2, error);
+    }
+    assert!(stderr(&check(&dir, &["--tls-names=shared"])).contains("can act as each other"));
+    assert_fails(&check(&dir, &["--tls-revoked=1000"]), 2, "tls_revoked: \"1000\" is ambiguous");
+}
+
+#[test]
+fn check_describes_a_chain_of_rsa_keys() {
+    let Some(dir) = authority("chain") else { return };
+    shell(&dir, "issue sub ca -newkey rsa:2048 $CA -days 2; issue a sub -newkey rsa:2048 $SAN");
+    shell(&dir, "cat ca.pem sub.pem a.pem sub.pem > b; mv b a.pem");
+    let printed = stdout(&check(&dir, &["--name", "A"]));
+    let lines: Vec<_> = printed.lines().collect();
+    assert!(
+        lines[1].starts_with("authority \"CN=sub\"") && lines[1].ends_with(" hours"),
+        "{printed}"
+    );
+    assert_eq!(lines[3..], ["member names: a", "a.pem: ok"]);
+}
+
+#[test]
+fn revoked_agent_is_unhealthy_and_says_why() {
+    let Some(dir) = authority("revoked") else { return };
+    shell(&dir, "issue a ca $P256 $SAN");
+    let files = FILES
+        .map(|it| if it.contains('.') { dir.join(it).display().to_string() } else { it.into() });
+    let flags: Vec<_> = files.iter().map(String::as_str).chain(["--transport=quic"]).collect();
+    let agent = Agent::start("a", &flags);
+    assert!(agent.ok(&["info"]).contains("expires in 364d"));
+    shell(&dir, "revoke a");
+    agent.process.signal(rustix::process::Signal::HUP);
+    until("the log has it", || agent.process.stderr().contains("\"CN=a\" is revoked"));
+    for path in ["/healthz", "/readyz"] {
+        let (status, body) = get(&agent, path);
+        assert!(status == 503 && body.contains("is revoked"), "{body}");
+    }
+    assert!(get(&agent, "/metrics").1.contains("\nswim_certificate_rejected 1"));
+    assert_fails(&check(&dir, &[]), 1, "is revoked");
+}
+
+#[test]
+fn expired_certificate_is_no_invalid_configuration() {
+    let Some(dir) = authority("expired") else { return };
+    shell(&dir, "issue a ca $P256 $SAN; expire a");
+    let settings = "transport='quic'\ntls_ca='ca.pem'\ntls_cert='a.pem'\ntls_key='a.key'";
+    std::fs::write(dir.join("swim.toml"), settings).unwrap();
+    let run = |args| swim(args).arg("swim.toml").current_dir(&dir).output().unwrap();
+    assert_fails(&run(&["agent", "--config"][..]), 1, "\"CN=a\" expired");
+    assert_fails(&run(&["tls", "check", "--config"]), 1, "\"CN=a\" expired");
+    let output = run(&["check-config"]);
+    assert!(output.status.success() && stderr(&output).contains("expired"));
+}
