@@ -102,6 +102,8 @@ pub(crate) struct Shared {
     connections: Mutex<Connections>,
     /// The identity of this node, and the settings that contain it.
     identity: Mutex<(Identity, ClientConfig)>,
+    /// The identity before a renewal, and the time until which it signs.
+    previous: Mutex<Option<(Identity, Instant)>>,
     pub(crate) refusals: Refusals,
     handshakes: Arc<Handshakes>,
     /// How long handshakes of this node took recently.
@@ -129,6 +131,7 @@ impl Shared {
             runtime: Handle::current(),
             connections: Mutex::new(Connections::new(max_connections)),
             identity: Mutex::new(identity),
+            previous: Mutex::default(),
             refusals: Refusals::default(),
             handshakes: Arc::default(),
             handshake_time: Mutex::default(),
@@ -166,8 +169,21 @@ impl Shared {
         if identity.certified.cert != previous.certified.cert {
             self.refusals.clear();
             let time_left = previous.time_left().saturating_sub(CLOCK_DIFFERENCE);
-            self.replace_connections(time_left.min(CLOCK_DIFFERENCE));
+            let delay = time_left.min(CLOCK_DIFFERENCE);
+            *lock(&self.previous) = Some((previous, Instant::now() + delay));
+            self.replace_connections(delay);
         }
+    }
+
+    /// Returns the identity that signs. After a renewal it is the previous one for as long as the
+    /// connections show it. A peer that rejects the new one then notices both at once.
+    pub(crate) fn signer(&self) -> Identity {
+        let (current, mut previous) = (self.identity(), lock(&self.previous));
+        previous.take_if(|(previous, until)| {
+            let is_accepted = current.verify_chain(&previous.certified.cert, Usage::Client).is_ok();
+            *until <= Instant::now() || !is_accepted || previous.names() != current.names()
+        });
+        previous.as_ref().map_or(current, |(previous, _)| previous.clone())
     }
 
     /// Replaces the connections that are open now, after a delay. Those in use get a successor

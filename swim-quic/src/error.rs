@@ -70,8 +70,8 @@ pub(crate) fn problem(error: &webpki::Error) -> &'static str {
             "has version 1 and so no name: get one with a subject alternative name"
         }
         Why::NameConstraintViolation | Why::UnsupportedNameType => {
-            "has a name that the name constraints of its authority forbid, or that they constrain \
-             as a URI, which is not supported"
+            "has a name that the name constraints of its authority forbid, or they constrain \
+             URIs or directory names, which is not supported"
         }
         Why::PathLenConstraintViolated => "has more intermediates than its authority allows",
         Why::MaximumPathDepthExceeded | Why::MaximumSignatureChecksExceeded => {

@@ -355,7 +355,7 @@ impl<T: Transport> Transport for QuicTransport<T> {
         if self.mode() == Mode::Accept {
             return None;
         }
-        self.identity().sign(text)
+        self.shared.signer().sign(text)
     }
 
     fn verify(&self, text: &[u8], signature: &[u8]) -> Option<Arc<[String]>> {

@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use rustls::pki_types::CertificateDer;
 use webpki::EndEntityCert;
 use x509_parser::extensions::{ParsedExtension, X509Extension};
-use x509_parser::prelude::X509Certificate;
+use x509_parser::prelude::{X509Certificate, X509Name};
 use x509_parser::time::ASN1Time;
 
 use super::serial::Serial;
@@ -50,11 +50,18 @@ pub(crate) struct Link {
     pub(super) label: String,
     pub(super) subject: AuthorityId,
     pub(super) issuer: AuthorityId,
+    /// The issuer's name as revocation lists are compared with it.
+    pub(super) issuer_text: String,
     pub(super) serial: Serial,
+    /// Whether it says `CA:FALSE`.
+    pub(super) is_end_entity: bool,
     /// Start and end of the validity, as Unix time.
     pub(super) start: Duration,
     pub(super) end: Duration,
 }
+
+/// Certificates with their fields.
+pub(super) type Certificates = Vec<(CertificateDer<'static>, Link)>;
 
 pub(super) fn parse<'a>(der: &'a CertificateDer<'_>) -> Option<X509Certificate<'a>> {
     x509_parser::parse_x509_certificate(der).ok().map(|(_, certificate)| certificate)
@@ -69,6 +76,11 @@ pub(super) fn full_names(der: &CertificateDer<'_>) -> Vec<String> {
 /// Returns a name from a certificate in quotes, without control characters.
 pub(super) fn quoted(name: &impl ToString) -> String {
     format!("{:?}", name.to_string().chars().take(SHOWN).collect::<String>())
+}
+
+/// Returns a name without its case and the encoding of its parts.
+pub(super) fn normalized(name: &X509Name<'_>) -> String {
+    name.to_string().to_lowercase()
 }
 
 pub(super) fn since_epoch(time: ASN1Time) -> Duration {
@@ -95,6 +107,8 @@ impl Link {
             label: quoted(&label),
             subject: AuthorityId { name: certificate.subject().as_raw().to_vec(), key_id },
             issuer: AuthorityId::of_issuer(certificate.issuer().as_raw(), extensions),
+            issuer_text: normalized(certificate.issuer()),
+            is_end_entity: matches!(certificate.basic_constraints(), Ok(Some(it)) if !it.value.ca),
             serial: Serial::from_bytes(certificate.raw_serial()),
             start: since_epoch(certificate.validity().not_before),
             end: since_epoch(certificate.validity().not_after),
@@ -163,6 +177,8 @@ mod tests {
             label: String::new(),
             subject: id.clone(),
             issuer: id.clone(),
+            issuer_text: String::new(),
+            is_end_entity: true,
             serial: Serial::from_bytes(&[1]),
             start: Duration::ZERO,
             end: Duration::from_secs(60 * minutes),

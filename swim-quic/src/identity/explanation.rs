@@ -8,8 +8,7 @@ use webpki::Error;
 use x509_parser::prelude::X509Certificate;
 use x509_parser::public_key::PublicKey;
 
-use super::certificate::{self, Link, quoted};
-use super::files::Certificates;
+use super::certificate::{self, Certificates, Link, quoted};
 use super::flaw::{IdentityFlaw, IdentityPart};
 use super::pem::Block;
 use super::trust::Usage;
@@ -110,6 +109,12 @@ impl Chain<'_> {
                 let text = format!("{} {}: renew it ({CLOCK})", self.name(link), link.expiry(now));
                 (part, text, IdentityError::Expired { end: UNIX_EPOCH + link.end })
             }
+            // Tools make an expired certificate by an end before its start.
+            Error::InvalidCertValidity => {
+                let (part, link) = links.find(|(_, link)| link.end < now.min(link.start))?;
+                let text = format!("{} {}: renew it", self.name(link), link.expiry(now));
+                (part, text, IdentityError::Expired { end: UNIX_EPOCH + link.end })
+            }
             Error::CertNotValidYet { not_before, .. } => {
                 let (part, link) = links.find(|it| it.1.start.as_secs() == not_before.as_secs())?;
                 let (name, wait) = (self.name(link), length(link.start.saturating_sub(now)));
@@ -176,7 +181,8 @@ impl Chain<'_> {
             }
             let id = certificate.signature_algorithm.algorithm.to_id_string();
             let known = SIGNATURES.iter().find(|(known, _)| *known == id).map(|(_, name)| *name);
-            let pss = (id == RSA_PSS).then_some("RSA-PSS with unusual parameters");
+            let pss =
+                (id == RSA_PSS).then_some("RSA-PSS, with a salt of another length than its hash");
             Some(format!(
                 "{} is signed with the algorithm {}, which is not supported: have it signed with \
                  SHA-256 or SHA-384",

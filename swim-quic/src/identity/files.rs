@@ -6,7 +6,7 @@ use std::time::Duration;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::SigningKey;
 
-use super::certificate::{self, Link};
+use super::certificate::{self, Certificates, Link};
 use super::explanation;
 use super::flaw::{IdentityFlaw, IdentityPart};
 use super::pem::{self, Block};
@@ -15,9 +15,6 @@ use crate::error::IdentityError;
 use crate::provider::provider;
 
 const LIST: &str = "X509 CRL";
-
-/// Certificates with their fields.
-pub(super) type Certificates = Vec<(CertificateDer<'static>, Link)>;
 
 /// Returns the certificates and the revocation lists in a file.
 pub(super) fn certificates(
@@ -60,6 +57,9 @@ pub(super) fn revocation_lists(bytes: &[u8]) -> Result<Vec<Vec<u8>>, IdentityFla
 }
 
 pub(super) fn authorities(certificates: &Certificates) -> Result<Authorities, IdentityFlaw> {
+    // The first path counts, and a renewed root has the name and the key of the old one.
+    let mut certificates = certificates.clone();
+    certificates.sort_by_key(|(_, link)| std::cmp::Reverse(link.end));
     let anchor = |(der, link): &(CertificateDer<'_>, Link)| {
         let anchor = webpki::anchor_from_trusted_cert(der).map(|anchor| anchor.to_owned());
         let why = format!("the certificate {} is malformed: remove it", link.label);

@@ -84,7 +84,7 @@ pub(super) fn is_pattern(entry: &str) -> bool {
     !rest.is_empty() && rest.chars().all(|it| it.is_ascii_graphic() && !"*=".contains(it))
 }
 
-fn covers(entry: &str, name: &str) -> bool {
+pub(super) fn covers(entry: &str, name: &str) -> bool {
     if let Some(domain) = entry.strip_prefix("*.") {
         let parent = name.split_once('.').filter(|_| !name.contains("://"));
         return parent.is_some_and(|(_, parent)| is_same(domain, parent));

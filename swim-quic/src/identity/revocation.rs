@@ -10,7 +10,10 @@ use x509_parser::oid_registry::OID_X509_EXT_ISSUER;
 use x509_parser::revocation_list::CertificateRevocationList;
 use x509_parser::x509::ReasonCode;
 
-use super::certificate::{self, AuthorityId, Certificate, Link, quoted, since_epoch, unix_time};
+use super::certificate::{
+    self, AuthorityId, Certificate, Link, normalized, quoted, since_epoch, unix_time,
+};
+use super::names::covers;
 use super::serial::{Entry, Serial};
 use crate::error::length;
 use crate::provider::algorithms;
@@ -20,13 +23,18 @@ use crate::provider::algorithms;
 pub(super) struct Revocations {
     /// In lower case.
     names: BTreeSet<String>,
+    patterns: Vec<String>,
     serials: BTreeSet<Serial>,
-    lists: Vec<(AuthorityId, BTreeSet<Serial>)>,
+    /// By the name of the issuer. A list covers all keys of its authority (RFC 5280, section 5).
+    lists: Vec<(String, BTreeSet<Serial>)>,
 }
 
 impl Revocations {
     pub(super) fn add_entry(&mut self, entry: Entry) {
-        self.names.extend(entry.name);
+        match entry.name {
+            Some(pattern) if pattern.contains('*') => self.patterns.push(pattern),
+            name => self.names.extend(name),
+        }
         self.serials.extend(entry.serials);
     }
 
@@ -66,12 +74,16 @@ impl Revocations {
         }
         let is_restored = |reason| matches!(reason, Some((_, ReasonCode::RemoveFromCRL)));
         let revoked = entries().filter(|entry| !is_restored(entry.reason_code()));
-        self.lists.push((issuer, revoked.map(|it| Serial::from_bytes(it.raw_serial())).collect()));
+        self.lists.push((
+            normalized(list.issuer()),
+            revoked.map(|it| Serial::from_bytes(it.raw_serial())).collect(),
+        ));
         Ok(warnings)
     }
 
     pub(super) fn has_name(&self, name: &str) -> bool {
-        self.names.contains(&name.to_ascii_lowercase())
+        let name = name.to_ascii_lowercase();
+        self.names.contains(&name) || self.patterns.iter().any(|pattern| covers(pattern, &name))
     }
 
     /// Returns the first link of a chain that is revoked.
@@ -87,8 +99,8 @@ impl Revocations {
     fn has_link(&self, link: &Link, is_authority: bool) -> bool {
         // Many roots have the serial number 1, and so has the first certificate that they issue.
         let is_distinct = !(is_authority && link.is_root()) || link.serial.is_unique();
-        let is_listed = |(issuer, serials): &(AuthorityId, BTreeSet<Serial>)| {
-            issuer.may_be(&link.issuer) && serials.contains(&link.serial)
+        let is_listed = |(issuer, serials): &(String, BTreeSet<Serial>)| {
+            *issuer == link.issuer_text && serials.contains(&link.serial)
         };
         is_distinct && (self.serials.contains(&link.serial) || self.lists.iter().any(is_listed))
     }

@@ -11,6 +11,8 @@ use std::fmt;
 
 use x509_parser::num_bigint::BigUint;
 
+use super::names::is_pattern;
+
 /// Bytes from which a serial number is random, so that no two authorities issue the same one.
 const UNIQUE_BYTES: usize = 7;
 /// Bytes of a SHA-256 fingerprint. A serial number has at most 20.
@@ -76,6 +78,8 @@ impl Entry {
             )),
             _ => None,
         };
+        // A DNS name may be written with the dot of the root.
+        let text = if text.contains("://") { text } else { text.trim_end_matches('.').to_owned() };
         Self { name: Some(text).filter(|text| !text.is_empty()), serials, error }
     }
 }
@@ -105,7 +109,7 @@ fn readings(text: &str, is_hex: bool) -> Vec<Serial> {
 /// Returns false for a serial number with a typing error, too.
 fn is_name(text: &str) -> bool {
     if text.contains("://") {
-        return text.chars().all(|it| it.is_ascii_graphic());
+        return is_pattern(text);
     }
     let labels = text.strip_prefix("*.").unwrap_or(text);
     let is_dns = labels.chars().all(|it| it.is_ascii_alphanumeric() || "-_.".contains(it));

@@ -181,6 +181,9 @@ impl Rules {
         let mut path = links.collect::<Option<Vec<_>>>().ok_or(Error::BadDer)?;
         // A self-signed certificate is its own authority.
         path.dedup();
+        if path.iter().skip(1).any(|link| link.is_end_entity) {
+            return Err(Error::EndEntityUsedAsCa);
+        }
         let full_names = full_names(first);
         let names = self.names.proved_by(&full_names).into();
         let certificate = Certificate { names, full_names, path };

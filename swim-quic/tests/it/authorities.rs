@@ -186,3 +186,42 @@ async fn certificate_from_a_clock_ahead_is_accepted() {
     assert!(accepts(root.identity("b"), starting(90).unwrap()).await);
     assert!(starting(600).unwrap_err().is_untimely());
 }
+
+#[tokio::test(start_paused = true)]
+async fn list_of_a_new_key_covers_older_certificates() {
+    let (old, new) = (Authority::new(), Authority::new());
+    let ([own, key], [judge, judge_key]) = (old.issue("a", serial(6)), new.issue("b", |_| {}));
+    let trusted = [text(&old), text(&new)].concat();
+    let listed = trusted.clone() + &new.revocation_list(&[6]).pem().unwrap();
+    let judge = read(&listed, &[&judge], &judge_key).unwrap();
+    assert!(!accepts(judge, read(&trusted, &[&own], &key).unwrap()).await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn names_are_revoked_in_every_form() {
+    let root = Authority::new();
+    for entry in ["A.example.com", "a.example.com.", "*.example.com"] {
+        let judge = root.identity("b").try_revoke([entry]).unwrap();
+        assert!(!accepts(judge, root.identity("a.example.com")).await, "{entry}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn signatures_change_with_the_connections() {
+    let (old, new, network) = (Authority::new(), Authority::named("new", |_| {}), Network::new());
+    let (judge, peer) =
+        (quic(&network, 1, old.identity("b")), quic(&network, 2, old.identity("a")));
+    let [own, key] = new.issue("a", |_| {});
+    peer.set_identity(read(&[text(&old), text(&new)].concat(), &[&own], &key).unwrap());
+    let is_accepted = || judge.verify(b"text", &peer.sign(b"text").unwrap()).is_some();
+    assert!(is_accepted());
+    sleep(Duration::from_secs(91)).await;
+    assert!(!is_accepted());
+}
+
+#[test]
+fn member_among_the_authorities_issues_nothing() {
+    let pinned = Authority::named("pinned", |it| it.is_ca = rcgen::IsCa::ExplicitNoCa);
+    let [own, key] = pinned.issue("admin", |_| {});
+    assert!(read(text(&pinned), &[&own], &key).unwrap_err().to_string().contains("CA:FALSE"));
+}

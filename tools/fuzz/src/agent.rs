@@ -301,7 +301,9 @@ impl Scenario {
             let sent = self.network.traffic(addr(0), addr(node));
             let received = self.network.traffic(addr(node), addr(0));
             received_bytes += received.bytes;
-            let is_ignored = sent.bytes + sent.stream_bytes == 0 && members.len() == 1;
+            // A stream that cannot be read gets one zero byte after its header.
+            let is_silent = sent.bytes == 0 && sent.stream_bytes <= 5 * received.streams;
+            let is_ignored = is_silent && members.len() == 1;
             let has_wrong_key = self.secrets == Secrets::Foreign && !self.validated[node];
             assert!(
                 !has_wrong_key || is_ignored,

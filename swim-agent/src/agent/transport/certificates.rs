@@ -94,7 +94,7 @@ impl Certificates {
                     replace(&transport, identity);
                 }
                 Err(why) if why != last_error => {
-                    tracing::error!("the certificate stays as it is: {why}");
+                    tracing::error!("the certificate stays as it is, and so do revocations: {why}");
                     last_error = why;
                 }
                 Err(_) => {}
