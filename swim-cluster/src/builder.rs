@@ -59,6 +59,9 @@ pub(crate) struct Settings {
     pub(crate) patterns: Patterns,
     pub(crate) keys: Option<GivenKeys>,
     pub(crate) has_own_thread: bool,
+    /// `None` if the node neither has keys and values nor holds those of others.
+    #[cfg(feature = "kv")]
+    pub(crate) kv: Option<swim_kv::Limits>,
     /// The settings of the core. The start adds the name, the addresses and the time.
     pub(crate) core: Config,
 }
@@ -136,6 +139,8 @@ impl Default for NodeBuilder {
             patterns: Patterns::Exact,
             keys: None,
             has_own_thread: false,
+            #[cfg(feature = "kv")]
+            kv: Some(swim_kv::Limits::default()),
             core,
         };
         let codec = |cluster: &str| ProtobufCodec::new(cluster);
@@ -346,6 +351,14 @@ impl<T: Transport, C: Codec> NodeBuilder<T, C> {
     /// node does not start.
     pub fn extension(mut self, extension: impl Extension) -> Self {
         self.settings.core.extensions.push(Box::new(extension));
+        self
+    }
+
+    /// Sets the size limits of [keys and values](crate::kv), or turns them off with `None`. The node
+    /// announces them in a reserved key of its metadata, which nodes of 0.2.0 show to their users.
+    #[cfg(feature = "kv")]
+    pub fn kv(mut self, limits: impl Into<Option<swim_kv::Limits>>) -> Self {
+        self.settings.kv = limits.into();
         self
     }
 

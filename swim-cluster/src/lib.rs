@@ -37,6 +37,7 @@
 //! | get each change with its cause | [`Node::events`] |
 //! | place keys, name a leader, detect a minority | [`Members::ring`], [`Members::is_leader`], [`Members::has_quorum`] |
 //! | publish data about this node | [`Node::update_metadata`] |
+//! | publish more, and watch the keys of others | `Node::kv`, with the feature `kv` |
 //! | send a message to all members | [`Node::send_event`] |
 //! | ask members, and answer them | [`Node::query`], [`Node::on_query`] |
 //! | ask one member, and answer it | [`Node::request`], [`Node::on_request`] |
@@ -93,6 +94,8 @@ mod keys {
     //! Without the feature `seal` there are no keys.
     pub(crate) type Keyholder = std::convert::Infallible;
 }
+#[cfg(feature = "kv")]
+pub mod kv;
 mod node;
 mod own_thread;
 mod panics;

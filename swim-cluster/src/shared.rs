@@ -19,6 +19,8 @@ pub(crate) struct NodeContext {
     /// Changes if the node follows its host to another address.
     pub(crate) local_addr: Mutex<SocketAddr>,
     /// The members that were live before the restart, until a handle takes them.
+    #[cfg(feature = "kv")]
+    pub(crate) copies: tokio::sync::watch::Receiver<swim_kv::Copies>,
     pub(crate) stored_members: Mutex<Vec<(String, SocketAddr)>>,
     pub(crate) allow: Vec<Subnet>,
     pub(crate) max_members: usize,

@@ -72,6 +72,8 @@ async fn start(
         check_allowed(&config, "join through", seed)?;
     }
     let keys = keyholder(&mut config, settings.keys)?;
+    #[cfg(feature = "kv")]
+    let copies = crate::kv::install(&mut config, settings.kv);
     // The settings are checked before any resource is taken. The address is not known yet.
     config.check().map_err(SpawnError::from_start)?;
     let meter = Arc::new(Meter::default());
@@ -125,6 +127,8 @@ async fn start(
         cluster: config.cluster.clone(),
         local_addr: Mutex::new(local_addr),
         stored_members: Mutex::new(stored_members(config.stored.as_ref())),
+        #[cfg(feature = "kv")]
+        copies,
         allow: config.allow.clone(),
         max_members: config.max_members,
         started_at: Instant::now(),

@@ -56,6 +56,8 @@ pub struct Config {
     pub seal: Option<Arc<swim_wire::seal::Seal>>,
     /// The extensions, at most eight.
     pub extensions: Vec<Box<dyn Extension>>,
+    /// Further extensions, which run only if the codec and the metadata allow it.
+    pub optional_extensions: Vec<Box<dyn Extension>>,
     /// Whether the node sends and answers [requests](crate::NodeCore::request). Default: false.
     pub requests: bool,
     /// The networks of members. Default: none, which allows all addresses.
@@ -129,6 +131,7 @@ impl Config {
             #[cfg(feature = "seal")]
             seal: None,
             extensions: Vec::new(),
+            optional_extensions: Vec::new(),
             requests: false,
             allow: Vec::new(),
             max_members: MAX_MEMBERS,
@@ -227,9 +230,10 @@ impl Config {
             metadata = stored.overlay.over(&metadata);
         }
         options.validate()?;
+        let optional = self.optional_extensions.iter().map(|extension| extension.id());
         let extensions = announcement::of(
             &self.extensions,
-            self.requests.then_some(requests::ID),
+            self.requests.then_some(requests::ID).into_iter().chain(optional),
             codec,
             &options,
         )?;

@@ -25,6 +25,10 @@ mod isolation;
 mod joined;
 mod joining;
 mod keys;
+#[cfg(feature = "kv")]
+mod kv;
+#[cfg(feature = "kv")]
+mod kv_model;
 mod leader;
 mod mdns;
 mod own_thread;

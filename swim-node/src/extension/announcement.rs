@@ -38,11 +38,11 @@ pub enum ExtensionError {
     },
 }
 
-/// Checks the extensions of a user. Returns the value that announces them, and `own` too if the
-/// codec and the metadata allow it.
+/// Checks the extensions of a user. Returns the value that announces them, and each optional
+/// one that the codec and the metadata allow.
 pub(crate) fn of(
     extensions: &[Box<dyn Extension>],
-    own: Option<ExtensionId>,
+    optional: impl IntoIterator<Item = ExtensionId>,
     codec: &dyn Codec,
     options: &Options,
 ) -> Result<String, ExtensionError> {
@@ -50,9 +50,15 @@ pub(crate) fn of(
     if ids.len() > MAX_EXTENSIONS {
         return Err(ExtensionError::TooMany { found: ids.len() });
     }
-    let required = list(&ids, codec, options)?;
-    ids.extend(own);
-    Ok(list(&ids, codec, options).unwrap_or(required))
+    let mut announced = list(&ids, codec, options)?;
+    for id in optional {
+        ids.push(id);
+        match list(&ids, codec, options) {
+            Ok(longer) => announced = longer,
+            Err(_) => drop(ids.pop()),
+        }
+    }
+    Ok(announced)
 }
 
 fn list(

@@ -182,10 +182,26 @@ impl Context<'_> {
 
     /// Returns false if a stream to this member would be refused, so that its frame need not be
     /// built.
-    pub(crate) fn has_free_stream(&self, to: &MemberId) -> bool {
+    pub fn has_free_stream(&self, to: &MemberId) -> bool {
         let (mut streams, now) = (self.slot.streams, self.env.now);
         self.env.live_address(to.as_str()).is_none_or(|it| self.outbox.streams.has_frame_slot(it))
             && streams.take(self.slot.stream_rate(), now)
+    }
+
+    /// Returns true if this node or the member has reported that it loses most datagrams.
+    pub fn is_degraded(&self, member: &MemberId) -> bool {
+        let protocol = &self.env.protocol;
+        protocol.local_member().is_degraded()
+            || protocol.member(member).is_some_and(|it| it.is_degraded())
+    }
+
+    /// Returns true if a datagram to this member would probably be lost, and a stream would not:
+    /// one of the two [is degraded](Self::is_degraded), or they have no connection yet.
+    pub fn prefers_stream(&self, to: &MemberId) -> bool {
+        let transport = &self.env.transport;
+        let is_connected =
+            || self.env.live_address(to.as_str()).is_some_and(|it| transport.has_validated(it));
+        self.is_degraded(to) || transport.needs_handshakes() && !is_connected()
     }
 
     /// Passes an event to the caller of the node.
@@ -200,6 +216,18 @@ impl Context<'_> {
         }
         self.slot.find_peer(to.as_str()).map_err(|_| SendError::NoPeer)?;
         self.env.live_address(to.as_str()).ok_or(SendError::NoPeer)
+    }
+
+    /// Returns true if this node has a certificate to [`sign`](Self::sign) with.
+    pub fn can_sign(&self) -> bool {
+        self.outbox.proves_names()
+    }
+
+    /// Returns true if the transport proves this member's name. Data that it passes on then needs
+    /// the signature of its author.
+    pub fn needs_signatures(&self, from: &MemberId) -> bool {
+        let member = self.env.protocol.member(from);
+        member.is_none_or(|it| self.env.transport.authenticated_names(it.address).is_some())
     }
 
     /// Signs a text that other members pass on. `None` if the transport proves no names. The

@@ -110,6 +110,10 @@ impl NodeCore {
             events: VecDeque::new(),
         };
         let outbox = config.outbox(Arc::clone(&codec), clock);
+        config
+            .optional_extensions
+            .retain(|it| announcement::has(env.protocol.local_member(), it.id()));
+        config.extensions.append(&mut config.optional_extensions);
         if announcement::has(env.protocol.local_member(), requests::ID) {
             config.extensions.push(Box::new(Requests::new(
                 secret.derive("requests").hash(env.protocol.local_member().incarnation),

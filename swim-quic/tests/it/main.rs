@@ -4,6 +4,7 @@ mod authorities;
 mod conformance;
 mod connections;
 mod identity;
+mod kv;
 mod modes;
 mod nodes;
 mod shared_identities;

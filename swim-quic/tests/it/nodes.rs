@@ -34,7 +34,7 @@ pub(crate) fn transport(
     QuicTransport::over(inner, identity, mode)
 }
 
-async fn node(network: &Network, authority: &Authority, number: u8, mode: Mode) -> Node {
+pub(crate) async fn node(network: &Network, authority: &Authority, number: u8, mode: Mode) -> Node {
     let name = format!("n{number}");
     let node = Node::builder()
         .name(&name)
@@ -45,7 +45,7 @@ async fn node(network: &Network, authority: &Authority, number: u8, mode: Mode) 
 }
 
 /// Starts a node in each of these modes, and waits until they know each other.
-async fn cluster(network: &Network, authority: &Authority, modes: &[Mode]) -> Vec<Node> {
+pub(crate) async fn cluster(network: &Network, authority: &Authority, modes: &[Mode]) -> Vec<Node> {
     let mut nodes = Vec::new();
     for (number, mode) in (1..).zip(modes) {
         nodes.push(node(network, authority, number, *mode).await);

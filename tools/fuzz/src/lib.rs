@@ -16,6 +16,7 @@ mod engine;
 mod frame;
 mod invariants;
 mod keyring_file;
+mod kv;
 mod node;
 mod packet;
 mod sealed;
@@ -29,6 +30,7 @@ pub use config_file::config_file;
 pub use engine::engine;
 pub use frame::frame;
 pub use keyring_file::keyring_file;
+pub use kv::kv;
 pub use node::node;
 pub use packet::packet;
 pub use sealed::sealed;
@@ -49,5 +51,6 @@ pub const TARGETS: &[(&str, Target)] = &[
     ("engine", engine),
     ("cluster", cluster),
     ("node", node),
+    ("kv", kv),
     ("agent", agent),
 ];

@@ -1,0 +1,246 @@
+//! Keys and values of each member, replicated to all members. Needs the feature `kv`.
+//!
+//! Each member writes only its own keys, and reads those of all:
+//!
+//! ```
+//! # async fn example(node: swim_cluster::Node) -> Result<(), Box<dyn std::error::Error>> {
+//! let kv = node.kv();
+//! kv.set("shard/7", "loading").await?;
+//! kv.update(|batch| {
+//!     batch.remove("shard/7");
+//!     batch.set("shard/8", "ready");
+//! })
+//! .await?;
+//!
+//! kv.synced().await?;
+//! for (member, value) in kv.find("shard/8") {
+//!     println!("{member}: {value:?}");
+//! }
+//! let mut shards = kv.watch("shard/");
+//! while let Some(update) = shards.next().await {
+//!     println!("{}: {:?}", update.member, update.changes);
+//! }
+//! # Ok(())
+//! # }
+//! ```
+//!
+//! The crate [`swim_kv`] has the guarantees.
+
+use std::collections::VecDeque;
+
+use swim_kv::Replicator;
+pub use swim_kv::{
+    Batch, Change, Copies, Limits, MAX_KEY, MAX_VALUE, Snapshot, Stats, Update, WriteError,
+};
+use swim_node::extension::Context;
+use swim_node::{Config, MemberInfo, Stopped};
+use tokio::sync::watch;
+
+use crate::diagnostics::Metric;
+use crate::node::Node;
+
+/// Why a call has failed.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum KvError {
+    /// A limit is exceeded. Nothing has changed.
+    #[error(transparent)]
+    Refused(#[from] WriteError),
+    /// The node does not replicate keys and values.
+    #[error(
+        "this node has no keys and values: they are turned off, the codec has no frames, or \
+         metadata_limit leaves no room to announce them"
+    )]
+    Unavailable,
+    /// The node has stopped.
+    #[error(transparent)]
+    Stopped(#[from] Stopped),
+}
+
+/// Adds the extension to a node, and returns the channel of its copies.
+pub(crate) fn install(config: &mut Config, limits: Option<Limits>) -> watch::Receiver<Copies> {
+    let (sender, copies) = watch::channel(Copies::default());
+    if let Some(limits) = limits {
+        let publish = move |copies: &Copies| drop(sender.send_replace(copies.clone()));
+        config.optional_extensions.push(Box::new(Replicator::new(limits).on_change(publish)));
+    }
+    copies
+}
+
+impl Node {
+    /// Returns the [keys and values](crate::kv) of all members.
+    pub fn kv(&self) -> Kv {
+        Kv { node: self.clone() }
+    }
+}
+
+/// The keys and values of all members; from [`Node::kv`]. It keeps the node running. Reads never
+/// wait, and return what this node has received so far.
+#[derive(Debug, Clone)]
+pub struct Kv {
+    node: Node,
+}
+
+impl Kv {
+    /// Sets a key of this node.
+    ///
+    /// # Errors
+    /// As for [`update`](Self::update).
+    pub async fn set(
+        &self,
+        key: impl Into<String>,
+        value: impl AsRef<[u8]>,
+    ) -> Result<u64, KvError> {
+        self.update(|batch| batch.set(key, value)).await
+    }
+
+    /// Removes a key of this node, if it exists.
+    ///
+    /// # Errors
+    /// As for [`update`](Self::update).
+    pub async fn remove(&self, key: impl Into<String>) -> Result<u64, KvError> {
+        self.update(|batch| batch.remove(key)).await
+    }
+
+    /// Changes several keys of this node. Readers see all of the changes or none. Returns their
+    /// version, which this node shows at once.
+    ///
+    /// # Errors
+    /// A limit is exceeded, or the node has stopped. Nothing has changed.
+    pub async fn update(&self, change: impl FnOnce(&mut Batch)) -> Result<u64, KvError> {
+        let mut batch = Batch::default();
+        change(&mut batch);
+        Ok(self.call(|replicator, cx| replicator.write(cx, batch)).await??)
+    }
+
+    /// Returns the data of a member, or `None` if it has written nothing. The data of a member that
+    /// has died or left stays until the member restarts or is reaped.
+    pub fn of(&self, member: &str) -> Option<Snapshot> {
+        self.node.context.copies.borrow().of(member).cloned()
+    }
+
+    /// Returns the data of all members. O(1).
+    pub fn all(&self) -> Copies {
+        self.node.context.copies.borrow().clone()
+    }
+
+    /// Returns each live member that has this key, with its value. Sorted by name.
+    pub fn find(&self, key: &str) -> Vec<(String, Vec<u8>)> {
+        let (copies, members) = (self.all(), self.node.members());
+        let is_live = |name| members.get(name).is_some_and(|it: &MemberInfo| it.state.is_live());
+        let values = copies.iter().filter_map(|(name, snapshot)| Some((name, snapshot.get(key)?)));
+        let values = values.filter(|(name, _)| is_live(name));
+        values.map(|(name, value)| (name.to_owned(), value.to_vec())).collect()
+    }
+
+    /// Returns the keys with this prefix that exist, and then their changes.
+    pub fn watch(&self, prefix: impl Into<String>) -> Watch {
+        let mut copies = self.node.context.copies.clone();
+        copies.mark_changed();
+        Watch { copies, prefix: prefix.into(), seen: Copies::default(), ready: VecDeque::new() }
+    }
+
+    /// Waits until the node has joined, and has fetched the data that another member had then.
+    ///
+    /// # Errors
+    /// The node has stopped, or has no keys and values.
+    pub async fn synced(&self) -> Result<(), KvError> {
+        self.node.joined().await?;
+        let mut copies = self.node.context.copies.clone();
+        copies.mark_unchanged();
+        while !self.call(|replicator, _| replicator.is_synced()).await? {
+            copies.changed().await.map_err(|_| Stopped)?;
+        }
+        Ok(())
+    }
+
+    /// Returns sizes and counters.
+    ///
+    /// # Errors
+    /// The node has stopped, or has no keys and values.
+    pub async fn stats(&self) -> Result<Stats, KvError> {
+        self.call(|replicator, cx| replicator.stats(cx)).await
+    }
+
+    /// Returns the [`stats`](Self::stats) as metrics, for exporters.
+    ///
+    /// # Errors
+    /// The node has stopped, or has no keys and values.
+    pub async fn metrics(&self) -> Result<Vec<Metric>, KvError> {
+        let stats = self.stats().await?;
+        let refused = |count, labels| {
+            let help = "Own writes, and versions of other members, above a limit.";
+            Metric::counter("kv_refused", count, help).with_labels(labels)
+        };
+        Ok(vec![
+            Metric::size("kv_members", stats.members, "Members whose keys the agent holds."),
+            Metric::size("kv_keys", stats.keys, "Keys of all members."),
+            Metric::size("kv_bytes", stats.bytes, "Bytes of the keys and values of all members."),
+            Metric::size("kv_own_bytes", stats.own_bytes, "Bytes of the own keys and values."),
+            Metric::size(
+                "kv_members_behind",
+                stats.members_behind,
+                "Members whose latest keys are being fetched.",
+            ),
+            Metric::gauge(
+                "kv_lag_seconds",
+                stats.lag.as_secs_f64(),
+                "Age of the oldest open fetch.",
+            ),
+            Metric::size(
+                "kv_members_over_limit",
+                stats.members_over_limit,
+                "Members whose copy is old or missing because of a limit.",
+            ),
+            Metric::counter(
+                "kv_versions_received",
+                stats.versions_received,
+                "Versions of other members that were applied.",
+            ),
+            Metric::counter(
+                "kv_frames_refused",
+                stats.frames_refused,
+                "Unreadable frames, and versions without a valid signature.",
+            ),
+            refused(stats.refused_key, &[("limit", "key")]),
+            refused(stats.refused_value, &[("limit", "value")]),
+            refused(stats.refused_member_limit, &[("limit", "member")]),
+            refused(stats.refused_total_limit, &[("limit", "total")]),
+        ])
+    }
+
+    async fn call<R: Send + 'static>(
+        &self,
+        call: impl FnOnce(&mut Replicator, &mut Context<'_>) -> R + Send + 'static,
+    ) -> Result<R, KvError> {
+        self.node.with_extension(call).await?.ok_or(KvError::Unavailable)
+    }
+}
+
+/// The changes of keys with one prefix; from [`Kv::watch`]. It does not keep the node running.
+///
+/// A slow reader misses no final state: the versions of a member that it has not read are merged.
+#[derive(Debug)]
+pub struct Watch {
+    copies: watch::Receiver<Copies>,
+    prefix: String,
+    /// The copies to which the updates so far lead.
+    seen: Copies,
+    ready: VecDeque<Update>,
+}
+
+impl Watch {
+    /// Returns the next changes of one member, or `None` when the node has stopped. Cancel safe.
+    pub async fn next(&mut self) -> Option<Update> {
+        while self.ready.is_empty() {
+            let is_over = self.copies.changed().await.is_err();
+            let current = self.copies.borrow_and_update().clone();
+            self.ready = current.updates_since(&self.seen, &self.prefix).into();
+            self.seen = current;
+            if is_over {
+                break;
+            }
+        }
+        self.ready.pop_front()
+    }
+}

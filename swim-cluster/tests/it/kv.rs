@@ -1,0 +1,198 @@
+//! Keys and values: the calls, the limits and the costs. Virtual time.
+
+use std::time::Duration;
+
+use swim_cluster::kv::{KvError, Limits, WriteError};
+use swim_cluster::{EventItem, EventKind, Node, Options};
+use swim_transport::Network;
+use tokio::time::{Instant, sleep};
+
+use crate::support::rerouted::Rerouted;
+use crate::support::{alive, builder, cluster, options, over, spawn};
+
+const SECOND: Duration = Duration::from_secs(1);
+
+/// Returns the time until all nodes have this value of a member's key.
+async fn until_value(nodes: &[Node], member: &str, key: &str, value: Option<&[u8]>) -> Duration {
+    let start = Instant::now();
+    while !nodes.iter().all(|it| it.kv().of(member).unwrap_or_default().get(key) == value) {
+        assert!(start.elapsed() < 60 * SECOND, "{member} {key}");
+        sleep(SECOND / 100).await;
+    }
+    start.elapsed()
+}
+
+async fn fill(node: &Node, keys: usize, size: usize) -> Result<u64, KvError> {
+    let value = vec![7; size];
+    node.kv().update(|batch| (0..keys).for_each(|key| batch.set(format!("{key}"), &value))).await
+}
+
+fn bytes(network: &Network) -> u64 {
+    network.total_traffic().bytes + network.total_traffic().stream_bytes
+}
+
+#[tokio::test(start_paused = true)]
+async fn watch_gives_what_exists_and_merges_changes() {
+    let nodes = cluster(&Network::new(), 3).await;
+    let (writer, reader) = (nodes[0].kv(), nodes[2].kv());
+    for key in ["shard/1", "shard/2", "load"] {
+        writer.set(key, "a").await.unwrap();
+    }
+    until_value(&nodes, "n1", "load", Some(b"a")).await;
+    assert_eq!(reader.find("load"), [("n1".to_owned(), b"a".to_vec())]);
+    let mut watch = reader.watch("shard/");
+    assert_eq!(watch.next().await.unwrap().changes.len(), 2);
+    for value in ["b", "c"] {
+        writer.set("shard/2", value).await.unwrap();
+        sleep(SECOND).await;
+    }
+    let version = writer.remove("shard/1").await.unwrap();
+    assert_eq!(writer.remove("shard/1").await, Ok(version), "nothing has changed");
+    sleep(SECOND).await;
+    let update = watch.next().await.unwrap();
+    assert_eq!((update.member.as_str(), update.version), ("n1", 6));
+    assert_eq!(format!("{:?}", update.changes), r#"["shard/1": None, "shard/2": Some("c")]"#);
+    nodes[2].abort().await;
+    assert_eq!(watch.next().await, None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn data_stays_until_a_restart_or_reaping() {
+    let network = Network::new();
+    let mut nodes = cluster(&network, 4).await;
+    for node in &nodes[2..] {
+        node.kv().set("k", "v").await.unwrap();
+    }
+    sleep(SECOND).await;
+    nodes.truncate(2);
+    sleep(20 * SECOND).await;
+    assert!(nodes[1].kv().of("n3").is_some() && nodes[1].kv().find("k").is_empty());
+    let restarted = builder(&network, 3).options(Options { boot_epoch: 2, ..options(33) });
+    let _restarted = restarted.spawn().await.unwrap();
+    assert!(until_value(&nodes, "n3", "k", None).await < 2 * SECOND);
+    assert!(until_value(&nodes, "n4", "k", None).await > 30 * SECOND);
+}
+
+#[tokio::test(start_paused = true)]
+async fn many_metadata_changes_keep_the_data() {
+    let nodes = cluster(&Network::new(), 2).await;
+    nodes[0].kv().set("k", "v").await.unwrap();
+    until_value(&nodes, "n1", "k", Some(b"v")).await;
+    for round in 0..2_200 {
+        nodes[0].update_metadata("round", round.to_string()).await.unwrap();
+        sleep(SECOND / 100).await;
+        assert_eq!(nodes[1].kv().find("k").len(), 1, "{round}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn refused_write_changes_nothing() {
+    let node = spawn(&Network::new(), 1).await;
+    let refused = |result: Result<u64, KvError>| match result {
+        Err(KvError::Refused(error)) => error,
+        other => panic!("{other:?}"),
+    };
+    let kv = node.kv();
+    assert_eq!(refused(kv.set("k".repeat(256), "").await), WriteError::Key { len: 256 });
+    assert_eq!(refused(fill(&node, 1, 65_537).await), WriteError::Value { len: 65_537 });
+    assert!(matches!(refused(fill(&node, 16, 65_536).await), WriteError::MemberLimit { .. }));
+    let stats = kv.stats().await.unwrap();
+    assert_eq!((stats.refused_key, stats.refused_value, stats.refused_member_limit), (1, 1, 1));
+    assert_eq!((kv.of("n1"), fill(&node, 15, 65_536).await), (None, Ok(1)));
+    let without = builder(&Network::new(), 1).kv(None).spawn().await.unwrap();
+    assert_eq!(without.kv().set("k", "").await, Err(KvError::Unavailable));
+}
+
+#[tokio::test(start_paused = true)]
+async fn large_members_displace_no_small_one() {
+    let network = Network::new();
+    let mut nodes = Vec::new();
+    for number in 1..=5 {
+        let limits = Limits::default().per_member(100_000).in_all(130_000);
+        let limits = if number == 2 { Limits::default() } else { limits };
+        nodes.push(builder(&network, number).kv(limits).spawn().await.unwrap());
+    }
+    alive(&nodes[0], 5).await;
+    for (node, size) in nodes[1..].iter().zip([65_000, 33_000, 31_000]) {
+        fill(node, 2, size).await.unwrap();
+        sleep(3 * SECOND).await;
+    }
+    fill(&nodes[4], 1, 5_000).await.unwrap();
+    assert!(until_value(&nodes, "n5", "0", Some(&[7; 5_000])).await < 2 * SECOND);
+    sleep(30 * SECOND).await;
+    let stats = nodes[0].kv().stats().await.unwrap();
+    assert_eq!((stats.members, stats.members_over_limit), (2, 2), "{stats:?}");
+    let before = bytes(&network);
+    sleep(60 * SECOND).await;
+    assert!(bytes(&network) - before < 150_000, "refused data is not sent again and again");
+}
+
+#[tokio::test(start_paused = true)]
+async fn tireless_writer_delays_nobody() {
+    let nodes = cluster(&Network::new(), 8).await;
+    let (hog, mut events) = (nodes[1].kv(), nodes[0].events());
+    let writing = tokio::spawn(async move {
+        for round in 0_u32.. {
+            hog.set((round % 15).to_string(), vec![round as u8; 60_000]).await.unwrap();
+            sleep(SECOND / 500).await;
+        }
+    });
+    for round in 0..10 {
+        sleep(SECOND).await;
+        nodes[2].kv().set("k", [round]).await.unwrap();
+        assert!(until_value(&nodes, "n3", "k", Some(&[round])).await < SECOND / 5);
+    }
+    writing.abort();
+    sleep(5 * SECOND).await;
+    assert!(nodes.iter().all(|node| node.kv().of("n2") == nodes[1].kv().of("n2")));
+    let mut events = std::iter::from_fn(|| events.try_next());
+    assert!(
+        !events.any(|it| matches!(it, EventItem::Event(it) if it.kind == EventKind::Suspected))
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn newcomer_gets_each_byte_once() {
+    let network = Network::new();
+    let mut nodes = cluster(&network, 20).await;
+    for node in &nodes {
+        fill(node, 100, 500).await.unwrap();
+    }
+    sleep(20 * SECOND).await;
+    let (before, start) = (bytes(&network), Instant::now());
+    nodes.push(spawn(&network, 21).await);
+    nodes[20].kv().set("k", "early").await.unwrap();
+    nodes[20].kv().synced().await.unwrap();
+    assert!(start.elapsed() < SECOND * 4 / 10 && nodes[20].kv().find("99").len() == 20);
+    assert!(until_value(&nodes, "n21", "k", Some(b"early")).await < 2 * SECOND);
+    assert!(bytes(&network) - before < 1_100_000, "{}", bytes(&network) - before);
+}
+
+#[tokio::test(start_paused = true)]
+async fn idle_data_costs_few_bytes() {
+    let mut costs = Vec::new();
+    for has_data in [false, true] {
+        let network = Network::new();
+        let nodes = cluster(&network, 20).await;
+        for node in nodes.iter().filter(|_| has_data) {
+            fill(node, 10, 100).await.unwrap();
+        }
+        sleep(30 * SECOND).await;
+        let before = network.total_traffic().bytes;
+        sleep(100 * SECOND).await;
+        costs.push((network.total_traffic().bytes - before) / 100 / 20);
+    }
+    assert!(costs[1] <= costs[0] + 5, "{costs:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn keys_arrive_where_only_streams_pass() {
+    let network = Network::new();
+    let mut nodes = cluster(&network, 3).await;
+    nodes.push(over(Rerouted::firewalled(&network, 4, (true, true)), 4).spawn().await.unwrap());
+    sleep(60 * SECOND).await;
+    for (node, name) in [(&nodes[0], "n1"), (&nodes[3], "n4")] {
+        node.kv().set("k", "v").await.unwrap();
+        assert!(until_value(&nodes, name, "k", Some(b"v")).await < SECOND);
+    }
+}

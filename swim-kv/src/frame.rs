@@ -1,0 +1,321 @@
+//! The frames on the wire. The first byte is the kind, and lists last until the end of the frame.
+//!
+//! ```text
+//! 0 Check     hash (8)
+//! 1 Buckets   hash (4) of each bucket; none asks for all heads
+//! 2 Heads     flags (1) ‖ length ‖ one byte for each bucket, 1 if its heads are wanted ‖ items
+//! 3 Fetch     flags (1) ‖ for each member: name ‖ history (8) ‖ version
+//! 4 Items     items
+//!
+//! item        flags (1) ‖ history (8) ‖ version ‖ [name ‖ incarnation (8) ‖ size]
+//!             ‖ [range end (4)] ‖ [version - base ‖ count ‖ changes ‖ length ‖ signature]
+//! change      key ‖ length + 1, or 0 if removed ‖ value
+//! name, key   length (1) ‖ UTF-8
+//! ```
+//!
+//! Numbers without a size are varints. Protobuf would add a tenth to a small change, which every
+//! member sends once.
+
+use bytes::{Buf as _, BufMut as _};
+use prost::encoding::{decode_varint, encode_varint};
+
+use crate::snapshot::{self, ChangeRef};
+
+/// Maximum number of buckets. Their hashes fit into a datagram.
+pub(crate) const MAX_BUCKETS: usize = 192;
+/// Versions stay below this, so that they can always rise.
+const MAX_VERSION: u64 = 1 << 63;
+
+const HAS_HEADER: u8 = 1;
+const HAS_RANGE: u8 = 2;
+const HAS_BODY: u8 = 4;
+
+/// The owner of a version.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Header<'a> {
+    pub(crate) member: &'a str,
+    pub(crate) incarnation: u64,
+    /// The size of the whole map.
+    pub(crate) size: usize,
+}
+
+/// The changes that lead to a version.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Body<'a> {
+    /// The earliest version that they apply to. With 0, they are the whole map.
+    pub(crate) base: u64,
+    /// Sorted by key.
+    pub(crate) changes: Vec<ChangeRef<'a>>,
+    pub(crate) signature: &'a [u8],
+}
+
+/// A version of a member's data. Without a body it is a head, which only announces the version.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Item<'a> {
+    /// Missing if the receiver knows the history.
+    pub(crate) header: Option<Header<'a>>,
+    pub(crate) history: u64,
+    pub(crate) version: u64,
+    /// Set if the receiver is to pass the version on, up to this point of the ring.
+    pub(crate) range_end: Option<u32>,
+    pub(crate) body: Option<Body<'a>>,
+}
+
+/// The version of a member's data that the sender has.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Request<'a> {
+    pub(crate) member: &'a str,
+    pub(crate) history: u64,
+    pub(crate) version: u64,
+}
+
+/// The heads in some buckets.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Heads<'a> {
+    /// Whether these are all heads of the sender.
+    pub(crate) is_all: bool,
+    /// Whether the sender has fetched the data of the cluster.
+    pub(crate) is_synced: bool,
+    /// For each bucket, whether the sender wants the receiver's heads.
+    pub(crate) wanted: &'a [u8],
+    pub(crate) items: Vec<Item<'a>>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Frame<'a> {
+    Check(u64),
+    Buckets(Vec<u32>),
+    Heads(Heads<'a>),
+    Fetch { by_stream: bool, requests: Vec<Request<'a>> },
+    Items(Vec<Item<'a>>),
+}
+
+impl<'a> Frame<'a> {
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        let mut out = Vec::new();
+        match self {
+            Self::Check(hash) => {
+                out.put_u8(0);
+                out.put_u64(*hash);
+            }
+            Self::Buckets(hashes) => {
+                out.put_u8(1);
+                hashes.iter().for_each(|hash| out.put_u32(*hash));
+            }
+            Self::Heads(Heads { is_all, is_synced, wanted, items }) => {
+                out.extend([2, u8::from(*is_all) | u8::from(*is_synced) << 1]);
+                put_bytes(&mut out, wanted);
+                items.iter().for_each(|item| item.encode(&mut out));
+            }
+            Self::Fetch { by_stream, requests } => {
+                out.extend([3, u8::from(*by_stream)]);
+                for Request { member, history, version } in requests {
+                    put_text(&mut out, member);
+                    out.put_u64(*history);
+                    encode_varint(*version, &mut out);
+                }
+            }
+            Self::Items(items) => {
+                out.put_u8(4);
+                items.iter().for_each(|item| item.encode(&mut out));
+            }
+        }
+        out
+    }
+
+    /// Returns `None` if the bytes are no frame.
+    pub(crate) fn decode(bytes: &'a [u8]) -> Option<Self> {
+        let mut from = Reader(bytes);
+        Some(match from.byte()? {
+            0 => Self::Check(from.word()?),
+            1 if bytes.len() <= 1 + 4 * MAX_BUCKETS => Self::Buckets(from.list(Reader::point)?),
+            2 => {
+                let (flags, wanted) = (from.byte()?, from.bytes()?);
+                let (is_all, is_synced) = (flags & 1 != 0, flags & 2 != 0);
+                Self::Heads(Heads { is_all, is_synced, wanted, items: from.list(Item::decode)? })
+            }
+            3 => {
+                let by_stream = from.byte()? & 1 != 0;
+                let requests = from.list(|it| {
+                    Some(Request { member: it.text()?, history: it.word()?, version: it.number()? })
+                })?;
+                Self::Fetch { by_stream, requests }
+            }
+            4 => Self::Items(from.list(Item::decode)?),
+            _ => return None,
+        })
+    }
+}
+
+impl<'a> Item<'a> {
+    /// Returns at least the bytes of the encoded item.
+    pub(crate) fn max_len(&self) -> usize {
+        let header = self.header.map_or(0, |header| 19 + header.member.len());
+        let change = |(key, value): &ChangeRef<'_>| 4 + key.len() + value.map_or(0, <[u8]>::len);
+        let body =
+            |it: &Body<'_>| 16 + it.signature.len() + it.changes.iter().map(change).sum::<usize>();
+        23 + header + self.body.as_ref().map_or(0, body)
+    }
+
+    /// Appends the item to a frame of items.
+    pub(crate) fn encode(&self, out: &mut Vec<u8>) {
+        let flags = [
+            self.header.map(|_| HAS_HEADER),
+            self.range_end.map(|_| HAS_RANGE),
+            self.body.as_ref().map(|_| HAS_BODY),
+        ];
+        out.put_u8(flags.into_iter().flatten().sum());
+        out.put_u64(self.history);
+        encode_varint(self.version, out);
+        if let Some(Header { member, incarnation, size }) = self.header {
+            put_text(out, member);
+            out.put_u64(incarnation);
+            encode_varint(size as u64, out);
+        }
+        if let Some(end) = self.range_end {
+            out.put_u32(end);
+        }
+        let Some(Body { base, changes, signature }) = &self.body else { return };
+        encode_varint(self.version - base, out);
+        encode_varint(changes.len() as u64, out);
+        for (key, value) in changes {
+            put_text(out, key);
+            encode_varint(value.map_or(0, |value| value.len() as u64 + 1), out);
+            out.put_slice(value.unwrap_or_default());
+        }
+        put_bytes(out, signature);
+    }
+
+    fn decode(from: &mut Reader<'a>) -> Option<Self> {
+        let (flags, history, version) = (from.byte()?, from.word()?, from.number()?);
+        if flags > HAS_HEADER + HAS_RANGE + HAS_BODY || !(1..MAX_VERSION).contains(&version) {
+            return None;
+        }
+        let mut item = Self { header: None, history, version, range_end: None, body: None };
+        if flags & HAS_HEADER != 0 {
+            let (member, incarnation, size) = (from.text()?, from.word()?, from.length()?);
+            item.header = Some(Header { member, incarnation, size });
+        }
+        if flags & HAS_RANGE != 0 {
+            item.range_end = Some(from.point()?);
+        }
+        if flags & HAS_BODY != 0 {
+            let base = version.checked_sub(from.number()?)?;
+            let mut changes: Vec<ChangeRef<'a>> = Vec::new();
+            for _ in 0..from.number()? {
+                let key = from.text()?;
+                let value = match from.length()? {
+                    0 => None,
+                    length => Some(from.take(length - 1)?),
+                };
+                let is_sorted = changes.last().is_none_or(|(last, _)| *last < key);
+                snapshot::check((key, value)).ok().filter(|()| is_sorted)?;
+                changes.push((key, value));
+            }
+            item.body = Some(Body { base, changes, signature: from.bytes()? });
+        }
+        Some(item)
+    }
+}
+
+/// Appends a key or the name of a member, which have at most 255 bytes.
+fn put_text(out: &mut Vec<u8>, text: &str) {
+    out.put_u8(text.len() as u8);
+    out.put_slice(text.as_bytes());
+}
+
+fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
+    encode_varint(bytes.len() as u64, out);
+    out.put_slice(bytes);
+}
+
+/// The rest of a frame.
+struct Reader<'a>(&'a [u8]);
+
+impl<'a> Reader<'a> {
+    fn byte(&mut self) -> Option<u8> {
+        self.0.try_get_u8().ok()
+    }
+
+    fn point(&mut self) -> Option<u32> {
+        self.0.try_get_u32().ok()
+    }
+
+    fn word(&mut self) -> Option<u64> {
+        self.0.try_get_u64().ok()
+    }
+
+    fn number(&mut self) -> Option<u64> {
+        decode_varint(&mut self.0).ok()
+    }
+
+    fn length(&mut self) -> Option<usize> {
+        self.number()?.try_into().ok()
+    }
+
+    fn take(&mut self, length: usize) -> Option<&'a [u8]> {
+        self.0.split_off(..length)
+    }
+
+    fn bytes(&mut self) -> Option<&'a [u8]> {
+        let length = self.length()?;
+        self.take(length)
+    }
+
+    fn text(&mut self) -> Option<&'a str> {
+        let length = self.byte()?;
+        str::from_utf8(self.take(length.into())?).ok()
+    }
+
+    fn list<T>(&mut self, mut read: impl FnMut(&mut Self) -> Option<T>) -> Option<Vec<T>> {
+        let mut all = Vec::new();
+        while !self.0.is_empty() {
+            all.push(read(self)?);
+        }
+        Some(all)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn item(changes: Vec<ChangeRef<'static>>) -> Item<'static> {
+        let header = Some(Header { member: "a", incarnation: 2, size: 3 });
+        let body = Some(Body { base: 4, changes, signature: b"s" });
+        Item { header, history: 1, version: 5, range_end: Some(6), body }
+    }
+
+    #[test]
+    fn frames_keep_their_bytes() {
+        let item = item(vec![("k", Some(b"v")), ("l", None)]);
+        let bytes = b"\x04\x07\0\0\0\0\0\0\0\x01\x05\x01a\0\0\0\0\0\0\0\x02\x03\0\0\0\x06\
+                      \x01\x02\x01k\x02v\x01l\0\x01s";
+        assert_eq!(Frame::Items(vec![item.clone()]).encode(), bytes);
+        assert!(item.max_len() >= bytes.len());
+        let requests = vec![Request { member: "a", history: 1, version: 0 }];
+        for frame in [
+            Frame::Check(7),
+            Frame::Buckets(vec![1, 2]),
+            Frame::Heads(Heads {
+                is_synced: true,
+                wanted: &[0, 1],
+                items: vec![item],
+                is_all: false,
+            }),
+            Frame::Fetch { by_stream: true, requests },
+        ] {
+            let bytes = frame.encode();
+            assert_eq!(Frame::decode(&bytes[..bytes.len() - 1]), None);
+            assert_eq!(Frame::decode(&bytes), Some(frame));
+        }
+    }
+
+    #[test]
+    fn keys_must_be_valid_and_sorted() {
+        for keys in [["b", "a"], ["a", "a"], ["", "a"]] {
+            let bytes = Frame::Items(vec![item(keys.map(|key| (key, None)).into())]).encode();
+            assert_eq!(Frame::decode(&bytes), None);
+        }
+    }
+}

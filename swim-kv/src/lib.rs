@@ -1,0 +1,67 @@
+//! Keys and values of each member, replicated to all members. It is an [`Extension`] without I/O.
+//!
+//! Each member owns a map from text to bytes, and all members hold a copy. Programs on Tokio use
+//! the feature `kv` of `swim-cluster`. Others add a [`Replicator`] to their `NodeCore`:
+//!
+//! ```
+//! use std::time::{Instant, SystemTime};
+//! use swim_kv::{Batch, Limits, Replicator};
+//! use swim_node::{Config, NodeCore};
+//!
+//! # fn main() -> Result<(), Box<dyn std::error::Error>> {
+//! let mut config = Config::new("db-1", "10.0.0.1:7946".parse()?, SystemTime::now());
+//! config.extensions.push(Box::new(Replicator::new(Limits::default())));
+//! let mut node = NodeCore::new(config, Instant::now())?;
+//!
+//! let mut batch = Batch::default();
+//! batch.set("shard/7", "ready");
+//! let copies = node.with_extension(Instant::now(), |kv: &mut Replicator, cx| {
+//!     kv.write(cx, batch).map(|_| kv.copies().clone())
+//! });
+//! let copies = copies.expect("the node has the extension")?;
+//! assert_eq!(copies.of("db-1").and_then(|it| it.get("shard/7")), Some(&b"ready"[..]));
+//! # Ok(())
+//! # }
+//! ```
+//!
+//! # Guarantees
+//!
+//! - Readers see whole versions that the owner had, and never an older one after a newer one.
+//! - A deleted key does not return, after any partition or restart.
+//! - The data of a member stays readable until the member restarts or is reaped. Nothing is stored
+//!   on disk.
+//! - With a certificate for each member, no member can write the keys of another.
+//!
+//! # How it works
+//!
+//! | module | job |
+//! |---|---|
+//! | `broadcast` | A new version travels down a tree, so that each member receives it once. |
+//! | `fetch` | A member that is behind asks for the changes since its version. |
+//! | `repair` | Members compare a hash of all versions, and find what the tree has lost. |
+//! | `store` | Decides whether a version replaces the copy, and enforces the limits. |
+//!
+//! [`Extension`]: swim_node::Extension
+
+#![forbid(unsafe_code)]
+
+mod broadcast;
+mod copies;
+mod fetch;
+mod frame;
+mod limits;
+mod owner;
+mod repair;
+mod replica;
+mod replicator;
+mod send;
+mod signature;
+mod snapshot;
+mod stats;
+mod store;
+
+pub use copies::{Copies, Update};
+pub use limits::{Limits, MAX_KEY, MAX_VALUE, WriteError};
+pub use replicator::Replicator;
+pub use snapshot::{Batch, Change, Snapshot};
+pub use stats::Stats;

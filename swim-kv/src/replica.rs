@@ -1,0 +1,122 @@
+//! The copy of one member's data, with the log from which other members catch up.
+
+use std::collections::BTreeMap;
+
+use crate::frame::{Body, Header, Item};
+use crate::snapshot::{ChangeRef, Snapshot};
+
+/// Number of keys that the log may have besides one for every second key of the map. A member that
+/// lacks more is served better by the whole map.
+const MIN_LOG: usize = 64;
+
+/// Identifies a version of a member's data, and orders all of them.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Stamp {
+    /// The owner's incarnation at the start of the history. It shows whether the owner has
+    /// restarted since.
+    pub(crate) incarnation: u64,
+    pub(crate) version: u64,
+    /// A random number. Changes apply only to a copy of the same history.
+    pub(crate) history: u64,
+}
+
+/// The latest version that this node has of a member.
+#[derive(Debug, Default)]
+pub(crate) struct Replica {
+    pub(crate) stamp: Stamp,
+    pub(crate) snapshot: Snapshot,
+    /// Empty without certificates.
+    pub(crate) signature: Box<[u8]>,
+    /// All keys that were set or removed after `log_start`, each with a version that has the
+    /// change.
+    log: BTreeMap<Box<str>, u64>,
+    log_start: u64,
+}
+
+impl Replica {
+    pub(crate) fn new(stamp: Stamp, snapshot: Snapshot) -> Self {
+        Self { stamp, snapshot, log_start: stamp.version, ..Self::default() }
+    }
+
+    /// Returns true if the changes since `base` lead from this copy to a later version.
+    pub(crate) fn can_apply(&self, stamp: Stamp, base: u64) -> bool {
+        (stamp.incarnation, stamp.history) == (self.stamp.incarnation, self.stamp.history)
+            && (base..stamp.version).contains(&self.stamp.version)
+    }
+
+    /// Moves on to a snapshot that these changes have made.
+    pub(crate) fn advance(&mut self, snapshot: Snapshot, changes: &[ChangeRef<'_>]) {
+        self.stamp.version = snapshot.version();
+        (self.snapshot, self.signature) = (snapshot, Box::default());
+        self.log.extend(changes.iter().map(|(key, _)| ((*key).into(), self.stamp.version)));
+        if self.log.len() > MIN_LOG + self.snapshot.len() / 2 {
+            let mut versions: Vec<u64> = self.log.values().copied().collect();
+            self.log_start = *versions.select_nth_unstable(self.log.len() / 2).1;
+            self.log.retain(|_, version| *version > self.log_start);
+        }
+    }
+
+    /// Returns the announcement of this version.
+    pub(crate) fn head<'a>(&self, member: &'a str) -> Item<'a> {
+        let Stamp { incarnation, version, history } = self.stamp;
+        let header = Some(Header { member, incarnation, size: self.snapshot.size() });
+        Item { header, history, version, range_end: None, body: None }
+    }
+
+    /// Returns the changes since a version of this history, or else the whole map.
+    pub(crate) fn item_since<'a>(&'a self, member: &'a str, base: u64) -> Item<'a> {
+        let mut item = self.head(member);
+        let signature = &self.signature;
+        if base == 0 || !(self.log_start..self.stamp.version).contains(&base) {
+            let changes = self.snapshot.iter().map(|(key, value)| (key, Some(value))).collect();
+            return Item { body: Some(Body { base: 0, changes, signature }), ..item };
+        }
+        let keys = self.log.iter().filter(|(_, version)| **version > base);
+        let changes = keys.map(|(key, _)| (&**key, self.snapshot.get(key))).collect();
+        // The receiver knows the history. With signatures, another member may have copied its
+        // number.
+        item.header.take_if(|_| signature.is_empty());
+        Item { body: Some(Body { base, changes, signature }), ..item }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn catch_up(copy: &mut Replica, source: &Replica) {
+        let Some(body) = source.item_since("a", copy.stamp.version).body else { return };
+        if body.base == 0 {
+            let snapshot = Snapshot::default().apply(&body.changes, source.stamp.version);
+            *copy = Replica::new(source.stamp, snapshot);
+        } else {
+            assert!(copy.can_apply(source.stamp, body.base));
+            copy.advance(copy.snapshot.apply(&body.changes, source.stamp.version), &body.changes);
+        }
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig { cases: 24, rng_seed: proptest::test_runner::RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
+        /// The second copy gets its changes from the first, whose log has merged versions.
+        #[test]
+        fn copies_catch_up_from_any_version(steps in prop::collection::vec((0..200_u8, 0..60_u8), 600)) {
+            let [mut owner, mut first, mut second] = [(); 3].map(|()| Replica::default());
+            for (key, choice) in steps {
+                let (key, value) = (key.to_string(), [choice]);
+                let changes = [(key.as_str(), (choice % 2 == 0).then_some(&value[..]))];
+                owner.advance(owner.snapshot.apply(&changes, owner.stamp.version + 1), &changes);
+                if choice < 6 {
+                    catch_up(&mut first, &owner);
+                    prop_assert_eq!(&first.snapshot, &owner.snapshot);
+                } else if choice == 6 && second.stamp < first.stamp {
+                    catch_up(&mut second, &first);
+                    prop_assert_eq!(&second.snapshot, &first.snapshot);
+                }
+                prop_assert!(owner.log.len() <= MIN_LOG + 100);
+            }
+        }
+    }
+}

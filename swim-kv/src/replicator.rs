@@ -1,0 +1,309 @@
+//! [`Replicator`]: passes the inputs of the extension to its mechanisms.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Instant;
+
+use bytes::BytesMut;
+use swim_node::MemberEvent;
+use swim_node::extension::{Context, Extension, ExtensionId};
+use swim_node::swim_core::{EventKind, MemberId, MemberState};
+
+use crate::broadcast::{Broadcast, Duty};
+use crate::copies::Copies;
+use crate::fetch::{Answers, Fetcher};
+use crate::frame::{Body, Frame, Item};
+use crate::limits::{Limits, WriteError};
+use crate::owner::Owner;
+use crate::repair::{Repair, Start};
+use crate::replica::Stamp;
+use crate::signature::Checks;
+use crate::snapshot::{Batch, Snapshot};
+use crate::stats::Stats;
+use crate::store::{Age, Store};
+
+const ID: ExtensionId = ExtensionId::new("swim.kv.v1");
+
+type Listener = Box<dyn FnMut(&Copies) + Send>;
+
+/// The extension that holds this node's keys and the copies of all others.
+#[derive(Default)]
+pub struct Replicator {
+    store: Store,
+    owner: Owner,
+    tree: Broadcast,
+    fetcher: Fetcher,
+    answers: Answers,
+    repair: Repair,
+    checks: Checks,
+    listener: Option<Listener>,
+}
+
+impl Replicator {
+    /// Creates the extension, without any keys.
+    pub fn new(limits: Limits) -> Self {
+        Self { store: Store::new(limits), ..Self::default() }
+    }
+
+    /// Sets a function that is called after each change of the copies, and when the node becomes
+    /// [synced](Self::is_synced). It must not block.
+    #[must_use]
+    pub fn on_change(mut self, listener: impl FnMut(&Copies) + Send + 'static) -> Self {
+        self.listener = Some(Box::new(listener));
+        self
+    }
+
+    /// Changes this node's keys, and returns the version that has the changes. A batch without an
+    /// effect makes no new version.
+    ///
+    /// # Errors
+    /// A limit is exceeded. Nothing has changed.
+    pub fn write(&mut self, cx: &mut Context<'_>, batch: Batch) -> Result<u64, WriteError> {
+        let version = self.owner.write(cx, &mut self.store, &batch)?;
+        self.finish(cx);
+        Ok(version)
+    }
+
+    /// Returns the data of all members.
+    pub fn copies(&self) -> &Copies {
+        &self.store.copies
+    }
+
+    /// Returns true if this node has fetched what another member had after the join, or if no other
+    /// member has the extension.
+    pub fn is_synced(&self) -> bool {
+        matches!(self.repair.start, Start::Alone | Start::Done)
+    }
+
+    /// Returns sizes and counters.
+    pub fn stats(&self, cx: &Context<'_>) -> Stats {
+        Stats {
+            own_bytes: self.store.get(cx.name().as_str()).map_or(0, |own| own.snapshot.size()),
+            members_behind: self.fetcher.open().count(),
+            lag: self.fetcher.open().min().map(|since| cx.now() - since).unwrap_or_default(),
+            ..self.store.stats()
+        }
+    }
+
+    /// Does the work that is due, and informs the listener. Every input ends with this.
+    fn finish(&mut self, cx: &mut Context<'_>) {
+        let Self { store, owner, tree, fetcher, answers, repair, .. } = self;
+        let mut is_news = std::mem::take(&mut store.has_changed);
+        if is_news {
+            repair.handle_change(cx.now());
+            tree.wake(cx.now());
+        }
+        owner.run(cx, store, tree);
+        if [tree.next_timeout(), answers.next_timeout()].iter().flatten().any(|at| *at <= cx.now())
+        {
+            owner.sign(cx, store);
+        }
+        tree.run(cx, store);
+        fetcher.run(cx, store);
+        answers.run(cx, store);
+        repair.run(cx, store, tree);
+        if let Start::Fetching(since) = repair.start
+            && !fetcher.lacks_since(since)
+        {
+            (repair.start, is_news) = (Start::Done, true);
+        }
+        let timeouts = [
+            owner.next_timeout(),
+            tree.next_timeout(),
+            fetcher.next_timeout(),
+            answers.next_timeout(),
+            repair.next_timeout(),
+        ];
+        if let Some(at) = timeouts.into_iter().flatten().min() {
+            cx.wake_at(at);
+        }
+        if is_news {
+            self.notify();
+        }
+    }
+
+    fn notify(&mut self) {
+        if let Some(listener) = &mut self.listener {
+            listener(&self.store.copies);
+        }
+    }
+
+    /// Handles the items of a frame.
+    fn handle_items(&mut self, cx: &mut Context<'_>, from: &MemberId, items: &[Item<'_>]) {
+        let mut has_unknown = false;
+        for item in items {
+            match self.identify(item) {
+                Some((member, stamp, size)) => {
+                    self.handle_item(cx, from, (&member, stamp, size), item);
+                }
+                None => has_unknown = true,
+            }
+        }
+        if has_unknown {
+            self.repair.compare(cx, &self.store, from);
+        }
+    }
+
+    /// Returns the owner, the stamp and about the size of a version.
+    fn identify(&self, item: &Item<'_>) -> Option<(Arc<str>, Stamp, usize)> {
+        let Item { history, version, .. } = *item;
+        let (member, incarnation, size) = match item.header {
+            Some(header) => (header.member.into(), header.incarnation, header.size),
+            None => {
+                let member = self.store.owner_of(history)?;
+                let replica = self.store.get(member)?;
+                (Arc::clone(member), replica.stamp.incarnation, replica.snapshot.size())
+            }
+        };
+        Some((member, Stamp { incarnation, version, history }, size))
+    }
+
+    fn handle_item(
+        &mut self,
+        cx: &mut Context<'_>,
+        from: &MemberId,
+        (member, stamp, size): (&str, Stamp, usize),
+        item: &Item<'_>,
+    ) {
+        if let range_end @ Some(_) = item.range_end {
+            let base = item.body.as_ref().map(|body| body.base);
+            self.tree.add(member, Duty { stamp, base, range_end }, cx.now());
+        }
+        if member == cx.name().as_str() {
+            return self.owner.handle_own_stamp(cx, &mut self.store, stamp);
+        }
+        let age = self.store.age(cx.members(), member, stamp);
+        let is_done = match (age, &item.body) {
+            (Age::Old, _) => true,
+            (Age::Early, _) => false,
+            (Age::New, Some(body)) => self.apply(cx, from, (member, stamp), body),
+            (Age::New, None) => self.store.find_room((member, cx.name().as_str()), size).is_err(),
+        };
+        if !is_done {
+            self.fetcher.want((member, from), (stamp, size, age), cx.now());
+        }
+    }
+
+    /// Applies a new version. Returns false if it must be fetched.
+    fn apply(
+        &mut self,
+        cx: &Context<'_>,
+        from: &MemberId,
+        (member, stamp): (&str, Stamp),
+        body: &Body<'_>,
+    ) -> bool {
+        let replica = self.store.get(member).filter(|it| it.can_apply(stamp, body.base));
+        let (before, changes) = match replica {
+            _ if body.base == 0 => (&Snapshot::default(), None),
+            Some(replica) => (&replica.snapshot, Some(&body.changes[..])),
+            None => return false,
+        };
+        let snapshot = before.apply(&body.changes, stamp.version);
+        if cx.needs_signatures(from) {
+            match self.checks.verify(cx, (from, member), (stamp, &snapshot), body.signature) {
+                Some(true) => {}
+                Some(false) => {
+                    self.store.stats.frames_refused += 1;
+                    // The certificate in it may have expired. The owner signs anew.
+                    self.fetcher.retry(member, from.as_str() == member, cx.now());
+                    return false;
+                }
+                None => return false,
+            }
+        }
+        let Ok(dropped) = self.store.find_room((member, cx.name().as_str()), snapshot.size())
+        else {
+            self.fetcher.give_up(member);
+            return true;
+        };
+        self.store.make_room(dropped);
+        self.store.put(member, (stamp, snapshot), changes);
+        self.store.set_signature(member, body.signature);
+        self.store.stats.versions_received += 1;
+        self.fetcher.handle_progress(member, stamp, cx.now());
+        true
+    }
+}
+
+impl Extension for Replicator {
+    fn id(&self) -> ExtensionId {
+        ID
+    }
+
+    fn on_frame(&mut self, cx: &mut Context<'_>, from: &MemberId, frame: &[u8]) {
+        match Frame::decode(frame) {
+            Some(Frame::Check(hash)) => {
+                if hash != self.store.hash() || matches!(self.repair.start, Start::Asking { .. }) {
+                    self.repair.compare(cx, &self.store, from);
+                }
+            }
+            Some(Frame::Buckets(hashes)) => {
+                self.repair.handle_buckets(cx, &self.store, from, &hashes);
+            }
+            Some(Frame::Heads(heads)) => {
+                self.repair.handle_heads(cx, &self.store, from, &heads);
+                self.handle_items(cx, from, &heads.items);
+            }
+            Some(Frame::Fetch { by_stream, requests }) => {
+                self.owner.sign(cx, &mut self.store);
+                self.answers.handle_fetch(cx, &self.store, (from, by_stream), requests);
+            }
+            Some(Frame::Items(items)) => self.handle_items(cx, from, &items),
+            None => self.store.stats.frames_refused += 1,
+        }
+        self.finish(cx);
+    }
+
+    fn on_member(&mut self, cx: &mut Context<'_>, event: &MemberEvent) {
+        let (member, now) = (event.name.as_str(), cx.now());
+        if member == cx.name().as_str() {
+            self.owner.follow_incarnation(cx, &mut self.store);
+            return self.finish(cx);
+        }
+        let is_peer = cx.peers().binary_search_by(|peer| peer.as_str().cmp(member)).is_ok();
+        let is_alive = cx.members().get(member).is_some_and(|it| it.state == MemberState::Alive);
+        self.tree.set_peer(member, is_peer && is_alive);
+        self.store.follow_member(cx.members(), member);
+        self.fetcher.retry(member, true, now);
+        if is_peer
+            && event.kind == EventKind::Joined
+            && event.by.as_ref().is_none_or(|by| by == member)
+        {
+            self.repair.greet(member, now);
+        }
+        if is_peer && event.old_state != Some(MemberState::Alive) && !self.store.is_empty() {
+            self.repair.handle_change(now);
+        }
+        match (self.repair.start, cx.peers().is_empty()) {
+            (Start::Alone, false) => {
+                self.repair.start = Start::Asking { due: now, asks: 0 };
+                self.owner.handle_first_peer(now);
+            }
+            (Start::Alone, true) | (_, false) => {}
+            (_, true) => {
+                self.repair.start = Start::Alone;
+                self.notify();
+            }
+        }
+        // The other members of a join follow in the same input, and the work waits for them.
+        if self.store.has_changed {
+            self.finish(cx);
+        }
+        cx.wake_at(now);
+    }
+
+    fn fill(&mut self, _: &MemberId, room: usize, out: &mut BytesMut) {
+        out.extend_from_slice(&self.repair.fill(&self.store, room).unwrap_or_default());
+    }
+
+    fn on_timeout(&mut self, cx: &mut Context<'_>) -> Option<Instant> {
+        self.finish(cx);
+        None
+    }
+}
+
+impl fmt::Debug for Replicator {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Replicator").field("stats", &self.store.stats()).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,39 @@
+//! Chooses between datagram and stream. Every frame may be lost, so errors are not reported.
+
+use std::collections::BTreeMap;
+
+use swim_node::extension::Context;
+use swim_node::swim_core::MemberId;
+
+use crate::frame::{Frame, Item};
+
+/// Sends a frame by datagram, unless it is too long or a datagram would probably be lost.
+pub(crate) fn send(cx: &mut Context<'_>, to: &MemberId, frame: &[u8]) {
+    let needs_stream = frame.len() > cx.max_datagram_frame() || cx.prefers_stream(to);
+    if !needs_stream || cx.send_by_stream(to, frame).is_err() {
+        let _ = cx.send(to, frame);
+    }
+}
+
+/// Packs short items into few datagrams.
+#[derive(Debug, Default)]
+pub(crate) struct Datagrams(BTreeMap<MemberId, Vec<u8>>);
+
+impl Datagrams {
+    pub(crate) fn fits(cx: &Context<'_>, item: &Item<'_>) -> bool {
+        item.max_len() < cx.max_datagram_frame()
+    }
+
+    pub(crate) fn add(&mut self, cx: &mut Context<'_>, to: &MemberId, item: &Item<'_>) {
+        let empty = || Frame::Items(Vec::new()).encode();
+        let frame = self.0.entry(to.clone()).or_insert_with(empty);
+        if frame.len() + item.max_len() > cx.max_datagram_frame() {
+            send(cx, to, &std::mem::replace(frame, empty()));
+        }
+        item.encode(frame);
+    }
+
+    pub(crate) fn flush(self, cx: &mut Context<'_>) {
+        self.0.iter().for_each(|(to, frame)| send(cx, to, frame));
+    }
+}

@@ -1,0 +1,235 @@
+//! One version of one member's map, and the changes that lead to another.
+
+use std::cmp::Ordering;
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
+
+use crate::limits::{MAX_KEY, MAX_VALUE, WriteError};
+
+/// Least bytes that an entry counts. It takes that much memory besides its key and value.
+const MIN_SIZE: usize = 32;
+
+/// A key with its new value, or with `None` if it is removed.
+pub(crate) type ChangeRef<'a> = (&'a str, Option<&'a [u8]>);
+
+/// The length of a key in one byte, the key and the value, in one allocation.
+#[derive(Clone, PartialEq, Eq)]
+struct Entry(Arc<[u8]>);
+
+impl Entry {
+    fn new(key: &str, value: &[u8]) -> Self {
+        Self([&[key.len() as u8], key.as_bytes(), value].concat().into())
+    }
+
+    fn parts(&self) -> (&[u8], &[u8]) {
+        self.0[1..].split_at(self.0[0].into())
+    }
+
+    fn key(&self) -> &str {
+        str::from_utf8(self.parts().0).expect("it was made from text")
+    }
+
+    fn size(&self) -> usize {
+        (self.0.len() - 1).max(MIN_SIZE)
+    }
+}
+
+/// The keys and values of one member, at one version. It never changes, and is cheap to clone.
+#[derive(Clone, Default)]
+pub struct Snapshot {
+    /// Sorted by key.
+    entries: Arc<[Entry]>,
+    version: u64,
+    size: usize,
+}
+
+impl Snapshot {
+    /// Returns the value of a key.
+    pub fn get(&self, key: &str) -> Option<&[u8]> {
+        let found = self.entries.binary_search_by(|entry| entry.parts().0.cmp(key.as_bytes()));
+        Some(self.entries[found.ok()?].parts().1)
+    }
+
+    /// Returns the keys that begin with `prefix` and their values, sorted by key.
+    pub fn prefix<'a>(
+        &'a self,
+        prefix: &str,
+    ) -> impl Iterator<Item = (&'a str, &'a [u8])> + use<'a> {
+        self.range(prefix).iter().map(|entry| (entry.key(), entry.parts().1))
+    }
+
+    /// Returns all keys and values, sorted by key.
+    pub fn iter(&self) -> impl Iterator<Item = (&str, &[u8])> {
+        self.prefix("")
+    }
+
+    /// Returns a number that rises with each write. It starts again when the member restarts.
+    pub fn version(&self) -> u64 {
+        self.version
+    }
+
+    /// Returns the number of keys.
+    pub fn len(&self) -> usize {
+        self.entries.len()
+    }
+
+    /// Returns true if there is no key.
+    pub fn is_empty(&self) -> bool {
+        self.entries.is_empty()
+    }
+
+    /// Returns the bytes that count towards the [limits](crate::Limits).
+    pub fn size(&self) -> usize {
+        self.size
+    }
+
+    fn range(&self, prefix: &str) -> &[Entry] {
+        let prefix = prefix.as_bytes();
+        let rest = &self.entries[self.entries.partition_point(|it| it.parts().0 < prefix)..];
+        &rest[..rest.partition_point(|it| it.parts().0.starts_with(prefix))]
+    }
+
+    pub(crate) fn with_version(&self, version: u64) -> Self {
+        Self { version, ..self.clone() }
+    }
+
+    /// Returns the map after changes that are sorted by key. O(keys).
+    pub(crate) fn apply(&self, changes: &[ChangeRef<'_>], version: u64) -> Self {
+        let mut entries = Vec::with_capacity(self.len() + changes.len());
+        let mut rest = &self.entries[..];
+        for (key, value) in changes {
+            let (before, after) =
+                rest.split_at(rest.partition_point(|it| it.parts().0 < key.as_bytes()));
+            entries.extend_from_slice(before);
+            let is_replaced = after.first().is_some_and(|it| it.parts().0 == key.as_bytes());
+            rest = &after[usize::from(is_replaced)..];
+            entries.extend(value.map(|value| Entry::new(key, value)));
+        }
+        entries.extend_from_slice(rest);
+        let size = entries.iter().map(Entry::size).sum();
+        Self { entries: entries.into(), version, size }
+    }
+
+    /// Returns the differences from an older snapshot, among the keys with this prefix.
+    pub(crate) fn changes_since(&self, older: &Self, prefix: &str) -> Vec<Change> {
+        let mut changes = Vec::new();
+        if Arc::ptr_eq(&self.entries, &older.entries) {
+            return changes;
+        }
+        let (mut old, mut new) = (older.range(prefix), self.range(prefix));
+        loop {
+            let order = match (old.first(), new.first()) {
+                (None, None) => return changes,
+                (Some(old), Some(new)) => old.parts().0.cmp(new.parts().0),
+                (Some(_), None) => Ordering::Less,
+                (None, Some(_)) => Ordering::Greater,
+            };
+            if order.is_lt() {
+                changes.push(Change { entry: Entry::new(old[0].key(), &[]), is_removed: true });
+            } else if order.is_gt() || !Arc::ptr_eq(&old[0].0, &new[0].0) && old[0] != new[0] {
+                changes.push(Change { entry: new[0].clone(), is_removed: false });
+            }
+            (old, new) = (&old[usize::from(order.is_le())..], &new[usize::from(order.is_ge())..]);
+        }
+    }
+}
+
+/// Snapshots are equal if their keys and values are.
+impl PartialEq for Snapshot {
+    fn eq(&self, other: &Self) -> bool {
+        self.entries == other.entries
+    }
+}
+
+impl Eq for Snapshot {}
+
+impl fmt::Debug for Snapshot {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "version {} ", self.version)?;
+        let entries = self.iter().map(|(key, value)| (key, String::from_utf8_lossy(value)));
+        f.debug_map().entries(entries).finish()
+    }
+}
+
+/// A key that was set or removed.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Change {
+    entry: Entry,
+    is_removed: bool,
+}
+
+impl Change {
+    /// Returns the key.
+    pub fn key(&self) -> &str {
+        self.entry.key()
+    }
+
+    /// Returns the new value, or `None` if the key is gone.
+    pub fn value(&self) -> Option<&[u8]> {
+        (!self.is_removed).then(|| self.entry.parts().1)
+    }
+}
+
+impl fmt::Debug for Change {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:?}: {:?}", self.key(), self.value().map(String::from_utf8_lossy))
+    }
+}
+
+/// Changes that make one version. The last change of a key counts.
+#[derive(Debug, Clone, Default)]
+pub struct Batch(BTreeMap<String, Option<Vec<u8>>>);
+
+impl Batch {
+    /// Sets the value of a key.
+    pub fn set(&mut self, key: impl Into<String>, value: impl AsRef<[u8]>) {
+        self.0.insert(key.into(), Some(value.as_ref().to_vec()));
+    }
+
+    /// Removes a key, if it exists.
+    pub fn remove(&mut self, key: impl Into<String>) {
+        self.0.insert(key.into(), None);
+    }
+
+    /// Returns the changes that have an effect on a snapshot.
+    pub(crate) fn effect_on(&self, snapshot: &Snapshot) -> Result<Vec<ChangeRef<'_>>, WriteError> {
+        let mut changes = Vec::new();
+        for (key, value) in &self.0 {
+            let value = value.as_deref();
+            check((key, value))?;
+            if snapshot.get(key) != value {
+                changes.push((key.as_str(), value));
+            }
+        }
+        Ok(changes)
+    }
+}
+
+pub(crate) fn check((key, value): ChangeRef<'_>) -> Result<(), WriteError> {
+    match (key.len(), value.map_or(0, <[u8]>::len)) {
+        (len, _) if len == 0 || len > MAX_KEY => Err(WriteError::Key { len }),
+        (_, len) if len > MAX_VALUE => Err(WriteError::Value { len }),
+        _ => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn differences_cover_one_prefix() {
+        let one = Some(&b"1"[..]);
+        let old =
+            Snapshot::default().apply(&[("a", one), ("b/1", one), ("b/2", one), ("b/3", one)], 1);
+        let new = old.apply(
+            &[("a", None), ("b/0", one), ("b/1", None), ("b/2", one), ("b/3", Some(b""))],
+            2,
+        );
+        let changes = new.changes_since(&old, "b/");
+        assert_eq!(format!("{changes:?}"), r#"["b/0": Some("1"), "b/1": None, "b/3": Some("")]"#);
+        assert_eq!((new.len(), new.size(), new.get("a")), (3, 96, None));
+        assert_eq!(new.prefix("b/2").collect::<Vec<_>>(), [("b/2", &b"1"[..])]);
+    }
+}

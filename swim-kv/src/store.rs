@@ -1,0 +1,224 @@
+//! The copies of all members: which version replaces which, and what fits into the limits.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+
+use swim_node::Members;
+use swim_node::swim_core::has_restarted;
+
+use crate::copies::Copies;
+use crate::limits::{Limits, WriteError};
+use crate::replica::{Replica, Stamp};
+use crate::snapshot::{ChangeRef, Snapshot};
+use crate::stats::Stats;
+
+/// Number of dropped copies whose stamps are remembered.
+const MAX_FLOORS: usize = 65_536;
+
+/// The relation of a version to the copy that this node has.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Age {
+    /// This node has had that version or a later one, or the member has restarted since.
+    Old,
+    /// The version is of a member, or of a run, that membership does not know yet.
+    Early,
+    New,
+}
+
+/// All copies, this node's own data included.
+#[derive(Debug, Default)]
+pub(crate) struct Store {
+    limits: Limits,
+    replicas: BTreeMap<Arc<str>, Replica>,
+    by_history: BTreeMap<u64, Arc<str>>,
+    by_size: BTreeSet<(usize, Arc<str>)>,
+    /// The last stamps of dropped copies, and their order. A reaped member may return, and another
+    /// member may still have an older version of it.
+    floors: (BTreeMap<Arc<str>, Stamp>, VecDeque<Arc<str>>),
+    /// Members whose copy is old or missing because of a limit.
+    over_limit: BTreeSet<Arc<str>>,
+    /// The sum of the hashes of all versions.
+    hash: u64,
+    pub(crate) copies: Copies,
+    pub(crate) has_changed: bool,
+    pub(crate) stats: Stats,
+}
+
+/// Returns the hash of a name, which is the same on all members.
+pub(crate) fn hash_name(name: &str) -> u64 {
+    let step = |hash: u64, byte| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
+    mix(name.bytes().fold(0xcbf2_9ce4_8422_2325, step))
+}
+
+pub(crate) fn hash_version(stamp: Stamp) -> u64 {
+    mix(stamp.history.wrapping_add(mix(stamp.version)))
+}
+
+/// The finalizer of SplitMix64.
+fn mix(word: u64) -> u64 {
+    let word = (word ^ word >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+    let word = (word ^ word >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);
+    word ^ word >> 31
+}
+
+impl Store {
+    pub(crate) fn new(limits: Limits) -> Self {
+        Self { limits, ..Self::default() }
+    }
+
+    pub(crate) fn get(&self, member: &str) -> Option<&Replica> {
+        self.replicas.get(member)
+    }
+
+    pub(crate) fn iter(&self) -> impl ExactSizeIterator<Item = (&str, &Replica)> {
+        self.replicas.iter().map(|(member, replica)| (&**member, replica))
+    }
+
+    pub(crate) fn owner_of(&self, history: u64) -> Option<&Arc<str>> {
+        self.by_history.get(&history)
+    }
+
+    pub(crate) fn hash(&self) -> u64 {
+        self.hash
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.replicas.is_empty()
+    }
+
+    pub(crate) fn stats(&self) -> Stats {
+        Stats {
+            members: self.replicas.len(),
+            members_over_limit: self.over_limit.len(),
+            ..self.stats
+        }
+    }
+
+    pub(crate) fn age(&self, members: &Members, member: &str, stamp: Stamp) -> Age {
+        let is_known = self.get(member).is_some_and(|replica| stamp <= replica.stamp)
+            || self.floors.0.get(member).is_some_and(|floor| stamp < *floor);
+        match members.get(member) {
+            _ if is_known => Age::Old,
+            Some(owner) if has_restarted(stamp.incarnation, owner.incarnation) => Age::Old,
+            Some(owner) if stamp.incarnation <= owner.incarnation => Age::New,
+            _ => Age::Early,
+        }
+    }
+
+    /// Returns the larger copies that must be dropped, so that a member's data can have this size.
+    /// The data of small members so gets through, whatever the large ones do.
+    pub(crate) fn find_room(
+        &mut self,
+        (member, own): (&str, &str),
+        size: usize,
+    ) -> Result<Vec<Arc<str>>, WriteError> {
+        let others = self.stats.bytes - self.get(member).map_or(0, |it| it.snapshot.size());
+        let (mut total, mut dropped) = (others.saturating_add(size), Vec::new());
+        let error = if size > self.limits.member {
+            WriteError::MemberLimit { size, limit: self.limits.member }
+        } else {
+            let error = WriteError::TotalLimit { size: total, limit: self.limits.total };
+            let larger = self.by_size.iter().rev().take_while(|(other, _)| *other > size);
+            for (other, name) in larger.filter(|(_, name)| ![member, own].contains(&&**name)) {
+                if total <= self.limits.total {
+                    break;
+                }
+                total -= other;
+                dropped.push(Arc::clone(name));
+            }
+            if total <= self.limits.total {
+                return Ok(dropped);
+            }
+            error
+        };
+        self.stats.count(error);
+        if member != own {
+            self.note_over_limit(member, &error);
+        }
+        Err(error)
+    }
+
+    fn note_over_limit(&mut self, member: &str, why: &dyn std::fmt::Display) {
+        if self.over_limit.insert(member.into()) {
+            let member = member.escape_debug();
+            tracing::warn!(%member, "the copy of this member's keys is old or missing: {why}");
+        }
+    }
+
+    /// Drops the copies that [`find_room`](Self::find_room) has returned.
+    pub(crate) fn make_room(&mut self, dropped: Vec<Arc<str>>) {
+        for member in dropped {
+            self.remove(&member);
+            self.note_over_limit(&member, &"it is the largest, and all are above their limit");
+        }
+    }
+
+    /// Stores a version. `changes` lead to it from the present copy; `None` starts a new log.
+    pub(crate) fn put(
+        &mut self,
+        member: &str,
+        (stamp, snapshot): (Stamp, Snapshot),
+        changes: Option<&[ChangeRef<'_>]>,
+    ) {
+        let (name, replica) = match (self.take(member), changes) {
+            (Some((name, mut replica)), Some(changes)) => {
+                replica.advance(snapshot, changes);
+                (name, replica)
+            }
+            _ => (member.into(), Replica::new(stamp, snapshot)),
+        };
+        self.over_limit.remove(member);
+        self.hash = self.hash.wrapping_add(hash_version(stamp));
+        self.stats.bytes += replica.snapshot.size();
+        self.stats.keys += replica.snapshot.len();
+        self.by_history.insert(stamp.history, Arc::clone(&name));
+        self.by_size.insert((replica.snapshot.size(), Arc::clone(&name)));
+        self.copies.0.insert_mut(Arc::clone(&name), replica.snapshot.clone());
+        self.replicas.insert(name, replica);
+        self.has_changed = true;
+    }
+
+    pub(crate) fn set_signature(&mut self, member: &str, signature: &[u8]) {
+        if let Some(replica) = self.replicas.get_mut(member) {
+            replica.signature = signature.into();
+        }
+    }
+
+    /// Removes a copy from the sums and indices, but not from the copies of readers.
+    fn take(&mut self, member: &str) -> Option<(Arc<str>, Replica)> {
+        let (name, replica) = self.replicas.remove_entry(member)?;
+        self.hash = self.hash.wrapping_sub(hash_version(replica.stamp));
+        self.stats.bytes -= replica.snapshot.size();
+        self.stats.keys -= replica.snapshot.len();
+        self.by_history.remove(&replica.stamp.history);
+        self.by_size.remove(&(replica.snapshot.size(), Arc::clone(&name)));
+        Some((name, replica))
+    }
+
+    /// Drops the data of another member if it has restarted or was reaped.
+    pub(crate) fn follow_member(&mut self, members: &Members, member: &str) {
+        let incarnation = self.get(member).map(|replica| replica.stamp.incarnation);
+        let is_current = members.get(member).is_some_and(|owner| {
+            incarnation.is_none_or(|before| !has_restarted(before, owner.incarnation))
+        });
+        if !is_current {
+            self.over_limit.remove(member);
+            self.remove(member);
+        }
+    }
+
+    fn remove(&mut self, member: &str) {
+        let Some((name, replica)) = self.take(member) else { return };
+        self.copies.0.remove_mut(member);
+        self.has_changed = true;
+        let (floors, order) = &mut self.floors;
+        if floors.insert(Arc::clone(&name), replica.stamp).is_none() {
+            order.push_back(name);
+        }
+        if order.len() > MAX_FLOORS
+            && let Some(oldest) = order.pop_front()
+        {
+            floors.remove(&oldest);
+        }
+    }
+}
