@@ -243,6 +243,16 @@ groups:
             The certificate has expired, is revoked or is not allowed; `swim info` has the reason.
             The agent is no member until it has another one. Test new files with `swim tls check`.
 
+      - alert: SwimKeysOverLimit
+        expr: swim_kv_members_over_limit > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Agent {{ or $labels.pod $labels.instance }} lacks the keys of some members"
+          runbook: >-
+            Their keys and values exceed kv_member_limit or kv_total_limit; the agent's log names
+            them. Remove keys there, or raise the limits on all agents.
+
       - alert: SwimNoticesMissed
         expr: increase(swim_events_missed_total[10m]) > 0 or increase(swim_notices_missed_total[10m]) > 0
         labels: {severity: warning}

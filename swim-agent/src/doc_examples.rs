@@ -6,6 +6,9 @@ mod embedding {}
 #[doc = include_str!("../tests/it/data/events.md")]
 mod events {}
 
+#[doc = include_str!("../tests/it/data/keys-and-values.md")]
+mod keys_and_values {}
+
 #[doc = include_str!("../tests/it/data/leader-and-ring.md")]
 mod leader_and_ring {}
 

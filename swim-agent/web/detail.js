@@ -7,6 +7,10 @@ import * as format from './format.js';
 import { escapePattern } from './store.js';
 import { chip } from './table.js';
 
+/** Number of keys that the dialog shows, and of characters of each value. */
+const MAX_KEYS = 100;
+const MAX_VALUE = 200;
+
 export class Detail {
   /** `eventsOf(name)` returns the events of a member that the page has received. */
   constructor({ eventsOf }) {
@@ -35,9 +39,10 @@ export class Detail {
     if (name === null || !getSelection().isCollapsed) return;
     let parts;
     try {
-      const { member, history } = await loadMember(name, this.eventsOf(name));
+      const [{ member, history }, keys] = await Promise.all([loadMember(name, this.eventsOf(name)), loadKeys(name)]);
       // A member that was removed from the list may still have a history.
       parts = member === null ? [removedNotice()] : [memberFacts(member), metadataSection(member)];
+      if (keys.entries.length > 0) parts.push(keysSection(keys));
       parts.push(historySection(history));
     } catch (error) {
       const removed = error instanceof ErrorResponse && error.status === 404;
@@ -95,6 +100,27 @@ function metadataSection(member) {
   const rows = pairs.flatMap(([key, value]) => [
     el('dt', {}, el('bdi', {}, printable(key))), el('dd', {}, el('bdi', {}, printable(value)))]);
   return el('section', {}, title, el('dl', {}, ...rows));
+}
+
+/** Returns the first keys of a member. A service that embeds the page may have no keys at all. */
+async function loadKeys(name) {
+  try {
+    return await getJson(`/v1/kv?member=${encodeURIComponent(name)}&limit=${MAX_KEYS}`);
+  } catch (error) {
+    if (error instanceof ErrorResponse && error.status === 404) return { entries: [], total: 0 };
+    throw error;
+  }
+}
+
+function keysSection({ entries, total }) {
+  const rows = entries.flatMap(({ key, value, value_base64: base64 }) => {
+    const text = value ?? `base64:${base64}`;
+    const shown = text.length > MAX_VALUE ? `${text.slice(0, MAX_VALUE)}\u2026` : text;
+    return [el('dt', {}, el('bdi', {}, printable(key))), el('dd', {}, el('bdi', {}, printable(shown)))];
+  });
+  const more = total > entries.length
+    ? [el('p', { class: 'muted' }, `The first ${entries.length} of ${total} keys. The command swim kv list shows all.`)] : [];
+  return el('section', {}, el('h3', {}, 'Keys and values'), el('dl', {}, ...rows), ...more);
 }
 
 function historySection(history) {

@@ -28,7 +28,10 @@ pub(crate) async fn metrics(
     let is_openmetrics = prefers_openmetrics(&headers);
     let content_type = if is_openmetrics { OPENMETRICS } else { PROMETHEUS };
     let headers = [(header::CONTENT_TYPE, content_type), (header::VARY, "accept")];
-    Ok((headers, to_text(&all(&admin, &info), is_openmetrics)).into_response())
+    let metrics = all(&admin, &info);
+    #[cfg(feature = "kv")]
+    let metrics = [metrics, admin.node.kv().metrics().await.unwrap_or_default()].concat();
+    Ok((headers, to_text(&metrics, is_openmetrics)).into_response())
 }
 
 /// Returns the metrics of the node and of this endpoint.

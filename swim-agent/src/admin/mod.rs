@@ -289,6 +289,11 @@ fn routes() -> Router<Arc<Admin>> {
         .route("/v1/keys/install", post(keys::install))
         .route("/v1/keys/use", post(keys::use_key))
         .route("/v1/keys/remove", post(keys::remove));
+    #[cfg(feature = "kv")]
+    let routes = routes
+        .route("/v1/kv", get(routes::kv::list).put(routes::kv::write))
+        .route("/v1/kv/value", get(routes::kv::value))
+        .route("/v1/kv/watch", get(routes::kv::watch));
     routes
         .route("/healthz", get(health::alive))
         .route("/readyz", get(health::ready))

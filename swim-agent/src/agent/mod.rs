@@ -17,6 +17,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use swim_cluster::access::Subnet;
+use swim_cluster::kv::Limits;
 use swim_cluster::{Node, SpawnError};
 use tokio::runtime;
 use tokio::sync::mpsc;
@@ -87,6 +88,12 @@ pub(crate) struct Args {
     /// 65536].
     #[arg(long, value_name = "COUNT", value_parser = validation::parse_max_members)]
     max_members: Option<usize>,
+    /// Size limit of one member's keys and values, at most 3MiB [default: 1MiB].
+    #[arg(long, value_name = "SIZE", value_parser = config::size::member_limit)]
+    kv_member_limit: Option<usize>,
+    /// Size limit of the keys and values of all members [default: 64MiB].
+    #[arg(long, value_name = "SIZE", value_parser = config::size::parse)]
+    kv_total_limit: Option<usize>,
     /// How long a member may be silent without being reported dead; use the same value on all
     /// members [default: five probe intervals, 5s with the profile lan].
     #[arg(long, value_name = "TIME", value_parser = validation::tolerate_pause)]
@@ -315,6 +322,9 @@ async fn spawn(settings: &Settings, certificates: &Certificates) -> Result<Node,
     if let Some(max_members) = settings.max_members {
         builder = builder.max_members(max_members);
     }
+    let limits = Limits::default();
+    let limits = settings.kv_member_limit.map_or(limits, |bytes| limits.per_member(bytes));
+    builder = builder.kv(settings.kv_total_limit.map_or(limits, |bytes| limits.in_all(bytes)));
     if let Some(pause) = settings.tolerate_pause {
         builder = builder.tolerate_pause(pause);
     }

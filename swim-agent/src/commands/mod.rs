@@ -8,6 +8,7 @@ pub(crate) mod info;
 mod join;
 mod keygen;
 mod keys;
+mod kv;
 mod leave;
 mod members;
 pub(crate) mod meta;
@@ -49,6 +50,7 @@ enum Command {
     ForceLeave(force_leave::Args),
     Info(info::Args),
     Meta(meta::Args),
+    Kv(kv::Args),
     Monitor(monitor::Args),
     Top(top::Args),
     CheckConfig(check::Args),
@@ -85,6 +87,7 @@ pub fn run() -> ExitCode {
         Command::ForceLeave(args) => force_leave::run(&args),
         Command::Info(args) => info::run(&args),
         Command::Meta(args) => meta::run(&args),
+        Command::Kv(args) => kv::run(&args),
         Command::Monitor(args) => monitor::run(&args),
         Command::Top(args) => top::run(&args),
         Command::CheckConfig(args) => check::run(&args),

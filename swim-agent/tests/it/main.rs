@@ -26,6 +26,7 @@ mod history;
 mod http;
 mod json_log;
 mod keys;
+mod kv;
 mod limits;
 mod metrics;
 mod odd_names;

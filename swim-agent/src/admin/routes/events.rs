@@ -20,7 +20,7 @@ use crate::admin::types::{EventBody, EventsQuery, MissedBody, StreamBody, UserEv
 use crate::admin::{Admin, Shared};
 
 /// Interval of comments in a silent stream, so that clients and proxies keep it open.
-const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(15);
+pub(super) const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(15);
 /// Header in which a client that reconnects names the last event that it has received.
 const LAST_EVENT_ID: &str = "last-event-id";
 

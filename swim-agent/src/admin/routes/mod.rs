@@ -8,6 +8,8 @@ pub(crate) mod info;
 pub(crate) mod join;
 #[cfg(feature = "seal")]
 pub(crate) mod keys;
+#[cfg(feature = "kv")]
+pub(crate) mod kv;
 pub(crate) mod leave;
 pub(crate) mod members;
 pub(crate) mod metadata;

@@ -17,6 +17,7 @@ use toml::de::DeTable;
 use crate::agent::config::choices::{Profile, SocketMode};
 use crate::agent::config::keyring::Sealing;
 use crate::agent::config::serf;
+use crate::agent::config::size;
 use crate::agent::config::tls::{TlsMode, TlsNames, TlsSettings, Transport};
 use crate::agent::config::value::{self, Millis};
 use crate::agent::handlers::filter::{self, HandlerTable};
@@ -53,6 +54,10 @@ pub(crate) struct File {
     pub(crate) allow: Option<Vec<String>>,
     #[serde(default, deserialize_with = "value::number")]
     pub(crate) max_members: Option<usize>,
+    #[serde(default, deserialize_with = "size::member_limit_key")]
+    pub(crate) kv_member_limit: Option<usize>,
+    #[serde(default, deserialize_with = "size::key")]
+    pub(crate) kv_total_limit: Option<usize>,
     #[serde(default, deserialize_with = "value::failed_retention")]
     pub(crate) failed_retention: Option<Duration>,
     pub(crate) unready_when_isolated: Option<bool>,

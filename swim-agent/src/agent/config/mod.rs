@@ -10,6 +10,7 @@ pub(crate) mod keyring;
 pub(crate) mod secret_file;
 mod serf;
 pub(crate) mod settings;
+pub(crate) mod size;
 pub(crate) mod tls;
 pub(crate) mod validation;
 pub(crate) mod value;

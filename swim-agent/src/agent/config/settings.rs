@@ -42,6 +42,8 @@ pub(crate) struct Settings {
     /// Networks that may contain members. An empty list allows all.
     pub(crate) allow: Vec<Subnet>,
     pub(crate) max_members: Option<usize>,
+    pub(crate) kv_member_limit: Option<usize>,
+    pub(crate) kv_total_limit: Option<usize>,
     pub(crate) failed_retention: Option<Duration>,
     /// Whether `/readyz` responds with 503 while the agent is isolated.
     pub(crate) unready_when_isolated: bool,
@@ -144,7 +146,7 @@ impl Settings {
     }
 
     /// Returns the settings that need a restart, without those of the protocol and the token.
-    fn restart_settings(&self) -> [RestartSetting; 24] {
+    fn restart_settings(&self) -> [RestartSetting; 26] {
         [
             ("name", format!("{:?}", self.name)),
             ("bind", format!("{:?}", self.bind)),
@@ -155,6 +157,8 @@ impl Settings {
             ("discover_interface", format!("{:?}", self.discover_interface)),
             ("allow", format!("{:?}", self.allow)),
             ("max_members", format!("{:?}", self.max_members)),
+            ("kv_member_limit", format!("{:?}", self.kv_member_limit)),
+            ("kv_total_limit", format!("{:?}", self.kv_total_limit)),
             ("failed_retention", format!("{:?}", self.failed_retention)),
             ("unready_when_isolated", self.unready_when_isolated.to_string()),
             ("tolerate_pause", format!("{:?}", self.tolerate_pause)),
@@ -229,6 +233,8 @@ impl Settings {
             discover_interface: args.discover_interface.or(file.discover_interface),
             allow: allowed(args.allow, file.allow).map_err(|why| (path, why))?,
             max_members: args.max_members.or(file.max_members),
+            kv_member_limit: args.kv_member_limit.or(file.kv_member_limit),
+            kv_total_limit: args.kv_total_limit.or(file.kv_total_limit),
             failed_retention: args.failed_retention.or(file.failed_retention),
             tolerate_pause: args.tolerate_pause.or(file.tolerate_pause),
             crash_evidence: args.crash_evidence.or(file.crash_evidence).unwrap_or(true),

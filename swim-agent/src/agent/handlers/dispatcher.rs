@@ -66,6 +66,7 @@ impl Dispatcher {
     pub(super) async fn run(&mut self, Sources { mut events, mut queries, mut lists }: Sources) {
         let node = self.surroundings.node.clone();
         let mut former = std::pin::pin!(self.known.former(node.clone()));
+        let mut keys = node.kv().watch("");
         let mut saves = interval(SAVE_INTERVAL);
         self.replace(lists.borrow_and_update().clone());
         self.announce_self();
@@ -94,6 +95,9 @@ impl Dispatcher {
                     Some(_) => {}
                     None => return,
                 },
+                Some(update) = keys.next(), if self.wants_keys() => {
+                    Trigger::of_update(update).for_each(|trigger| self.dispatch(trigger));
+                }
                 former = &mut former, if !self.known.is_compared() => {
                     self.known.compare(former).into_iter().for_each(|it| self.dispatch(it));
                 }
@@ -103,6 +107,10 @@ impl Dispatcher {
                 }
             }
         }
+    }
+
+    fn wants_keys(&self) -> bool {
+        self.runners.iter().any(|runner| runner.handler.wants_keys())
     }
 
     /// Passes the join of this agent to Serf's scripts, which expect it.

@@ -84,11 +84,11 @@ impl HandlerTable {
 struct EventFilter {
     /// One of [`KINDS`]. `*` matches all events.
     kind: String,
-    /// Name of the user event or query. `None` matches all.
+    /// Name of the user event or query, or prefix of the keys. `None` matches all.
     name: Option<String>,
 }
 
-const KINDS: [&str; 11] = [
+const KINDS: [&str; 12] = [
     "*",
     "member-join",
     "member-leave",
@@ -100,6 +100,7 @@ const KINDS: [&str; 11] = [
     "member-conflict",
     "user",
     "query",
+    "kv",
 ];
 
 /// Kinds that a script for Serf gets only if its filter names them.
@@ -133,10 +134,16 @@ impl Handler {
         Ok(handler)
     }
 
+    pub(crate) fn wants_keys(&self) -> bool {
+        self.filters.iter().any(|filter| filter.kind == "kv")
+    }
+
     /// Returns whether an event triggers the command.
     pub(crate) fn matches(&self, trigger: &Trigger) -> bool {
         let is_known = self.input != Input::Serf || !UNKNOWN_TO_SERF.contains(&trigger.kind());
         let takes_all = self.filters.is_empty() || self.filters.iter().any(|it| it.kind == "*");
+        // Handlers for all events were written before there were keys.
+        let is_known = is_known && !matches!(trigger, Trigger::Key(_));
         takes_all && is_known || self.filters.iter().any(|filter| filter.matches(trigger))
     }
 }
@@ -144,9 +151,10 @@ impl Handler {
 impl EventFilter {
     fn matches(&self, trigger: &Trigger) -> bool {
         let is_kind = self.kind == trigger.kind();
-        let is_name = match &self.name {
-            Some(name) => trigger.user_event().is_some_and(|event| event.name == *name),
-            None => true,
+        let is_name = match (&self.name, trigger) {
+            (Some(prefix), Trigger::Key(key)) => key.change.key().starts_with(prefix),
+            (Some(name), _) => trigger.user_event().is_some_and(|event| event.name == *name),
+            (None, _) => true,
         };
         is_kind && is_name
     }
@@ -175,8 +183,12 @@ fn is_filter_list(text: &str) -> bool {
 
 fn parse_filter(text: &str) -> Result<EventFilter, String> {
     let (kind, name) = match text.split_once(':') {
-        Some((kind @ ("user" | "query"), name)) if !name.is_empty() => (kind, Some(name)),
-        Some(_) => return Err(format!("only user:NAME and query:NAME take a name, not {text:?}")),
+        Some((kind @ ("user" | "query" | "kv"), name)) if !name.is_empty() => (kind, Some(name)),
+        Some(_) => {
+            return Err(format!(
+                "only user:NAME, query:NAME and kv:PREFIX take a name, not {text:?}"
+            ));
+        }
         None => (text, None),
     };
     if KINDS.contains(&kind) {

@@ -3,6 +3,7 @@
 use swim_cluster::{EventItem, MemberInfo};
 
 use crate::admin::routes::events;
+use crate::admin::routes::kv::EntryBody;
 use crate::agent::handlers::filter::Input;
 use crate::agent::handlers::trigger::{MemberChange, Trigger};
 
@@ -27,6 +28,12 @@ pub(super) fn environment(
         set(&format!("SWIM_{kind}_NAME"), &event.name);
         set(&format!("SWIM_{kind}_ORIGIN"), &event.origin);
         set(&format!("SWIM_{kind}_LTIME"), &event.ltime.to_string());
+    }
+    if let Trigger::Key(key) = trigger {
+        set("SWIM_KV_MEMBER", &key.member);
+        set("SWIM_KV_KEY", key.change.key());
+        set("SWIM_KV_VERSION", &key.version.to_string());
+        set("SWIM_KV_ACTION", if key.change.value().is_some() { "set" } else { "remove" });
     }
     if input == Input::Serf {
         set("SERF_EVENT", trigger.kind());
@@ -53,6 +60,7 @@ pub(super) fn stdin(trigger: &Trigger, input: Input) -> Vec<u8> {
         (Input::Json, trigger) => json(trigger),
         (Input::Plain, Trigger::Member(change)) => member_line(change).into_bytes(),
         (Input::Serf, Trigger::Member(change)) => serf_line(change).into_bytes(),
+        (_, Trigger::Key(key)) => key.change.value().unwrap_or_default().to_vec(),
         (_, trigger) => trigger.user_event().map(|it| it.payload.clone()).unwrap_or_default(),
     };
     if input != Input::Plain && bytes.last().is_some_and(|last| *last != b'\n') {
@@ -65,6 +73,10 @@ fn json(trigger: &Trigger) -> Vec<u8> {
     let of_item = |item| serde_json::to_vec(&events::stream_body(item));
     let text = match trigger {
         Trigger::Member(change) => serde_json::to_vec(&change.body),
+        Trigger::Key(key) => {
+            let change = (key.change.key(), key.change.value());
+            serde_json::to_vec(&EntryBody::new(&key.member, key.version, change))
+        }
         Trigger::User(event) => of_item(EventItem::User(event.clone())),
         Trigger::Query(query) => of_item(EventItem::Query(query.event().clone())),
     };

@@ -1,7 +1,7 @@
 //! The events that wait for one handler, and the number of its running commands.
 //!
 //! Member events wait apart from user events and queries. They run one after another, and a long
-//! queue keeps the final state of every member.
+//! queue keeps the final state of every member. Changes of keys count as member events.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;
@@ -24,15 +24,16 @@ pub(super) struct Queue {
     /// Member events by their numbers.
     member_events: BTreeMap<u64, Arc<Trigger>>,
     /// The number of the last waiting event of each member and kind.
-    last: HashMap<(String, &'static str), u64>,
+    last: HashMap<(String, String), u64>,
     others: VecDeque<Arc<Trigger>>,
     running_member_events: usize,
     running_others: usize,
 }
 
-fn key(trigger: &Trigger) -> Option<(String, &'static str)> {
+fn key(trigger: &Trigger) -> Option<(String, String)> {
     match trigger {
-        Trigger::Member(change) => Some((change.body.name.clone(), change.kind)),
+        Trigger::Member(change) => Some((change.body.name.clone(), change.kind.to_owned())),
+        Trigger::Key(it) => Some((it.member.clone(), format!("kv:{}", it.change.key()))),
         _ => None,
     }
 }
@@ -51,6 +52,11 @@ impl Queue {
         let waiting = self.member_events.len();
         self.member_events.insert(number, Arc::clone(trigger));
         match self.last.insert(key, number) {
+            // Only the last value of a key matters, and values can be long.
+            Some(earlier) if matches!(**trigger, Trigger::Key(_)) => {
+                self.member_events.remove(&earlier);
+                true
+            }
             Some(earlier) if waiting >= LONG_QUEUE => self.member_events.remove(&earlier).is_none(),
             _ if waiting >= MAX_MEMBER_EVENTS => self.pop_member_event().is_none(),
             _ => true,
@@ -130,7 +136,7 @@ mod tests {
     }
 
     /// Runs all member events. Returns their names and kinds.
-    fn drain(queue: &mut Queue) -> Vec<(String, &'static str)> {
+    fn drain(queue: &mut Queue) -> Vec<(String, String)> {
         let mut run = Vec::new();
         while let Some(trigger) = queue.start_member_event(false) {
             assert!(queue.start_member_event(false).is_none(), "one runs at a time");

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::SystemTime;
 
+use swim_cluster::kv::{Change, Update};
 use swim_cluster::{
     Decline, EventKind, MemberEvent, MemberState, Members, ReceivedQuery, UserEvent,
 };
@@ -15,6 +16,7 @@ use crate::admin::types::EventBody;
 #[derive(Debug)]
 pub(crate) enum Trigger {
     Member(Box<MemberChange>),
+    Key(Box<KeyChange>),
     User(UserEvent),
     Query(ReceivedQuery),
 }
@@ -27,6 +29,14 @@ pub(crate) struct MemberChange {
     pub(super) address: SocketAddr,
     pub(super) metadata: BTreeMap<String, String>,
     pub(super) body: EventBody,
+}
+
+/// A key of a member that was set or removed.
+#[derive(Debug)]
+pub(crate) struct KeyChange {
+    pub(super) member: String,
+    pub(super) version: u64,
+    pub(super) change: Change,
 }
 
 impl MemberChange {
@@ -51,6 +61,13 @@ impl Trigger {
         let metadata = members.get(&event.name).map(|it| it.metadata.clone()).unwrap_or_default();
         let body = events::event_body(event);
         Some(Self::Member(Box::new(MemberChange { kind, address, metadata, body })))
+    }
+
+    pub(super) fn of_update(
+        Update { member, version, changes, .. }: Update,
+    ) -> impl Iterator<Item = Self> {
+        let trigger = move |change| KeyChange { member: member.clone(), version, change };
+        changes.into_iter().map(move |change| Self::Key(Box::new(trigger(change))))
     }
 
     /// Creates the event of a member that entered `state` before this agent started.
@@ -84,6 +101,7 @@ impl Trigger {
     pub(super) fn kind(&self) -> &'static str {
         match self {
             Self::Member(change) => change.kind,
+            Self::Key(_) => "kv",
             Self::User(_) => "user",
             Self::Query(_) => "query",
         }
@@ -92,7 +110,7 @@ impl Trigger {
     /// Returns the user event or query, if it is one.
     pub(super) fn user_event(&self) -> Option<&UserEvent> {
         match self {
-            Self::Member(_) => None,
+            Self::Member(_) | Self::Key(_) => None,
             Self::User(event) => Some(event),
             Self::Query(query) => Some(query.event()),
         }
