@@ -164,7 +164,7 @@ fn write_header(text: &mut String, metric: &Metric, is_openmetrics: bool) {
         family = family.strip_suffix("_total").unwrap_or(family);
     }
     let _ = writeln!(text, "# HELP {family} {help}\n# TYPE {family} {kind}");
-    for unit in ["seconds", "ratio"] {
+    for unit in ["seconds", "bytes", "ratio"] {
         if is_openmetrics && family.ends_with(unit) {
             let _ = writeln!(text, "# UNIT {family} {unit}");
         }

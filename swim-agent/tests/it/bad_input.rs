@@ -50,6 +50,7 @@ fn agent_commands() -> Vec<Vec<String>> {
         let more: &[&str] = match words[..] {
             ["join"] => &["127.0.0.1:1"],
             ["meta", "set"] => &["k=v"],
+            ["kv", "set" | "get"] => &["x", "y"],
             ["keys", "install"] => &["--key-file", key_file()],
             ["keys", "use" | "remove"] => &["1f2e3d4c"],
             _ if help.lines().any(|line| line.starts_with("Usage:") && line.contains('<')) => {
