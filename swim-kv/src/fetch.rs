@@ -19,6 +19,10 @@ use crate::store::{Age, Store};
 const TIMEOUT: Duration = Duration::from_millis(300);
 /// Further time for a byte that is expected by stream: 4 s for a megabyte.
 const TIME_PER_BYTE: Duration = Duration::from_micros(4);
+/// Further time for a byte after the first fetch, and its limit. The link may be slow, and a
+/// further answer would compete with the one that is on its way until its stream times out.
+const SLOW_TIME_PER_BYTE: Duration = Duration::from_micros(20);
+const MAX_SLOW_TIME: Duration = Duration::from_secs(20);
 /// Number of fetches of one version. After them, `repair` finds it again.
 const MAX_TRIES: u32 = 5;
 /// Time for which a version waits until membership knows its owner.
@@ -151,15 +155,20 @@ fn fetch(
     mut wants: Vec<(&str, &mut Want)>,
 ) {
     wants.sort_by_key(|(_, want)| want.size);
-    let by_stream = wants.iter().any(|(_, want)| want.tries >= 2);
+    let is_long_wait = |want: &Want| want.tries > 0 && want.size > DATAGRAM_BYTES;
+    let by_stream = wants.iter().any(|(_, want)| want.tries >= 2 || is_long_wait(want));
     let (mut requests, mut bytes) = (Vec::new(), 0_u32);
     for (member, want) in wants {
         let Stamp { history, version, .. } =
             store.get(member).map(|it| it.stamp).unwrap_or_default();
+        let size = want.size.try_into().unwrap_or(u32::MAX);
         if history != want.stamp.history {
-            bytes = bytes.saturating_add(want.size.try_into().unwrap_or(u32::MAX));
+            bytes = bytes.saturating_add(size);
         }
         want.due = cx.now() + TIMEOUT * (1 << want.tries) + TIME_PER_BYTE * bytes;
+        if is_long_wait(want) {
+            want.due += MAX_SLOW_TIME.min(SLOW_TIME_PER_BYTE * size);
+        }
         want.tries += 1;
         requests.push(Request { member, history, version });
     }

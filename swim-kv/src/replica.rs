@@ -5,9 +5,11 @@ use std::collections::BTreeMap;
 use crate::frame::{Body, Header, Item};
 use crate::snapshot::{ChangeRef, Snapshot};
 
-/// Number of keys that the log may have besides one for every second key of the map. A member that
-/// lacks more is served better by the whole map.
-const MIN_LOG: usize = 64;
+/// Bytes that the log may have besides a quarter of the map. A member that lacks more is served
+/// better by the whole map, and the changes of the largest map still fit into a frame.
+const MIN_LOG: usize = 2_048;
+/// Bytes that each key of the log counts besides its own.
+const LOG_ENTRY: usize = 8;
 
 /// Identifies a version of a member's data, and orders all of them.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -49,11 +51,15 @@ impl Replica {
         self.stamp.version = snapshot.version();
         (self.snapshot, self.signature) = (snapshot, Box::default());
         self.log.extend(changes.iter().map(|(key, _)| ((*key).into(), self.stamp.version)));
-        if self.log.len() > MIN_LOG + self.snapshot.len() / 2 {
+        while self.log_size() > MIN_LOG + self.snapshot.size() / 4 {
             let mut versions: Vec<u64> = self.log.values().copied().collect();
             self.log_start = *versions.select_nth_unstable(self.log.len() / 2).1;
             self.log.retain(|_, version| *version > self.log_start);
         }
+    }
+
+    fn log_size(&self) -> usize {
+        self.log.keys().map(|key| key.len() + LOG_ENTRY).sum()
     }
 
     /// Returns the announcement of this version.
@@ -97,6 +103,30 @@ mod tests {
         }
     }
 
+    /// Sets or removes `count` keys of this length, as one version.
+    fn write(replica: &mut Replica, (count, len): (usize, usize), value: Option<&[u8]>) {
+        let keys: Vec<String> = (0..count).map(|key| format!("{key:0len$}")).collect();
+        let changes: Vec<ChangeRef<'_>> = keys.iter().map(|key| (key.as_str(), value)).collect();
+        replica.advance(replica.snapshot.apply(&changes, replica.stamp.version + 1), &changes);
+    }
+
+    #[test]
+    fn many_small_changes_do_not_resend_large_values() {
+        let mut owner = Replica::default();
+        write(&mut owner, (16, 2), Some(&[7; 60_000]));
+        write(&mut owner, (200, 3), Some(b"x"));
+        assert!(owner.item_since("a", 1).max_len() < 2_000);
+    }
+
+    #[test]
+    fn removed_keys_do_not_make_changes_larger_than_a_frame() {
+        let mut owner = Replica::default();
+        write(&mut owner, (40_000, 5), Some(b""));
+        write(&mut owner, (1, 5), Some(b"x"));
+        write(&mut owner, (17_000, 255), None);
+        assert!(owner.item_since("a", 1).max_len() < owner.snapshot.size());
+    }
+
     proptest! {
         #![proptest_config(ProptestConfig { cases: 24, rng_seed: proptest::test_runner::RngSeed::Fixed(1), ..ProptestConfig::default() })]
 
@@ -105,7 +135,7 @@ mod tests {
         fn copies_catch_up_from_any_version(steps in prop::collection::vec((0..200_u8, 0..60_u8), 600)) {
             let [mut owner, mut first, mut second] = [(); 3].map(|()| Replica::default());
             for (key, choice) in steps {
-                let (key, value) = (key.to_string(), [choice]);
+                let (key, value) = (format!("{key:030}"), [choice]);
                 let changes = [(key.as_str(), (choice % 2 == 0).then_some(&value[..]))];
                 owner.advance(owner.snapshot.apply(&changes, owner.stamp.version + 1), &changes);
                 if choice < 6 {
@@ -115,7 +145,7 @@ mod tests {
                     catch_up(&mut second, &first);
                     prop_assert_eq!(&second.snapshot, &first.snapshot);
                 }
-                prop_assert!(owner.log.len() <= MIN_LOG + 100);
+                prop_assert!(owner.log_size() <= MIN_LOG + owner.snapshot.size() / 4);
             }
         }
     }
