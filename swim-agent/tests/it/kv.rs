@@ -53,3 +53,21 @@ fn limits_of_keys_are_named() {
     assert_fails(&agent.run(&["kv", "set", "k", &"v".repeat(1_024)]), 1, "--kv-member-limit");
     assert_fails(&crate::common::run(&["agent", "--kv-member-limit=4MiB"]), 2, "at most 3MiB");
 }
+
+#[test]
+fn handler_added_by_a_reload_gets_the_keys_that_exist() {
+    let folder = directory("kv-reload");
+    let (config, log) = (folder.join("swim.toml"), folder.join("log"));
+    let table = |name| {
+        let command = format!("echo {name} $SWIM_KV_KEY >> {}", log.display());
+        format!("[[event_handlers]]\nfilter = 'kv'\ncommand = '{command}'\n")
+    };
+    fs::write(&config, table("first")).unwrap();
+    let agent = Agent::start("a", &["--config", config.to_str().unwrap()]);
+    agent.ok(&["kv", "set", "k", "v"]);
+    let read = || fs::read_to_string(&log).unwrap_or_default();
+    until("the first has run", || read() == "first k\n");
+    fs::write(&config, table("first") + &table("second")).unwrap();
+    agent.process.signal(rustix::process::Signal::HUP);
+    until("only the second has run", || read() == "first k\nsecond k\n");
+}

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use swim_cluster::kv::Copies;
 use swim_cluster::{Decline, EventItem, EventStream, MemberState, QueryItem, QueryStream};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -47,6 +48,8 @@ pub(super) struct Dispatcher {
     missed: MissedEvents,
     runners: Vec<Runner>,
     known: KnownMembers,
+    /// The keys that the runners have been told of.
+    keys: Copies,
     /// Each command returns the ID of its runner, and whether it was for a member event.
     commands: JoinSet<(u64, bool)>,
     /// The last number of a runner or an event.
@@ -56,10 +59,10 @@ pub(super) struct Dispatcher {
 
 impl Dispatcher {
     pub(super) fn new(surroundings: Surroundings, missed: MissedEvents) -> Self {
-        let (runners, commands, terminate) = Default::default();
+        let (runners, keys, commands, terminate) = Default::default();
         let known = KnownMembers::new(surroundings.data_dir.as_deref());
         let surroundings = Arc::new(surroundings);
-        Self { surroundings, missed, runners, known, commands, last_number: 0, terminate }
+        Self { surroundings, missed, runners, known, keys, commands, last_number: 0, terminate }
     }
 
     /// Runs commands until the node has stopped. Cancel safe.
@@ -95,9 +98,7 @@ impl Dispatcher {
                     Some(_) => {}
                     None => return,
                 },
-                Some(update) = keys.next(), if self.wants_keys() => {
-                    Trigger::of_update(update).for_each(|trigger| self.dispatch(trigger));
-                }
+                Some(_) = keys.next(), if self.wants_keys() => self.pass_keys(None),
                 former = &mut former, if !self.known.is_compared() => {
                     self.known.compare(former).into_iter().for_each(|it| self.dispatch(it));
                 }
@@ -113,11 +114,26 @@ impl Dispatcher {
         self.runners.iter().any(|runner| runner.handler.wants_keys())
     }
 
+    /// Passes the changed keys to the runners. Those with an ID above `last_old` get all keys.
+    fn pass_keys(&mut self, last_old: Option<u64>) {
+        let is_new = |id| last_old.is_some_and(|last| id > last);
+        let now =
+            if self.wants_keys() { self.surroundings.node.kv().all() } else { Copies::default() };
+        let before = std::mem::replace(&mut self.keys, now.clone());
+        for (base, for_new) in
+            [(before, false)].into_iter().chain(last_old.map(|_| (Copies::default(), true)))
+        {
+            for trigger in now.updates_since(&base, "").into_iter().flat_map(Trigger::of_update) {
+                self.dispatch_to(trigger, |runner| is_new(runner.id) == for_new);
+            }
+        }
+    }
+
     /// Passes the join of this agent to Serf's scripts, which expect it.
     fn announce_self(&mut self) {
         let own = self.surroundings.node.members().local().clone();
         let join = Trigger::before_start((own.name, own.address), MemberState::Alive, own.metadata);
-        self.dispatch_to(join, |handler| handler.input == Input::Serf);
+        self.dispatch_to(join, |it| it.handler.input == Input::Serf);
     }
 
     fn count_missed(&self, missed: u64) {
@@ -132,7 +148,7 @@ impl Dispatcher {
     /// Replaces the list of handlers. Handlers that are in both lists keep their queues.
     fn replace(&mut self, handlers: Vec<Handler>) {
         let mut previous = std::mem::take(&mut self.runners);
-        let mut added = 0;
+        let (mut added, last_old) = (0, self.last_number);
         for handler in handlers {
             let runner = match previous.iter().position(|runner| *runner.handler == handler) {
                 Some(index) => previous.swap_remove(index),
@@ -145,6 +161,7 @@ impl Dispatcher {
             };
             self.runners.push(runner);
         }
+        self.pass_keys(Some(last_old));
         if added + previous.len() > 0 {
             info!("event handlers: {added} added, {} removed", previous.len());
         }
@@ -166,9 +183,9 @@ impl Dispatcher {
             self.known.add(change);
             for_serf = change.as_serf_events();
         }
-        self.dispatch_to(trigger, |handler| for_serf.is_none() || handler.input != Input::Serf);
+        self.dispatch_to(trigger, |it| for_serf.is_none() || it.handler.input != Input::Serf);
         for trigger in for_serf.into_iter().flatten() {
-            self.dispatch_to(trigger, |handler| handler.input == Input::Serf);
+            self.dispatch_to(trigger, |it| it.handler.input == Input::Serf);
         }
     }
 
@@ -181,12 +198,13 @@ impl Dispatcher {
 
     /// Passes a trigger to the handlers that match it. A query without a matching handler is
     /// declined when the trigger is dropped.
-    fn dispatch_to(&mut self, trigger: Trigger, is_wanted: impl Fn(&Handler) -> bool) {
+    fn dispatch_to(&mut self, trigger: Trigger, is_wanted: impl Fn(&Runner) -> bool) {
         let trigger = Arc::new(trigger);
         self.last_number += 1;
-        for Runner { handler, queue, missed, .. } in &mut self.runners {
-            let is_match = is_wanted(handler) && handler.matches(&trigger);
-            if is_match && !queue.push(self.last_number, &trigger) {
+        for Runner { handler, queue, missed, .. } in
+            self.runners.iter_mut().filter(|it| is_wanted(it))
+        {
+            if handler.matches(&trigger) && !queue.push(self.last_number, &trigger) {
                 if let Some(missed) = missed.add(1) {
                     let command = handler.command.escape_debug();
                     warn!("event handler {command}: too slow, it missed {missed} events so far");

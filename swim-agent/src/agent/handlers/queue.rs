@@ -49,14 +49,15 @@ impl Queue {
             }
             return has_room;
         };
+        // Only the last value of a key matters. It keeps its place, or a busy key would never run.
+        let earlier = self.last.get(&key).filter(|_| !matches!(**trigger, Trigger::Member(_)));
+        if let Some(earlier) = earlier {
+            self.member_events.insert(*earlier, Arc::clone(trigger));
+            return true;
+        }
         let waiting = self.member_events.len();
         self.member_events.insert(number, Arc::clone(trigger));
         match self.last.insert(key, number) {
-            // Only the last value of a key matters, and values can be long.
-            Some(earlier) if matches!(**trigger, Trigger::Key(_)) => {
-                self.member_events.remove(&earlier);
-                true
-            }
             Some(earlier) if waiting >= LONG_QUEUE => self.member_events.remove(&earlier).is_none(),
             _ if waiting >= MAX_MEMBER_EVENTS => self.pop_member_event().is_none(),
             _ => true,
