@@ -1,0 +1,216 @@
+//! Health checks: their settings, their schedule, and the thresholds against flapping.
+//!
+//! A new kind needs a field of [`Check`], a line in `Check::kinds`, and an arm in `Runner::probe`.
+
+mod command;
+mod http;
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use tokio::net::TcpStream;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep_until, timeout};
+
+use crate::status::Status;
+
+const DEFAULT_INTERVAL: Duration = Duration::from_secs(10);
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(5);
+const MIN_TIME: Duration = Duration::from_millis(10);
+const MAX_TIME: Duration = Duration::from_secs(86_400);
+const MAX_THRESHOLD: u8 = 100;
+/// Maximum bytes of a URL, an address or a command.
+const MAX_TARGET: usize = 4_096;
+/// Characters of a result that are kept.
+const MAX_OUTPUT: usize = 512;
+
+/// The result of one run in words; an error if it has failed.
+pub(crate) type Outcome = Result<String, String>;
+
+/// A health check. It has exactly one of `http`, `tcp`, `ttl` and `command`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields, expecting = "a check with http, tcp, ttl or command")]
+#[non_exhaustive]
+pub struct Check {
+    /// Passes if a GET of this URL has a status from 200 to 399.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub http: Option<String>,
+    /// Passes if `HOST:PORT` accepts a connection.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tcp: Option<String>,
+    /// Passes while the service [reports](crate::Catalog::report) success at least this often.
+    #[serde(with = "crate::time", skip_serializing_if = "Option::is_none")]
+    pub ttl: Option<Duration>,
+    /// Passes if this command of `/bin/sh` exits with 0.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub command: Option<String>,
+    /// Time from one start to the next. Default: 10 s.
+    #[serde(with = "crate::time", skip_serializing_if = "Option::is_none")]
+    pub interval: Option<Duration>,
+    /// Time after which a run has failed. Default: the interval, at most 5 s.
+    #[serde(with = "crate::time", skip_serializing_if = "Option::is_none")]
+    pub timeout: Option<Duration>,
+    /// Failures in a row after which a passing check fails. Default: 1.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failures: Option<u8>,
+    /// Successes in a row after which a check passes. Default: 1.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub successes: Option<u8>,
+    /// Whether HTTPS accepts any certificate, and not only those of the system's authorities.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub tls_skip_verify: bool,
+}
+
+impl Check {
+    /// Creates a check of a URL.
+    pub fn http(url: impl Into<String>) -> Self {
+        Self { http: Some(url.into()), ..Self::default() }
+    }
+
+    /// Creates a check of `HOST:PORT`.
+    pub fn tcp(address: impl Into<String>) -> Self {
+        Self { tcp: Some(address.into()), ..Self::default() }
+    }
+
+    /// Creates a check that the service must renew within this time.
+    pub fn ttl(time: Duration) -> Self {
+        Self { ttl: Some(time), ..Self::default() }
+    }
+
+    fn kinds(&self) -> impl Iterator<Item = &'static str> {
+        let kinds = [
+            self.http.as_ref().map(|_| "http"),
+            self.tcp.as_ref().map(|_| "tcp"),
+            self.ttl.map(|_| "ttl"),
+            self.command.as_ref().map(|_| "command"),
+        ];
+        kinds.into_iter().flatten()
+    }
+
+    pub(crate) fn kind(&self) -> &'static str {
+        self.kinds().next().unwrap_or_default()
+    }
+
+    pub(crate) fn validate(&self) -> Result<(), String> {
+        let mut targets = [&self.http, &self.tcp, &self.command].into_iter().flatten();
+        let mut times = [self.ttl, self.interval, self.timeout].into_iter().flatten();
+        let mut thresholds = [self.failures, self.successes].into_iter().flatten();
+        let has_port = |text: &String| {
+            let parts =
+                text.rsplit_once(':').filter(|(host, _)| !host.is_empty() && !host.contains('/'));
+            parts.is_some_and(|(_, port)| port.parse::<u16>().is_ok_and(|port| port > 0))
+        };
+        if self.kinds().count() != 1 {
+            Err("a check has exactly one of http, tcp, ttl and command".to_owned())
+        } else if targets
+            .any(|it| !(1..=MAX_TARGET).contains(&it.trim().len()) || it.contains('\0'))
+        {
+            Err(format!("the target of a check has 1 to {MAX_TARGET} bytes"))
+        } else if times.any(|time| !(MIN_TIME..=MAX_TIME).contains(&time)) {
+            Err("the times of a check are 10ms to 24h".to_owned())
+        } else if thresholds.any(|count| !(1..=MAX_THRESHOLD).contains(&count)) {
+            Err(format!("the thresholds of a check are 1 to {MAX_THRESHOLD}"))
+        } else if self.tcp.as_ref().is_some_and(|address| !has_port(address)) {
+            Err("a TCP check needs HOST:PORT".to_owned())
+        } else {
+            self.http.as_deref().map_or(Ok(()), |url| http::Target::parse(url).map(drop))
+        }
+    }
+}
+
+/// Runs one check again and again.
+pub(crate) struct Runner {
+    pub(crate) check: Check,
+    reports: watch::Receiver<Outcome>,
+    next_start: Instant,
+}
+
+impl Runner {
+    pub(crate) fn new(check: Check, reports: watch::Receiver<Outcome>) -> Self {
+        Self { check, reports, next_start: Instant::now() }
+    }
+
+    /// Waits for the next result.
+    pub(crate) async fn next(&mut self) -> Outcome {
+        if let Some(ttl) = self.check.ttl {
+            return match timeout(ttl, self.reports.changed()).await {
+                Ok(Ok(())) => self.reports.borrow_and_update().clone(),
+                // The service was removed, and this task ends with it.
+                Ok(Err(_)) => std::future::pending().await,
+                Err(_) => Err(format!("no report for {ttl:?}")),
+            };
+        }
+        let interval = self.check.interval.unwrap_or(DEFAULT_INTERVAL);
+        let limit = self.check.timeout.unwrap_or(interval.min(DEFAULT_TIMEOUT));
+        sleep_until(self.next_start).await;
+        self.next_start = Instant::now() + interval;
+        // An idle task should not have the memory of a TLS connection.
+        let probed = timeout(limit, Box::pin(self.probe())).await;
+        probed.unwrap_or_else(|_| Err(format!("no result within {limit:?}")))
+    }
+
+    async fn probe(&self) -> Outcome {
+        match &self.check {
+            Check { http: Some(url), tls_skip_verify, .. } => {
+                http::get(url, *tls_skip_verify).await
+            }
+            Check { command: Some(command), .. } => command::run(command).await,
+            Check { tcp, .. } => {
+                let connected = TcpStream::connect(tcp.as_deref().unwrap_or_default()).await;
+                connected.map(|_| "connected".to_owned()).map_err(|error| error.to_string())
+            }
+        }
+    }
+}
+
+/// The status of a check after its thresholds.
+#[derive(Debug, Clone)]
+pub(crate) struct Verdict {
+    pub(crate) status: Status,
+    pub(crate) output: String,
+    /// Results in a row that contradict the status.
+    streak: u8,
+}
+
+impl Default for Verdict {
+    fn default() -> Self {
+        Self { status: Status::Starting, output: String::new(), streak: 0 }
+    }
+}
+
+impl Verdict {
+    /// Counts a result. Returns it if the status has changed.
+    pub(crate) fn record(&mut self, check: &Check, outcome: Outcome) -> Option<Outcome> {
+        let (status, needed, text) = match &outcome {
+            Ok(text) => (Status::Passing, check.successes, text),
+            // A check that has never passed has nothing to lose.
+            Err(text) => {
+                (Status::Critical, check.failures.filter(|_| self.status == Status::Passing), text)
+            }
+        };
+        self.output = text.trim().chars().take(MAX_OUTPUT).collect();
+        self.streak = if status == self.status { 0 } else { self.streak + 1 };
+        if self.streak < needed.unwrap_or(1) {
+            return None;
+        }
+        (self.status, self.streak) = (status, 0);
+        Some(outcome.map_err(|_| self.output.clone()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn status_changes_only_after_results_in_a_row() {
+        let check = Check { successes: Some(2), failures: Some(3), ..Check::default() };
+        let mut verdict = Verdict::default();
+        let statuses = "+-++--+---+-++".chars().map(|result| {
+            verdict
+                .record(&check, if result == '+' { Ok(String::new()) } else { Err(String::new()) });
+            &verdict.status.as_str()[..1]
+        });
+        assert_eq!(statuses.collect::<String>(), "sccppppppccccp");
+    }
+}

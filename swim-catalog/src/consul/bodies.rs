@@ -1,0 +1,84 @@
+//! Instances in the JSON of Consul.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use serde_json::{Value, json};
+use swim_cluster::Node;
+
+use crate::instance::Instance;
+use crate::status::Status;
+
+/// Returns an ID in the form of a UUID. Traefik takes members with equal IDs for one.
+fn node_id(name: &str) -> String {
+    const PRIME: u128 = 0x0100_0000_0000_0000_0000_013b;
+    let step = |hash: u128, byte| (hash ^ u128::from(byte)).wrapping_mul(PRIME);
+    let digits =
+        format!("{:032x}", name.bytes().fold(0x6c62_272e_07bb_0142_62b8_2175_6295_c58d, step));
+    [0..8, 8..12, 12..16, 16..20, 20..32].map(|range| &digits[range]).join("-")
+}
+
+pub(super) fn agent(node: &Node) -> Value {
+    let (name, address) = (node.name(), node.advertise_addr());
+    json!({
+        "Config": {
+            "Datacenter": node.cluster(), "NodeName": name, "NodeID": node_id(name),
+            "Server": false,
+        },
+        "Member": {"Name": name, "Addr": address.ip(), "Port": address.port(), "Status": 1},
+        "Meta": {},
+    })
+}
+
+/// Returns each service with the tags of all its instances.
+pub(super) fn services(all: &[Arc<Instance>]) -> BTreeMap<String, BTreeSet<String>> {
+    let mut services: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+    for instance in all {
+        services.entry(instance.service.clone()).or_default().extend(instance.tags.iter().cloned());
+    }
+    services
+}
+
+pub(super) fn entries(found: &[Arc<Instance>], datacenter: &str) -> Vec<Value> {
+    let entry = |it: &Arc<Instance>| {
+        json!({
+            "Node": {
+                "ID": node_id(&it.member), "Node": it.member, "Address": it.member_address,
+                "Datacenter": datacenter, "Meta": {}, "TaggedAddresses": {},
+            },
+            "Service": {
+                "ID": it.id, "Service": it.service, "Tags": it.tags, "Address": it.address.ip(),
+                "Port": it.address.port(), "Meta": it.metadata,
+                "Weights": {"Passing": it.weight, "Warning": it.weight},
+            },
+            "Checks": [member_check(&it.member), service_check(it)],
+        })
+    };
+    found.iter().map(entry).collect()
+}
+
+/// Returns the checks in this state, of all instances and their members.
+pub(super) fn checks(all: &[Arc<Instance>], state: &str) -> Vec<Value> {
+    let members: BTreeSet<&str> = all.iter().map(|instance| instance.member.as_str()).collect();
+    let checks =
+        members.into_iter().map(member_check).chain(all.iter().map(|it| service_check(it)));
+    checks.filter(|check| state == "any" || check["Status"] == state).collect()
+}
+
+/// Only live members have instances, so this check always passes.
+fn member_check(member: &str) -> Value {
+    json!({
+        "Node": member, "CheckID": "serfHealth", "Name": "Serf Health Status", "Status": "passing",
+        "Output": "", "ServiceID": "", "ServiceName": "", "ServiceTags": [],
+    })
+}
+
+fn service_check(it: &Instance) -> Value {
+    // Clients recognise maintenance by this ID.
+    let prefix = if it.status == Status::Maintenance { "_service_maintenance" } else { "service" };
+    json!({
+        "Node": it.member, "CheckID": format!("{prefix}:{}", it.id), "Name": it.service,
+        "Status": if it.is_healthy() { "passing" } else { "critical" }, "Output": "",
+        "ServiceID": it.id, "ServiceName": it.service, "ServiceTags": it.tags,
+    })
+}

@@ -1,0 +1,129 @@
+//! The part of Consul's HTTP API that its clients use to find services. It is read-only.
+//!
+//! The datacenter is the name of the cluster. The router checks no token: wrap it in a layer that
+//! does, and find a client's token with [`token`].
+
+mod bodies;
+mod parameters;
+
+use std::sync::Arc;
+
+use axum::extract::{Path, Query, State};
+use axum::http::{HeaderMap, Method, StatusCode, Uri};
+use axum::response::{IntoResponse, Response};
+use axum::routing::get;
+use axum::{Json, Router};
+use serde::Serialize;
+use tokio::time::timeout;
+
+use crate::catalog::Catalog;
+use crate::index::Index;
+use crate::instance::Instance;
+use parameters::Parameters;
+
+const SUPPORTED: &str = "GET /v1/agent/self, /v1/catalog/services, /v1/health/service/NAME and \
+                         /v1/health/state/STATE";
+
+/// An error as Consul sends it: a status and a line of text.
+type Refusal = (StatusCode, String);
+
+/// Returns the routes.
+pub fn router(catalog: Catalog) -> Router {
+    Router::new()
+        .route("/v1/agent/self", get(agent))
+        .route("/v1/catalog/services", get(services))
+        .route("/v1/health/service/{name}", get(service))
+        .route("/v1/health/state/{state}", get(checks))
+        .method_not_allowed_fallback(unsupported)
+        .fallback(unsupported)
+        .with_state(catalog)
+}
+
+/// Returns the token in the header `X-Consul-Token` or in the parameter `token`. Clients may also
+/// send `Authorization: Bearer`.
+pub fn token(headers: &HeaderMap, uri: &Uri) -> Option<String> {
+    let header = headers.get("x-consul-token").and_then(|value| value.to_str().ok());
+    header.map(str::to_owned).or_else(|| {
+        let Query(pairs) = Query::<Vec<(String, String)>>::try_from_uri(uri).ok()?;
+        pairs.into_iter().find(|(name, _)| name == "token").map(|(_, token)| token)
+    })
+}
+
+async fn unsupported(method: Method, uri: Uri) -> Refusal {
+    let status =
+        if method == Method::GET { StatusCode::NOT_FOUND } else { StatusCode::METHOD_NOT_ALLOWED };
+    (status, format!("swim does not support {method} {}. It supports {SUPPORTED}.\n", uri.path()))
+}
+
+async fn agent(State(catalog): State<Catalog>, uri: Uri) -> Result<Response, Refusal> {
+    Parameters::read(&uri, catalog.node().cluster(), &[])?;
+    Ok(Json(bodies::agent(catalog.node())).into_response())
+}
+
+async fn services(State(catalog): State<Catalog>, uri: Uri) -> Result<Response, Refusal> {
+    let parameters = Parameters::read(&uri, catalog.node().cluster(), &[])?;
+    let select = |index: &Index| index.all().cloned().collect();
+    answer(&catalog, &parameters, |index| index.names_version, select, bodies::services).await
+}
+
+async fn service(
+    State(catalog): State<Catalog>,
+    Path(name): Path<String>,
+    uri: Uri,
+) -> Result<Response, Refusal> {
+    let (node, name) = (catalog.node(), name.to_ascii_lowercase());
+    let parameters = Parameters::read(&uri, node.cluster(), &["passing", "tag", "near"])?;
+    let select = |index: &Index| {
+        let mut found: Vec<_> =
+            index.instances(&name).filter(|it| parameters.selects(it)).cloned().collect();
+        found.sort_by_key(|instance| parameters.prefers_own && instance.member != node.name());
+        found
+    };
+    let body = |found: &[Arc<Instance>]| bodies::entries(found, node.cluster());
+    answer(&catalog, &parameters, |index| index.version_of(&name), select, body).await
+}
+
+async fn checks(
+    State(catalog): State<Catalog>,
+    Path(state): Path<String>,
+    uri: Uri,
+) -> Result<Response, Refusal> {
+    let parameters = Parameters::read(&uri, catalog.node().cluster(), &[])?;
+    if !["any", "passing", "warning", "critical"].contains(&state.as_str()) {
+        let why = "the state must be any, passing, warning or critical\n";
+        return Err((StatusCode::BAD_REQUEST, why.to_owned()));
+    }
+    let select = |index: &Index| index.all().cloned().collect();
+    let body = |all: &[Arc<Instance>]| bodies::checks(all, &state);
+    answer(&catalog, &parameters, |index| index.version, select, body).await
+}
+
+/// Answers a query. A blocking one first waits until `version` differs from the client's.
+async fn answer<B: Serialize>(
+    catalog: &Catalog,
+    parameters: &Parameters,
+    version: impl Fn(&Index) -> u64,
+    select: impl FnOnce(&Index) -> Vec<Arc<Instance>>,
+    body: impl FnOnce(&[Arc<Instance>]) -> B,
+) -> Result<Response, Refusal> {
+    if let Some(known) = parameters.index {
+        let mut index = catalog.subscribe();
+        let changed = async { index.wait_for(|index| version(index) != known).await.is_ok() };
+        // After the time, the client gets the same answer again.
+        let _ = timeout(parameters.wait, changed).await;
+    }
+    let (version, is_stale, found) = {
+        let index = catalog.index();
+        if !index.is_synced {
+            let why = "this agent has not fetched the services of the cluster yet\n";
+            return Err((StatusCode::SERVICE_UNAVAILABLE, why.to_owned()));
+        }
+        (version(&index), index.is_stale, select(&index))
+    };
+    let headers = [
+        ("x-consul-index", version.to_string()),
+        ("x-consul-knownleader", (!is_stale).to_string()),
+        ("x-consul-lastcontact", "0".to_owned()),
+    ];
+    Ok((headers, Json(body(&found))).into_response())
+}

@@ -1,0 +1,16 @@
+//! A DNS server for the catalog, by UDP and TCP. It does not recurse, and all TTLs are zero.
+//!
+//! | name | records |
+//! |---|---|
+//! | `[TAG.]NAME.service.swim` | A, AAAA and SRV of the healthy instances |
+//! | `_NAME._tcp.service.swim` | the same |
+//! | `MEMBER.node.swim` | A or AAAA of a live member |
+//! | `HEX.addr.swim` | the address with these digits, as the target of an SRV record |
+
+mod names;
+mod responder;
+mod server;
+
+pub use names::Domain;
+pub use responder::{Carrier, Responder};
+pub use server::Server;

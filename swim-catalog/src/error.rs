@@ -1,0 +1,24 @@
+//! [`CatalogError`].
+
+use swim_cluster::kv::KvError;
+
+/// Why the services of this member have not changed.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum CatalogError {
+    /// A field of the service is invalid.
+    #[error("{0}")]
+    Invalid(String),
+    /// This member has no service with the ID.
+    #[error("this agent has no service with the ID {0:?}")]
+    Unknown(String),
+    /// The service with this ID is configured, and can be changed only there.
+    #[error("the service {0:?} is in the configuration file: change it there")]
+    Configured(String),
+    /// The data directory cannot be used.
+    #[error("the services cannot be stored: {0}")]
+    Storage(String),
+    /// The services exceed a limit of the keys and values, or the node has stopped.
+    #[error(transparent)]
+    Keys(#[from] KvError),
+}

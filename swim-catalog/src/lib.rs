@@ -1,0 +1,51 @@
+//! Service discovery with health checks, without servers.
+//!
+//! Each member checks its own services, and publishes their status as its
+//! [keys](swim_cluster::kv). So every member can answer where the healthy instances are, however
+//! many others are down.
+//!
+//! ```
+//! use swim_catalog::{Catalog, Check, Service};
+//!
+//! # async fn example(node: swim_cluster::Node) -> Result<(), Box<dyn std::error::Error>> {
+//! let catalog = Catalog::start(&node, None).await;
+//! let mut web = Service::new("web", 8080);
+//! web.checks.push(Check::http("http://127.0.0.1:8080/health"));
+//! catalog.register(web).await?;
+//!
+//! for instance in catalog.instances("web").iter().filter(|it| it.is_healthy()) {
+//!     println!("{} on {}", instance.address, instance.member);
+//! }
+//! # Ok(())
+//! # }
+//! ```
+//!
+//! [`dns`], [`prometheus`] and [`consul`] give the same answers to programs that know nothing of
+//! this crate.
+
+#![forbid(unsafe_code)]
+
+mod catalog;
+mod checks;
+pub mod consul;
+pub mod dns;
+mod error;
+mod follower;
+mod index;
+mod instance;
+pub mod prometheus;
+mod registry;
+mod service;
+mod status;
+mod storage;
+mod time;
+mod watch;
+
+pub use catalog::{Catalog, Summary};
+pub use checks::Check;
+pub use error::CatalogError;
+pub use instance::{Instance, KEY_PREFIX};
+pub use registry::CheckState;
+pub use service::Service;
+pub use status::Status;
+pub use watch::{Change, Watch};

@@ -1,0 +1,55 @@
+//! Targets for Prometheus, in the format of its `http_sd_configs`.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+
+use serde::Serialize;
+use swim_cluster::Members;
+
+use crate::instance::Instance;
+
+/// One target with its labels. A list of them is the answer to Prometheus.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct Target {
+    targets: [String; 1],
+    labels: BTreeMap<String, String>,
+}
+
+impl Target {
+    fn new(
+        address: SocketAddr,
+        labels: &[(&str, &str)],
+        metadata: &BTreeMap<String, String>,
+    ) -> Self {
+        let valid = |key: &str| key.replace(|it: char| !it.is_ascii_alphanumeric(), "_");
+        let metadata = metadata
+            .iter()
+            .map(|(key, value)| (format!("metadata_{}", valid(key)), value.as_str()));
+        let all = labels.iter().map(|(name, value)| ((*name).to_owned(), *value)).chain(metadata);
+        let labels = all.map(|(name, value)| (format!("__meta_swim_{name}"), value.to_owned()));
+        Self { targets: [address.to_string()], labels: labels.collect() }
+    }
+
+    /// Returns the target of an instance.
+    pub fn of_instance(instance: &Instance) -> Self {
+        // Commas at both ends let one expression match a tag at any place.
+        let tags = format!(",{},", instance.tags.join(","));
+        let labels = [
+            ("service", instance.service.as_str()),
+            ("service_id", &instance.id),
+            ("member", &instance.member),
+            ("tags", &tags),
+            ("status", instance.status.as_str()),
+        ];
+        Self::new(instance.address, &labels, &instance.metadata)
+    }
+
+    /// Returns the targets of the live members, whose HTTP APIs have this port.
+    pub fn of_members(members: &Members, port: u16) -> Vec<Self> {
+        let target = |member: &swim_cluster::MemberInfo| {
+            let address = (member.address.ip(), port).into();
+            Self::new(address, &[("member", &member.name)], &member.metadata)
+        };
+        members.live().map(target).collect()
+    }
+}

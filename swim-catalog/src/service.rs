@@ -1,0 +1,107 @@
+//! [`Service`]: what a member offers, and the limits of its fields.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+use serde::{Deserialize, Serialize};
+
+use crate::checks::Check;
+use crate::error::CatalogError;
+
+/// Maximum bytes of an ID. With the prefix, it fits into a key.
+const MAX_ID: usize = 128;
+/// Maximum number of tags, and of metadata keys.
+const MAX_ENTRIES: usize = 64;
+/// Maximum bytes of a tag, of a metadata key and of its value.
+const MAX_TEXT: usize = 512;
+const MAX_CHECKS: usize = 8;
+
+/// A service of this member.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, expecting = "a service with name and port")]
+#[non_exhaustive]
+pub struct Service {
+    /// A DNS label. Names that differ only in case are one service.
+    pub name: String,
+    /// Distinguishes the instances on one member. Default: the name.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub id: Option<String>,
+    /// The port, 1 to 65,535.
+    pub port: u16,
+    /// Default: the advertised address of the member.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub address: Option<IpAddr>,
+    /// Texts by which clients select instances.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub tags: Vec<String>,
+    /// Further facts for clients.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub metadata: BTreeMap<String, String>,
+    /// The share of the traffic, for load balancers. Default: 1.
+    #[serde(default = "one")]
+    pub weight: u16,
+    /// The instance is healthy while all of them pass. Without checks, it is while its member
+    /// lives.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub checks: Vec<Check>,
+}
+
+fn one() -> u16 {
+    1
+}
+
+/// Returns true for 1 to 63 letters, digits and inner hyphens.
+pub(crate) fn is_label(text: &str) -> bool {
+    let has_only_allowed = text.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
+    (1..=63).contains(&text.len()) && has_only_allowed && text.trim_matches('-') == text
+}
+
+impl Service {
+    /// Creates a service without checks.
+    pub fn new(name: impl Into<String>, port: u16) -> Self {
+        let (id, address, tags, metadata, checks) = Default::default();
+        Self { name: name.into(), id, port, address, tags, metadata, weight: 1, checks }
+    }
+
+    /// Returns the ID, or else the name.
+    pub fn id(&self) -> &str {
+        self.id.as_deref().unwrap_or(&self.name)
+    }
+
+    /// Checks all fields.
+    ///
+    /// # Errors
+    /// The first field that is invalid.
+    pub fn validate(&self) -> Result<(), CatalogError> {
+        let is_text =
+            |text: &str, max| (1..=max).contains(&text.len()) && !text.contains(char::is_control);
+        let is_pair =
+            |(key, value): (&String, &String)| is_text(key, MAX_TEXT) && value.len() <= MAX_TEXT;
+        let why = if !is_label(&self.name) {
+            let name: String = self.name.chars().take(80).collect();
+            format!(
+                "the name {name:?} is no DNS label: use 1 to 63 letters, digits and inner hyphens"
+            )
+        } else if !is_text(self.id(), MAX_ID) {
+            format!("an ID has 1 to {MAX_ID} bytes, and no control characters")
+        } else if self.port == 0 || self.weight == 0 {
+            "the port and the weight are 1 to 65535".to_owned()
+        } else if self.address.is_some_and(|address| address.is_unspecified()) {
+            "the address must be one that clients can reach".to_owned()
+        } else if self.tags.len() > MAX_ENTRIES || !self.tags.iter().all(|it| is_text(it, MAX_TEXT))
+        {
+            format!(
+                "there are at most {MAX_ENTRIES} tags of 1 to {MAX_TEXT} bytes of printable text"
+            )
+        } else if self.metadata.len() > MAX_ENTRIES || !self.metadata.iter().all(is_pair) {
+            format!(
+                "the metadata has at most {MAX_ENTRIES} keys, and texts at most {MAX_TEXT} bytes"
+            )
+        } else if self.checks.len() > MAX_CHECKS {
+            format!("a service has at most {MAX_CHECKS} checks")
+        } else {
+            return self.checks.iter().try_for_each(Check::validate).map_err(CatalogError::Invalid);
+        };
+        Err(CatalogError::Invalid(why))
+    }
+}

@@ -1,0 +1,39 @@
+//! [`Status`].
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+/// The health of an instance.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+#[non_exhaustive]
+pub enum Status {
+    /// All checks pass.
+    Passing,
+    /// A check has no result yet.
+    Starting,
+    /// An operator has taken the instance out.
+    Maintenance,
+    /// A check fails.
+    #[serde(other)]
+    Critical,
+}
+
+impl Status {
+    /// Returns the name, as in JSON.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Passing => "passing",
+            Self::Starting => "starting",
+            Self::Maintenance => "maintenance",
+            Self::Critical => "critical",
+        }
+    }
+}
+
+impl fmt::Display for Status {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(self.as_str())
+    }
+}
