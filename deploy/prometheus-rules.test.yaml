@@ -187,6 +187,8 @@ tests:
       - {series: 'swim_state_errors_total{job="swim", instance="no-disk"}', values: '0x50 1x10'}
       - {series: 'swim_certificate_expires_soon{job="swim", instance="old-certificate"}', values: '0x50 1x10'}
       - {series: 'swim_certificate_rejected{job="swim", instance="revoked"}', values: '0x50 1x10'}
+      - {series: 'swim_own_services_failing{job="swim", instance="failing-check"}', values: '0x50 1x10'}
+      - {series: 'swim_services_down{job="swim", instance="failing-check"}', values: '0x50 1x10'}
       - {series: 'swim_kv_members_over_limit{job="swim", instance="many-keys"}', values: '0x50 1x10'}
       - {series: 'swim_data_dir_hang_seconds{job="swim", instance="hanging-disk"}', values: '0x50 60+60x9'}
       - {series: 'swim_notices_missed_total{job="swim", instance="missed-events"}', values: '0x50 2x10'}
@@ -231,6 +233,8 @@ tests:
           - {labels: '{alertname="SwimDegraded", instance="degraded"}', value: 1}
           - {labels: '{alertname="SwimStateNotWritten", instance="no-disk"}', value: 1}
           - {labels: '{alertname="SwimStateNotWritten", instance="hanging-disk"}', value: 1}
+          - {labels: '{alertname="SwimServiceFailing", instance="failing-check"}', value: 1}
+          - {labels: '{alertname="SwimServiceDown"}', value: 1}
           - {labels: '{alertname="SwimKeysOverLimit", instance="many-keys"}', value: 1}
           - {labels: '{alertname="SwimCertificateExpires", instance="old-certificate"}', value: 1}
           - {labels: '{alertname="SwimCertificateRejected", instance="revoked"}', value: 1}

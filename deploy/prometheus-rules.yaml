@@ -243,6 +243,25 @@ groups:
             The certificate has expired, is revoked or is not allowed; `swim info` has the reason.
             The agent is no member until it has another one. Test new files with `swim tls check`.
 
+      - alert: SwimServiceFailing
+        expr: swim_own_services_failing > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A health check fails on agent {{ or $labels.pod $labels.instance }}"
+          runbook: >-
+            The instance is out of all answers. `swim services` on that agent shows why.
+
+      - alert: SwimServiceDown
+        expr: max by (job, namespace) (swim_services_down) > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "A service has no healthy instance"
+          runbook: >-
+            `swim services` on any agent lists the instances. Each fails, starts or is in
+            maintenance.
+
       - alert: SwimKeysOverLimit
         expr: swim_kv_members_over_limit > 0
         for: 5m

@@ -6,6 +6,7 @@ import { byId, el, printable, setText } from './dom.js';
 import { Events } from './events.js';
 import * as format from './format.js';
 import { Plot, newSamples } from './plot.js';
+import { showServices } from './services.js';
 import { Store } from './store.js';
 import { STATES, Table } from './table.js';
 
@@ -247,6 +248,7 @@ async function pollWhileVisible() {
       try {
         await poll();
         store.refresh();
+        await showServices(info.services);
         if (detail.name !== null) await detail.refresh();
       } catch {
         // The event stream fails too and reports the error.

@@ -74,6 +74,11 @@ impl ApiError {
         Self { header: Some((header::RETRY_AFTER, "1")), ..Self::unavailable(message) }
     }
 
+    #[cfg(feature = "catalog")]
+    pub(crate) fn with_message(self, message: &str) -> Self {
+        Self { message: message.to_owned(), ..self }
+    }
+
     pub(crate) fn new(status: StatusCode, message: impl Into<String>) -> Self {
         Self { status, message: with_flags(&message.into()), header: None }
     }

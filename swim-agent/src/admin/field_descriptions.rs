@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::admin::metrics::Counter;
 
 /// Name and description of each field. `counters` describes the counters.
-const FIELDS: [(&str, &str); 36] = [
+const FIELDS: [(&str, &str); 37] = [
     ("name", "Node name, unique in the cluster."),
     ("address", "Advertised address, which other members send to."),
     ("bind_address", "Address that the gossip sockets are bound to."),
@@ -85,6 +85,7 @@ const FIELDS: [(&str, &str); 36] = [
         "Members that were live before this agent restarted and have not been seen since. \
          Needs a data directory. swim force-leave removes one.",
     ),
+    ("services", "Services, their instances on live members, and those with a failing check."),
     ("accusations", "Recent suspicions of any member, and events about the agent itself."),
     (
         "coordinate",

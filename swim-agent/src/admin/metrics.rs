@@ -31,6 +31,8 @@ pub(crate) async fn metrics(
     let metrics = all(&admin, &info);
     #[cfg(feature = "kv")]
     let metrics = [metrics, admin.node.kv().metrics().await.unwrap_or_default()].concat();
+    #[cfg(feature = "catalog")]
+    let metrics = [metrics, admin.catalog.iter().flat_map(|it| it.metrics()).collect()].concat();
     Ok((headers, to_text(&metrics, is_openmetrics)).into_response())
 }
 

@@ -63,6 +63,8 @@
 mod auth;
 mod body;
 mod connection;
+#[cfg(feature = "catalog")]
+pub(crate) mod consul;
 mod error;
 mod field_descriptions;
 mod host;
@@ -203,6 +205,8 @@ pub(crate) struct Admin {
     reader_events_dropped: AtomicU64,
     connections_dropped: Arc<AtomicU64>,
     requests_dropped: AtomicU64,
+    #[cfg(feature = "catalog")]
+    catalog: Option<swim_catalog::Catalog>,
 }
 
 /// Argument of each route.
@@ -234,7 +238,14 @@ impl Admin {
             reader_events_dropped: AtomicU64::new(0),
             connections_dropped: Arc::default(),
             requests_dropped: AtomicU64::new(0),
+            #[cfg(feature = "catalog")]
+            catalog: None,
         }
+    }
+
+    #[cfg(feature = "catalog")]
+    pub(crate) fn with_catalog(self, catalog: swim_catalog::Catalog) -> Self {
+        Self { catalog: Some(catalog), ..self }
     }
 
     /// Counts a request that exceeds a limit, and returns its error.
@@ -294,6 +305,8 @@ fn routes() -> Router<Arc<Admin>> {
         .route("/v1/kv", get(routes::kv::list).put(routes::kv::write))
         .route("/v1/kv/value", get(routes::kv::value))
         .route("/v1/kv/watch", get(routes::kv::watch));
+    #[cfg(feature = "catalog")]
+    let routes = routes.merge(routes::services::routes());
     routes
         .route("/healthz", get(health::alive))
         .route("/readyz", get(health::ready))

@@ -232,6 +232,10 @@ pub(crate) struct InfoBody {
     /// Members that were live before the agent restarted and have not been seen since.
     #[serde(default)]
     pub(crate) members_missing: MissingBody,
+    /// The size and the state of the catalog, or `null` without one.
+    #[cfg(feature = "catalog")]
+    #[serde(default)]
+    pub(crate) services: Option<swim_catalog::Summary>,
     /// Recent suspicions, and events about the agent itself. The latest comes first.
     #[serde(default)]
     pub(crate) accusations: Vec<IncidentBody>,

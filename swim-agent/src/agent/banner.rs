@@ -2,6 +2,7 @@
 
 use std::fmt::Display;
 use std::io::{self, Write};
+use std::net::SocketAddr;
 
 use swim_cluster::Node;
 use tokio::task;
@@ -11,7 +12,12 @@ use crate::client::address::HttpAddr;
 use crate::output::printable;
 
 /// Returns the banner: one `key: value` per line, and `up` at the end. Scripts wait for it.
-pub(crate) fn text(handle: &Node, admin: &HttpAddr, profile: Profile) -> String {
+pub(crate) fn text(
+    handle: &Node,
+    admin: &HttpAddr,
+    profile: Profile,
+    ports: &[(&str, SocketAddr)],
+) -> String {
     let lines: [(&str, &dyn Display); 7] = [
         ("swim", &env!("CARGO_PKG_VERSION")),
         ("name", &printable(handle.name())),
@@ -22,7 +28,8 @@ pub(crate) fn text(handle: &Node, admin: &HttpAddr, profile: Profile) -> String 
         ("profile", &profile.as_str()),
     ];
     let mut banner = String::new();
-    for (key, value) in lines {
+    let ports = ports.iter().map(|(key, address)| (*key, address as &dyn Display));
+    for (key, value) in lines.into_iter().chain(ports) {
         banner.push_str(&format!("{key}: {value}\n"));
     }
     banner + "up\n"

@@ -2,6 +2,8 @@
 
 mod admin_endpoint;
 mod banner;
+#[cfg(feature = "catalog")]
+mod catalog;
 pub(crate) mod config;
 mod handlers;
 mod logging;
@@ -144,6 +146,9 @@ pub(crate) struct Args {
     sealing: Option<Sealing>,
     #[command(flatten)]
     tls: TlsSettings,
+    #[cfg(feature = "catalog")]
+    #[command(flatten)]
+    listeners: config::catalog::Listeners,
     /// Rate limit for datagrams of one unknown address, per second; 0 is unlimited [default: 500].
     #[arg(long, value_name = "N", conflicts_with = "stranger_datagrams")]
     unknown_peer_datagrams: Option<u32>,
@@ -160,7 +165,7 @@ pub(crate) struct Args {
     #[arg(long, value_name = "N")]
     member_datagrams: Option<u32>,
     /// Configuration file; flags override it. SIGHUP reloads log_level, metadata, event_handlers,
-    /// sealing, tls_mode, and the files with keys and certificates.
+    /// services, sealing, tls_mode, and the files with keys and certificates.
     #[arg(long, value_name = "FILE.toml")]
     config: Option<PathBuf>,
     /// Command to run on events, [FILTER=]COMMAND; may be given several times. See docs/events.md
@@ -207,6 +212,8 @@ async fn serve(
     early_signals.finish();
     tokio::spawn(orphans::reap());
     let certificates = Certificates::default();
+    #[cfg(feature = "catalog")]
+    let ports = catalog::Ports::bind(&settings)?;
     let (bound, handle) = tokio::select! {
         started = start(&settings, &certificates) => started?,
         signal = signals.next() => {
@@ -227,14 +234,24 @@ async fn serve(
         data_dir: settings.data_dir.clone(),
     };
     // No member has joined yet, so handlers receive every event.
-    let mut handlers = Handlers::start(surroundings, settings.handlers.clone())
+    let (changes, services) = mpsc::channel(1);
+    let mut handlers = Handlers::start(surroundings, settings.handlers.clone(), services)
         .map_err(|error| failed("cannot start event handlers", &error))?;
+    #[cfg(feature = "catalog")]
+    let (ports, services) =
+        (ports.addresses(), catalog::Services::start((&handle, &settings), ports, changes).await?);
+    #[cfg(feature = "catalog")]
+    let reload = reload.with_catalog(services.catalog.clone());
+    #[cfg(not(feature = "catalog"))]
+    let (ports, ()) = ([], drop(changes));
     let (sender, mut leave) = mpsc::channel(1);
     let http_addr = bound.as_ref().map_or(&HttpAddr::None, |bound| &bound.address);
-    let banner = banner::text(&handle, http_addr, settings.profile);
+    let banner = banner::text(&handle, http_addr, settings.profile, &ports);
     let server = bound.map(|bound| {
         let endpoint = bound.endpoint_settings(&settings);
         let admin = Admin::new(handle.clone(), endpoint, Some(sender), handlers.dropped());
+        #[cfg(feature = "catalog")]
+        let admin = admin.with_catalog(services.catalog.clone());
         Server::start(admin, bound)
     });
     // The start does not wait for this output, because a stopped terminal must not stop the agent.
@@ -277,6 +294,8 @@ async fn serve(
         handlers::keep_reading(stderr_reader);
     }
     handlers.kill().await;
+    #[cfg(feature = "catalog")]
+    services.stop().await;
     stopped
 }
 

@@ -1,7 +1,7 @@
 //! SIGHUP: applies a changed configuration file without a restart.
 //!
-//! Log level, metadata, event handlers, sealing and its keys apply at once. Flags still override
-//! the file, and changes at run time override both. An invalid file changes nothing.
+//! Log level, metadata, event handlers, services, sealing and its keys apply at once. Flags still
+//! override the file, and changes at run time override both. An invalid file changes nothing.
 
 use swim_cluster::Node;
 use tokio::sync::watch;
@@ -23,11 +23,24 @@ pub(crate) struct Reload {
     /// Settings at the start, to find changes that need a restart.
     start: Settings,
     level: LevelHandle,
+    #[cfg(feature = "catalog")]
+    catalog: Option<swim_catalog::Catalog>,
 }
 
 impl Reload {
     pub(crate) fn new(args: Args, start: Settings, level: LevelHandle) -> Self {
-        Self { args, start, level }
+        Self {
+            args,
+            start,
+            level,
+            #[cfg(feature = "catalog")]
+            catalog: None,
+        }
+    }
+
+    #[cfg(feature = "catalog")]
+    pub(crate) fn with_catalog(self, catalog: swim_catalog::Catalog) -> Self {
+        Self { catalog: Some(catalog), ..self }
     }
 
     /// Reloads the configuration at each signal. Never returns.
@@ -61,6 +74,16 @@ impl Reload {
         }
     }
 
+    /// Replaces the services of the file, and returns the former ones.
+    #[cfg(feature = "catalog")]
+    async fn configure_services(
+        &self,
+        services: Vec<swim_catalog::Service>,
+    ) -> Result<Vec<swim_catalog::Service>, String> {
+        let Some(catalog) = &self.catalog else { return Ok(Vec::new()) };
+        catalog.configure(services).await.map_err(|error| format!("services: {error}"))
+    }
+
     /// Applies all changes. An error means that nothing has changed.
     async fn reload(
         &self,
@@ -81,8 +104,14 @@ impl Reload {
         let settings = read.await.map_err(|error| error.to_string())??;
         let for_restart = settings.changes_for_restart(&self.start);
         settings.log_warnings();
-        let metadata = settings.metadata;
-        handle.configure_metadata(metadata).await.map_err(|error| error.to_string())?;
+        // Both can be too large, together with what was set at run time.
+        #[cfg(feature = "catalog")]
+        let former = self.configure_services(settings.services).await?;
+        if let Err(error) = handle.configure_metadata(settings.metadata).await {
+            #[cfg(feature = "catalog")]
+            self.configure_services(former).await?;
+            return Err(error.to_string());
+        }
         if let (Some((_, mode)), Some(_)) = (&settings.sealing, handle.sealing()) {
             // The file was valid a moment ago, so this fails only if it has changed since.
             handle.reload_keys(*mode).await.map_err(|error| error.to_string())?;

@@ -91,6 +91,14 @@ fn certificate(info: &InfoBody) -> String {
     output::printable(&format!("{text} ({})", certificate.expires)).into_owned()
 }
 
+/// Describes the catalog in one line.
+#[cfg(feature = "catalog")]
+pub(crate) fn services(summary: swim_catalog::Summary) -> String {
+    let swim_catalog::Summary { services, instances, failing, stale, .. } = summary;
+    let age = if stale { " (old: the agent is isolated)" } else { "" };
+    format!("{services}, with {failing} of {instances} instances failing{age}")
+}
+
 fn missing_members(missing: &MissingBody) -> String {
     if missing.count == 0 {
         return "none".to_owned();
@@ -125,6 +133,8 @@ fn fields(info: &InfoBody) -> Vec<(&'static str, &'static str, String)> {
         ("receiving", "isolated", receiving(info)),
         ("uptime", "uptime_ms", output::age(Duration::from_millis(info.uptime_ms))),
         ("members", "members", members),
+        #[cfg(feature = "catalog")]
+        ("services", "services", info.services.map_or("none".to_owned(), services)),
         ("members in table", "members_held", info.members_held.to_string()),
         ("member limit", "max_members", member_limit(info)),
         ("allowed networks", "allow", allowed_networks(info)),

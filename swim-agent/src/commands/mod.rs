@@ -16,6 +16,10 @@ pub(crate) mod monitor;
 pub(crate) mod query;
 mod reachability;
 mod rtt;
+#[cfg(feature = "catalog")]
+mod service;
+#[cfg(feature = "catalog")]
+mod services;
 #[cfg(feature = "quic")]
 mod tls;
 mod version;
@@ -51,6 +55,10 @@ enum Command {
     Info(info::Args),
     Meta(meta::Args),
     Kv(kv::Args),
+    #[cfg(feature = "catalog")]
+    Service(service::Args),
+    #[cfg(feature = "catalog")]
+    Services(services::Args),
     Monitor(monitor::Args),
     Top(top::Args),
     CheckConfig(check::Args),
@@ -88,6 +96,10 @@ pub fn run() -> ExitCode {
         Command::Info(args) => info::run(&args),
         Command::Meta(args) => meta::run(&args),
         Command::Kv(args) => kv::run(&args),
+        #[cfg(feature = "catalog")]
+        Command::Service(args) => service::run(&args),
+        #[cfg(feature = "catalog")]
+        Command::Services(args) => services::run(&args),
         Command::Monitor(args) => monitor::run(&args),
         Command::Top(args) => top::run(&args),
         Command::CheckConfig(args) => check::run(&args),

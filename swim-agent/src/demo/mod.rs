@@ -4,6 +4,8 @@ mod cluster;
 mod keep;
 mod runner;
 mod screen;
+#[cfg(feature = "catalog")]
+mod service;
 mod steps;
 
 use tokio::runtime;
@@ -45,6 +47,8 @@ async fn run_steps(args: &Args) -> Result<(), Failure> {
         steps::crash(&mut runner).await?,
         steps::restart(&mut runner).await?,
         steps::leave(&mut runner).await?,
+        #[cfg(feature = "catalog")]
+        service::fail(&mut runner).await?,
     ];
     runner.print_summary(&summary(&results, runner.wrong_suspicions()))?;
     if args.keep {

@@ -10,7 +10,7 @@ use crate::output::failure::Failure;
 use crate::output::{self, style};
 
 /// Timeout of a step. It is long enough for a loaded machine.
-const TIMEOUT: Duration = Duration::from_secs(60);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The result of a successful step.
 pub(crate) struct StepResult {
@@ -160,12 +160,21 @@ pub(crate) async fn leave(runner: &mut Runner) -> Result<StepResult, Failure> {
     Ok(StepResult { effect: "all agents see a graceful leave", duration, details })
 }
 
-fn print_title(runner: &mut Runner, number: u8, title: &str, text: &str) -> Result<(), Failure> {
+pub(crate) fn print_title(
+    runner: &mut Runner,
+    number: u8,
+    title: &str,
+    text: &str,
+) -> Result<(), Failure> {
     let bold = anstyle::Style::new().bold();
     runner.print(&format!("{number}  {bold}{title:<8}{bold:#} {text}"))
 }
 
-fn print_result(runner: &mut Runner, duration: Duration, text: &str) -> Result<(), Failure> {
+pub(crate) fn print_result(
+    runner: &mut Runner,
+    duration: Duration,
+    text: &str,
+) -> Result<(), Failure> {
     let green = style("alive");
     runner.print(&format!("   {green}✓ {:<6}{green:#} {text}\n", seconds(duration)))
 }

@@ -107,6 +107,12 @@ fn header_lines(state: &TopState, theme: &Theme, now: Instant) -> Vec<Line<'stat
             )),
         ]));
         lines.push(counts_line(info, theme));
+        #[cfg(feature = "catalog")]
+        if let Some(summary) = info.services.filter(|summary| summary.services > 0) {
+            let style = if summary.failing > 0 { theme.error_style() } else { Style::new() };
+            let text = crate::commands::info::services(summary);
+            lines.push(Line::styled(format!("services {text}"), style));
+        }
         lines.push(rates_line(state, info));
     }
     if let Some((since, why)) = &state.outage {

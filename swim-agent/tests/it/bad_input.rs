@@ -50,6 +50,8 @@ fn agent_commands() -> Vec<Vec<String>> {
         let more: &[&str] = match words[..] {
             ["join"] => &["127.0.0.1:1"],
             ["meta", "set"] => &["k=v"],
+            ["service", "add"] => &["x", "--port=1"],
+            ["service", "maintenance"] => &["x", "on"],
             ["kv", "set" | "get"] => &["x", "y"],
             ["keys", "install"] => &["--key-file", key_file()],
             ["keys", "use" | "remove"] => &["1f2e3d4c"],

@@ -36,6 +36,8 @@ mod page;
 mod quic;
 mod reload;
 mod round_trip;
+#[cfg(feature = "catalog")]
+mod services;
 mod start;
 mod tls;
 mod tls_issuers;

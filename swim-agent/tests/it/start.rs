@@ -206,7 +206,8 @@ fn burst_of_filters_uses_few_threads() {
             most = most.max(fs::read_dir(&tasks).unwrap().count());
         }
     }
-    // The limit covers the threads for slow tasks, the protocol, the log and the handlers.
+    // The limit covers the threads for slow tasks, the protocol, the log, the handlers and the
+    // checks.
     println!("{most} threads");
-    assert!(most <= 16 + 4, "{most}");
+    assert!(most <= 16 + 5, "{most}");
 }

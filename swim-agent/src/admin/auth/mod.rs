@@ -35,10 +35,8 @@ pub(crate) async fn authenticate(State(admin): Shared, request: Request, next: N
     let token = admin.settings.token.as_ref();
     let any_host = token.is_some() || admin.settings.any_host;
     let is_page_file = page::is_page_file(path);
-    let foreign_page = foreign_origin(headers, host(&request), any_host)
-        .or_else(|| cross_site_fetch(headers, is_page_file));
-    if let Some(page) = foreign_page {
-        return ApiError::forbidden(format!("requests from {page} are refused")).into_response();
+    if let Some(error) = refuse_foreign_page(&request, any_host, is_page_file) {
+        return error.into_response();
     }
     let needs_token = !is_page_file && !OPEN_PATHS.contains(&path);
     if let Some(token) = token
@@ -50,6 +48,17 @@ pub(crate) async fn authenticate(State(admin): Shared, request: Request, next: N
         return error.into_response();
     }
     next.run(request).await
+}
+
+/// Returns the error for a request that a foreign web page has sent.
+pub(crate) fn refuse_foreign_page(
+    request: &Request,
+    any_host: bool,
+    is_page_file: bool,
+) -> Option<ApiError> {
+    let page = foreign_origin(request.headers(), host(request), any_host)
+        .or_else(|| cross_site_fetch(request.headers(), is_page_file))?;
+    Some(ApiError::forbidden(format!("requests from {page} are refused")))
 }
 
 /// Returns the host of a request. HTTP/2 has it in the address.

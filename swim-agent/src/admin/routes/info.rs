@@ -93,6 +93,8 @@ fn body(info: Info, counters: BTreeMap<String, Counter>, admin: &Admin) -> InfoB
             count: info.members_missing.count,
             names: info.members_missing.names.clone(),
         },
+        #[cfg(feature = "catalog")]
+        services: admin.catalog.as_ref().map(swim_catalog::Catalog::summary),
         glossary: None,
         accusations: Vec::new(),
         name: info.name,

@@ -21,6 +21,9 @@ use crate::admin::payload::PayloadBody;
 use crate::admin::routes::events::KEEP_ALIVE_INTERVAL;
 use crate::admin::{ApiError, Shared};
 
+/// Begins the keys that only the agent writes, such as its services.
+const RESERVED: &str = "swim.";
+
 /// A key of a member. It has no value if it was removed.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct EntryBody {
@@ -156,6 +159,11 @@ pub(crate) async fn write(
         }
         let value = value.map_err(|error| invalid(&error))?;
         changes.insert(key, Some(value));
+    }
+    if let Some(key) = changes.keys().find(|key| key.starts_with(RESERVED)) {
+        return Err(ApiError::bad_request(format!(
+            "key {key:?}: {RESERVED} begins the keys of swim itself"
+        )));
     }
     let kv = admin.node.kv();
     let written = kv.update(|batch| {

@@ -18,3 +18,5 @@ pub(crate) mod query;
 pub(crate) mod rtt;
 pub(crate) mod send_event;
 pub(crate) mod series;
+#[cfg(feature = "catalog")]
+pub(crate) mod services;

@@ -46,6 +46,7 @@ files! {
     "/web/events.js" SCRIPT "events.js",
     "/web/format.js" SCRIPT "format.js",
     "/web/plot.js" SCRIPT "plot.js",
+    "/web/services.js" SCRIPT "services.js",
     "/web/store.js" SCRIPT "store.js",
     "/web/table.js" SCRIPT "table.js",
 }

@@ -326,6 +326,11 @@ impl<'i> Check<'i> {
         if let Err(TlsError { key, why, is_untimely: false }) = tls.complete(Tls::read) {
             self.report_keys(entries, None, &[key, "transport"], why);
         }
+        #[cfg(feature = "catalog")]
+        if let Err(why) = environment.listeners.clone().or(file.listeners()).check_access(has_token)
+        {
+            self.report_keys(entries, None, &["consul_listen"], why);
+        }
         for (key, error) in [
             ("keyring_file", keyring.and_then(Result::err)),
             ("sealing", sealing),
@@ -402,7 +407,7 @@ impl<'i> Entry<'i> {
         let text = self.value.get_ref().as_str();
         let is_path = is_file && text.is_some_and(|text| secrets::shown_path(text) == text);
         // A command may have a secret too.
-        let is_nested = self.value.get_ref().is_table() || key == HANDLERS;
+        let is_nested = self.value.get_ref().is_table() || key == HANDLERS || key == "services";
         error.starts_with("unknown field") || is_nested || secrets::is_secret_name(key) && !is_path
     }
 

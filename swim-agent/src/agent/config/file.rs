@@ -14,6 +14,8 @@ use swim_cluster::swim_core::{ConfigError, Mechanisms};
 use swim_cluster::utf8_text;
 use toml::de::DeTable;
 
+#[cfg(feature = "catalog")]
+use crate::agent::config::catalog::{self, Listeners};
 use crate::agent::config::choices::{Profile, SocketMode};
 use crate::agent::config::keyring::Sealing;
 use crate::agent::config::serf;
@@ -110,8 +112,24 @@ pub(crate) struct File {
     pub(crate) metadata: BTreeMap<String, String>,
     #[serde(default)]
     pub(crate) protocol: Protocol,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "handlers")]
     pub(crate) event_handlers: Vec<HandlerTable>,
+    #[cfg(feature = "catalog")]
+    #[serde(default, deserialize_with = "value::bind")]
+    dns_listen: Option<SocketAddr>,
+    #[cfg(feature = "catalog")]
+    #[serde(default, deserialize_with = "catalog::domain")]
+    dns_domain: Option<swim_catalog::dns::Domain>,
+    #[cfg(feature = "catalog")]
+    #[serde(default, deserialize_with = "value::bind")]
+    consul_listen: Option<SocketAddr>,
+    #[cfg(feature = "catalog")]
+    #[serde(default, deserialize_with = "catalog::services")]
+    pub(crate) services: Vec<swim_catalog::Service>,
+}
+
+fn handlers<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<HandlerTable>, D::Error> {
+    value::tables(from, "[[event_handlers]]")
 }
 
 /// Key and value of a setting that needs a restart. A reload compares them to find changes.
@@ -271,16 +289,15 @@ impl<'de> DeserializeSeed<'de> for MetadataValue<'_> {
 }
 
 /// Settings whose names are also common metadata keys. These get only a warning.
-const COMMON_KEYS: [&str; 3] = ["name", "cluster", "profile"];
+const COMMON_KEYS: [&str; 4] = ["name", "cluster", "profile", "dns_domain"];
 /// The keys that are tables.
-const TABLES: [&str; 3] = ["metadata", "protocol", "event_handlers"];
+const TABLES: [&str; 4] = ["metadata", "protocol", "event_handlers", "services"];
 
 /// Returns the message of an error in one line. If a key is in the wrong table, the message names
 /// the right one.
 pub(crate) fn message(error: &toml::de::Error) -> String {
     let text = error.message().trim().replace('\n', " ");
-    // All other lists also accept a string.
-    let text = text.replace("expected a sequence", "expected tables, [[event_handlers]]");
+    let text = text.replace("expected a sequence", "expected a list");
     let unknown = text.strip_prefix("unknown field `").and_then(|rest| rest.split_once('`'));
     match unknown {
         Some((key, _)) if value::has_key::<File>(key) => {
@@ -322,6 +339,13 @@ impl File {
             tls_names: self.tls_names,
             tls_revoked: self.tls_revoked.clone().unwrap_or_default(),
         }
+    }
+
+    /// Returns the ports for the clients of service discovery.
+    #[cfg(feature = "catalog")]
+    pub(crate) fn listeners(&self) -> Listeners {
+        let Self { dns_listen, consul_listen, .. } = *self;
+        Listeners { dns_listen, dns_domain: self.dns_domain.clone(), consul_listen }
     }
 
     /// Returns a warning for each value that is valid, but probably a mistake.

@@ -1,5 +1,7 @@
 //! Settings of `swim agent`: flags, the environment, the configuration file, and their checks.
 
+#[cfg(feature = "catalog")]
+pub(crate) mod catalog;
 pub(crate) mod check;
 pub(crate) mod choices;
 pub(crate) mod environment;

@@ -12,6 +12,8 @@ use swim_cluster::access::{RateLimits, Subnet};
 use swim_cluster::keys::{Keys, Mode};
 
 use crate::agent::Args;
+#[cfg(feature = "catalog")]
+use crate::agent::config::catalog::Listeners;
 use crate::agent::config::choices::{Profile, SocketMode};
 use crate::agent::config::file::{self, File, Protocol, RestartSetting, protocol_settings};
 use crate::agent::config::secret_file::TokenFile;
@@ -68,6 +70,10 @@ pub(crate) struct Settings {
     pub(crate) untimely_certificate: Option<String>,
     /// Handlers of the flags, then those of the file.
     pub(crate) handlers: Vec<Handler>,
+    #[cfg(feature = "catalog")]
+    pub(crate) services: Vec<swim_catalog::Service>,
+    #[cfg(feature = "catalog")]
+    pub(crate) listeners: Listeners,
     pub(crate) log_level: LogLevel,
     pub(crate) log_format: LogFormat,
     /// Parts of the file that are valid, but probably mistakes.
@@ -146,8 +152,8 @@ impl Settings {
     }
 
     /// Returns the settings that need a restart, without those of the protocol and the token.
-    fn restart_settings(&self) -> [RestartSetting; 26] {
-        [
+    fn restart_settings(&self) -> Vec<RestartSetting> {
+        vec![
             ("name", format!("{:?}", self.name)),
             ("bind", format!("{:?}", self.bind)),
             ("advertise", format!("{:?}", self.advertise)),
@@ -174,6 +180,12 @@ impl Settings {
             ("unknown_peer_streams", self.rate_limits.stranger_streams.to_string()),
             ("member_datagrams", self.rate_limits.member_datagrams.to_string()),
             ("log_format", format!("{:?}", self.log_format)),
+            #[cfg(feature = "catalog")]
+            ("dns_listen", format!("{:?}", self.listeners.dns_listen)),
+            #[cfg(feature = "catalog")]
+            ("dns_domain", format!("{:?}", self.listeners.dns_domain)),
+            #[cfg(feature = "catalog")]
+            ("consul_listen", format!("{:?}", self.listeners.consul_listen)),
         ]
     }
 
@@ -181,6 +193,8 @@ impl Settings {
     pub(crate) fn merge(args: Args, file: File) -> Result<Self, (String, String)> {
         let path = args.config.as_deref().unwrap_or("".as_ref()).display().to_string();
         let rate_limits = rate_limits(&args, &file);
+        #[cfg(feature = "catalog")]
+        let listeners = args.listeners.or(file.listeners());
         let tls = tls::merged(args.tls, file.tls(), &path, Tls::read)?;
         let (tls, untimely_certificate) = tls.map_or_else(|why| (None, Some(why)), |it| (it, None));
         let profile = args.profile.or(file.profile).unwrap_or(Profile::Lan);
@@ -223,6 +237,10 @@ impl Settings {
         let http_addr = http_addr.unwrap_or(HttpAddr::Tcp(loopback(ADMIN_PORT)));
         validation::http_addr(&http_addr, http_token.is_some())
             .map_err(|why| (source.to_owned(), why))?;
+        #[cfg(feature = "catalog")]
+        listeners
+            .check_access(http_token.is_some())
+            .map_err(|why| ("consul_listen".to_owned(), why))?;
         Ok(Self {
             name: args.name.or(file.name),
             bind: args.bind.or(file.bind),
@@ -256,6 +274,10 @@ impl Settings {
             tls,
             untimely_certificate,
             handlers,
+            #[cfg(feature = "catalog")]
+            services: file.services,
+            #[cfg(feature = "catalog")]
+            listeners,
             log_level: args.log_level.or(file.log_level).unwrap_or(LogLevel::Info),
             log_format: args.log_format.or(file.log_format).unwrap_or(LogFormat::Text),
             warnings,

@@ -104,7 +104,7 @@ pub(crate) fn tolerate_pause<'de, D: Deserializer<'de>>(
     parsed(StringDeserializer::new(text), validation::tolerate_pause)
 }
 
-fn parsed<'de, D: Deserializer<'de>, T>(
+pub(crate) fn parsed<'de, D: Deserializer<'de>, T>(
     from: D,
     parse: impl FnOnce(&str) -> Result<T, String>,
 ) -> Result<Option<T>, D::Error> {
@@ -147,6 +147,28 @@ pub(crate) fn has_key<T: DeserializeOwned>(key: &str) -> bool {
 /// Parses a list of strings, or one string with commas between the values.
 pub(crate) fn list<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Vec<String>>, D::Error> {
     from.deserialize_any(List)
+}
+
+/// Parses an array of tables with this header.
+pub(crate) fn tables<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
+    from: D,
+    header: &'static str,
+) -> Result<Vec<T>, D::Error> {
+    from.deserialize_seq(Tables(header, PhantomData))
+}
+
+struct Tables<T>(&'static str, PhantomData<T>);
+
+impl<'de, T: Deserialize<'de>> Visitor<'de> for Tables<T> {
+    type Value = Vec<T>;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "tables, {}", self.0)
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut tables: A) -> Result<Vec<T>, A::Error> {
+        iter::from_fn(|| tables.next_element().transpose()).collect()
+    }
 }
 
 struct Number<T>(&'static str, PhantomData<T>);

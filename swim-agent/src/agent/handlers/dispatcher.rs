@@ -1,11 +1,12 @@
 //! Passes events to the queues of the handlers, starts their commands, and ends them at a stop.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use swim_cluster::kv::Copies;
 use swim_cluster::{Decline, EventItem, EventStream, MemberState, QueryItem, QueryStream};
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::{interval, timeout};
 use tracing::{info, warn};
@@ -15,7 +16,7 @@ use crate::agent::handlers::filter::{Handler, Input};
 use crate::agent::handlers::missed::MissedEvents;
 use crate::agent::handlers::queue::Queue;
 use crate::agent::handlers::restart::KnownMembers;
-use crate::agent::handlers::trigger::Trigger;
+use crate::agent::handlers::trigger::{ServiceChange, Trigger};
 
 /// Time after a stop in which waiting member events still start.
 const DRAIN_TIME: Duration = Duration::from_secs(2);
@@ -38,6 +39,7 @@ struct Runner {
 pub(super) struct Sources {
     pub(super) events: EventStream,
     pub(super) queries: QueryStream,
+    pub(super) services: mpsc::Receiver<ServiceChange>,
     pub(super) lists: watch::Receiver<Vec<Handler>>,
 }
 
@@ -50,6 +52,8 @@ pub(super) struct Dispatcher {
     known: KnownMembers,
     /// The keys that the runners have been told of.
     keys: Copies,
+    /// The instances that they have been told of, by member and ID.
+    instances: BTreeMap<(String, String), ServiceChange>,
     /// Each command returns the ID of its runner, and whether it was for a member event.
     commands: JoinSet<(u64, bool)>,
     /// The last number of a runner or an event.
@@ -59,14 +63,25 @@ pub(super) struct Dispatcher {
 
 impl Dispatcher {
     pub(super) fn new(surroundings: Surroundings, missed: MissedEvents) -> Self {
-        let (runners, keys, commands, terminate) = Default::default();
+        let (runners, keys, instances, commands, terminate) = Default::default();
         let known = KnownMembers::new(surroundings.data_dir.as_deref());
         let surroundings = Arc::new(surroundings);
-        Self { surroundings, missed, runners, known, keys, commands, last_number: 0, terminate }
+        Self {
+            surroundings,
+            missed,
+            runners,
+            known,
+            keys,
+            instances,
+            commands,
+            last_number: 0,
+            terminate,
+        }
     }
 
     /// Runs commands until the node has stopped. Cancel safe.
-    pub(super) async fn run(&mut self, Sources { mut events, mut queries, mut lists }: Sources) {
+    pub(super) async fn run(&mut self, sources: Sources) {
+        let Sources { mut events, mut queries, mut services, mut lists } = sources;
         let node = self.surroundings.node.clone();
         let mut former = std::pin::pin!(self.known.former(node.clone()));
         let mut keys = node.kv().watch("");
@@ -98,7 +113,10 @@ impl Dispatcher {
                     Some(_) => {}
                     None => return,
                 },
-                Some(_) = keys.next(), if self.wants_keys() => self.pass_keys(None),
+                Some(_) = keys.next(), if self.wants("kv") => self.pass_keys(None),
+                Some(change) = services.recv(), if self.follows_instances() => {
+                    self.pass_instance(change);
+                }
                 former = &mut former, if !self.known.is_compared() => {
                     self.known.compare(former).into_iter().for_each(|it| self.dispatch(it));
                 }
@@ -110,15 +128,29 @@ impl Dispatcher {
         }
     }
 
-    fn wants_keys(&self) -> bool {
-        self.runners.iter().any(|runner| runner.handler.wants_keys())
+    fn wants(&self, kind: &str) -> bool {
+        self.runners.iter().any(|runner| runner.handler.wants(kind))
+    }
+
+    /// Returns true if a runner wants the instances, or if those in `instances` would get old.
+    fn follows_instances(&self) -> bool {
+        self.wants("service") || !self.instances.is_empty()
+    }
+
+    fn pass_instance(&mut self, change: ServiceChange) {
+        let key = (change.member.clone(), change.id.clone());
+        match change.status {
+            "gone" => self.instances.remove(&key),
+            _ => self.instances.insert(key, change.clone()),
+        };
+        self.dispatch(Trigger::Service(Box::new(change)));
     }
 
     /// Passes the changed keys to the runners. Those with an ID above `last_old` get all keys.
     fn pass_keys(&mut self, last_old: Option<u64>) {
         let is_new = |id| last_old.is_some_and(|last| id > last);
         let now =
-            if self.wants_keys() { self.surroundings.node.kv().all() } else { Copies::default() };
+            if self.wants("kv") { self.surroundings.node.kv().all() } else { Copies::default() };
         let before = std::mem::replace(&mut self.keys, now.clone());
         for (base, for_new) in
             [(before, false)].into_iter().chain(last_old.map(|_| (Copies::default(), true)))
@@ -162,6 +194,9 @@ impl Dispatcher {
             self.runners.push(runner);
         }
         self.pass_keys(Some(last_old));
+        for instance in self.instances.clone().into_values() {
+            self.dispatch_to(Trigger::Service(Box::new(instance)), |it| it.id > last_old);
+        }
         if added + previous.len() > 0 {
             info!("event handlers: {added} added, {} removed", previous.len());
         }

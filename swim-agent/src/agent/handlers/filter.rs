@@ -84,11 +84,11 @@ impl HandlerTable {
 struct EventFilter {
     /// One of [`KINDS`]. `*` matches all events.
     kind: String,
-    /// Name of the user event or query, or prefix of the keys. `None` matches all.
+    /// Name of the user event, query or service, or prefix of the keys. `None` matches all.
     name: Option<String>,
 }
 
-const KINDS: [&str; 12] = [
+const KINDS: [&str; 13] = [
     "*",
     "member-join",
     "member-leave",
@@ -101,6 +101,7 @@ const KINDS: [&str; 12] = [
     "user",
     "query",
     "kv",
+    "service",
 ];
 
 /// Kinds that a script for Serf gets only if its filter names them.
@@ -134,16 +135,17 @@ impl Handler {
         Ok(handler)
     }
 
-    pub(crate) fn wants_keys(&self) -> bool {
-        self.filters.iter().any(|filter| filter.kind == "kv")
+    /// Returns true if a filter names this kind.
+    pub(crate) fn wants(&self, kind: &str) -> bool {
+        self.filters.iter().any(|filter| filter.kind == kind)
     }
 
     /// Returns whether an event triggers the command.
     pub(crate) fn matches(&self, trigger: &Trigger) -> bool {
         let is_known = self.input != Input::Serf || !UNKNOWN_TO_SERF.contains(&trigger.kind());
         let takes_all = self.filters.is_empty() || self.filters.iter().any(|it| it.kind == "*");
-        // Handlers for all events were written before there were keys.
-        let is_known = is_known && !matches!(trigger, Trigger::Key(_));
+        // Handlers for all events were written before there were keys and services.
+        let is_known = is_known && !matches!(trigger, Trigger::Key(_) | Trigger::Service(_));
         takes_all && is_known || self.filters.iter().any(|filter| filter.matches(trigger))
     }
 }
@@ -153,6 +155,7 @@ impl EventFilter {
         let is_kind = self.kind == trigger.kind();
         let is_name = match (&self.name, trigger) {
             (Some(prefix), Trigger::Key(key)) => key.change.key().starts_with(prefix),
+            (Some(name), Trigger::Service(it)) => it.service.eq_ignore_ascii_case(name),
             (Some(name), _) => trigger.user_event().is_some_and(|event| event.name == *name),
             (None, _) => true,
         };
@@ -183,10 +186,12 @@ fn is_filter_list(text: &str) -> bool {
 
 fn parse_filter(text: &str) -> Result<EventFilter, String> {
     let (kind, name) = match text.split_once(':') {
-        Some((kind @ ("user" | "query" | "kv"), name)) if !name.is_empty() => (kind, Some(name)),
+        Some((kind @ ("user" | "query" | "kv" | "service"), name)) if !name.is_empty() => {
+            (kind, Some(name))
+        }
         Some(_) => {
             return Err(format!(
-                "only user:NAME, query:NAME and kv:PREFIX take a name, not {text:?}"
+                "only user:NAME, query:NAME, service:NAME and kv:PREFIX take a name, not {text:?}"
             ));
         }
         None => (text, None),

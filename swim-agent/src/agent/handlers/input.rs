@@ -35,6 +35,13 @@ pub(super) fn environment(
         set("SWIM_KV_VERSION", &key.version.to_string());
         set("SWIM_KV_ACTION", if key.change.value().is_some() { "set" } else { "remove" });
     }
+    if let Trigger::Service(instance) = trigger {
+        set("SWIM_SERVICE_NAME", &instance.service);
+        set("SWIM_SERVICE_ID", &instance.id);
+        set("SWIM_SERVICE_MEMBER", &instance.member);
+        set("SWIM_SERVICE_ADDRESS", &instance.address.to_string());
+        set("SWIM_SERVICE_STATUS", instance.status);
+    }
     if input == Input::Serf {
         set("SERF_EVENT", trigger.kind());
         set("SERF_SELF_NAME", &own.name);
@@ -61,6 +68,7 @@ pub(super) fn stdin(trigger: &Trigger, input: Input) -> Vec<u8> {
         (Input::Plain, Trigger::Member(change)) => member_line(change).into_bytes(),
         (Input::Serf, Trigger::Member(change)) => serf_line(change).into_bytes(),
         (_, Trigger::Key(key)) => key.change.value().unwrap_or_default().to_vec(),
+        (_, Trigger::Service(instance)) => format!("{}\n", instance.json).into_bytes(),
         (_, trigger) => trigger.user_event().map(|it| it.payload.clone()).unwrap_or_default(),
     };
     if input != Input::Plain && bytes.last().is_some_and(|last| *last != b'\n') {
@@ -77,6 +85,7 @@ fn json(trigger: &Trigger) -> Vec<u8> {
             let change = (key.change.key(), key.change.value());
             serde_json::to_vec(&EntryBody::new(&key.member, key.version, change))
         }
+        Trigger::Service(instance) => Ok(instance.json.clone().into_bytes()),
         Trigger::User(event) => of_item(EventItem::User(event.clone())),
         Trigger::Query(query) => of_item(EventItem::Query(query.event().clone())),
     };

@@ -21,13 +21,14 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 use std::{fs, io, thread};
 
-use tokio::sync::{oneshot, watch};
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::{runtime, time};
 
 pub(crate) use command::Surroundings;
 use dispatcher::{Dispatcher, Sources};
 use filter::Handler;
 use missed::MissedEvents;
+pub(crate) use trigger::ServiceChange;
 
 /// Time limit for the end of the commands. It is a little longer than the dispatcher takes.
 const STOP_TIMEOUT: Duration = Duration::from_millis(7_200);
@@ -77,12 +78,17 @@ impl Handlers {
     ///
     /// # Errors
     /// The system cannot start a thread.
-    pub(crate) fn start(surroundings: Surroundings, handlers: Vec<Handler>) -> io::Result<Self> {
+    pub(crate) fn start(
+        surroundings: Surroundings,
+        handlers: Vec<Handler>,
+        services: mpsc::Receiver<ServiceChange>,
+    ) -> io::Result<Self> {
         let (lists, list) = watch::channel(handlers);
         let dropped = Arc::default();
         // Subscribed before the thread runs, so that no event is lost.
         let node = &surroundings.node;
-        let sources = Sources { events: node.events(), queries: node.queries(), lists: list };
+        let sources =
+            Sources { events: node.events(), queries: node.queries(), services, lists: list };
         let mut dispatcher = Dispatcher::new(surroundings, MissedEvents::new(Arc::clone(&dropped)));
         let ((stop, stopped), (kill, killed)) = (oneshot::channel(), oneshot::channel());
         let (alive, ended) = watch::channel(());

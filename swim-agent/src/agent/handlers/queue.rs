@@ -1,7 +1,8 @@
 //! The events that wait for one handler, and the number of its running commands.
 //!
 //! Member events wait apart from user events and queries. They run one after another, and a long
-//! queue keeps the final state of every member. Changes of keys count as member events.
+//! queue keeps the final state of every member. Changes of keys and services count as member
+//! events.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;
@@ -34,6 +35,9 @@ fn key(trigger: &Trigger) -> Option<(String, String)> {
     match trigger {
         Trigger::Member(change) => Some((change.body.name.clone(), change.kind.to_owned())),
         Trigger::Key(it) => Some((it.member.clone(), format!("kv:{}", it.change.key()))),
+        Trigger::Service(it) => {
+            Some((it.member.clone(), format!("service:{}/{}", it.service, it.id)))
+        }
         _ => None,
     }
 }
@@ -49,7 +53,8 @@ impl Queue {
             }
             return has_room;
         };
-        // Only the last value of a key matters. It keeps its place, or a busy key would never run.
+        // Only the last state of a key or an instance matters. It keeps its place, or a busy one
+        // would never run.
         let earlier = self.last.get(&key).filter(|_| !matches!(**trigger, Trigger::Member(_)));
         if let Some(earlier) = earlier {
             self.member_events.insert(*earlier, Arc::clone(trigger));

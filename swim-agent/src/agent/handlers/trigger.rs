@@ -17,6 +17,7 @@ use crate::admin::types::EventBody;
 pub(crate) enum Trigger {
     Member(Box<MemberChange>),
     Key(Box<KeyChange>),
+    Service(Box<ServiceChange>),
     User(UserEvent),
     Query(ReceivedQuery),
 }
@@ -37,6 +38,19 @@ pub(crate) struct KeyChange {
     pub(super) member: String,
     pub(super) version: u64,
     pub(super) change: Change,
+}
+
+/// An instance of a service that is new, has changed or is gone.
+#[derive(Debug, Clone)]
+pub(crate) struct ServiceChange {
+    pub(crate) service: String,
+    pub(crate) id: String,
+    pub(crate) member: String,
+    pub(crate) address: SocketAddr,
+    /// The status of the instance, or `gone`.
+    pub(crate) status: &'static str,
+    /// All of the instance.
+    pub(crate) json: String,
 }
 
 impl MemberChange {
@@ -102,6 +116,7 @@ impl Trigger {
         match self {
             Self::Member(change) => change.kind,
             Self::Key(_) => "kv",
+            Self::Service(_) => "service",
             Self::User(_) => "user",
             Self::Query(_) => "query",
         }
@@ -110,7 +125,7 @@ impl Trigger {
     /// Returns the user event or query, if it is one.
     pub(super) fn user_event(&self) -> Option<&UserEvent> {
         match self {
-            Self::Member(_) | Self::Key(_) => None,
+            Self::Member(_) | Self::Key(_) | Self::Service(_) => None,
             Self::User(event) => Some(event),
             Self::Query(query) => Some(query.event()),
         }

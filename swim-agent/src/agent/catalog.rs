@@ -1,0 +1,158 @@
+//! Runs the catalog of services, and its servers for DNS and for the clients of Consul.
+//!
+//! The checks have a thread, and so have the servers. A flood of questions then delays no check,
+//! and neither delays a probe.
+
+use std::net::{SocketAddr, TcpListener};
+use std::time::Duration;
+use std::{io, thread};
+
+use swim_catalog::dns::{self, Responder};
+use swim_catalog::{Catalog, Change};
+use swim_cluster::Node;
+use tokio::runtime::{self, Handle};
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::timeout;
+use tracing::error;
+
+use crate::admin::consul;
+use crate::agent::config::settings::Settings;
+use crate::agent::handlers::ServiceChange;
+use crate::output::failure::Failure;
+
+/// Time limit for killing the commands of checks.
+const STOP_TIMEOUT: Duration = Duration::from_millis(200);
+/// Maximum number of threads that resolve the names in checks, or wait for the disk.
+const BLOCKING_THREADS: usize = 8;
+
+/// The bound ports, which answer nothing yet.
+pub(crate) struct Ports {
+    dns: Option<dns::Server>,
+    consul: Option<TcpListener>,
+}
+
+impl Ports {
+    pub(crate) fn bind(settings: &Settings) -> Result<Self, Failure> {
+        fn bind<T>(
+            (flag, address): (&str, Option<SocketAddr>),
+            bind: fn(SocketAddr) -> io::Result<T>,
+        ) -> Result<Option<T>, Failure> {
+            let Some(address) = address else { return Ok(None) };
+            bind(address).map(Some).map_err(|error| {
+                Failure::Failed(format!(
+                    "cannot bind {address}: {error} (set another address with {flag})"
+                ))
+            })
+        }
+        Ok(Self {
+            dns: bind(("--dns-listen", settings.listeners.dns_listen), dns::Server::bind)?,
+            consul: bind(("--consul-listen", settings.listeners.consul_listen), consul::bind)?,
+        })
+    }
+
+    /// Returns the lines for the banner.
+    pub(crate) fn addresses(&self) -> Vec<(&'static str, SocketAddr)> {
+        let dns = self.dns.as_ref().map(|server| ("dns", server.local_addr()));
+        let consul = self.consul.as_ref().and_then(|it| Some(("consul", it.local_addr().ok()?)));
+        dns.into_iter().chain(consul).collect()
+    }
+}
+
+/// Starts a runtime on a thread of its own.
+fn spawn_thread(name: &str) -> io::Result<(Handle, Stop)> {
+    let mut builder = runtime::Builder::new_current_thread();
+    let runtime = builder.enable_all().max_blocking_threads(BLOCKING_THREADS).build()?;
+    let (handle, (mut ended, stop)) = (runtime.handle().clone(), oneshot::channel());
+    let (alive, is_dead) = oneshot::channel::<()>();
+    thread::Builder::new().name(name.to_owned()).spawn(move || {
+        runtime.block_on(ended.closed());
+        runtime.shutdown_background();
+        drop(alive);
+    })?;
+    Ok((handle, Stop { stop, is_dead }))
+}
+
+/// Ends a thread when it is dropped.
+struct Stop {
+    stop: oneshot::Receiver<()>,
+    is_dead: oneshot::Receiver<()>,
+}
+
+/// The running catalog.
+pub(crate) struct Services {
+    pub(crate) catalog: Catalog,
+    checks: Stop,
+    _servers: Option<Stop>,
+}
+
+impl Services {
+    /// Starts the checks and the servers. The changes of all instances go to `changes`.
+    pub(crate) async fn start(
+        (node, settings): (&Node, &Settings),
+        ports: Ports,
+        changes: mpsc::Sender<ServiceChange>,
+    ) -> Result<Self, Failure> {
+        let failed =
+            |error: io::Error| Failure::Failed(format!("cannot start the catalog: {error}"));
+        let (runtime, checks) = spawn_thread("checks").map_err(failed)?;
+        let (node, data_dir) = (node.clone(), settings.data_dir.clone());
+        let started =
+            runtime.spawn(async move { Catalog::start(&node, data_dir.as_deref()).await });
+        let catalog = started.await.map_err(|error| failed(error.into()))?;
+        let configured = catalog.configure(settings.services.clone()).await;
+        configured.map_err(|error| Failure::Usage(format!("services: {error}")))?;
+        runtime.spawn(forward(catalog.clone(), changes));
+        let servers = serve(&catalog, settings, ports).map_err(failed)?;
+        Ok(Self { catalog, checks, _servers: servers })
+    }
+
+    /// Kills the commands of the checks.
+    pub(crate) async fn stop(self) {
+        drop(self.checks.stop);
+        let _ = timeout(STOP_TIMEOUT, self.checks.is_dead).await;
+    }
+}
+
+fn serve(catalog: &Catalog, settings: &Settings, ports: Ports) -> io::Result<Option<Stop>> {
+    if ports.addresses().is_empty() {
+        return Ok(None);
+    }
+    let (runtime, stop) = spawn_thread("discovery")?;
+    let log = |server: &str, ended: io::Result<()>| {
+        if let Err(error) = ended {
+            error!("the server for {server} has ended: {error}");
+        }
+    };
+    if let Some(server) = ports.dns {
+        let domain = settings.listeners.dns_domain.clone().unwrap_or_default();
+        let serving = server.serve(Responder::new(catalog.clone(), domain));
+        runtime.spawn(async move { log("DNS", serving.await) });
+    }
+    if let Some(listener) = ports.consul {
+        let token = settings.http_token.as_ref().map(|file| file.token.clone());
+        let serving = consul::serve(listener, catalog.clone(), token);
+        runtime.spawn(async move { log("Consul's clients", serving.await) });
+    }
+    Ok(Some(stop))
+}
+
+/// Passes the changes to the handlers. While they take none, the changes merge.
+async fn forward(catalog: Catalog, changes: mpsc::Sender<ServiceChange>) {
+    let mut watch = catalog.watch();
+    while let Ok(permit) = changes.reserve().await
+        && let Some(Change { instance, is_gone, .. }) = watch.next().await
+    {
+        let status = if is_gone { "gone" } else { instance.status.as_str() };
+        // This cannot fail: `serde_json` rejects only maps whose keys are not text.
+        let mut json = serde_json::to_value(&*instance).unwrap_or_default();
+        json["status"] = status.into();
+        permit.send(ServiceChange {
+            service: instance.service.clone(),
+            id: instance.id.clone(),
+            member: instance.member.clone(),
+            address: instance.address,
+            status,
+            json: json.to_string(),
+        });
+    }
+}

@@ -1,0 +1,146 @@
+//! Tests of service discovery in the agent: commands, the file, handlers and Consul's API.
+
+use std::fs;
+use std::io::{Read as _, Write as _};
+use std::net::TcpStream;
+use std::os::unix::fs::PermissionsExt as _;
+
+use rustix::process::Signal;
+use serde_json::{Value, json};
+
+use crate::common::{Agent, assert_fails, directory, file, run, until};
+
+fn statuses(agent: &Agent) -> Vec<String> {
+    let body = agent.get("/v1/services");
+    let show =
+        |it: &Value| format!("{} {}", it["id"].as_str().unwrap(), it["status"].as_str().unwrap());
+    body["instances"].as_array().unwrap().iter().map(show).collect()
+}
+
+/// Sends a request to the port for Consul's clients.
+fn send(agent: &Agent, request: &str, headers: &str) -> TcpStream {
+    let banner = agent.process.stdout();
+    let address = banner.lines().find_map(|line| line.strip_prefix("consul: ")).unwrap();
+    let mut stream = TcpStream::connect(address).unwrap();
+    let text =
+        format!("{request} HTTP/1.1\r\nhost: {address}\r\nconnection: close\r\n{headers}\r\n");
+    stream.write_all(text.as_bytes()).unwrap();
+    stream
+}
+
+fn receive(mut stream: TcpStream) -> String {
+    let mut answer = String::new();
+    stream.read_to_string(&mut answer).unwrap();
+    answer
+}
+
+#[test]
+fn services_reach_other_agents_and_their_handlers() {
+    let log = directory("service-handler").join("log");
+    let command =
+        format!("echo $SWIM_SERVICE_ID $SWIM_SERVICE_ADDRESS $SWIM_SERVICE_STATUS >> {log:?}");
+    let a = Agent::start("a", &[&format!("--event-handler=service:web={command}")]);
+    let b = Agent::join("b", &a);
+    let handled = |status| {
+        let line = format!("web 127.0.0.1:8080 {status}\n");
+        until(status, || fs::read_to_string(&log).is_ok_and(|text| text.ends_with(&line)));
+    };
+    b.ok(&["service", "add", "db", "--port=5432", "--meta=a.b=c"]);
+    b.ok(&["service", "add", "web", "--port=8080", "--tag=v2", "--check-ttl=1h"]);
+    handled("starting");
+    b.ok(&["service", "fail", "web", "--output=disk\x1b full"]);
+    handled("critical");
+    assert_eq!(statuses(&a), ["db passing", "web critical"]);
+    assert_eq!(a.get("/v1/info")["services"]["failing"], 1);
+    assert!(b.ok(&["services", "web"]).contains(r"ttl: disk\u{1b} full"));
+    assert!(
+        !a.ok(&["services"]).contains("disk") && !a.ok(&["services", "--healthy"]).contains("web")
+    );
+    until("a has synced", || a.get("/v1/services")["synced"] == true);
+    let targets = a.get("/v1/sd/prometheus");
+    assert_eq!(
+        (targets.as_array().unwrap().len(), &targets[0]["targets"]),
+        (1, &json!(["127.0.0.1:5432"]))
+    );
+    assert_eq!(targets[0]["labels"]["__meta_swim_metadata_a_b"], "c");
+    assert_eq!(a.get("/v1/sd/prometheus?agents=true")[0]["targets"], json!([a.http]));
+    for (words, status) in [
+        (&["pass", "web"][..], "passing"),
+        (&["maintenance", "web", "on"], "maintenance"),
+        (&["rm", "web"], "gone"),
+    ] {
+        b.ok(&[&["service"], words].concat());
+        handled(status);
+    }
+    assert!(!fs::read_to_string(&log).unwrap().contains("db"));
+    assert_fails(&b.run(&["service", "rm", "web"]), 1, "no service with the ID \"web\"");
+    assert_fails(&b.run(&["service", "add", "my_web", "--port=1"]), 2, "no DNS label");
+    assert_fails(&b.run(&["kv", "rm", "swim.service/db"]), 1, "keys of swim itself");
+}
+
+#[test]
+fn reload_replaces_the_services_of_the_file() {
+    let table = |name, command| {
+        format!(
+            "[[services]]\nname = '{name}'\nport = 1\n[[services.checks]]\ncommand = '{command}'\n"
+        )
+    };
+    let config = file("services-reload", &table("old", "true"));
+    let agent = Agent::start("a", &["--config", &config]);
+    until("it passes", || statuses(&agent) == ["old passing"]);
+    fs::write(&config, table("new", "false")).unwrap();
+    agent.process.signal(Signal::HUP);
+    until("it is replaced", || statuses(&agent) == ["new critical"]);
+    fs::write(&config, table("new", "true") + &table("no.label", "true")).unwrap();
+    agent.process.signal(Signal::HUP);
+    until("it is refused", || agent.process.stderr().contains("no DNS label"));
+    assert_eq!(statuses(&agent), ["new critical"]);
+    assert_fails(&run(&["check-config", &config]), 2, "no DNS label");
+}
+
+#[test]
+fn consul_api_has_the_access_rules_of_ours() {
+    assert_fails(&run(&["agent", "--consul-listen=0.0.0.0:0"]), 2, "set a token");
+    let token = file("consul-token", "a-secret-of-some-length\n");
+    fs::set_permissions(&token, fs::Permissions::from_mode(0o600)).unwrap();
+    let agent = Agent::start("a", &["--consul-listen=127.0.0.1:0", "--http-token-file", &token]);
+    let right = "x-consul-token: a-secret-of-some-length\r\n";
+    for (request, headers, status, part) in [
+        ("GET /v1/agent/self", "", 401, "token"),
+        ("GET /v1/agent/self", "x-consul-token: wrong\r\n", 401, "token"),
+        ("GET /v1/agent/self", right, 200, r#""NodeName":"a""#),
+        ("GET /v1/agent/self", "authorization: Bearer a-secret-of-some-length\r\n", 200, "Config"),
+        ("GET /v1/agent/self?token=a-secret-of-some-length", "", 200, "Config"),
+        ("GET /v1/agent/self", &format!("{right}origin: http://example.com\r\n"), 403, "refused"),
+        ("GET /v1/kv/x", right, 404, "It supports GET /v1/agent/self"),
+        ("PUT /v1/catalog/services", right, 405, "It supports"),
+        ("GET /v1/health/service/web?filter=x", right, 400, "It supports passing, tag"),
+        ("GET /v1/catalog/services?dc=other", right, 400, "only \"swim\""),
+    ] {
+        let answer = receive(send(&agent, request, headers));
+        assert!(
+            answer.starts_with(&format!("HTTP/1.1 {status}")) && answer.contains(part),
+            "{request}: {answer}"
+        );
+    }
+}
+
+#[test]
+fn blocking_queries_wait_for_their_service() {
+    let agent = Agent::start("a", &["--consul-listen=127.0.0.1:0"]);
+    agent.ok(&["service", "add", "web", "--port=1"]);
+    until("it is listed", || statuses(&agent) == ["web passing"]);
+    let first = receive(send(&agent, "GET /v1/health/service/web?passing", ""));
+    let index = first.lines().find_map(|line| line.strip_prefix("x-consul-index: ")).unwrap();
+    let request = format!("GET /v1/health/service/web?passing&index={index}&wait=5m");
+    // More than our own API accepts.
+    let waiting: Vec<_> = (0..150).map(|_| send(&agent, &request, "")).collect();
+    agent.ok(&["service", "add", "db", "--port=2"]);
+    until("others get an answer", || {
+        receive(send(&agent, "GET /v1/catalog/services", "")).contains("db")
+    });
+    agent.ok(&["service", "maintenance", "web", "on"]);
+    for answer in waiting.into_iter().map(receive) {
+        assert!(answer.ends_with("\r\n\r\n[]") && !answer.contains(index), "{answer}");
+    }
+}
