@@ -12,6 +12,8 @@ mod cluster;
 #[cfg(feature = "command")]
 mod config_file;
 pub mod corpus;
+#[cfg(feature = "command")]
+mod discovery;
 mod engine;
 mod frame;
 mod invariants;
@@ -27,6 +29,8 @@ pub use agent::agent;
 pub use cluster::cluster;
 #[cfg(feature = "command")]
 pub use config_file::config_file;
+#[cfg(feature = "command")]
+pub use discovery::discovery;
 pub use engine::engine;
 pub use frame::frame;
 pub use keyring_file::keyring_file;
@@ -53,4 +57,6 @@ pub const TARGETS: &[(&str, Target)] = &[
     ("node", node),
     ("kv", kv),
     ("agent", agent),
+    #[cfg(feature = "command")]
+    ("discovery", discovery),
 ];
