@@ -146,7 +146,11 @@ impl Catalog {
         }
         self.change(|sources| {
             sources.check_not_configured(service.id())?;
-            sources.stored.services.insert(service.id().to_owned(), service);
+            let id = service.id().to_owned();
+            if sources.stored.services.insert(id.clone(), service).is_none() {
+                // That of a service which is no longer configured.
+                sources.stored.maintenance.remove(&id);
+            }
             match sources.stored.services.len() {
                 ..=MAX_SERVICES => Ok(()),
                 _ => Err(CatalogError::Invalid(format!(
@@ -179,10 +183,10 @@ impl Catalog {
     pub async fn set_maintenance(&self, id: &str, is_on: bool) -> Result<(), CatalogError> {
         self.change(|sources| {
             let is_configured = sources.check_not_configured(id).is_err();
-            if !is_configured && !sources.stored.services.contains_key(id) {
+            let was_on = sources.stored.maintenance.remove(id);
+            if !was_on && !is_configured && !sources.stored.services.contains_key(id) {
                 return Err(CatalogError::Unknown(id.to_owned()));
             }
-            sources.stored.maintenance.remove(id);
             sources.stored.maintenance.extend(is_on.then(|| id.to_owned()));
             Ok(())
         })

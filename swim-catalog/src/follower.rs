@@ -2,13 +2,18 @@
 
 use std::collections::HashMap;
 use std::net::IpAddr;
+use std::time::Duration;
 
 use swim_cluster::kv::Copies;
 use swim_cluster::{Members, Node};
 use tokio::sync::watch;
+use tokio::time::{Instant, sleep_until};
 
 use crate::index::Index;
 use crate::instance::{Instance, KEY_PREFIX};
+
+/// Time after an isolation in which the others can refute the deaths that this member has declared.
+const RETURN_TIME: Duration = Duration::from_secs(3);
 
 /// The keys and addresses that the index shows.
 #[derive(Default)]
@@ -16,6 +21,8 @@ struct Shown {
     copies: Copies,
     /// The address of each member with instances; `None` while it is not live.
     addresses: HashMap<String, Option<IpAddr>>,
+    /// When the old answers end at the latest, after an isolation.
+    stale_until: Option<Instant>,
 }
 
 /// Follows the node until it stops.
@@ -31,6 +38,8 @@ pub(crate) async fn run(node: Node, index: watch::Sender<Index>) {
                 Ok(()) => has_new_members = true,
                 Err(_) => return,
             },
+            () = sleep_until(shown.stale_until.unwrap_or_else(Instant::now)),
+                if shown.stale_until.is_some() => {}
             result = &mut synced, if !is_synced => match result {
                 Ok(()) => is_synced = true,
                 Err(error) => return tracing::debug!("the catalog ends: {error}"),
@@ -50,10 +59,23 @@ fn live_address(members: &Members, name: &str) -> Option<IpAddr> {
 }
 
 impl Shown {
+    /// Returns true while the last answers are better than membership: an isolated member takes all
+    /// others for dead, and still does for a moment after its return.
+    fn keeps_answers(&mut self, members: &Members, was_stale: bool) -> bool {
+        let until = self.stale_until.take().unwrap_or(Instant::now() + RETURN_TIME);
+        if members.is_isolated() || !was_stale {
+            return members.is_isolated();
+        }
+        let mut shown = self.addresses.iter().filter(|(_, address)| address.is_some());
+        let lacks_one = shown.any(|(member, _)| live_address(members, member).is_none());
+        self.stale_until = Some(until).filter(|until| lacks_one && Instant::now() < *until);
+        self.stale_until.is_some()
+    }
+
     fn update(&mut self, index: &mut Index, (copies, members): (Copies, Members), are_new: bool) {
         let own = members.local().name.clone();
-        // An isolated member would soon take all others for dead. Its last answers are better.
-        let was_stale = std::mem::replace(&mut index.is_stale, members.is_isolated());
+        let was_stale = index.is_stale;
+        index.is_stale = self.keeps_answers(&members, was_stale);
         for update in copies.updates_since(&self.copies, KEY_PREFIX) {
             let member = update.member;
             if index.is_stale && member != own {

@@ -50,7 +50,7 @@ impl Parameters {
                     )));
                 }
                 ("index", _) => {
-                    parameters.index = Some(value.parse().map_err(|_| invalid("a number"))?)
+                    parameters.index = Some(value.parse().map_err(|_| invalid("a number"))?);
                 }
                 ("wait", _) => {
                     let wait = time::parse(&value).ok_or_else(|| invalid("a time such as 30s"))?;

@@ -146,11 +146,9 @@ impl Answer<'_> {
             }
             Subject::Branch => true,
             Subject::Service { name, tag } => {
-                let entry = index.services.get(&name);
-                if let Some(group) = entry.and_then(|entry| entry.healthy(&tag)) {
-                    self.add_group(domain, group);
-                }
-                entry.is_some()
+                // HAProxy takes an empty answer for a fault of the server, and keeps its last one.
+                let group = index.services.get(&name).and_then(|entry| entry.healthy(&tag));
+                group.map(|group| self.add_group(domain, group)).is_some()
             }
             Subject::Member(name) => {
                 index.address_of(&name).map(|ip| self.add_addresses(&[ip])).is_some()

@@ -56,6 +56,7 @@ async fn each_name_gets_its_records_and_its_code() {
         ("web.service.consul.", TXT, NoError, ""),
         ("v2.web.service.consul.", A, NoError, ""),
         ("service.consul.", A, NoError, ""),
+        ("v1.web.service.consul.", SRV, NXDomain, ""),
         ("db.service.consul.", A, NXDomain, ""),
         ("n3.node.consul.", A, NXDomain, ""),
         ("web.service.swim.", A, Refused, ""),

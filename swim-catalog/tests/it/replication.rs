@@ -38,6 +38,34 @@ async fn suspects_stay_and_an_isolated_member_keeps_its_answers() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn end_of_an_isolation_drops_only_the_dead() {
+    let network = Network::new();
+    let (nodes, catalogs) = cluster(&network, 6).await;
+    (1..6).for_each(|number| network.cut(address(number), address(6)));
+    sleep(30 * SECOND).await;
+    nodes[4].abort().await;
+    let mut watch = catalogs[5].watch();
+    for _ in 0..6 {
+        watch.next().await;
+    }
+    network.heal_all();
+    let gone = watch.next().await.unwrap();
+    assert_eq!((gone.instance.member.as_str(), gone.is_gone), ("n5", true));
+    assert_eq!((healthy(&catalogs[5]).len(), catalogs[5].summary().stale), (5, false));
+}
+
+#[tokio::test(start_paused = true)]
+async fn new_service_inherits_no_maintenance() {
+    let catalog = alone().await;
+    catalog.configure(vec![Service::new("web", 80)]).await.unwrap();
+    catalog.set_maintenance("web", true).await.unwrap();
+    catalog.configure(Vec::new()).await.unwrap();
+    catalog.register(Service::new("web", 81)).await.unwrap();
+    sleep(SECOND).await;
+    assert_eq!(healthy(&catalog), ["n1"]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn watch_reports_maintenance_and_a_leave() {
     let (nodes, catalogs) = cluster(&Network::new(), 2).await;
     let mut watch = catalogs[0].watch();
