@@ -65,9 +65,9 @@ impl Reload {
                 Ok(()) => {
                     let sealing = if handle.sealing().is_some() { ", sealing" } else { "" };
                     let tls = if self.start.tls.is_some() { ", certificates" } else { "" };
-                    info!(
-                        "SIGHUP: reloaded {file}: log level, metadata, event handlers{sealing}{tls}"
-                    );
+                    let services = if cfg!(feature = "catalog") { ", services" } else { "" };
+                    let rest = format!("{sealing}{tls}{services}");
+                    info!("SIGHUP: reloaded {file}: log level, metadata, event handlers{rest}");
                 }
                 Err(why) => error!("SIGHUP: nothing was changed: {why}"),
             }

@@ -137,6 +137,20 @@ class Members(PageTest):
         until("it has died", lambda: "died" in (self.text("#detail .history") or "") and "dead" in self.text("#detail dl"))
         self.assertIn("suspected", self.text("#detail .history"))
 
+    def test_services_show_their_failing_checks_as_text(self):
+        a = self.agent("a")
+        self.open(a)
+        self.until_rows("a:alive")
+        self.assertFalse(self.one("#services").is_displayed())
+        a.run("service", "add", "web", "--port=80", "--id=<b>1</b>", "--check-ttl=1h")
+        a.run("service", "fail", "<b>1</b>", "--output=<i>full</i>")
+        line = "<b>1</b> on a at 127.0.0.1:80: critical (ttl: <i>full</i>)"
+        until("it is listed", lambda: self.text("#service-trouble") == line)
+        self.assertEqual(self.text("#service-list"), "web: 0 of 1 healthy")
+        self.picture("services")
+        a.run("service", "pass", "<b>1</b>")
+        until("it has recovered", lambda: self.text("#service-list") == "web: 1 of 1 healthy")
+
 
 class HostileNames(PageTest):
     def test_names_and_metadata_are_shown_as_text(self):
@@ -287,6 +301,7 @@ class FakeAgentAnswers(PageTest):
             policy = answer.headers["content-security-policy"]
         answers = {f"/v1/members/{name}": answer for name, answer in answers.items()}
         fake = FakeAgent(policy, {"/v1/info": info or INFO, "/v1/members": {"members": members},
+                                  "/v1/kv": {"entries": [], "total": 0},
                                   "/v1/series": series or {"interval_ms": 5000, "samples": []}, **answers})
         self.agents.append(fake)
         self.open(fake)

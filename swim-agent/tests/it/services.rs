@@ -96,6 +96,8 @@ fn reload_replaces_the_services_of_the_file() {
     until("it is refused", || agent.process.stderr().contains("no DNS label"));
     assert_eq!(statuses(&agent), ["new critical"]);
     assert_fails(&run(&["check-config", &config]), 2, "no DNS label");
+    fs::write(&config, table("a", "true") + &table("b", "true") + "interval = 5\n").unwrap();
+    assert_fails(&run(&["check-config", &config]), 2, ":11: services: expected a time");
 }
 
 #[test]

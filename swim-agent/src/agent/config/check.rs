@@ -137,6 +137,8 @@ const MAX_PROBLEMS: usize = 1_000;
 const TABLES: [&str; 2] = ["metadata", "protocol"];
 /// The array of tables with event handlers.
 const HANDLERS: &str = "event_handlers";
+/// The array of tables with services.
+const SERVICES: &str = "services";
 /// Quotes and a space that web pages and word processors write in place of plain ones.
 const LOOKALIKES: [char; 6] =
     ['\u{201c}', '\u{201d}', '\u{201e}', '\u{2018}', '\u{2019}', '\u{a0}'];
@@ -181,6 +183,7 @@ impl<'i> Check<'i> {
             let file = entry.as_file();
             match parse::<File>(file.clone()) {
                 Ok(_) => merge(&mut valid, file),
+                Err(_) if entry.name() == SERVICES => self.report_service(file),
                 Err(error) => self.report(entry, error),
             }
         }
@@ -218,6 +221,16 @@ impl<'i> Check<'i> {
         }
         problems.sort();
         problems
+    }
+
+    /// Reports the first error of the services, at its own line.
+    fn report_service(&mut self, file: DeTable<'_>) {
+        let document = toml::de::Deserializer::from(Spanned::new(0..0, file));
+        let Err(error) = <File as serde::Deserialize>::deserialize(document) else { return };
+        let line = error.span().map_or(1, |span| self.line(span.start));
+        let (key, error) =
+            (Some(SERVICES.to_owned()), secrets::without_value(file::message(&error)));
+        self.problems.push(Problem { line, key, value: None, error });
     }
 
     /// Checks all event handlers.
@@ -407,7 +420,7 @@ impl<'i> Entry<'i> {
         let text = self.value.get_ref().as_str();
         let is_path = is_file && text.is_some_and(|text| secrets::shown_path(text) == text);
         // A command may have a secret too.
-        let is_nested = self.value.get_ref().is_table() || key == HANDLERS || key == "services";
+        let is_nested = self.value.get_ref().is_table() || key == HANDLERS;
         error.starts_with("unknown field") || is_nested || secrets::is_secret_name(key) && !is_path
     }
 
