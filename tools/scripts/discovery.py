@@ -82,8 +82,10 @@ def start_agent(stack: contextlib.ExitStack, swim: str, host: str) -> subprocess
 
 def flood(name: str, host: str, process: subprocess.Popen[bytes]) -> None:
     memory = re.findall(r"VmRSS:\s*(\d+)", Path(f"/proc/{process.pid}/status").read_text())[0]
-    command = ("taskset", "-c", "1", "dnsperf", "-s", host, "-p8600", "-l10", "-n1000000000")
-    said = subprocess.check_output(command, input="web.service.consul SRV\n", text=True)
+    with tempfile.NamedTemporaryFile("w") as questions:
+        print("web.service.consul SRV\n" * 1_000, end="", file=questions, flush=True)
+        dnsperf = ("dnsperf", "-s", host, "-p8600", "-l10", "-d", questions.name)
+        said = subprocess.check_output(("taskset", "-c", "1", *dnsperf), text=True)
     rate = float(re.findall(r"Queries per second:\s*([\d.]+)", said)[0])
     print(f"{name}: {int(memory) / 1024:.1f} MiB with 20 services, {rate:.0f} queries a second")
 
