@@ -37,7 +37,6 @@ fn to_text(body: &ServicesBody) -> String {
 }
 
 fn row(InstanceBody { instance, checks }: &InstanceBody) -> [String; 7] {
-    let (status, style) = (instance.status, output::style(instance.status.as_str()));
     let failed = checks.iter().find(|check| check.status == Status::Critical);
     let failure = failed.map(|check| format!("{}: {}", check.kind, check.output));
     [
@@ -45,7 +44,7 @@ fn row(InstanceBody { instance, checks }: &InstanceBody) -> [String; 7] {
         output::shortened(&instance.id),
         output::shortened(&instance.member),
         instance.address.to_string(),
-        format!("{style}{status}{style:#}"),
+        instance.status.to_string(),
         printable(&instance.tags.join(",")).into_owned(),
         printable(&failure.unwrap_or_default()).into_owned(),
     ]

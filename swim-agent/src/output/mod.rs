@@ -109,10 +109,10 @@ pub(crate) fn pairs<'a>(pairs: impl IntoIterator<Item = (&'a String, &'a String)
 /// Returns the colour of a state or of a kind of event.
 pub(crate) fn style(state_or_kind: &str) -> Style {
     let color = match state_or_kind {
-        "alive" | "joined" | "refuted" | "passing" => AnsiColor::Green,
-        "suspect" | "suspected" | "probe_failed" | "starting" => AnsiColor::Yellow,
-        "dead" | "died" | "conflict" | "missed" | "critical" => AnsiColor::Red,
-        "left" | "forgotten" | "maintenance" => AnsiColor::BrightBlack,
+        "alive" | "joined" | "refuted" => AnsiColor::Green,
+        "suspect" | "suspected" | "probe_failed" => AnsiColor::Yellow,
+        "dead" | "died" | "conflict" | "missed" => AnsiColor::Red,
+        "left" | "forgotten" => AnsiColor::BrightBlack,
         _ => AnsiColor::Cyan,
     };
     color.on_default()
