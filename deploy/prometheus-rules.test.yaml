@@ -185,11 +185,11 @@ tests:
       - {series: 'swim_streams_failed_total{job="swim", instance="no-tcp"}', values: '0+1x60'}
       - {series: 'swim_degradations_total{job="swim", instance="degraded"}', values: '0x50 1x10'}
       - {series: 'swim_state_errors_total{job="swim", instance="no-disk"}', values: '0x50 1x10'}
-      - {series: 'swim_certificate_expires_soon{job="swim", instance="old-certificate"}', values: '0x50 1x10'}
+      - {series: 'swim_certificate_expires_soon{job="swim", instance="old-certificate"}', values: '0x30 1x30'}
       - {series: 'swim_certificate_rejected{job="swim", instance="revoked"}', values: '0x50 1x10'}
-      - {series: 'swim_own_services_failing{job="swim", instance="failing-check"}', values: '0x50 1x10'}
-      - {series: 'swim_services_down{job="swim", instance="failing-check"}', values: '0x50 1x10'}
-      - {series: 'swim_kv_members_over_limit{job="swim", instance="many-keys"}', values: '0x50 1x10'}
+      - {series: 'swim_own_services_failing{job="swim", instance="failing-check"}', values: '0x30 1x30'}
+      - {series: 'swim_services_down{job="swim", instance="failing-check"}', values: '0x30 1x30'}
+      - {series: 'swim_kv_members_over_limit{job="swim", instance="many-keys"}', values: '0x30 1x30'}
       - {series: 'swim_data_dir_hang_seconds{job="swim", instance="hanging-disk"}', values: '0x50 60+60x9'}
       - {series: 'swim_notices_missed_total{job="swim", instance="missed-events"}', values: '0x50 2x10'}
       # Nodes in other programs have only the new names, and agents of 0.1.0 only the old ones.
