@@ -296,7 +296,10 @@ def address(world):
     host.address("10.77.1.7")
     host.start(seeds=())
     at_once = wait_for_agreement(world.hosts)
-    early = [event for event in world.events("died") if (event[1], event[3]) != ("n7", "crashed")]
+    # The killed process is dead. An agent whose own connection came too late to be refused takes
+    # the verdict from the others.
+    crashed = {event[1] for event in world.events("died") if event[3] == "crashed"} & {"n7"}
+    early = [event for event in world.events("died") if event[1] not in crashed]
     world.mark()
     host = world[8]
     host.address("10.77.1.8")
