@@ -311,10 +311,10 @@ fn log_damage(path: &Path, damage: &Damage) {
 fn write_compacted(directory: &Path, state: &State) -> io::Result<(File, u64)> {
     let bytes = compacted(state);
     let path = directory.join(NEW_FILE);
+    // Emptied by a separate call, because Windows does not truncate a file in append mode.
+    File::create(&path)?;
     // Append mode: writes go to the end, even after a partial write.
-    let options = OpenOptions::new().create(true).append(true).open(&path);
-    let mut file = options?;
-    file.set_len(0)?;
+    let mut file = OpenOptions::new().append(true).open(&path)?;
     file.write_all(&bytes)?;
     file.sync_all()?;
     fs::rename(&path, directory.join(FILE))?;
