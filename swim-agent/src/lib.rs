@@ -38,8 +38,6 @@ mod client;
 mod commands;
 #[cfg(feature = "cli")]
 mod demo;
-#[cfg(all(doctest, feature = "admin"))]
-mod doc_examples;
 #[cfg(feature = "cli")]
 mod files;
 #[cfg(feature = "cli")]

@@ -9,6 +9,7 @@ mod handlers;
 mod logging;
 mod orphans;
 mod reload;
+mod systemd;
 pub(crate) mod transport;
 
 use std::cell::Cell;
@@ -264,7 +265,10 @@ async fn serve(
     });
     let renewal = tokio::spawn(certificates.clone().renew(handle.name().to_owned(), settings.tls));
     let hangup = tokio::spawn(reload.run(handle.clone(), handlers.lists(), certificates, hangups));
+    let supervision = tokio::spawn(systemd::supervise(handle.clone()));
     let request = wait_for_stop(&handle, &mut signals, &mut leave).await;
+    supervision.abort();
+    systemd::report_stop();
     hangup.abort();
     renewal.abort();
     ready.abort();

@@ -8,12 +8,12 @@ use tokio::sync::watch;
 use tokio::task;
 use tracing::{error, info, warn};
 
-use crate::agent::Args;
 use crate::agent::config::keyring;
 use crate::agent::config::settings::Settings;
 use crate::agent::handlers::filter::Handler;
 use crate::agent::logging::LevelHandle;
 use crate::agent::transport::Certificates;
+use crate::agent::{Args, systemd};
 use crate::signals::Hangups;
 
 /// Reads the configuration again at each SIGHUP.
@@ -68,8 +68,12 @@ impl Reload {
                     let services = if cfg!(feature = "catalog") { ", services" } else { "" };
                     let rest = format!("{sealing}{tls}{services}");
                     info!("SIGHUP: reloaded {file}: log level, metadata, event handlers{rest}");
+                    systemd::set_status("reloaded the configuration");
                 }
-                Err(why) => error!("SIGHUP: nothing was changed: {why}"),
+                Err(why) => {
+                    error!("SIGHUP: nothing was changed: {why}");
+                    systemd::set_status(&format!("rejected the new configuration: {why}"));
+                }
             }
         }
     }

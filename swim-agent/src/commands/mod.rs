@@ -10,11 +10,13 @@ mod keygen;
 mod keys;
 mod kv;
 mod leave;
+mod man_pages;
 mod members;
 pub(crate) mod meta;
 pub(crate) mod monitor;
 pub(crate) mod query;
 mod reachability;
+mod ready;
 mod rtt;
 #[cfg(feature = "catalog")]
 mod service;
@@ -53,6 +55,7 @@ enum Command {
     Leave(leave::Args),
     ForceLeave(force_leave::Args),
     Info(info::Args),
+    Ready(ready::Args),
     Meta(meta::Args),
     Kv(kv::Args),
     #[cfg(feature = "catalog")]
@@ -63,6 +66,7 @@ enum Command {
     Top(top::Args),
     CheckConfig(check::Args),
     Completions(completions::Args),
+    ManPages(man_pages::Args),
     Version(version::Args),
     Event(event::Args),
     Query(query::Args),
@@ -94,6 +98,7 @@ pub fn run() -> ExitCode {
         Command::Leave(args) => leave::run(&args),
         Command::ForceLeave(args) => force_leave::run(&args),
         Command::Info(args) => info::run(&args),
+        Command::Ready(args) => ready::run(&args),
         Command::Meta(args) => meta::run(&args),
         Command::Kv(args) => kv::run(&args),
         #[cfg(feature = "catalog")]
@@ -104,6 +109,7 @@ pub fn run() -> ExitCode {
         Command::Top(args) => top::run(&args),
         Command::CheckConfig(args) => check::run(&args),
         Command::Completions(args) => completions::run(&args),
+        Command::ManPages(args) => man_pages::run(&args),
         Command::Version(args) => version::run(&args),
         Command::Event(args) => event::run(&args),
         Command::Query(args) => query::run(&args),

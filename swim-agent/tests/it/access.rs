@@ -1,4 +1,5 @@
 //! Tests of access to the admin endpoint: tokens, Unix sockets and limits.
+#![cfg(unix)]
 
 use std::fs::{self, Permissions};
 use std::io::{ErrorKind, Read, Write};
@@ -256,7 +257,6 @@ fn unix_socket_has_the_limits_of_a_port() {
 }
 
 /// Returns the resident memory of an agent's process in KiB.
-#[cfg(target_os = "linux")]
 fn resident(agent: &Agent) -> u64 {
     let pid = agent.process.pid().as_raw_nonzero();
     let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
@@ -265,7 +265,7 @@ fn resident(agent: &Agent) -> u64 {
 }
 
 #[test]
-#[cfg(target_os = "linux")]
+#[cfg_attr(not(target_os = "linux"), ignore = "it needs the /proc of Linux")]
 fn unfinished_bodies_use_little_memory_and_block_nothing() {
     let agent = Agent::start("a", &[]);
     let before = resident(&agent);

@@ -1,5 +1,7 @@
 //! Tests of `--allow` and `--max-members` over real sockets.
+#![cfg(unix)]
 
+use crate::common::skip::has_loopback_hosts;
 use crate::common::{Agent, assert_fails, file, run, stderr, text, until};
 use rustix::process::Signal;
 use serde_json::json;
@@ -8,6 +10,9 @@ const QUIET: [&str; 5] = ["agent", "--http-addr", "none", "--log-level", "off"];
 
 #[test]
 fn agent_outside_allowed_networks_is_rejected_and_logged() {
+    if !has_loopback_hosts() {
+        return;
+    }
     let a = Agent::start("a", &["--bind", "127.40.1.1:0", "--allow", "127.40.1.0/24"]);
     let seed = a.gossip.to_string();
     let b = Agent::start("b", &["--bind", "127.40.1.2:0", "--join", &seed]);
@@ -31,11 +36,11 @@ fn agent_outside_allowed_networks_is_rejected_and_logged() {
 
 #[test]
 fn full_agent_reports_its_limit() {
-    let a = Agent::start("a", &["--bind", "127.40.3.1:0", "--max-members", "2"]);
+    let a = Agent::start("a", &["--max-members", "2"]);
     let seed = a.gossip.to_string();
-    let b = Agent::start("b", &["--bind", "127.40.3.2:0", "--join", &seed]);
+    let b = Agent::start("b", &["--join", &seed]);
     a.until_states("a:alive b:alive");
-    let c = Agent::start("c", &["--bind", "127.40.3.3:0"]);
+    let c = Agent::start("c", &[]);
     assert_fails(&c.run(&["join", &seed]), 1, "its member table is full");
     let info = a.json(&["info"]);
     assert_eq!((&info["members_held"], &info["max_members"]), (&json!(2), &json!(2)));
@@ -53,9 +58,9 @@ fn invalid_admission_setting_is_named() {
         (&["--allow", "nowhere"], "expected NETWORK/BITS"),
         (&["--max-members", "0"], "expected at least 1"),
         (&["--max-members", "many"], "expected a whole number"),
-        (&["--allow", "10.0.0.0/8", "--bind", "127.40.4.1:0"], "cannot advertise 127.40.4.1"),
+        (&["--allow", "10.0.0.0/8", "--bind", "127.0.0.1:0"], "cannot advertise 127.0.0.1"),
         (
-            &["--bind", "127.40.4.1:0", "--allow", "127.40.4.0/24", "--join", "192.0.2.1:7946"],
+            &["--bind", "127.0.0.1:0", "--allow", "127.0.0.0/24", "--join", "192.0.2.1:7946"],
             "cannot join through 192.0.2.1:7946",
         ),
     ] {
@@ -69,12 +74,12 @@ fn invalid_admission_setting_is_named() {
 
 #[test]
 fn changed_allowed_networks_apply_after_restart() {
-    let config = file("allow.toml", "bind = \"127.40.5.1:0\"\nallow = [\"127.40.5.0/24\"]\n");
-    let a = Agent::start("a", &["--config", &config, "--bind", "127.40.5.1:0"]);
-    file("allow.toml", "bind = \"127.40.5.1:0\"\nallow = [\"127.40.0.0/16\"]\nmax_members = 9\n");
+    let config = file("allow.toml", "bind = \"127.0.0.1:0\"\nallow = [\"127.0.0.0/24\"]\n");
+    let a = Agent::start("a", &["--config", &config, "--bind", "127.0.0.1:0"]);
+    file("allow.toml", "bind = \"127.0.0.1:0\"\nallow = [\"127.0.0.0/16\"]\nmax_members = 9\n");
     a.process.signal(Signal::HUP);
     until("the pending keys are named", || {
         a.process.stderr().contains("need a restart: allow, max_members")
     });
-    assert_eq!(text(&a.json(&["info"])["allow"][0]), "127.40.5.0/24");
+    assert_eq!(text(&a.json(&["info"])["allow"][0]), "127.0.0.0/24");
 }

@@ -1,4 +1,5 @@
 //! Tests of damaged, half-written and forbidden files, and of full disks.
+#![cfg(unix)]
 
 use std::fs::{self, File, Permissions};
 use std::os::unix::fs::PermissionsExt as _;
@@ -7,8 +8,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
 use crate::common::{
-    Agent, Process, assert_fails, run, skip::skipped, stderr, stdout, swim, text, until,
-    without_settings,
+    Agent, Process, assert_fails, failing_output, run, skip::skipped, stderr, stdout, swim, text,
+    until, without_settings,
 };
 use serde_json::json;
 
@@ -236,7 +237,6 @@ fn truncated_state_file_keeps_its_complete_records() {
 }
 
 #[test]
-#[cfg(target_os = "linux")]
 fn failed_write_to_standard_output_is_an_error() {
     let agent = Agent::start("n1", &["--meta", "role=db"]);
     let other = Agent::start("n2", &[]);
@@ -259,13 +259,13 @@ fn failed_write_to_standard_output_is_an_error() {
         &["--version"],
         &["members", "--help"],
     ] {
-        let full = File::options().write(true).open("/dev/full").expect("Linux has it");
+        let full = failing_output();
         let output = agent.command(args).stdout(full).output().unwrap();
         assert_fails(&output, 1, "standard output");
     }
     // Each command took effect once, although its output was lost.
     assert_eq!(agent.members()["n1"]["metadata"], json!({"k": "v", "role": "db"}));
-    let full = File::options().write(true).open("/dev/full").unwrap();
+    let full = failing_output();
     let watching = File::create(empty_dir("full-monitor").join("stderr")).unwrap();
     let mut monitor = agent.command(&["monitor"]).stdout(full).stderr(watching).spawn().unwrap();
     let ended = until_some(|| {
@@ -274,11 +274,10 @@ fn failed_write_to_standard_output_is_an_error() {
     });
     assert_eq!(ended.code(), Some(1));
     // An agent also runs if its banner and log cannot be written.
-    let full = || File::options().write(true).open("/dev/full").unwrap();
     let http = format!("127.0.0.1:{}", crate::common::free_port());
     let mut command =
         swim(&["agent", "--name", "n2", "--bind", "127.0.0.1:0", "--http-addr", &http]);
-    let mut mute = command.stdout(full()).stderr(full()).spawn().unwrap();
+    let mut mute = command.stdout(failing_output()).stderr(failing_output()).spawn().unwrap();
     until("it answers", || run(&["info", "--http-addr", &http]).status.success());
     assert!(run(&["leave", "--http-addr", &http]).status.success());
     assert!(mute.wait().unwrap().success());
@@ -316,7 +315,6 @@ fn on_tiny_disk(place: &Path, script: &str) -> Option<Output> {
 }
 
 #[test]
-#[cfg(target_os = "linux")]
 fn full_disk_is_reported_and_later_start_succeeds() {
     let place = empty_dir("tiny-disk");
     let agent = r#""$SWIM" agent --name n1 --bind 127.0.0.1:0 --http-addr none --log-level off --data-dir "$D/data""#;

@@ -1,5 +1,6 @@
 //! Tests of bad input for every command. The command prints one line that names the mistake,
 //! returns the documented exit code and changes nothing.
+#![cfg(unix)]
 
 use std::ffi::OsStr;
 use std::fs::Permissions;

@@ -1,5 +1,6 @@
 //! Tests of bad requests for every endpoint. The answer has the documented status and one error
 //! that names the mistake, and nothing changes.
+#![cfg(unix)]
 
 use std::fs;
 use std::io::{Read as _, Write as _};

@@ -1,4 +1,5 @@
 //! Tests of the commands that contact no agent: `check-config`, `version` and `completions`.
+#![cfg(unix)]
 
 use crate::common::{Agent, assert_fails, file, run, stderr, stdout, swim};
 use serde_json::{Value, json};
@@ -105,12 +106,12 @@ fn address_outside_allowed_networks_is_reported() {
 
 #[test]
 fn bind_address_outside_allowed_networks_is_reported() {
-    let outside = "bind = \"127.92.2.50:7946\"\nallow = [\"10.0.0.0/8\"]\n";
+    let outside = "bind = \"127.0.0.1:7946\"\nallow = [\"10.0.0.0/8\"]\n";
     let path = file("bind-check.toml", outside);
-    let expected = ":1: bind = \"127.92.2.50:7946\": 127.92.2.50 is not in the allowed networks";
+    let expected = ":1: bind = \"127.0.0.1:7946\": 127.0.0.1 is not in the allowed networks";
     assert_fails(&run(&["check-config", &path]), 2, expected);
     let agent = run(&["agent", "--http-addr", "none", "--config", &path]);
-    assert_fails(&agent, 2, "cannot advertise 127.92.2.50:7946");
+    assert_fails(&agent, 2, "cannot advertise 127.0.0.1:7946");
     for valid in ["advertise = \"10.0.0.1\"\n", "advertise = \"eth0\"\n"] {
         let path = file("bind-check.toml", &format!("{outside}{valid}"));
         assert_eq!(stderr(&run(&["check-config", &path])), "");
@@ -410,7 +411,7 @@ fn completions_exist_for_every_shell() {
     }
     assert_fails(&run(&["completions", "tcsh"]), 2, "'tcsh'");
     assert_fails(&run(&["completions"]), 2, "SHELL");
-    let full = std::fs::OpenOptions::new().write(true).open("/dev/full").unwrap();
+    let full = crate::common::failing_output();
     let output = swim(&["completions", "bash"]).stdout(full).output().unwrap();
     assert_fails(&output, 1, "standard output");
 }

@@ -1,5 +1,6 @@
 //! Tests of real agents on this machine that join, die, restart and leave, are isolated, or have
 //! the same name.
+#![cfg(unix)]
 
 use std::time::Instant;
 

@@ -1,4 +1,5 @@
 //! Tests of the commands that contact a running agent.
+#![cfg(unix)]
 
 use std::net::UdpSocket;
 use std::path::{Path, PathBuf};
@@ -214,7 +215,7 @@ fn flags_override_the_configuration_file() {
 }
 
 #[test]
-#[cfg(target_os = "linux")]
+#[cfg_attr(not(target_os = "linux"), ignore = "it needs the interface `lo` of Linux")]
 fn interface_can_be_advertised() {
     let agent = Agent::start("a", &["--bind", "0.0.0.0:0", "--advertise", "lo"]);
     assert_eq!(agent.gossip.ip().to_string(), "127.0.0.1");

@@ -1,4 +1,5 @@
 //! Tests of agents with a data directory: their identity, and what they know after a power cut.
+#![cfg(unix)]
 
 use std::fs;
 use std::path::{Path, PathBuf};

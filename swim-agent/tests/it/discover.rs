@@ -119,7 +119,7 @@ fn invalid_discovery_setting_is_rejected_in_one_line() {
     for name in ["", "two words", "a.b", "bell\u{7}", "n\u{f6}"] {
         assert_fails(&run(&["agent", "--discover", name]), 2, "--discover");
     }
-    let quiet = ["agent", "--http-addr", "none", "--bind", "127.64.9.1:0", "--discover", "lab"];
+    let quiet = ["agent", "--http-addr", "none", "--bind", "127.0.0.1:0", "--discover", "lab"];
     let output = run(&[&quiet[..], &["--discover-interface", "no such"]].concat());
     assert_fails(&output, 1, "no interface \"no such\"");
     let config = file("discover-wrong.toml", "name = \"a\"\ndiscover = \"a b\"\n");

@@ -1,4 +1,5 @@
 //! Tests of settings from the environment.
+#![cfg(unix)]
 
 use std::path::Path;
 

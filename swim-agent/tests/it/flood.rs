@@ -52,9 +52,9 @@ fn offer(agent: &Agent) -> (u64, u64) {
 /// Sends a thousand datagrams from an unknown peer to an agent with this flag. Returns how many it
 /// dropped.
 fn dropped(flag: &[&str]) -> u64 {
-    let ports = ["--bind", "127.43.3.1:0", "--http-addr", "127.0.0.1:0"];
+    let ports = ["--bind", "127.0.0.1:0", "--http-addr", "127.0.0.1:0"];
     let agent = Agent::of("n1", swim(&[&["agent", "--name", "n1"], &ports[..], flag].concat()));
-    let unknown_peer = UdpSocket::bind("127.43.3.2:0").expect("an address of loopback");
+    let unknown_peer = UdpSocket::bind("127.0.0.1:0").expect("an address of loopback");
     send_junk(&unknown_peer, agent.gossip, 1_000, || agent.json(&["info"]));
     counters(&agent)["unknown_peer_datagrams_dropped"]
 }

@@ -1,4 +1,5 @@
 //! Tests of event handlers in the configuration file, which SIGHUP reloads.
+#![cfg(unix)]
 
 use std::fs;
 use std::path::PathBuf;

@@ -1,4 +1,5 @@
 //! Tests of what a load balancer needs from handlers: order, a gentle stop, restarts, Serf's input.
+#![cfg(unix)]
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;

@@ -1,4 +1,5 @@
 //! Tests of event handlers: commands that an agent runs for events.
+#![cfg(unix)]
 
 use std::fs;
 use std::path::PathBuf;

@@ -1,4 +1,5 @@
 //! Tests of a data directory that hangs. Opening a named pipe blocks as a lost network disk does.
+#![cfg(unix)]
 
 use std::fs;
 use std::path::Path;

@@ -1,4 +1,5 @@
 //! Tests of the history that an agent keeps of members and of suspicions about itself.
+#![cfg(unix)]
 
 use crate::common::{Agent, KILLED_IS_SILENT, Process, assert_fails, text, until};
 use serde_json::Value;
@@ -93,9 +94,9 @@ fn unknown_or_unusual_member_names_are_answered() {
     assert_fails(&a.run(&["info", "a", "--explain"]), 2, "--explain");
     assert_fails(&a.run(&["info", "a", "b"]), 2, "'b'");
     assert_fails(
-        &crate::common::run(&["info", "a", "--http-addr", "127.62.0.1:1"]),
+        &crate::common::run(&["info", "a", "--http-addr", "127.0.0.1:1"]),
         3,
-        "127.62.0.1:1",
+        "127.0.0.1:1",
     );
 }
 

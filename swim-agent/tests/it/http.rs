@@ -1,4 +1,5 @@
 //! Tests of the admin endpoint as HTTP clients use it.
+#![cfg(unix)]
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;

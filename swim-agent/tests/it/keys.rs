@@ -1,4 +1,5 @@
 //! Tests of `swim keygen`, keyring files and `swim keys`.
+#![cfg(unix)]
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
@@ -53,8 +54,7 @@ fn keygen_writes_a_private_file_and_never_overwrites() {
     assert_fails(&run(&["keygen", "--algorithm", "rot13"]), 2, "rot13");
     assert_fails(&run(&["keygen", "--key", "x"]), 2, "--key");
     assert_eq!(fs::read(&path).unwrap(), held);
-    let full =
-        crate::common::swim(&["keygen"]).stdout(fs::File::create("/dev/full").unwrap()).output();
+    let full = crate::common::swim(&["keygen"]).stdout(crate::common::failing_output()).output();
     assert_fails(&full.unwrap(), 1, "standard output");
 }
 
@@ -353,7 +353,7 @@ fn invalid_keys_command_is_rejected_in_one_line() {
         (&["keys", "install", "--key-file", "/no\n/such"], 2, "such"),
         (&["keys", "install", "--key", "x"], 2, "--key"),
         (&["query", "swim.keys"], 1, "reserved"),
-        (&["keys", "list", "--http-addr", "127.72.0.1:1"], 3, "127.72.0.1:1"),
+        (&["keys", "list", "--http-addr", "127.0.0.1:1"], 3, "127.0.0.1:1"),
     ] {
         let output = agent.run(args);
         if args.len() == 1 {

@@ -1,4 +1,5 @@
 //! Tests of `swim kv`, and of handlers for keys.
+#![cfg(unix)]
 
 use std::fs;
 

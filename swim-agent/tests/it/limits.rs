@@ -1,4 +1,5 @@
 //! Tests of inputs that must cost little and reveal nothing: patterns, large files, Serf's keys.
+#![cfg(unix)]
 
 use crate::common::{Agent, assert_fails, file, run, stderr, stdout};
 

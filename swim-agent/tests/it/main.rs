@@ -1,5 +1,7 @@
 //! Tests of the program: real processes on loopback.
-#![cfg(all(unix, feature = "cli"))]
+//!
+//! Files with `#![cfg(unix)]` need signals, file modes or `/bin/sh`.
+#![cfg(feature = "cli")]
 #![forbid(unsafe_code)]
 
 mod access;
@@ -33,12 +35,14 @@ mod odd_names;
 mod operator;
 mod orphans;
 mod page;
+mod portable;
 mod quic;
 mod reload;
 mod round_trip;
 #[cfg(feature = "catalog")]
 mod services;
 mod start;
+mod systemd;
 mod tls;
 mod tls_issuers;
 mod top;

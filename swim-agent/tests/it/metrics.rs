@@ -1,10 +1,11 @@
 //! Tests of the metrics and health checks that Prometheus and orchestrators read.
+#![cfg(unix)]
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{TcpListener, UdpSocket};
 use std::os::unix::fs::PermissionsExt as _;
 
-use crate::common::{Agent, file, free_port, until};
+use crate::common::{Agent, file, free_port, manual, until};
 use crate::quic::Authority;
 use prometheus_parse::{Sample, Scrape, Value};
 
@@ -50,8 +51,8 @@ fn of(scrape: &Scrape, name: &str, label: Option<(&str, &str)>) -> f64 {
 }
 
 /// Returns the type of each documented metric by name.
-fn documented() -> BTreeMap<String, String> {
-    let rows = include_str!("data/http-api.md").lines().filter_map(|line| {
+fn documented(page: &str) -> BTreeMap<String, String> {
+    let rows = page.lines().filter_map(|line| {
         let (name, rest) = line.strip_prefix("| `swim_")?.split_once('`')?;
         let kind = rest.trim_start_matches([' ', '|']).split(' ').next()?;
         Some((format!("swim_{name}"), kind.to_owned()))
@@ -60,9 +61,8 @@ fn documented() -> BTreeMap<String, String> {
 }
 
 /// Returns the new name of a metric by the table in `docs/upgrading.md`, or its only name.
-fn new_name(metric: &str) -> String {
-    let text = include_str!("data/upgrading.md");
-    let (_, table) = text.split_once("| old counter | new |").expect("the table");
+fn new_name(upgrading: &str, metric: &str) -> String {
+    let (_, table) = upgrading.split_once("| old counter | new |").expect("the table");
     for line in table.lines().take_while(|line| !line.starts_with('#')) {
         let row = line.strip_prefix("| `").and_then(|row| row.strip_suffix("` |"));
         let Some((old, new)) = row.and_then(|row| row.split_once("` | `")) else { continue };
@@ -100,11 +100,15 @@ fn renamed_metrics_have_both_names() {
 
 #[test]
 fn metrics_match_the_documentation() {
+    let (Some(http_api), Some(upgrading)) = (manual("http-api.md"), manual("upgrading.md")) else {
+        return;
+    };
     // With certificates, there is one metric more.
     let agent = Authority::new("metrics").start("a", &[]);
     let (text, scrape) = scrape(&agent);
-    let names: BTreeSet<_> = scrape.samples.iter().map(|sample| new_name(&sample.metric)).collect();
-    let documented = documented();
+    let names: BTreeSet<_> =
+        scrape.samples.iter().map(|sample| new_name(&upgrading, &sample.metric)).collect();
+    let documented = documented(&http_api);
     let promised: BTreeSet<_> = documented.keys().cloned().collect();
     assert_eq!(names, promised, "docs/http-api.md has the list");
     assert!(text.ends_with("# EOF\n"), "the end marker shows that the answer is complete");

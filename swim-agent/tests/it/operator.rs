@@ -1,4 +1,5 @@
 //! Tests of what an operator can see of members and of the agent itself.
+#![cfg(unix)]
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};

@@ -1,4 +1,5 @@
 //! Agents that communicate over QUIC, and clusters that change to it.
+#![cfg(unix)]
 
 use std::fs;
 use std::path::{Path, PathBuf};

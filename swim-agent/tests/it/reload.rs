@@ -1,5 +1,6 @@
 //! Tests of SIGHUP: the agent reads its configuration file again and keeps what was changed at run
 //! time.
+#![cfg(unix)]
 
 use std::fs;
 

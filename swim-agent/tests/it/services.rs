@@ -1,4 +1,5 @@
 //! Tests of service discovery in the agent: commands, the file, handlers and Consul's API.
+#![cfg(unix)]
 
 use std::fs;
 use std::io::{Read as _, Write as _};

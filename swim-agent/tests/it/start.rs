@@ -1,19 +1,19 @@
 //! Tests of how an agent starts and ends: exit codes, signals and its socket.
+#![cfg(unix)]
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{Read, Write};
-use std::net::TcpStream;
+use std::net::{TcpStream, UdpSocket};
 use std::os::unix::fs::OpenOptionsExt;
 use std::os::unix::net::UnixListener;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::common::dns::Dns;
 use crate::common::{Agent, Process, TIMEOUT, assert_fails, eventually, run, swim, until};
 use rustix::process::Signal;
 
 /// Arguments of the agents in these tests.
-const QUIET: [&str; 5] = ["agent", "--bind", "127.73.0.1:0", "--log-level", "off"];
+const QUIET: [&str; 5] = ["agent", "--bind", "127.0.0.1:0", "--log-level", "off"];
 
 /// Returns an unused path that is short enough for a socket, and the value of `--http-addr` for it.
 fn socket(name: &str) -> (PathBuf, String) {
@@ -23,10 +23,27 @@ fn socket(name: &str) -> (PathBuf, String) {
     (path, address)
 }
 
+/// Returns the socket of a DNS server, and its address.
+fn dns_socket() -> (UdpSocket, String) {
+    let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
+    socket.set_read_timeout(Some(TIMEOUT)).unwrap();
+    let address = socket.local_addr().unwrap().to_string();
+    (socket, address)
+}
+
+/// Returns every question with the flags of the answer "no such name".
+fn know_no_name(socket: &UdpSocket) {
+    let mut message = [0; 512];
+    while let Ok((len, from)) = socket.recv_from(&mut message) {
+        message[2..4].copy_from_slice(&[0x81, 0x83]);
+        let _ = socket.send_to(&message[..len], from);
+    }
+}
+
 #[test]
 fn missing_network_resource_is_not_a_usage_error() {
-    let dns = Dns::start();
-    let server = dns.address.to_string();
+    let (dns, server) = dns_socket();
+    std::thread::spawn(move || know_no_name(&dns));
     let (path, address) = socket("lacks");
     for (args, culprit) in [
         (&["--advertise", "eth73"][..], "\"eth73\""),
@@ -37,7 +54,7 @@ fn missing_network_resource_is_not_a_usage_error() {
         assert_fails(&output, 1, culprit);
         assert!(!path.exists(), "the socket is removed");
     }
-    dns.silence();
+    let (_silent, server) = dns_socket();
     let silent = ["--http-addr", "none", "--advertise", "dead.example", "--dns-server", &server];
     assert_fails(&run(&[&QUIET[..], &silent].concat()), 1, "dead.example");
     // This mistake does not depend on the network.
@@ -47,16 +64,13 @@ fn missing_network_resource_is_not_a_usage_error() {
 
 #[test]
 fn signal_stops_an_agent_during_startup() {
-    let dns = Dns::start();
-    dns.silence();
-    let server = dns.address.to_string();
     for signal in [Signal::TERM, Signal::INT] {
         let (path, address) = socket("starting");
-        let asked = dns.asked();
+        let (dns, server) = dns_socket();
         let args = ["--http-addr", &address, "--advertise", "dead.example"];
         let server = ["--dns-server", &server];
         let mut agent = Process::start(swim(&[&QUIET[..3], &args, &server].concat()));
-        until("it looks its address up", || dns.asked() > asked);
+        dns.recv(&mut [0; 512]).expect("it looks its address up");
         agent.signal(signal);
         assert_eq!(agent.wait().code(), Some(0), "{}", agent.stderr());
         let log = agent.stderr();
@@ -138,7 +152,7 @@ fn only_one_agent_takes_over_a_stale_socket() {
         // `kill -9` leaves a socket like this.
         drop(UnixListener::bind(&path).unwrap());
         let start = |_| {
-            let args = ["agent", "--bind", "127.73.0.1:0", "--http-addr", &address];
+            let args = ["agent", "--bind", "127.0.0.1:0", "--http-addr", &address];
             Process::start(swim(&args))
         };
         let mut agents: Vec<Process> = (0..4).map(start).collect();
@@ -190,7 +204,7 @@ fn late_leave_request_gets_no_error() {
 }
 
 #[test]
-#[cfg(target_os = "linux")]
+#[cfg_attr(not(target_os = "linux"), ignore = "it needs the /proc of Linux")]
 fn burst_of_filters_uses_few_threads() {
     let agent = Agent::start("a", &[]);
     let request = "GET /v1/members?name=a.*b%7C%5Ea HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n";

@@ -1,4 +1,5 @@
 //! Tests of `swim tls`.
+#![cfg(unix)]
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::{PermissionsExt as _, symlink};

@@ -1,4 +1,5 @@
 //! Files that OpenSSL has made, as `swim tls check` and the agent read them.
+#![cfg(unix)]
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};

@@ -1,4 +1,5 @@
 //! Tests of user events and queries, by the commands and the admin endpoint.
+#![cfg(unix)]
 
 use std::io::Write as _;
 use std::process::Stdio;

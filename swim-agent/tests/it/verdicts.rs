@@ -1,4 +1,5 @@
 //! Tests of `tolerate_pause` and `crash_evidence` with real processes.
+#![cfg(unix)]
 
 use rustix::process::Signal;
 

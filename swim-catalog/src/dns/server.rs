@@ -81,15 +81,26 @@ impl Server {
 async fn serve_datagrams(socket: UdpSocket, mut responder: Responder) {
     let mut question = [0; 1_500];
     loop {
-        let Ok((len, from)) = socket.recv_from(&mut question).await else {
-            sleep(ERROR_PAUSE).await;
-            continue;
+        let (len, from) = match socket.recv_from(&mut question).await {
+            Ok(received) => received,
+            Err(error) if is_of_one_datagram(&error) => continue,
+            Err(_) => {
+                sleep(ERROR_PAUSE).await;
+                continue;
+            }
         };
         if let Some(answer) = responder.answer(&question[..len], Carrier::Datagram) {
             // The client asks again.
             let _ = socket.send_to(&answer, from).await;
         }
     }
+}
+
+/// Returns whether the error concerns one client only. Windows reports a client that has gone, and
+/// a datagram that is too long (WSAEMSGSIZE). A pause after these would delay all other clients.
+fn is_of_one_datagram(error: &io::Error) -> bool {
+    error.kind() == io::ErrorKind::ConnectionReset
+        || cfg!(windows) && error.raw_os_error() == Some(10_040)
 }
 
 async fn serve_stream(mut stream: TcpStream, mut responder: Responder) {

@@ -84,13 +84,17 @@ async fn silent_server_passes_by_tcp_and_times_out_by_http() {
     assert!(!result(Check::tcp("127.0.0.1:1")).await.0);
 }
 
-#[cfg(unix)]
 #[tokio::test]
 async fn command_check_follows_the_exit_code() {
-    for (command, passes, said) in [
+    #[cfg(unix)]
+    let cases = [
         ("echo fine; sleep 100 &", true, "fine"),
         ("echo broken >&2; exit 3", false, "exit status: 3 broken"),
-    ] {
+    ];
+    #[cfg(windows)]
+    let cases =
+        [("echo fine", true, "fine"), ("echo broken>&2 & exit 3", false, "exit code: 3 broken")];
+    for (command, passes, said) in cases {
         let mut check = Check::default();
         check.command = Some(command.to_owned());
         assert_eq!(result(check).await, (passes, said.to_owned()));

@@ -6,7 +6,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use crate::support::dns::Dns;
-use crate::support::skip::skipped;
+use crate::support::skip::{has_loopback_hosts, skipped};
 use swim_cluster::{Node, NodeBuilder, SpawnError};
 use swim_core::{MemberState, Options};
 
@@ -105,6 +105,9 @@ async fn lower_srv_priority_is_only_a_fallback() {
 
 #[tokio::test]
 async fn isolated_agent_finds_moved_seed_soon() {
+    if !has_loopback_hosts() {
+        return;
+    }
     let dns = Dns::start();
     let first = agent("a", &dns).bind(([127, 0, 0, 2], 0).into()).spawn().await.unwrap();
     let port = first.local_addr().port();
@@ -203,6 +206,9 @@ async fn host_names_may_end_with_a_dot() {
 
 #[tokio::test]
 async fn changed_dns_record_is_looked_up_again() {
+    if !has_loopback_hosts() {
+        return;
+    }
     let dns = Dns::start();
     let first = agent("a", &dns).spawn().await.unwrap();
     let seed = format!("seed.test:{}", first.local_addr().port());

@@ -4,6 +4,7 @@
 use std::net::{SocketAddr, UdpSocket};
 use std::time::Duration;
 
+use crate::support::skip::{has_loopback_hosts, skipped};
 use swim_cluster::{Node, NodeBuilder, SpawnError};
 use swim_core::{MemberState, Options};
 
@@ -33,8 +34,12 @@ async fn until(is_so: impl AsyncFn() -> bool) {
     tokio::time::timeout(TIMEOUT, wait).await.expect("in time");
 }
 
-/// Returns whether loopback carries multicast, which some sandboxes forbid.
+/// Returns whether the loopback of Linux carries multicast, which some sandboxes forbid.
 fn can_multicast() -> bool {
+    if !cfg!(target_os = "linux") {
+        skipped("it needs the interface `lo` of Linux");
+        return false;
+    }
     let group = std::net::Ipv4Addr::new(224, 0, 0, 251);
     let tried = || {
         let socket = UdpSocket::bind("0.0.0.0:0")?;
@@ -46,9 +51,9 @@ fn can_multicast() -> bool {
     };
     let tried = tried();
     if let Err(error) = &tried {
-        crate::support::skip::skipped(&format!("loopback carries no multicast here ({error})"));
+        skipped(&format!("loopback carries no multicast here ({error})"));
     }
-    tried.is_ok()
+    tried.is_ok() && has_loopback_hosts()
 }
 
 #[tokio::test]
@@ -118,11 +123,11 @@ async fn announced_address_outside_allowed_networks_is_ignored() {
 #[tokio::test]
 async fn invalid_service_name_or_interface_is_an_error() {
     for name in ["", "two words", "a.b", "n\u{f6}", "\n", &"n".repeat(64)] {
-        let error = agent("a", [127, 64, 3, 1]).discover(name).spawn().await.unwrap_err();
+        let error = agent("a", [127, 0, 0, 1]).discover(name).spawn().await.unwrap_err();
         assert!(matches!(error, SpawnError::Discover { .. }), "{error}");
         assert!(error.to_string().contains("1 to 63 letters"), "{error}");
     }
-    let builder = agent("a", [127, 64, 3, 1]).discover("lab").discover_interface("no such");
+    let builder = agent("a", [127, 0, 0, 1]).discover("lab").discover_interface("no such");
     let error = builder.spawn().await.unwrap_err().to_string();
     assert!(error.contains("\"no such\"") && error.contains("NodeBuilder::discover"), "{error}");
 }

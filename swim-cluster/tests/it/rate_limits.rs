@@ -349,6 +349,9 @@ async fn all_alive(agents: &[Node]) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn flooding_host_blocks_no_join_over_sockets() {
+    if !crate::support::skip::has_loopback_hosts() {
+        return;
+    }
     let first = on([1, 1], "a").spawn().await.unwrap();
     let (at, seed) = (first.local_addr(), first.local_addr().to_string());
     let mut agents = vec![first, on([1, 2], "b").join([seed.clone()]).spawn().await.unwrap()];

@@ -118,9 +118,11 @@ mod tests {
     }
 
     #[tokio::test]
-    #[cfg(target_os = "linux")]
     async fn stream_binds_only_to_select_the_source() {
         assert!(!is_bound("127.0.0.1:0", "127.0.0.1:9"));
+        if std::net::UdpSocket::bind("127.71.8.2:0").is_err() {
+            return println!("SKIPPED: the rest needs the many loopback addresses of Linux");
+        }
         assert!(!is_bound("127.0.0.1:0", "127.71.8.1:9"));
         assert!(is_bound("127.71.8.2:0", "127.71.8.1:9"));
         assert!(!is_bound("0.0.0.0:0", "127.71.8.1:9"));

@@ -23,3 +23,13 @@ pub(crate) fn skipped(why: &str) {
     // A closed standard error is no reason to fail.
     let _ = writeln!(std::io::stderr(), "SKIPPED: {test}: {why}");
 }
+
+/// Returns whether all of 127.0.0.0/8 is local, so that each address can stand for a host. macOS
+/// has only 127.0.0.1. There the test is reported as skipped.
+pub(crate) fn has_loopback_hosts() -> bool {
+    let has_hosts = std::net::UdpSocket::bind("127.0.0.2:0").is_ok();
+    if !has_hosts {
+        skipped("it needs the many loopback addresses of Linux");
+    }
+    has_hosts
+}

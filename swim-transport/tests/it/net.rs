@@ -9,7 +9,7 @@ use bytes::BytesMut;
 use swim_transport::{BindError, NetTransport, Protocol, Transport};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use crate::skipped;
+use crate::{has_loopback_hosts, skipped};
 
 /// Timeout of every wait. It is long enough for slow shared machines.
 const PATIENCE: Duration = Duration::from_secs(20);
@@ -44,8 +44,10 @@ async fn udp_and_tcp_share_one_port() {
 }
 
 #[tokio::test]
-#[cfg(target_os = "linux")]
 async fn streams_leave_from_the_bound_address() {
+    if !has_loopback_hosts() {
+        return;
+    }
     let [a, b, any] = ["127.40.8.1:0", "127.40.8.2:0", "0.0.0.0:0"].map(bind);
     let _near = within(b.connect(a.local_addr())).await.expect("it listens");
     let (_far, from) = within(a.accept()).await.expect("a stream");
@@ -187,8 +189,11 @@ async fn lost_datagrams_are_counted_by_reason() {
 }
 
 #[tokio::test]
-#[cfg(target_os = "linux")]
+#[cfg_attr(not(target_os = "linux"), ignore = "it needs the broadcast address of Linux's loopback")]
 async fn forbidden_datagram_counts_as_refused() {
+    if !has_loopback_hosts() {
+        return;
+    }
     let a = bind("127.0.0.1:0");
     // Without SO_BROADCAST, the system rejects this with EACCES, as for a prohibited route.
     a.send_to(addr("127.255.255.255:9"), b"broadcast").expect("loss is no error");

@@ -22,7 +22,11 @@ use prost_types::{DescriptorProto, FieldDescriptorProto};
 #[test]
 fn generated_code_matches_the_schema() {
     let package = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let files = protox::compile(["swim/v1/swim.proto"], [package.join("proto")]).expect("a schema");
+    if package.join("Cargo.toml.orig").exists() {
+        return println!("SKIPPED: a package does not have the schema");
+    }
+    let files =
+        protox::compile(["swim/v1/swim.proto"], [package.join("../proto")]).expect("a schema");
     let schema = files.file.into_iter().next().expect("one file");
     let mut numbers =
         "//! Generated from `swim.proto` by `tests/it/generated.rs`. Do not edit.\n\n".to_owned();
@@ -45,7 +49,10 @@ fn generated_code_matches_the_schema() {
     // The types are not compared, because another version of prost may write them differently.
     // They are as old as the numbers, which include the type of each field.
     let committed = fs::read_to_string(path).expect("a readable file");
-    assert!(committed == numbers, "the schema has changed: GENERATE=1 writes src/field.rs anew");
+    assert!(
+        committed.lines().eq(numbers.lines()),
+        "the schema has changed: GENERATE=1 writes src/field.rs anew"
+    );
 }
 
 /// Writes `pub(crate) mod message { pub(crate) const FIELD: u32 = number; // type }`.

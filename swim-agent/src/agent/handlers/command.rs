@@ -4,11 +4,10 @@ use std::ffi::OsString;
 use std::io::{self, PipeWriter};
 use std::path::PathBuf;
 use std::process::{ExitStatus, Stdio};
-use std::time::Duration;
 
 use swim_cluster::{Decline, Node, RespondError};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::process::{Child, ChildStdout, Command};
+use tokio::process::{Child, ChildStdout};
 use tokio::sync::watch;
 use tokio::time;
 use tracing::{debug, warn};
@@ -16,10 +15,8 @@ use tracing::{debug, warn};
 use crate::admin::payload::MAX_PAYLOAD;
 use crate::agent::handlers::filter::Handler;
 use crate::agent::handlers::trigger::Trigger;
-use crate::agent::handlers::{SHELL, input, script};
-
-/// Pause between two checks whether the processes of a command have ended after SIGTERM.
-const END_CHECK_INTERVAL: Duration = Duration::from_millis(20);
+use crate::agent::handlers::{input, script, shell};
+use crate::agent::systemd;
 
 /// The parts of a command's environment that are the same for all.
 pub(crate) struct Surroundings {
@@ -75,41 +72,6 @@ pub(super) async fn run(
     }
 }
 
-/// Kills the process group of a command when dropped. The ID is `None` when the command has ended.
-struct ProcessGroup(Option<u32>);
-
-impl ProcessGroup {
-    #[cfg(unix)]
-    fn pid(&self) -> Option<rustix::process::Pid> {
-        rustix::process::Pid::from_raw(self.0?.cast_signed())
-    }
-
-    /// Sends SIGTERM, and waits until the shell and its children have ended.
-    async fn terminate(&self, shell: &mut Child) {
-        #[cfg(unix)]
-        if let Some(pid) = self.pid() {
-            // These calls fail if no process of the group is left.
-            let _ = rustix::process::kill_process_group(pid, rustix::process::Signal::TERM);
-            let _ = shell.wait().await;
-            while rustix::process::test_kill_process_group(pid).is_ok() {
-                time::sleep(END_CHECK_INTERVAL).await;
-            }
-        }
-        #[cfg(not(unix))]
-        let _ = (shell.kill().await, END_CHECK_INTERVAL);
-    }
-}
-
-impl Drop for ProcessGroup {
-    fn drop(&mut self) {
-        #[cfg(unix)]
-        if let Some(pid) = self.pid() {
-            // This fails if no process of the group is left.
-            let _ = rustix::process::kill_process_group(pid, rustix::process::Signal::KILL);
-        }
-    }
-}
-
 /// Runs a command and returns its output, which is empty unless the trigger is a query. Processes
 /// that it leaves in the background continue. They can write to its output until its timeout.
 async fn execute(
@@ -119,20 +81,21 @@ async fn execute(
     mut terminate: watch::Receiver<bool>,
 ) -> io::Result<Vec<u8>> {
     let Surroundings { node, http_addr, token_file, stderr, .. } = surroundings;
-    let mut command = Command::new(SHELL);
-    command.arg("-c").arg(&handler.command).stderr(stderr.try_clone()?);
+    let mut command = shell::command(&handler.command);
+    for variable in systemd::VARIABLES {
+        command.env_remove(variable);
+    }
+    command.stderr(stderr.try_clone()?);
     command.envs(input::environment(node.members().local(), trigger, handler.input));
     command.env("SWIM_HTTP_ADDR", http_addr).env("SWIM_TOKEN_FILE", token_file);
     command.env("PATH", script::search_path());
     command.stdin(Stdio::piped()).kill_on_drop(true);
     command.stdout(if trigger.query().is_some() { Stdio::piped() } else { Stdio::null() });
-    #[cfg(unix)]
-    command.process_group(0);
     let mut child = command.spawn().map_err(|error| {
         // The error of the system does not name the program.
-        io::Error::other(format!("cannot run {SHELL}: {error}"))
+        io::Error::other(format!("cannot run {}: {error}", shell::program().display()))
     })?;
-    let mut group = ProcessGroup(child.id());
+    let group = shell::ProcessGroup::of(&child)?;
     let input = input::stdin(trigger, handler.input);
     let ended = tokio::select! {
         ended = communicate(&mut child, &input) => Some(ended?),
@@ -140,7 +103,6 @@ async fn execute(
     };
     let Some((status, output, pipe)) = ended else {
         group.terminate(&mut child).await;
-        group.0 = None;
         return Err(io::Error::other("ended after SIGTERM"));
     };
     if let Some(mut pipe) = pipe {
@@ -151,7 +113,7 @@ async fn execute(
                 time::timeout(timeout, tokio::io::copy(&mut pipe, &mut tokio::io::sink())).await;
         });
     }
-    group.0 = None;
+    group.release();
     if !status.success() {
         return Err(io::Error::other(format!("ended with {status}")));
     }
@@ -193,25 +155,8 @@ async fn communicate(
             child.wait().await?
         }
     };
-    if let Some(pipe) = &stdout {
-        read_rest(pipe, &mut output);
+    if let Some(pipe) = &mut stdout {
+        shell::read_rest(pipe, &mut output, MAX_PAYLOAD).await;
     }
     Ok((status, output, stdout))
-}
-
-/// Reads what is left in the pipe of a command that has ended. Never waits.
-///
-/// The runtime may not know yet that the pipe has data, so this asks the system.
-fn read_rest(pipe: &ChildStdout, output: &mut Vec<u8>) {
-    #[cfg(unix)]
-    {
-        let mut buffer = [0; 4096];
-        while output.len() <= MAX_PAYLOAD
-            && let Ok(count @ 1..) = rustix::io::read(pipe, &mut buffer)
-        {
-            output.extend_from_slice(&buffer[..count]);
-        }
-    }
-    #[cfg(not(unix))]
-    let _ = (pipe, output);
 }

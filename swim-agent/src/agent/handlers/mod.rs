@@ -14,8 +14,10 @@ mod missed;
 mod queue;
 mod restart;
 pub(crate) mod script;
+mod shell;
 mod trigger;
 
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
@@ -28,35 +30,27 @@ pub(crate) use command::Surroundings;
 use dispatcher::{Dispatcher, Sources};
 use filter::Handler;
 use missed::MissedEvents;
+pub(crate) use shell::keep_reading;
 pub(crate) use trigger::ServiceChange;
 
 /// Time limit for the end of the commands. It is a little longer than the dispatcher takes.
 const STOP_TIMEOUT: Duration = Duration::from_millis(7_200);
 /// Time limit for killing the last commands.
 const KILL_TIMEOUT: Duration = Duration::from_millis(500);
-/// The program that runs commands.
-const SHELL: &str = "/bin/sh";
 
 /// Checks that the shell exists if there are handlers.
 ///
 /// # Errors
 /// There is no shell, as in some container images.
 pub(crate) fn check_shell(handlers: &[Handler]) -> Result<(), String> {
-    check_program(handlers, SHELL)
+    check_program(handlers, &shell::program())
 }
 
-/// Leaves a process behind that reads the standard error of commands. Their background processes
-/// would otherwise get SIGPIPE once the agent has ended. It ends with the last of them.
-pub(crate) fn keep_reading(stderr: io::PipeReader) {
-    let mut reader = std::process::Command::new(SHELL);
-    reader.args(["-c", "cat >&2 || exec cat >/dev/null"]).stdin(stderr);
-    // Without it, only those processes are worse off.
-    let _ = reader.stdout(std::process::Stdio::null()).spawn();
-}
-
-fn check_program(handlers: &[Handler], shell: &str) -> Result<(), String> {
+fn check_program(handlers: &[Handler], shell: &Path) -> Result<(), String> {
     match fs::metadata(shell) {
-        Err(error) if !handlers.is_empty() => Err(format!("event handlers need {shell}: {error}")),
+        Err(error) if !handlers.is_empty() => {
+            Err(format!("event handlers need {}: {error}", shell.display()))
+        }
         _ => Ok(()),
     }
 }
@@ -152,10 +146,10 @@ mod tests {
     #[test]
     fn handlers_need_a_shell() {
         let one = [handler("user=true").unwrap()];
-        let why = check_program(&one, "/nowhere/sh").unwrap_err();
+        let why = check_program(&one, "/nowhere/sh".as_ref()).unwrap_err();
         assert!(why.contains("/nowhere/sh"), "{why}");
-        assert_eq!(check_program(&[], "/nowhere/sh"), Ok(()));
+        assert_eq!(check_program(&[], "/nowhere/sh".as_ref()), Ok(()));
         let program = std::env::current_exe().unwrap();
-        assert_eq!(check_program(&one, program.to_str().unwrap()), Ok(()));
+        assert_eq!(check_program(&one, &program), Ok(()));
     }
 }

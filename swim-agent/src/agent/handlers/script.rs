@@ -38,6 +38,10 @@ pub(crate) fn warning(handler: &Handler) -> Option<String> {
 
 /// Returns the file that a command runs, or why it cannot. `None` if that is unclear.
 fn script(command: &str) -> Option<Result<PathBuf, String>> {
+    if cfg!(windows) {
+        // cmd.exe has other words, and adds extensions to the names of programs.
+        return None;
+    }
     let is_plain = |word: &&str| {
         word.chars().all(|char| char.is_alphanumeric() || "/._-+~".contains(char))
             && !word.starts_with('-')
@@ -83,7 +87,7 @@ fn is_executable(_: &Path) -> bool {
     true
 }
 
-#[cfg(test)]
+#[cfg(all(test, unix))]
 mod tests {
     use super::*;
     use crate::agent::handlers::filter::handler;

@@ -1,7 +1,6 @@
 //! Real `swim` processes, and functions that wait for them.
 #![allow(dead_code, reason = "each test file uses a part of this")]
 
-pub(crate) mod dns;
 pub(crate) mod skip;
 
 use std::collections::BTreeMap;
@@ -14,6 +13,7 @@ use std::sync::{Arc, LazyLock, Mutex};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
+#[cfg(unix)]
 use rustix::process::{Pid, Signal};
 use serde_json::{Value, json};
 
@@ -64,6 +64,22 @@ pub(crate) fn without_settings(command: &mut Command) -> &mut Command {
 /// Runs the command to its end.
 pub(crate) fn run(args: &[&str]) -> Output {
     swim(args).output().expect("the command starts")
+}
+
+/// Returns an output to which every write fails: a socket without a peer.
+#[cfg(unix)]
+pub(crate) fn failing_output() -> std::os::fd::OwnedFd {
+    std::os::unix::net::UnixDatagram::unbound().expect("a socket").into()
+}
+
+/// Returns a page of `docs/`. In a package, which has none, the test is reported as skipped.
+pub(crate) fn manual(page: &str) -> Option<String> {
+    let package = PathBuf::from(env!("CARGO_MANIFEST_DIR"));
+    if package.join("Cargo.toml.orig").exists() {
+        skip::skipped("a package does not have the manual");
+        return None;
+    }
+    Some(std::fs::read_to_string(package.join("../docs").join(page)).expect("a page of the manual"))
 }
 
 /// Returns the standard output of a command.
@@ -140,11 +156,13 @@ impl Process {
     }
 
     /// Returns the process ID.
+    #[cfg(unix)]
     pub(crate) fn pid(&self) -> Pid {
         Pid::from_child(&self.child)
     }
 
     /// Sends a signal to the process.
+    #[cfg(unix)]
     pub(crate) fn signal(&self, signal: Signal) {
         rustix::process::kill_process(self.pid(), signal).expect("it takes signals");
     }

@@ -1,1 +1,25 @@
-../../../../swim-cluster/tests/it/support/skip.rs
+//! Reports skipped tests.
+
+use std::io::Write as _;
+
+/// Reports that the running test, or a part of it, was skipped, and why. With `SWIM_REQUIRE=1` that
+/// is a failure. Writes to standard error directly, because the output of `eprintln!` is hidden
+/// when a test passes.
+pub(crate) fn skipped(why: &str) {
+    let required = std::env::var_os("SWIM_REQUIRE").is_some_and(|value| value == "1");
+    assert!(!required, "skipped, and SWIM_REQUIRE=1: {why}");
+    let thread = std::thread::current();
+    let test = thread.name().unwrap_or("a test");
+    // Standard error may be closed.
+    let _ = writeln!(std::io::stderr(), "SKIPPED: {test}: {why}");
+}
+
+/// Returns whether all of 127.0.0.0/8 is local, so that each address can stand for a host. macOS
+/// has only 127.0.0.1. There the test is reported as skipped.
+pub(crate) fn has_loopback_hosts() -> bool {
+    let has_hosts = std::net::UdpSocket::bind("127.0.0.2:0").is_ok();
+    if !has_hosts {
+        skipped("it needs the many loopback addresses of Linux");
+    }
+    has_hosts
+}

@@ -1,0 +1,64 @@
+//! Reports the agent's state to systemd, for a unit with `Type=notify`.
+//!
+//! Without the variable `NOTIFY_SOCKET`, and on other systems than Linux, nothing is sent.
+
+use std::time::Duration;
+
+use swim_cluster::Node;
+use tokio::time;
+
+use crate::output::printable;
+
+/// The variables that systemd sets for the agent. Its commands must not inherit them.
+pub(crate) const VARIABLES: [&str; 3] = ["NOTIFY_SOCKET", "WATCHDOG_USEC", "WATCHDOG_PID"];
+
+/// Reports the start, and then feeds the watchdog as long as the protocol task responds.
+///
+/// The start does not wait for the join. systemd would otherwise kill an agent whose seeds are
+/// down, and the boot of its host would wait for them.
+pub(crate) async fn supervise(node: Node) {
+    notify("READY=1\nSTATUS=joining the cluster");
+    let report_join = async {
+        if node.joined().await.is_ok() {
+            set_status("joined the cluster");
+        }
+    };
+    let feed_watchdog = async {
+        let Some(limit) = watchdog_limit() else { return };
+        while node.info().await.is_ok() {
+            notify("WATCHDOG=1");
+            time::sleep(limit / 3).await;
+        }
+    };
+    tokio::join!(report_join, feed_watchdog);
+}
+
+/// Sets the line that `systemctl status` shows.
+pub(crate) fn set_status(text: &str) {
+    notify(&format!("STATUS={}", printable(text)));
+}
+
+/// Reports that the agent has begun to stop.
+pub(crate) fn report_stop() {
+    notify("STOPPING=1\nSTATUS=leaving the cluster");
+}
+
+#[cfg(target_os = "linux")]
+fn notify(message: &str) {
+    if let Err(error) = sd_notify::notify(&[sd_notify::NotifyState::Custom(message)]) {
+        tracing::warn!("cannot notify systemd at NOTIFY_SOCKET: {error}");
+    }
+}
+
+#[cfg(target_os = "linux")]
+fn watchdog_limit() -> Option<Duration> {
+    sd_notify::watchdog_enabled().filter(|limit| !limit.is_zero())
+}
+
+#[cfg(not(target_os = "linux"))]
+fn notify(_message: &str) {}
+
+#[cfg(not(target_os = "linux"))]
+fn watchdog_limit() -> Option<Duration> {
+    None
+}

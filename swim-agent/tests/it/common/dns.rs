@@ -1,1 +1,0 @@
-../../../../swim-cluster/tests/it/support/dns.rs

@@ -1,0 +1,64 @@
+//! Tests of the parts that differ between systems, with commands that `sh` and `cmd.exe` both run.
+
+use std::fs;
+
+use crate::common::{Agent, assert_fails, directory, free_port, run, stdout, swim, until};
+
+#[test]
+fn data_directory_survives_a_restart() {
+    let place = directory("portable-restart");
+    let flags = ["--data-dir", place.to_str().unwrap()];
+    // A power cut leaves such a file.
+    fs::write(place.join("state.new"), [7; 10_000]).unwrap();
+    let mut first = Agent::start("a", &flags);
+    first.ok(&["meta", "set", "role=db"]);
+    first.ok(&["leave"]);
+    assert!(first.process.wait().success());
+    let second = Agent::start("a", &flags);
+    assert_eq!(second.members()["a"]["metadata"]["role"], "db");
+    assert!(!place.join("state.damaged").exists());
+}
+
+#[test]
+fn handler_answers_a_query_with_its_variables() {
+    let name = if cfg!(windows) { "%SWIM_SELF_NAME%" } else { "$SWIM_SELF_NAME" };
+    let handler = format!("query:who=echo \"quoted\" && echo node-{name}");
+    let agent = Agent::start("a", &["--event-handler", &handler]);
+    let answer = agent.ok(&["query", "who", "--timeout", "30s"]);
+    assert!(answer.contains("quoted") && answer.contains("node-a"), "{answer}");
+}
+
+#[test]
+fn ready_fails_until_the_agent_has_joined() {
+    let seed = format!("127.0.0.1:{}", free_port());
+    let b = Agent::start("b", &["--join", &seed]);
+    assert_fails(&b.run(&["ready"]), 1, "no seed has answered");
+    assert_fails(&b.run(&["ready", "--wait", "300ms"]), 1, &seed);
+    let _a = Agent::start("a", &["--bind", &seed]);
+    assert_eq!(b.ok(&["ready", "--wait", "60s"]), "ready\n");
+    assert_eq!(b.json(&["ready"])["status"], "ready");
+}
+
+#[test]
+fn ready_waits_for_the_agent_to_start() {
+    let http = format!("127.0.0.1:{}", free_port());
+    assert_fails(&run(&["ready", "--http-addr", &http]), 3, "no agent at");
+    let waiting = swim(&["ready", "--wait", "60s", "--http-addr", &http]);
+    let mut waiting = crate::common::Process::start(waiting);
+    let args = ["agent", "--name", "a", "--bind", "127.0.0.1:0", "--http-addr", &http];
+    let _agent = Agent::of("a", swim(&args));
+    until("it has ended", || !waiting.is_running());
+    assert!(waiting.wait().success(), "{}", waiting.stderr());
+}
+
+#[test]
+fn every_command_has_a_man_page() {
+    let place = directory("man-pages").join("man1");
+    assert_eq!(stdout(&run(&["man-pages", place.to_str().unwrap()])), "");
+    for (page, word) in [("swim", "members"), ("swim-agent", "bind"), ("swim-kv-set", "KEY")] {
+        let text = fs::read_to_string(place.join(format!("{page}.1"))).unwrap();
+        assert!(text.contains(word), "{page}");
+    }
+    let file = place.join("swim.1");
+    assert_fails(&run(&["man-pages", file.to_str().unwrap()]), 1, "swim.1");
+}
