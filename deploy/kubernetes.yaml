@@ -1,4 +1,5 @@
 # kubectl create secret generic swim-token --from-literal=token="$(openssl rand -hex 32)"
+# swim keygen --out keyring && kubectl create secret generic swim-keyring --from-file=keyring
 # kubectl apply -f deploy/kubernetes.yaml
 # kubectl exec swim-0 -- swim members
 #
@@ -27,7 +28,7 @@ spec:
   selector:
     matchLabels: {app.kubernetes.io/name: swim}
 ---
-# Only agents may reach the gossip port, because any program that reaches it could join. The HTTP
+# Only agents may reach the gossip port, although a program without the key cannot join. The HTTP
 # API needs a token. Only pods of this namespace, Prometheus and the node's kubelet can reach it.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -80,7 +81,7 @@ spec:
         runAsNonRoot: true
         runAsUser: 65532
         runAsGroup: 65532
-        # Group of both volumes: state and token. Other users must not read the token.
+        # Group of all volumes. Other users must not read the token and the keyring.
         fsGroup: 65532
         seccompProfile: {type: RuntimeDefault}
       topologySpreadConstraints:
@@ -102,6 +103,8 @@ spec:
             - --bind=$(POD_IP):7946
             - --join=swim:7946
             - --data-dir=/var/lib/swim
+            # Encrypts all packets. docs/encryption.md shows how to replace the key of a secret.
+            - --keyring-file=/etc/swim/keyring
             # The kubelet and Prometheus connect from outside of the pod. /healthz, /readyz and
             # /metrics need no token.
             - --http-addr=0.0.0.0:7373
@@ -137,14 +140,19 @@ spec:
             capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: state, mountPath: /var/lib/swim}
-            - {name: token, mountPath: /etc/swim, readOnly: true}
+            - {name: secrets, mountPath: /etc/swim, readOnly: true}
       volumes:
-        - name: token
-          secret: {secretName: swim-token, defaultMode: 0440}
+        - name: secrets
+          projected:
+            defaultMode: 0440
+            sources:
+              - secret: {name: swim-token}
+              - secret: {name: swim-keyring}
   volumeClaimTemplates:
     - metadata:
         name: state
       spec:
         accessModes: [ReadWriteOnce]
         resources:
-          requests: {storage: 64Mi}
+          # The agent needs about 1 MiB, but several providers have no smaller volumes.
+          requests: {storage: 10Gi}

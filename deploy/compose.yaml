@@ -1,0 +1,27 @@
+# Three agents on a private network, to try swim. Their packets are plaintext.
+#   docker compose -f deploy/compose.yaml up --build --detach --wait
+#   docker compose -f deploy/compose.yaml exec a swim members
+#   docker compose -f deploy/compose.yaml kill c        # a crash, which `swim members` then shows
+#   docker compose -f deploy/compose.yaml down --volumes
+name: swim
+
+x-agent: &agent
+  build: {context: .., dockerfile: deploy/Containerfile}
+  read_only: true
+  cap_drop: [ALL]
+
+services:
+  a:
+    <<: *agent
+    command: [agent, --name=a, --join=b:7946, --join=c:7946]
+    volumes: ["a:/var/lib/swim"]
+  b:
+    <<: *agent
+    command: [agent, --name=b, --join=a:7946, --join=c:7946]
+    volumes: ["b:/var/lib/swim"]
+  c:
+    <<: *agent
+    command: [agent, --name=c, --join=a:7946, --join=b:7946]
+    volumes: ["c:/var/lib/swim"]
+
+volumes: {a: {}, b: {}, c: {}}
