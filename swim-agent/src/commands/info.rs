@@ -14,8 +14,9 @@ use crate::client::{Client, Endpoint};
 use crate::commands::{history, members};
 use crate::output;
 use crate::output::failure::Failure;
+use crate::output::trouble;
 
-/// Show the state of the agent (addresses, health, counters, suspicions) or of one member.
+/// Show the problems of the cluster and the state of the agent, or the state of one member.
 #[derive(clap::Args)]
 pub(crate) struct Args {
     /// Name of a member: shows its state, the paths to it, and its history of suspicions and
@@ -218,10 +219,23 @@ fn allowed_networks(info: &InfoBody) -> String {
     }
 }
 
+/// The description of the first line. The agent sends none, because the line is not a field of
+/// its answer.
+const PROBLEMS_DESCRIPTION: &str = "Summary of the lines below: dead, suspect or missing members, \
+    failing service checks, and an agent that is isolated or not ready.";
+
+fn problems(info: &InfoBody) -> String {
+    let texts: Vec<_> = trouble::problems(info).into_iter().map(|problem| problem.text).collect();
+    if texts.is_empty() { "none".to_owned() } else { texts.join(", ") }
+}
+
 fn to_text(info: &InfoBody) -> String {
+    let glossary = info.glossary.as_ref();
+    let describe = |key: &str| glossary?.get(key).map(String::as_str);
     let mut text = String::new();
+    write_field(&mut text, "problems", &problems(info), glossary.map(|_| PROBLEMS_DESCRIPTION));
     for (label, key, value) in fields(info) {
-        write_field(&mut text, info, label, key, &value);
+        write_field(&mut text, label, &value, describe(key));
     }
     for incident in &info.accusations {
         text.push_str(&history::lines(incident, &info.name));
@@ -232,14 +246,13 @@ fn to_text(info: &InfoBody) -> String {
         if new_name(name).is_some_and(|new| info.counters.contains_key(&new)) {
             continue;
         }
-        write_field(&mut text, info, &format!("  {name}"), name, &format!("{value:>12}"));
+        write_field(&mut text, &format!("  {name}"), &format!("{value:>12}"), describe(name));
     }
     text.trim_end().to_owned()
 }
 
 /// Writes one field, and its description if it was requested.
-fn write_field(text: &mut String, info: &InfoBody, label: &str, key: &str, value: &str) {
-    let description = info.glossary.as_ref().and_then(|descriptions| descriptions.get(key));
+fn write_field(text: &mut String, label: &str, value: &str, description: Option<&str>) {
     // Writing to a string cannot fail.
     let _ = match description {
         Some(description) => {

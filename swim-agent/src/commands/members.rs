@@ -12,8 +12,9 @@ use crate::client::{Client, Endpoint, Format, ResponseBody};
 use crate::commands::meta;
 use crate::output;
 use crate::output::failure::Failure;
+use crate::output::trouble::state_rank;
 
-/// List the members that the agent knows.
+/// List the members that the agent knows, dead and suspect ones first.
 #[derive(clap::Args)]
 #[command(after_help = AFTER_HELP)]
 pub(crate) struct Args {
@@ -27,6 +28,9 @@ pub(crate) struct Args {
     /// Only members whose name matches; the pattern can match anywhere in it.
     #[arg(long, value_name = "REGEX", value_parser = regex)]
     name: Option<String>,
+    /// Add the column INCARNATION to the table. JSON always has the incarnations.
+    #[arg(long)]
+    incarnations: bool,
     /// Print again after each change, until Ctrl-C.
     #[arg(long)]
     watch: bool,
@@ -61,13 +65,13 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
     let format = args.endpoint.format();
     if !args.watch {
         let body = client.get("/v1/members", &query)?;
-        return body.print(format, to_text);
+        return body.print(format, |body| to_text(body, args.incarnations));
     }
     let redraw = std::io::stdout().is_terminal() && format == Format::Table;
     let mut printed = None;
     loop {
         let body = client.get("/v1/members", &query)?;
-        print_changes(format, redraw, &body, &mut printed)?;
+        print_changes(args, redraw, &body, &mut printed)?;
         thread::sleep(Duration::from_secs(1));
     }
 }
@@ -89,13 +93,13 @@ fn query(args: &Args) -> Vec<(&'static str, String)> {
 
 /// Prints the members if they have changed. A terminal is always redrawn, because the ages change.
 fn print_changes(
-    format: Format,
+    args: &Args,
     redraw: bool,
     body: &ResponseBody,
     printed: &mut Option<MembersBody>,
 ) -> Result<(), Failure> {
     let mut members: MembersBody = body.parse()?;
-    let table = to_text(&members);
+    let table = to_text(&members, args.incarnations);
     // Ages and contact data always differ, so they do not count as a change.
     for member in &mut members.members {
         member.age_ms = 0;
@@ -105,7 +109,7 @@ fn print_changes(
     if redraw {
         output::print(&format!("{CLEAR}{table}"))?;
     } else if is_changed {
-        body.print(format, |_: &MembersBody| format!("{table}\n"))?;
+        body.print(args.endpoint.format(), |_: &MembersBody| format!("{table}\n"))?;
     }
     *printed = Some(members);
     Ok(())
@@ -114,28 +118,44 @@ fn print_changes(
 /// Moves to the upper left corner and clears the screen.
 const CLEAR: &str = "\x1b[H\x1b[2J";
 
-fn to_text(body: &MembersBody) -> String {
+const HEADER: [&str; 9] =
+    ["NAME", "ADDRESS", "STATE", "INCARNATION", "AGE", "SEEN", "RTT", "STREAM", "METADATA"];
+
+fn to_text(body: &MembersBody, with_incarnations: bool) -> String {
+    let mut members: Vec<_> = body.members.iter().collect();
+    members.sort_by_key(|&member| (state_rank(&member.state), &member.name));
+    let rows = members.into_iter().map(row);
+    if with_incarnations {
+        output::table(HEADER, rows.collect())
+    } else {
+        output::table(without_incarnation(HEADER), rows.map(without_incarnation).collect())
+    }
+}
+
+fn without_incarnation<T>(columns: [T; 9]) -> [T; 8] {
+    let [name, address, state, _incarnation, age, seen, round_trip, stream, metadata] = columns;
+    [name, address, state, age, seen, round_trip, stream, metadata]
+}
+
+fn row(member: &MemberBody) -> [String; 9] {
     let none = || "-".to_owned();
-    let rows = body.members.iter().map(|member| {
-        let contact = &member.contact;
-        let mut seen = contact.last_seen_ms.map(|ago| output::age(Duration::from_millis(ago)));
-        if let Some(since) = &member.unreachable_since {
-            seen = Some(unreachable(since));
-        }
-        let stream = contact.paths.stream.as_ref();
-        [
-            output::shortened(&member.name),
-            output::printable(&member.address).into_owned(),
-            output::printable(&member.state).into_owned(),
-            output::printable(&member.incarnation).into_owned(),
-            output::age(Duration::from_millis(member.age_ms)),
-            seen.unwrap_or_else(none),
-            contact.round_trip_ms.map_or_else(none, |ms| format!("{ms:.1} ms")),
-            stream.map_or_else(none, |stream| output::printable(&stream.state).into_owned()),
-            output::pairs(&member.metadata),
-        ]
-    });
-    output::table(HEADER, rows.collect())
+    let contact = &member.contact;
+    let mut seen = contact.last_seen_ms.map(|ago| output::age(Duration::from_millis(ago)));
+    if let Some(since) = &member.unreachable_since {
+        seen = Some(unreachable(since));
+    }
+    let stream = contact.paths.stream.as_ref();
+    [
+        output::shortened(&member.name),
+        output::printable(&member.address).into_owned(),
+        output::printable(&member.state).into_owned(),
+        output::printable(&member.incarnation).into_owned(),
+        output::age(Duration::from_millis(member.age_ms)),
+        seen.unwrap_or_else(none),
+        contact.round_trip_ms.map_or_else(none, |ms| format!("{ms:.1} ms")),
+        stream.map_or_else(none, |stream| output::printable(&stream.state).into_owned()),
+        output::pairs(&member.metadata),
+    ]
 }
 
 fn unreachable(since: &str) -> String {
@@ -146,8 +166,12 @@ fn unreachable(since: &str) -> String {
 const AFTER_HELP: &str = "\
 Example: swim members --state alive --name '^web' --meta role=db
 
+The table lists dead members first, then suspect and alive ones, and those that have left last.
+JSON is sorted by name.
+
 Columns, as this agent sees the members:
-  INCARNATION  grows when the member restarts, changes its metadata or refutes an accusation
+  INCARNATION  only with --incarnations. It grows when the member restarts, changes its metadata
+               or refutes a suspicion
   AGE          time since the agent last changed its record of the member
   SEEN         time since the agent last received data from the member. In a large cluster, it is
                often long: compare it with the probe interval times the number of members. An
@@ -189,13 +213,20 @@ pub(crate) fn details(member: &MemberBody) -> Vec<(&'static str, String)> {
     ]
 }
 
-const HEADER: [&str; 9] =
-    ["NAME", "ADDRESS", "STATE", "INCARNATION", "AGE", "SEEN", "RTT", "STREAM", "METADATA"];
-
 #[cfg(test)]
 mod tests {
     use super::{key_regex, regex, to_text};
     use crate::admin::types::MembersBody;
+    use crate::top::fixtures::members;
+
+    #[test]
+    fn table_lists_dead_and_suspect_members_first() {
+        let states =
+            [("a", "left"), ("b", "alive"), ("c", "suspect"), ("d", "dead"), ("e", "dead")];
+        let table = to_text(&members(&states), false);
+        let names: Vec<_> = table.lines().filter_map(|line| line.split(' ').next()).collect();
+        assert_eq!(names, ["NAME", "d", "e", "c", "b", "a"]);
+    }
 
     #[test]
     fn invalid_regex_is_rejected_in_one_line() {
@@ -213,7 +244,12 @@ mod tests {
         )
         .unwrap();
         assert_eq!(
-            to_text(&body),
+            to_text(&body, false),
+            "NAME  ADDRESS      STATE  AGE    SEEN  RTT     STREAM   METADATA\n\
+             n1    127.0.0.1:1  alive  1m 1s  1s    0.2 ms  failing  role=web zone=a"
+        );
+        assert_eq!(
+            to_text(&body, true),
             "NAME  ADDRESS      STATE  INCARNATION  AGE    SEEN  RTT     STREAM   METADATA\n\
              n1    127.0.0.1:1  alive  7            1m 1s  1s    0.2 ms  failing  role=web zone=a"
         );

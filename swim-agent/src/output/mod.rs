@@ -6,6 +6,7 @@ pub(crate) mod log_line;
 pub(crate) mod secrets;
 mod serf_flags;
 mod stderr;
+pub(crate) mod trouble;
 
 use std::borrow::Cow;
 use std::fmt::Write as _;

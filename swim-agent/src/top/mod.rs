@@ -1,11 +1,14 @@
 //! `swim top`: a live view of the cluster.
 //!
 //! `inputs` reads the inputs, `keys` maps keys to actions, `state` has the data and the user's
-//! selection, and `draw` draws the screen.
+//! selection, `rows` filters and sorts the members, and `draw` draws the screen.
 
 mod draw;
+#[cfg(test)]
+pub(crate) mod fixtures;
 mod inputs;
 mod keys;
+mod rows;
 mod state;
 
 use std::io::{IsTerminal, stdin, stdout};
@@ -18,7 +21,7 @@ use crate::output::failure::Failure;
 use inputs::{Input, Inputs};
 use state::TopState;
 
-/// Show members, events and health on a live screen; press `?` for the keys.
+/// Show problems, members and events on a live screen; press `?` for the keys.
 #[derive(clap::Args)]
 pub(crate) struct Args {
     #[command(flatten)]

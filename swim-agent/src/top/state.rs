@@ -1,11 +1,11 @@
 //! The state of `swim top`, independent of the terminal.
 
-use std::cmp::Reverse;
 use std::collections::VecDeque;
 use std::time::Instant;
 
 use crate::admin::types::{InfoBody, MemberBody, MemberDetailBody, MembersBody};
 use crate::top::keys::{Action, Movement};
+use crate::top::rows::{self, Sort};
 
 /// Maximum number of events that are kept.
 const MAX_EVENTS: usize = 500;
@@ -38,6 +38,9 @@ pub(crate) struct TopState {
     pub(crate) pane: Pane,
     /// The selected row.
     cursor: usize,
+    /// Whether the user has chosen a member, which the selection then follows. Until then it stays
+    /// in the first row, so that members that fail appear on the screen and not above it.
+    follows_member: bool,
     /// The first visible row of the table. `scroll` is the first visible line of the other panes.
     offset: usize,
     scroll: usize,
@@ -58,42 +61,6 @@ pub(crate) enum Pane {
     Help,
 }
 
-/// The order of the table. Equal members are sorted by name.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Sort {
-    Name,
-    /// Members that are not alive come first.
-    State,
-    /// The member whose last received data is the oldest comes first.
-    Seen,
-    /// The slowest member comes first.
-    RoundTrip,
-    /// The latest change comes first.
-    Changed,
-}
-
-impl Sort {
-    fn next(self) -> Self {
-        match self {
-            Self::Name => Self::State,
-            Self::State => Self::Seen,
-            Self::Seen => Self::RoundTrip,
-            Self::RoundTrip => Self::Changed,
-            Self::Changed => Self::Name,
-        }
-    }
-
-    pub(crate) fn as_str(self) -> &'static str {
-        match self {
-            Self::Name => "name",
-            Self::State => "state",
-            Self::Seen => "seen",
-            Self::RoundTrip => "round trip",
-            Self::Changed => "changed",
-        }
-    }
-}
-
 impl TopState {
     /// Creates a state without data.
     pub(crate) fn new(address: String) -> Self {
@@ -105,12 +72,13 @@ impl TopState {
             events: VecDeque::new(),
             details: None,
             outage: None,
-            sort: Sort::Name,
+            sort: Sort::State,
             reversed: false,
             filter: String::new(),
             typing: false,
             pane: Pane::Members,
             cursor: 0,
+            follows_member: false,
             offset: 0,
             scroll: 0,
             page_height: 1,
@@ -241,6 +209,7 @@ impl TopState {
                     Some(name) if self.pane == Pane::Members => Pane::Details(name),
                     _ => Pane::Members,
                 };
+                self.follows_member = true;
                 self.open_pane(pane);
             }
             Action::Events => self.toggle_pane(Pane::Events),
@@ -291,12 +260,16 @@ impl TopState {
         self.sort = sort;
         self.reversed = reversed;
         self.cursor = 0;
+        self.follows_member = false;
         self.offset = 0;
         self.update_rows(None);
     }
 
     /// Moves the selection in the table, or the text in another pane.
     fn move_position(&mut self, movement: Movement) {
+        if self.pane == Pane::Members {
+            self.follows_member = true;
+        }
         let page = self.page_height;
         let position = if self.pane == Pane::Members { &mut self.cursor } else { &mut self.scroll };
         *position = match movement {
@@ -323,110 +296,30 @@ impl TopState {
         Some(self.members[row].name.clone())
     }
 
-    /// Filters and sorts the members. The selection stays on the member `selected`, if it is still
-    /// shown.
+    /// Filters and sorts the members. If the user has chosen the member `selected` and it is still
+    /// shown, the selection stays on it.
     fn update_rows(&mut self, selected: Option<&str>) {
-        let words: Vec<_> = self.filter.split_whitespace().map(str::to_lowercase).collect();
         let members = &self.members;
-        let mut rows: Vec<_> =
-            (0..members.len()).filter(|&row| matches(&members[row], &words)).collect();
-        match self.sort {
-            Sort::Name => {}
-            Sort::State => rows.sort_by_key(|&row| state_rank(&members[row].state)),
-            Sort::Seen => {
-                rows.sort_by_key(|&row| Reverse(members[row].contact.last_seen_ms));
-            }
-            Sort::RoundTrip => {
-                // In whole microseconds. Members without a value come last.
-                let micros =
-                    |row: usize| members[row].contact.round_trip_ms.map(|ms| (ms * 1000.0) as u64);
-                rows.sort_by_key(|&row| Reverse(micros(row)));
-            }
-            Sort::Changed => rows.sort_by_key(|&row| members[row].age_ms),
-        }
+        let mut rows = rows::select(members, &self.filter, self.sort);
         if self.reversed {
             rows.reverse();
         }
-        let selected_row =
-            selected.and_then(|name| rows.iter().position(|&row| members[row].name == name));
-        self.cursor = selected_row.unwrap_or(self.cursor).min(rows.len().saturating_sub(1));
+        if self.follows_member {
+            let selected_row =
+                selected.and_then(|name| rows.iter().position(|&row| members[row].name == name));
+            self.cursor = selected_row.unwrap_or(self.cursor).min(rows.len().saturating_sub(1));
+        }
         self.rows = rows;
     }
 }
 
-/// Returns the position of a state in the order of the table.
-fn state_rank(state: &str) -> u8 {
-    match state {
-        "suspect" => 0,
-        "dead" => 1,
-        "left" => 2,
-        _ => 3,
-    }
-}
-
-/// Whether all `words`, in lower case, occur in the name, address, state or metadata of a member.
-fn matches(member: &MemberBody, words: &[String]) -> bool {
-    if words.is_empty() {
-        return true;
-    }
-    let mut text = format!("{} {} {}", member.name, member.address, member.state);
-    for (key, value) in &member.metadata {
-        text.extend([" ", key, "=", value]);
-    }
-    let text = text.to_lowercase();
-    words.iter().all(|word| text.contains(word.as_str()))
-}
-
 #[cfg(test)]
-pub(crate) mod tests {
+mod tests {
     use std::time::{Duration, Instant};
 
-    use serde_json::json;
-
     use super::{Pane, Sort, TopState};
-    use crate::admin::types::{InfoBody, MembersBody};
+    use crate::top::fixtures::{four_members, info, members};
     use crate::top::keys::{Action, Movement};
-
-    /// Returns the state of an agent with this uptime and this number of sent datagrams.
-    pub(crate) fn info(uptime_ms: u64, sent: u64) -> InfoBody {
-        let info = json!({
-            "name": "n1", "address": "127.0.0.1:1", "bind_address": "127.0.0.1:1",
-            "http_address": "127.0.0.1:7373", "cluster": "swim", "version": "1", "state": "alive",
-            "incarnation": "7", "uptime_ms": uptime_ms, "ready": true, "unready": null,
-            "local_health": 0, "probe_interval_ms": 1000, "suspicion_timeout_ms": 5000,
-            "members": {"alive": 2, "suspect": 1, "dead": 1, "left": 0}, "updates_waiting": 0,
-            "join_attempts": null, "view_hash": "00",
-            "convergence": {"avg_rounds_to_converge": 0.0, "message_overhead": 0.0,
-                "false_positive_rate": 0.0},
-            "counters": {"datagrams_sent": sent, "datagrams_received": 0,
-                "datagram_bytes_sent": sent * 100, "datagram_bytes_received": 0, "probes": 0,
-                "probes_failed": 0},
-        });
-        serde_json::from_value(info).unwrap()
-    }
-
-    /// Returns members with these names and states. The first member was last seen now, the second
-    /// one second ago, and so on.
-    pub(crate) fn members(of: &[(&str, &str)]) -> MembersBody {
-        let member = |(at, (name, state)): (usize, &(&str, &str))| {
-            json!({
-                "name": name, "address": "127.0.0.1:1", "state": state, "incarnation": "7",
-                "metadata": {"role": "db"}, "last_update": "T", "age_ms": 61_000,
-                "last_seen_ms": 1000 * at, "round_trip_ms": at as f64 / 4.0,
-                "paths": {"datagram": null, "stream": {"state": "failing", "age_ms": 1, "why": "refused"}},
-            })
-        };
-        let members: Vec<_> = of.iter().enumerate().map(member).collect();
-        serde_json::from_value(json!({ "members": members })).unwrap()
-    }
-
-    /// Returns a state with four members.
-    pub(crate) fn four_members() -> TopState {
-        let mut state = TopState::new("127.0.0.1:7373".to_owned());
-        let of = [("n1", "alive"), ("n2", "suspect"), ("n3", "dead"), ("web", "alive")];
-        state.on_answer(info(10_000, 0), members(&of));
-        state
-    }
 
     fn names(state: &mut TopState) -> String {
         let (rows, _) = state.visible_rows(100);
@@ -441,26 +334,26 @@ pub(crate) mod tests {
     #[test]
     fn sort_order_cycles_and_can_be_reversed() {
         let mut state = four_members();
-        assert_eq!(names(&mut state), "n1 n2 n3 web");
+        assert_eq!(names(&mut state), "n3 n2 n1 web");
         for (sort, order) in [
-            (Sort::State, "n2 n3 n1 web"),
             (Sort::Seen, "web n3 n2 n1"),
             (Sort::RoundTrip, "web n3 n2 n1"),
             (Sort::Changed, "n1 n2 n3 web"),
             (Sort::Name, "n1 n2 n3 web"),
+            (Sort::State, "n3 n2 n1 web"),
         ] {
             state.on_action(Action::Sort);
             assert_eq!((state.sort, names(&mut state).as_str()), (sort, order));
         }
         state.on_action(Action::Reverse);
-        assert_eq!(names(&mut state), "web n3 n2 n1");
+        assert_eq!(names(&mut state), "web n1 n2 n3");
     }
 
     #[test]
     fn filter_matches_all_words_anywhere() {
         let mut state = four_members();
         type_filter(&mut state, "ROLE=d n ");
-        assert_eq!(names(&mut state), "n1 n2 n3");
+        assert_eq!(names(&mut state), "n3 n2 n1");
         type_filter(&mut state, "Alive");
         assert_eq!((names(&mut state).as_str(), state.member_counts()), ("n1", (4, 1)));
         type_filter(&mut state, "x");
@@ -470,7 +363,7 @@ pub(crate) mod tests {
         assert!(state.on_action(Action::Accept) && !state.typing);
         // Esc clears the filter, then quits.
         assert!(state.on_action(Action::Back));
-        assert_eq!(names(&mut state), "n1 n2 n3 web");
+        assert_eq!(names(&mut state), "n3 n2 n1 web");
         assert!(!state.on_action(Action::Back));
     }
 
@@ -485,7 +378,7 @@ pub(crate) mod tests {
     fn selection_stays_on_its_member() {
         let mut state = four_members();
         state.on_action(Action::Move(Movement::Down));
-        let others = members(&[("a", "alive"), ("b", "alive"), ("n2", "dead")]);
+        let others = members(&[("a", "alive"), ("b", "alive"), ("n2", "left")]);
         state.on_answer(info(11_000, 0), others);
         assert_eq!(state.visible_rows(10).1, Some(2));
         // The member is gone, so the selection stays within the table.
@@ -495,6 +388,15 @@ pub(crate) mod tests {
         assert_eq!(state.visible_rows(10).1, None);
         state.on_action(Action::Open);
         assert_eq!(state.pane, Pane::Members);
+    }
+
+    #[test]
+    fn failed_members_appear_on_an_untouched_screen() {
+        let mut state = TopState::new(String::new());
+        state.on_answer(info(1, 0), members(&[("a", "alive"), ("b", "alive"), ("c", "alive")]));
+        state.on_answer(info(2, 0), members(&[("a", "alive"), ("b", "dead"), ("c", "dead")]));
+        let (rows, selected) = state.visible_rows(1);
+        assert_eq!((rows[0].name.as_str(), selected), ("b", Some(0)));
     }
 
     #[test]
@@ -555,7 +457,7 @@ pub(crate) mod tests {
         state.on_error("refused".to_owned(), start);
         state.on_error("still refused".to_owned(), start + Duration::from_secs(9));
         assert_eq!(state.outage, Some((start, "still refused".to_owned())));
-        assert_eq!(names(&mut state), "n1 n2 n3 web");
+        assert_eq!(names(&mut state), "n3 n2 n1 web");
         state.on_answer(info(11_000, 0), members(&[]));
         assert_eq!(state.outage, None);
     }

@@ -79,7 +79,9 @@ fn info_explains_every_value() {
         "{health}"
     );
     let explained = |line: &&str| glossary.values().any(|meaning| line.ends_with(&text(meaning)));
-    let bare: Vec<_> = table.lines().filter(|line| !explained(line)).collect();
+    // The first line is a summary by the command, so the agent does not explain it.
+    assert!(table.lines().next().unwrap().contains("Summary of the lines below"), "{table}");
+    let bare: Vec<_> = table.lines().skip(1).filter(|line| !explained(line)).collect();
     assert_eq!(bare, ["counters"], "{table}");
     // Renamed counters have two names in JSON, and one line here.
     let meanings: BTreeSet<_> = glossary.values().map(text).collect();

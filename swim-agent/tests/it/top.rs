@@ -11,7 +11,7 @@ use std::process::{Child, Command, ExitStatus};
 use std::sync::{Arc, Mutex};
 use std::thread;
 
-use crate::common::{Agent, KILLED_IS_SILENT, assert_fails, eventually, free_port, until};
+use crate::common::{Agent, KILLED_IS_SILENT, assert_fails, eventually, free_port, text, until};
 use rustix::process::{Pid, Signal};
 use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
 use rustix::termios::{Action, LocalModes, Termios, Winsize, tcflow, tcgetattr, tcsetwinsize};
@@ -147,6 +147,54 @@ fn top_follows_the_cluster_and_restores_the_terminal() {
     screen.until("1 of 2 with n1");
     screen.press("q");
     assert!(screen.ended().success());
+}
+
+/// Returns the first word of each row of the table in `output`.
+fn first_column(output: &str) -> Vec<&str> {
+    let rows = output.lines().skip_while(|line| !line.starts_with("NAME ")).skip(1);
+    rows.map_while(|row| row.split_whitespace().next()).collect()
+}
+
+#[test]
+fn top_members_and_info_show_trouble_first() {
+    let [a, b, _c, mut d] = Agent::group(["a", "b", "c", "d"], &[]);
+    let problems = || {
+        let info = a.ok(&["info"]);
+        let first_line = info.lines().next().expect("a line");
+        first_line.strip_prefix("problems").expect("the label").trim().to_owned()
+    };
+    let screen = Screen::top(&a, (100, 24));
+    screen.until("OK: all 4 members alive");
+    b.ok(&["leave"]);
+    screen.until("OK: all 3 members alive");
+    until("a graceful leave is no problem", || problems() == "none");
+
+    d.process.kill();
+    until("top shows the dead member first", || {
+        let shown = screen.text();
+        shown.starts_with("TROUBLE: 1 member dead") && first_column(&shown) == ["d", "a", "c", "b"]
+    });
+    until("info shows it first", || problems() == "1 member dead");
+    until("members shows it first", || first_column(&a.ok(&["members"])) == ["d", "a", "c", "b"]);
+
+    let json = a.json(&["members"]);
+    let members = json["members"].as_array().expect("an array of members");
+    let names: Vec<_> = members.iter().map(|member| text(&member["name"])).collect();
+    assert_eq!(names, ["a", "b", "c", "d"], "JSON is sorted by name");
+    let incarnation = text(&members[3]["incarnation"]);
+    assert!(!a.ok(&["members"]).contains(&incarnation));
+    assert!(a.ok(&["members", "--incarnations"]).contains(&incarnation));
+}
+
+#[test]
+fn failing_service_check_is_in_the_headline() {
+    let agent = Agent::start("a", &[]);
+    agent.ok(&["service", "add", "web", "--port=80", "--id=web-1", "--check-ttl=1h"]);
+    agent.ok(&["service", "fail", "web-1"]);
+    let screen = Screen::top(&agent, (100, 24));
+    screen.until("TROUBLE: 1 service instance failing");
+    agent.ok(&["service", "pass", "web-1"]);
+    screen.until("OK: this agent is the only live member");
 }
 
 #[test]
@@ -297,12 +345,12 @@ fn ten_thousand_members_fit_on_a_small_screen() {
     let address = fake_idle_agent(info, members(10_000));
     let mut screen =
         Screen::start(crate::common::swim(&["top", "--http-addr", &address]), (40, 10));
-    screen.until("n00004");
+    screen.until("n00003");
     screen.press("\x1b[F");
     screen.until("n09999");
     screen.press("/n0777\r");
     screen.until("10 of 10000 with n0777");
-    screen.until("n07775");
+    screen.until("n07776");
     screen.press("q");
     assert!(screen.ended().success());
 }

@@ -1,0 +1,91 @@
+//! Arranges the parts of `swim top` on a screen of any size.
+
+mod header;
+mod panes;
+mod table;
+#[cfg(test)]
+mod tests;
+mod theme;
+
+use std::time::Instant;
+
+use ratatui::Frame;
+use ratatui::layout::{Constraint, Layout, Rect};
+use ratatui::text::Line;
+use ratatui::widgets::{Paragraph, Wrap};
+
+use crate::output::printable;
+use crate::top::state::{Pane, TopState};
+use header::header_lines;
+use panes::{details_pane, events_pane, help_pane};
+use table::draw_table;
+pub(crate) use theme::Theme;
+
+/// Number of lines for events below the table, if the screen is high enough.
+const EVENTS_HEIGHT: u16 = 6;
+/// Minimum height of a screen with events below the table.
+const MIN_HEIGHT_FOR_EVENTS: u16 = 20;
+
+/// Draws the screen.
+pub(crate) fn draw_screen(
+    frame: &mut Frame<'_>,
+    state: &mut TopState,
+    theme: &Theme,
+    now: Instant,
+) {
+    let header = header_lines(state, theme, now);
+    let events_height = match state.pane {
+        Pane::Members if frame.area().height >= MIN_HEIGHT_FOR_EVENTS => EVENTS_HEIGHT,
+        _ => 0,
+    };
+    let [header_area, pane_area, events_area, footer_area] = Layout::vertical([
+        Constraint::Length(header.len() as u16),
+        Constraint::Fill(1),
+        Constraint::Length(events_height),
+        Constraint::Length(1),
+    ])
+    .areas(frame.area());
+    frame.render_widget(Paragraph::new(header), header_area);
+    match state.pane.clone() {
+        Pane::Members => draw_table(frame, pane_area, state, theme),
+        Pane::Details(name) => {
+            draw_lines(frame, pane_area, state, details_pane(state, theme, &name));
+        }
+        Pane::Events => draw_lines(frame, pane_area, state, events_pane(state, theme, usize::MAX)),
+        Pane::Help => draw_lines(frame, pane_area, state, help_pane()),
+    }
+    if events_height > 0 {
+        let lines = events_pane(state, theme, usize::from(events_height) - 1);
+        frame.render_widget(Paragraph::new(lines), events_area);
+    }
+    frame.render_widget(Paragraph::new(footer_line(state)), footer_area);
+}
+
+/// Draws a pane of lines from its scroll position. Long lines are wrapped.
+fn draw_lines(frame: &mut Frame<'_>, area: Rect, state: &mut TopState, lines: Vec<Line<'static>>) {
+    // If lines are wrapped, the number that fits is unknown. The last line can then be scrolled to
+    // the top.
+    let is_wrapped = lines.iter().any(|line| line.width() > usize::from(area.width));
+    let height = if is_wrapped { 1 } else { usize::from(area.height) };
+    let first = state.limit_scroll(lines.len(), height);
+    let visible: Vec<_> = lines.into_iter().skip(first).take(area.height.into()).collect();
+    frame.render_widget(Paragraph::new(visible).wrap(Wrap { trim: false }), area);
+}
+
+fn footer_line(state: &TopState) -> Line<'static> {
+    if state.typing {
+        return Line::raw(format!(
+            "/{}_  Enter applies the filter, Esc clears it",
+            printable(&state.filter)
+        ));
+    }
+    let filter = if state.filter.is_empty() {
+        String::new()
+    } else {
+        let (all, shown) = state.member_counts();
+        format!("{shown} of {all} with {}  ", printable(&state.filter))
+    };
+    let column = state.sort.as_str();
+    let reversed = if state.reversed { ", reversed" } else { "" };
+    Line::raw(format!("{filter}by {column}{reversed}  ? help  q quit  / filter  s sort  e events"))
+}
