@@ -37,7 +37,8 @@ pub(crate) async fn keep_running(runner: &mut Runner) -> Result<(), Failure> {
          \n  swim members --http-addr {address}\
          \n  swim monitor --http-addr {address}\
          \n  swim agent --name guest --cluster {cluster} --profile local --bind 127.0.0.1:0 \
-         --http-addr none --join {seed}",
+         --http-addr none --join {seed}\n\
+         \nIts web page is at http://{address}/",
         cluster = cluster::NAME,
     ))?;
     runner.wait_for_signal().await

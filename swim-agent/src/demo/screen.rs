@@ -83,10 +83,11 @@ fn table(cluster: &Cluster) -> String {
 
 fn row(cluster: &Cluster, agent: &DemoAgent, symbols_width: usize) -> String {
     let name = &agent.name;
+    let red = style("dead");
     let gray = style("left");
     let node = match &agent.state {
         AgentState::Running(node) => node,
-        AgentState::Crashed => return format!("  {name:<9} {gray}crashed{gray:#}\n"),
+        AgentState::Crashed => return format!("  {name:<9} {red}crashed{red:#}\n"),
         AgentState::Left => return format!("  {name:<9} {gray}left{gray:#}\n"),
     };
     let members = node.members();

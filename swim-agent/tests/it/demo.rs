@@ -29,6 +29,7 @@ fn kept_demo_cluster_accepts_newcomers_until_ctrl_c() {
         let text = demo.stdout();
         text.lines().find(|line| line.contains("swim agent")).map(str::to_owned)
     });
+    until("the web page is named", || demo.stdout().contains("web page is at http://127.0.0.1:"));
     let text = demo.stdout();
     let members = text.lines().find(|line| line.contains("swim members")).unwrap();
     let members: Vec<_> = members.split_whitespace().skip(1).collect();
