@@ -1,9 +1,11 @@
-// The dialog with the details and the history of one member.
+// The dialog with the details and the history of one member. It is open while the URL names a
+// member.
 
 import { ErrorResponse, getJson } from './api.js';
 import { byId, el, patch, printable, setText } from './dom.js';
 import { eventMark, reasonElement, timeElement } from './events.js';
 import * as format from './format.js';
+import { enterMemberUrl, leaveMemberUrl, memberInUrl } from './route.js';
 import { escapePattern } from './store.js';
 import { chip } from './table.js';
 
@@ -12,47 +14,84 @@ const MAX_KEYS = 100;
 const MAX_VALUE = 200;
 
 export class Detail {
-  /** `eventsOf(name)` returns the events of a member that the page has received. */
-  constructor({ eventsOf }) {
+  /**
+   * `eventsOf(name)` returns the events of a member that the page has received. `onToggle()` is
+   * called after the dialog has opened or closed.
+   */
+  constructor({ eventsOf, onToggle }) {
     this.eventsOf = eventsOf;
+    this.onToggle = onToggle;
     this.name = null;
     this.dialog = byId('detail');
     byId('detail-close').addEventListener('click', () => this.dialog.close());
-    this.dialog.addEventListener('close', () => { this.name = null; });
+    this.dialog.addEventListener('close', () => this.onClosed());
+    window.addEventListener('hashchange', () => this.followUrl());
     // A click outside closes the dialog.
     this.dialog.addEventListener('click', (event) => {
       if (event.target === this.dialog) this.dialog.close();
     });
   }
 
+  /** Opens the details of a member from the list. */
   open(name) {
+    enterMemberUrl(name);
+    this.followUrl();
+  }
+
+  /** Shows the member that the URL names, or closes the dialog if it names none. */
+  followUrl() {
+    const name = memberInUrl();
     this.name = name;
+    this.onToggle();
+    if (name === null) {
+      this.dialog.close();
+      return;
+    }
     setText(byId('detail-name'), printable(name));
     byId('detail-body').replaceChildren(el('p', { class: 'muted' }, 'Loading.'));
     if (!this.dialog.open) this.dialog.showModal();
-    this.refresh();
+    this.load(name);
+  }
+
+  onClosed() {
+    // The event is late if the URL has closed the dialog, or has opened it again since.
+    if (this.name === null || this.dialog.open) return;
+    this.name = null;
+    this.onToggle();
+    leaveMemberUrl();
   }
 
   /** Reloads the details, unless the dialog is closed or the user has selected text. */
   async refresh() {
-    const name = this.name;
-    if (name === null || !getSelection().isCollapsed) return;
+    if (this.name !== null && getSelection().isCollapsed) await this.load(this.name);
+  }
+
+  async load(name) {
     let parts;
     try {
-      const [{ member, history }, keys] = await Promise.all([loadMember(name, this.eventsOf(name)), loadKeys(name)]);
+      const [{ member, missing, history }, keys] =
+        await Promise.all([loadMember(name, this.eventsOf(name)), loadKeys(name)]);
       // A member that was removed from the list may still have a history.
-      parts = member === null ? [removedNotice()] : [memberFacts(member), metadataSection(member)];
+      parts = member === null ? [absentNotice(missing)]
+        : [memberFacts(member), metadataSection(member)];
       if (keys.entries.length > 0) parts.push(keysSection(keys));
       parts.push(historySection(history));
     } catch (error) {
-      const removed = error instanceof ErrorResponse && error.status === 404;
-      parts = [removed ? removedNotice() : el('p', { class: 'error' }, printable(error.message))];
+      const unknown = error instanceof ErrorResponse && error.status === 404;
+      parts = [unknown ? notice('This agent knows no member with this name.')
+        : el('p', { class: 'error' }, printable(error.message))];
     }
     if (this.name === name) patch(byId('detail-body'), parts);
   }
 }
 
-const removedNotice = () => el('p', { class: 'empty' }, 'This member is no longer in the member list.');
+const notice = (text) => el('p', { class: 'empty' }, text);
+
+/** Explains why a known member is not listed. `missing` is its address before a restart, if any. */
+function absentNotice(missing) {
+  if (!missing) return notice('This member is no longer in the member list.');
+  return notice(`Not seen since this agent restarted. The last known address is ${missing}.`);
+}
 
 /** Returns a member and its history, the newest first. */
 async function loadMember(name, events) {

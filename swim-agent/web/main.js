@@ -5,10 +5,11 @@ import { Detail } from './detail.js';
 import { byId, el, printable, setText } from './dom.js';
 import { Events } from './events.js';
 import * as format from './format.js';
+import { showHeadline, showUnknownHeadline } from './headline.js';
 import { Plot, newSamples } from './plot.js';
 import { showServices } from './services.js';
-import { Store } from './store.js';
-import { STATES, Table } from './table.js';
+import { STATES, Store } from './store.js';
+import { Table } from './table.js';
 
 /** Number of past events to load when the page opens. */
 const BACKLOG = 100;
@@ -32,14 +33,18 @@ let lastEventId = null;
 let lostSince = null;
 
 const events = new Events();
-const detail = new Detail({ eventsOf: (name) => events.of(name) });
+const detail = new Detail({ eventsOf: (name) => events.of(name), onToggle: showTitle });
 const table = new Table({
   members: () => store.members,
+  counts: () => store.counts(),
   openDetail: (name) => detail.open(name),
   ownName: () => info?.name,
 });
 const store = new Store({
-  onChange: () => table.update(),
+  onChange() {
+    table.update();
+    showClusterState();
+  },
   visibleNames: () => table.visibleNames(),
 });
 
@@ -61,41 +66,52 @@ const plots = [
 ];
 byId('plots').append(...plots.map((plot) => plot.element));
 
-/** Returns the facts of the overview, each with a term, a value and a note. */
-function overviewFacts(info) {
-  const { members } = info;
-  const total = STATES.reduce((sum, state) => sum + members[state], 0);
+/** Returns the facts about the agent itself, each with a term, a value, a note and a warning. */
+function agentFacts(info) {
   return [
-    ['Members', total.toLocaleString('en'), STATES.filter((state) => members[state] > 0)
-      .map((state) => `${members[state].toLocaleString('en')} ${state}`).join(', ')],
-    healthFact(info),
-    ['Ready', info.ready ? 'yes' : 'no', info.unready ?? info.unreached ?? 'joined the cluster'],
-    ['Queue', info.updates_waiting.toLocaleString('en'), 'updates waiting to be gossiped'],
+    localHealthFact(info),
+    info.ready ? ['Ready', 'yes', 'joined the cluster', false]
+      : ['Ready', 'no', 'the headline says why', true],
+    ['Gossip queue', info.updates_waiting.toLocaleString('en'), 'updates waiting', false],
   ];
 }
 
-function healthFact({ isolated, local_health: health }) {
-  if (isolated) {
-    return ['Health', 'isolated', `nothing has arrived from other members since ${format.clock(isolated.since)}`];
-  }
-  if (health === 0) return ['Health', 'good', 'receiving normally'];
-  return ['Health', `${health} of 8`, 'possible network or load problem, so timeouts are longer'];
+/** Describes the Lifeguard score of the agent, which says nothing about other members. */
+function localHealthFact({ isolated, local_health: score }) {
+  const term = 'Local health';
+  if (isolated) return [term, 'isolated', 'this agent receives nothing', true];
+  if (score === 0) return [term, 'normal', 'of this agent only', false];
+  return [term, `degraded, ${score} of 8`, 'this agent may have a network or load problem', true];
+}
+
+/** Shows the headline. It counts the members of the table, so that the two always agree. */
+function showClusterState() {
+  if (lostSince !== null) showUnknownHeadline('the page has no connection to the agent');
+  else if (info !== null && store.members.size > 0) showHeadline(info, store.counts());
+}
+
+function showTitle() {
+  const parts = [];
+  if (detail.name !== null) parts.push(detail.name);
+  if (info !== null) parts.push(`${info.name} in ${info.cluster}`);
+  document.title = printable([...parts, 'swim'].join(' · '));
 }
 
 function showInfo() {
   setText(byId('cluster'), printable(info.cluster));
   setText(byId('self'), printable(info.name));
-  setText(byId('self-facts'), `at ${info.address}, version ${info.version}, up ${format.age(info.uptime_ms)}`);
-  document.title = `${printable(info.name)} in ${printable(info.cluster)} · swim`;
+  const uptime = format.age(info.uptime_ms).replace(' ', '\u00a0');
+  setText(byId('self-facts'), `at ${info.address}, version ${info.version}, up\u00a0${uptime}`);
+  showTitle();
+  showClusterState();
   const box = byId('facts');
-  for (const [index, [term, value, note]] of overviewFacts(info).entries()) {
+  for (const [index, [term, value, note, warns]] of agentFacts(info).entries()) {
     const fact = box.children[index] ?? box.appendChild(
       el('div', {}, el('dt', {}, term), el('dd', { class: 'value' }), el('dd', { class: 'muted' })));
     setText(fact.children[1], value);
     setText(fact.children[2], printable(note));
+    fact.classList.toggle('warns', warns);
   }
-  const isGood = info.local_health === 0 && info.ready && !info.isolated && !info.unreached;
-  byId('facts').dataset.health = isGood ? 'good' : 'bad';
 }
 
 /**
@@ -128,11 +144,12 @@ function onConnected() {
 
 /** Handles a lost or rejected connection. */
 function onDisconnected(error) {
+  lostSince ??= new Date();
+  showClusterState();
   if (error instanceof TokenError) {
     askForToken(error);
     return;
   }
-  lostSince ??= new Date();
   const reason = error instanceof ErrorResponse ? printable(error.message) : 'the agent does not answer';
   showConnection('lost', 'lost', `Since ${format.clock(lostSince)}, ${reason}. The data below is outdated. Retrying.`);
 }
@@ -259,5 +276,6 @@ async function pollWhileVisible() {
 }
 
 setInterval(() => { if (!document.hidden) table.updateRows(); }, 1_000);
+detail.followUrl();
 followEvents();
 pollWhileVisible();

@@ -2,6 +2,8 @@
 
 import { getJson } from './api.js';
 
+export const STATES = ['alive', 'suspect', 'dead', 'left'];
+
 /** Up to this number of members, each request loads all of them. */
 const SMALL_CLUSTER = 300;
 /** Maximum number of names in one request. */
@@ -28,6 +30,13 @@ export class Store {
     this.loadedAllAt = -Infinity;
     this.timer = null;
     this.loading = false;
+  }
+
+  /** Returns the number of members in each state. */
+  counts() {
+    const counts = Object.fromEntries(STATES.map((state) => [state, 0]));
+    for (const member of this.members.values()) counts[member.state] += 1;
+    return counts;
   }
 
   /** Requests a member again after an event. */

@@ -3,6 +3,8 @@
 
 import { byId, el, printable, setAttribute, setText } from './dom.js';
 import * as format from './format.js';
+import { memberUrl } from './route.js';
+import { STATES } from './store.js';
 
 /** Maximum number of rows on a page. */
 const ROWS_PER_PAGE = 50;
@@ -13,9 +15,8 @@ const MAX_NAME_LENGTH = 40;
 /** Characters that stay at the end of a shortened name. Generated names often differ there. */
 const NAME_TAIL = 10;
 
-export const STATES = ['alive', 'suspect', 'dead', 'left'];
-/** Order of the states by urgency. */
-const URGENCY = { suspect: 0, dead: 1, left: 2, alive: 3 };
+/** Order of the states: trouble comes first. */
+const STATE_RANK = { dead: 0, suspect: 1, alive: 2, left: 3 };
 
 const collator = new Intl.Collator('en', { numeric: true });
 const byName = (a, b) => collator.compare(a.name, b.name) || (a.name < b.name ? -1 : 1);
@@ -27,7 +28,7 @@ const streamRank = (member) => ({ failing: 0, ok: 1 })[member.paths.stream?.stat
 /** The columns. The key is the CSS class of the cells. */
 const COLUMNS = [
   { key: 'name', title: 'Name', compare: byName },
-  { key: 'state', title: 'State', compare: (a, b) => URGENCY[a.state] - URGENCY[b.state] },
+  { key: 'state', title: 'State', compare: (a, b) => STATE_RANK[a.state] - STATE_RANK[b.state] },
   { key: 'address', title: 'Address', compare: (a, b) => collator.compare(a.address, b.address) },
   { key: 'last-seen', title: 'Last seen', compare: byNumber((member) => member.last_seen_ms) },
   { key: 'round-trip', title: 'Round trip', compare: byNumber((member) => member.round_trip_ms) },
@@ -48,14 +49,15 @@ function shortened(name) {
 
 export class Table {
   /**
-   * `members()` returns all members by name, `openDetail(name)` shows the details of one, and
-   * `ownName()` returns the name of this agent.
+   * `members()` returns all members by name, and `counts()` their number in each state.
+   * `openDetail(name)` shows the details of one, and `ownName()` returns the name of this agent.
    */
-  constructor({ members, openDetail, ownName }) {
+  constructor({ members, counts, openDetail, ownName }) {
     this.members = members;
+    this.counts = counts;
     this.openDetail = openDetail;
     this.ownName = ownName;
-    this.sort = { column: COLUMNS[0], descending: false };
+    this.sort = { column: COLUMNS.find(({ key }) => key === 'state'), descending: false };
     this.hiddenStates = new Set();
     this.page = 0;
     /** The row elements by member name. */
@@ -74,17 +76,27 @@ export class Table {
     byId('previous').addEventListener('click', () => this.showPage(this.page - 1));
     byId('next').addEventListener('click', () => this.showPage(this.page + 1));
     const body = byId('rows');
+    // A long name gets shorter when it loses the focus, which moves the rows under the pointer. So
+    // the focus changes only when the click is complete.
+    body.addEventListener('mousedown', (event) => {
+      if (event.target.closest('a') !== null) event.preventDefault();
+    });
     body.addEventListener('click', (event) => {
       const row = event.target.closest('tr');
+      // With a modifier key, the browser opens the link in another tab or window.
+      if (row === null || event.ctrlKey || event.metaKey || event.shiftKey) return;
       // A click that selects text does not open the details.
-      if (row !== null && getSelection().isCollapsed) this.openDetail(row.member);
+      if (event.target.closest('a') === null && !getSelection().isCollapsed) return;
+      event.preventDefault();
+      row.querySelector('a').focus({ preventScroll: true });
+      this.openDetail(row.member);
     });
     body.addEventListener('keydown', (event) => {
       const sibling = { ArrowDown: 'nextElementSibling', ArrowUp: 'previousElementSibling' }[event.key];
       const row = sibling && event.target.closest('tr')?.[sibling];
       if (!row) return;
       event.preventDefault();
-      row.querySelector('button').focus();
+      row.querySelector('a').focus();
     });
   }
 
@@ -180,9 +192,11 @@ export class Table {
   }
 
   showCounts(all, matching, lastPage) {
-    const counts = Object.fromEntries(STATES.map((state) => [state, 0]));
-    for (const member of all) counts[member.state] += 1;
-    for (const [state, { count }] of this.toggles) setText(count, counts[state].toLocaleString('en'));
+    const counts = this.counts();
+    for (const [state, { button, count }] of this.toggles) {
+      setText(count, counts[state].toLocaleString('en'));
+      button.classList.toggle('none', counts[state] === 0);
+    }
     setText(byId('member-count'), matching === all.length
       ? format.count(all.length, 'member')
       : `${matching.toLocaleString('en')} of ${format.count(all.length, 'member')}`);
@@ -203,9 +217,11 @@ function createRow(member) {
   // Pointer, keyboard focus and screen readers get the whole name.
   const texts = name === short ? [el('bdi', {}, name)]
     : [el('bdi', { class: 'short', 'aria-hidden': 'true' }, short), el('bdi', { class: 'whole' }, name)];
-  const button = el('button', { type: 'button', title: name === short ? null : name }, ...texts);
+  const title = name === short ? null : name;
+  const link = el('a', { href: memberUrl(member.name), title }, ...texts);
   const row = el('tr', {},
-    el('th', { scope: 'row', class: 'name' }, button, el('span', { class: 'tag', hidden: '' }, 'this agent')),
+    el('th', { scope: 'row', class: 'name' },
+      link, el('span', { class: 'tag', hidden: '' }, 'this agent')),
     ...COLUMNS.slice(1).map(({ key }) => el('td', { class: key })));
   row.member = member.name;
   return row;

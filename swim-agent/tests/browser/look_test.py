@@ -93,7 +93,8 @@ class Looks(PageTest):
         long = "x" * 150
         others[2].run("meta", "set", f"{long}={long}")
         a.run("event", long, long)
-        until("one is dead", lambda: "b:dead" in self.rows() and "c:left" in self.rows())
+        states = ["dead", "alive", "alive", "left"]
+        until("one is dead", lambda: [row.split(":")[1] for row in self.rows()] == states)
         until("plots are drawn", lambda: self.text("svg desc").startswith("Now"))
         until("the event is there", lambda: long in self.text("#events"))
 
@@ -102,12 +103,13 @@ class Looks(PageTest):
         for scheme in ["light", "dark"]:
             self.prefer(scheme=scheme)
             self.check_contrast(scheme)
-            self.one("#rows tr:nth-child(2) button").click()
+            self.picture(f"page-{scheme}")
+            self.one("#rows tr:nth-child(2) a").click()
             until("the details are there", lambda: "History" in self.one("#detail").text)
             self.check_contrast(f"{scheme}, details")
             self.assertEqual(self.js(STRUCTURE), [])
             self.picture(f"detail-{scheme}")
-            self.one("#detail-close").click()
+            self.close_details()
 
     def check_contrast(self, what):
         texts, low = self.js(CONTRAST)
@@ -136,24 +138,42 @@ class Looks(PageTest):
 
     def test_page_fits_narrow_screens(self):
         self.full()
-        for width in [360, 320, 600, 768, 900, 1030, 1280, 1362, 1440]:
+        for width in [360, 320, 600, 768, 900, 1030, 1152, 1280, 1362, 1440]:
             self.emulate(width, 780)
             # A long name is shown completely when it has the keyboard focus.
-            self.one("#rows tr:nth-child(3) button").send_keys(Keys.ARROW_DOWN)
+            self.one("#rows tr:nth-child(2) a").send_keys(Keys.ARROW_DOWN)
             self.assertEqual(self.js("return document.activeElement.querySelector('.short').checkVisibility()"), False)
             wide = self.js("return document.documentElement.scrollWidth")
             self.assertLessEqual(wide, width)
             beyond = self.js("""return [...document.querySelectorAll('body *:not(.skip, .visually-hidden)')].filter((element) =>
                 element.checkVisibility() && element.getBoundingClientRect().right > innerWidth + 1).map((element) => element.outerHTML.slice(0, 80))""")
             self.assertEqual(beyond, [], f"at {width}")
-            self.one("#rows tr:nth-child(2) button").click()
+            self.one("#rows tr:nth-child(2) a").click()
             until("the details are there", lambda: "History" in self.one("#detail").text)
             box = self.js("const box = document.querySelector('#detail').getBoundingClientRect(); return [box.left, box.right]")
             self.assertTrue(box[0] >= 0 and box[1] <= width, f"{box} at {width}")
-            self.one("#detail-close").click()
+            self.close_details()
         self.emulate(360, 780)
         for button in ["#theme", "#toggles button", "#head button"]:
             self.assertGreaterEqual(self.js("return document.querySelector(arguments[0]).offsetHeight", button), 24)
+
+    def test_phone_shows_members_without_scrolling(self) -> None:
+        self.full()
+        self.agents[0].run("service", "add", "web", "--port=80", "--check-ttl=1h")
+        self.agents[0].run("service", "fail", "web")
+        self.until_headline("failure", "1 member dead, 1 service instance failing")
+        until("the services are shown", lambda: self.one("#services").is_displayed())
+        box_of = "return document.querySelector(arguments[0]).getBoundingClientRect()"
+        # Small phones, without the height that the browser's own bars take.
+        for width, height in [(320, 460), (360, 560)]:
+            self.emulate(width, height)
+            for selector in ["#headline", "#rows tr:nth-child(2)"]:
+                box = self.js(box_of, selector)
+                self.assertTrue(0 <= box["top"] < box["bottom"] <= height, (selector, width, box))
+            self.picture(f"phone-{width}")
+        self.one("#headline a").click()
+        top = "return document.querySelector('#services').getBoundingClientRect().top"
+        until("the headline leads to the services", lambda: abs(self.js(top)) < 100)
 
     def test_reduced_motion_stops_animations(self):
         a = self.agent("a")

@@ -24,9 +24,9 @@ class Members(PageTest):
         self.until_tagged("a")
         until("past events are over", lambda: self.one("#announce").get_attribute("aria-busy") == "false")
         b.process.kill()
-        self.until_rows("a:alive", "b:dead")
+        self.until_rows("b:dead", "a:alive")
         until("a screen reader announces it", lambda: "b died" in self.text("#announce"))
-        until("it is counted", lambda: "1 alive, 1 dead" in self.text("#facts"))
+        until("it is counted", lambda: "1 alive, 1 dead" in self.text("#headline"))
         self.assertEqual(self.text('#toggles [data-state="dead"] b'), "1")
         b.kill()
         b.start()
@@ -38,11 +38,13 @@ class Members(PageTest):
         b = self.agent("b", "--join", a.bind)
         self.open(a)
         self.until_rows("a:alive", "b:alive")
-        self.assertIn("receiving normally", self.text("#facts"))
+        self.until_headline("ok", "All 2 members alive")
         b.process.kill()
-        until("the agent is isolated", lambda: "nothing has arrived" in self.text("#facts"))
-        until("b is unreachable", lambda: "unreachable since" in self.text("#rows tr:nth-child(2)"))
-        self.assertNotIn("unreachable", self.text("#rows tr:nth-child(1)"))
+        until("the agent is isolated", lambda: "nothing has arrived" in self.text("#headline"))
+        self.assertRegex(self.text("#headline-text"), "^This agent is isolated")
+        row = "#rows tr:has(a[href='#member={}'])".format
+        until("b is unreachable", lambda: "unreachable since" in self.text(row("b")))
+        self.assertNotIn("unreachable", self.text(row("a")))
 
     def test_changed_row_keeps_its_element(self):
         a, b = self.cluster("a", "b")
@@ -73,7 +75,7 @@ class Members(PageTest):
         field.send_keys(Keys.CONTROL, "a")
         field.send_keys(Keys.DELETE)
         self.agents[1].process.kill()
-        self.until_rows("node-1:alive", "node-2:dead", "node-10:alive")
+        self.until_rows("node-2:dead", "node-1:alive", "node-10:alive")
         self.one('#toggles [data-state="alive"]').click()
         self.until_rows("node-2:dead")
         self.assertEqual(self.one('#toggles [data-state="alive"]').get_attribute("aria-pressed"), "false")
@@ -83,7 +85,7 @@ class Members(PageTest):
         self.open(agents[0])
         self.until_rows("a:alive", "b:alive", "c:alive")
         agents[1].process.kill()
-        self.until_rows("a:alive", "b:dead", "c:alive")
+        self.until_rows("b:dead", "a:alive", "c:alive")
         for head in self.driver.find_elements(By.CSS_SELECTOR, "#head th"):
             for order in ["ascending", "descending"]:
                 if head.get_attribute("aria-sort") != order:
@@ -120,18 +122,17 @@ class Members(PageTest):
             self.assertIn(part, shown)
         self.assertTrue(self.js("return document.querySelector('#detail').contains(document.activeElement)"))
         self.keys(Keys.ESCAPE)
-        until("the details are closed", lambda: not self.one("#detail").is_displayed())
+        self.until_details_are_closed()
         self.assertEqual(self.js(focus), "b", "the focus is where it was")
         self.one("#rows tr:nth-child(2) td.address").click()
         until("a click opens them too", lambda: self.one("#detail").is_displayed())
-        self.one("#detail-close").click()
-        until("and a button closes them", lambda: not self.one("#detail").is_displayed())
+        self.close_details()
 
     def test_open_details_show_new_incidents(self):
         a, b = self.cluster("a", "b")
         self.open(a)
         self.until_rows("a:alive", "b:alive")
-        self.one("#rows tr:nth-child(2) button").click()
+        self.one("#rows tr:nth-child(2) a").click()
         until("the details are there", lambda: "History" in self.one("#detail").text)
         b.process.kill()
         until("it has died", lambda: "died" in (self.text("#detail .history") or "") and "dead" in self.text("#detail dl"))
@@ -147,9 +148,75 @@ class Members(PageTest):
         line = "<b>1</b> on a at 127.0.0.1:80: critical (ttl: <i>full</i>)"
         until("it is listed", lambda: self.text("#service-trouble") == line)
         self.assertEqual(self.text("#service-list"), "web: 0 of 1 healthy")
+        self.until_headline("failure", "1 service instance failing")
         self.picture("services")
         a.run("service", "pass", "<b>1</b>")
         until("it has recovered", lambda: self.text("#service-list") == "web: 1 of 1 healthy")
+        self.until_headline("ok", "This agent is the only live member")
+
+    def test_dead_member_is_first_and_in_the_headline(self) -> None:
+        a, b, _, d = self.cluster("a", "b", "c", "d")
+        self.open(a)
+        self.until_headline("ok", "All 4 members alive")
+        b.run("leave")
+        self.until_rows("a:alive", "c:alive", "d:alive", "b:left")
+        self.until_headline("ok", "All 3 members alive")
+        d.process.kill()
+        self.until_rows("d:dead", "a:alive", "c:alive", "b:left")
+        self.until_headline("failure", "1 member dead")
+        a.run("force-leave", "d")
+        self.until_headline("ok", "All 2 members alive")
+
+
+class MemberUrls(PageTest):
+    def test_details_survive_reload_back_and_forward(self) -> None:
+        a, _ = self.cluster("a", "b")
+        self.open(a)
+        self.until_rows("a:alive", "b:alive")
+        self.one("#rows tr:nth-child(2) a").click()
+        self.until_details("b")
+        self.assertEqual(self.driver.current_url, f"{a.url}#member=b")
+        self.assertRegex(self.driver.title, "^b · ")
+        self.driver.refresh()
+        self.until_details("b")
+        self.driver.back()
+        self.until_details_are_closed()
+        self.assertEqual(self.driver.current_url, a.url)
+        self.driver.forward()
+        self.until_details("b")
+        self.close_details()
+        self.driver.back()
+        self.assertEqual(self.driver.current_url, "about:blank", "closing adds no history entry")
+
+    def test_closing_linked_details_stays_on_the_page(self) -> None:
+        a = self.agent("a")
+        self.driver.get(f"{a.url}#member=a")
+        self.until_details("a")
+        self.keys(Keys.ESCAPE)
+        self.until_details_are_closed()
+        self.assertEqual(self.driver.current_url, a.url)
+        self.until_rows("a:alive")
+
+    def test_odd_names_have_working_links(self) -> None:
+        names = ["..", "a/b ?#%2F+&=\u00e9", "members"]
+        agents = self.cluster(*names)
+        self.open(agents[0])
+        until("all members are rows", lambda: len(self.rows()) == len(names))
+        links = dict(self.js("""return [...document.querySelectorAll('#rows a')]
+            .map((link) => [link.text, link.href])"""))
+        for agent in agents:
+            self.driver.get("about:blank")
+            self.driver.get(links[agent.name])
+            self.until_details(agent.name, agent.bind)
+
+    def test_unknown_member_is_reported_until_it_joins(self) -> None:
+        self.expected_lines = [r"status of 404"]
+        a = self.agent("a")
+        for name in ["100%", "b"]:
+            self.driver.get(f"{a.url}#member={name}")
+            self.until_details(name, "knows no member with this name")
+        b = self.agent("b", "--join", a.bind)
+        self.until_details("b", b.bind)
 
 
 class HostileNames(PageTest):
@@ -162,7 +229,7 @@ class HostileNames(PageTest):
         until("it is a row", lambda: any("onerror" in row for row in self.rows()))
         evil.run("event", script, f"{script}javascript:pwned=1")
         until("it is an event", lambda: "javascript:" in self.text("#events"))
-        row = self.one('#rows tr:first-child button[title], #rows tr:first-child button')
+        row = self.one("#rows tr:first-child a")
         self.assertEqual(row.get_attribute("title") or row.text, shown)
         row.click()
         until("it is in the details", lambda: "Metadata" in self.one("#detail").text)
@@ -208,6 +275,7 @@ class Events(PageTest):
         a.kill()
         until("the page says so", lambda: self.link() == "lost")
         self.assertIn("does not answer", self.one("#banner").text)
+        self.until_headline("unknown", "State of the cluster unknown")
         self.picture("lost")
         a.start()
         until("it is live again", lambda: self.link() == "live")
@@ -217,6 +285,7 @@ class Events(PageTest):
         until("events go on", lambda: "second" in self.text("#events"))
         self.assertIn("first", self.text("#events"), "earlier events are still there")
         self.until_rows("a:alive", "b:alive")
+        self.until_headline("ok", "All 2 members alive")
 
 
     def test_hidden_page_pauses_and_misses_no_event(self):
@@ -260,6 +329,13 @@ class Token(PageTest):
         self.assertEqual(self.js("return Object.entries(sessionStorage)"), [["swim-token /", "s3cret"]])
         self.assertEqual(self.js("return [Object.values(localStorage).length, document.cookie]"), [0, ""])
         self.js("sessionStorage.clear()")
+        # A link to a member opens its details once the token is known.
+        self.driver.get("about:blank")
+        self.driver.get(f"{a.url}#member=a")
+        until("the token is asked for", lambda: self.one("#token-dialog").is_displayed())
+        self.one("#token").send_keys("s3cret", Keys.ENTER)
+        self.until_details("a")
+        self.js("sessionStorage.clear()")
 
 
 def member(number):
@@ -296,13 +372,14 @@ INFO = {
 class FakeAgentAnswers(PageTest):
     """Tests with a fake agent, for answers that a real one would not give within a test."""
 
-    def fake(self, members, info=None, series=None, **answers):
+    def fake(self, members, info=None, series=None, prefix="", **answers):
         with urllib.request.urlopen(self.agent("a").url) as answer:
             policy = answer.headers["content-security-policy"]
         answers = {f"/v1/members/{name}": answer for name, answer in answers.items()}
         fake = FakeAgent(policy, {"/v1/info": info or INFO, "/v1/members": {"members": members},
                                   "/v1/kv": {"entries": [], "total": 0},
-                                  "/v1/series": series or {"interval_ms": 5000, "samples": []}, **answers})
+                                  "/v1/series": series or {"interval_ms": 5000, "samples": []},
+                                  **answers}, prefix)
         self.agents.append(fake)
         self.open(fake)
         return fake
@@ -311,6 +388,41 @@ class FakeAgentAnswers(PageTest):
         """Waits until the page has shown an answer that was given after this call."""
         before = fake.asked[path]
         until("the page has sent two more requests", lambda: fake.asked[path] >= before + 2)
+
+    def test_local_health_is_not_the_headline(self) -> None:
+        self.fake([member(1), member(2)], info={**INFO, "local_health": 3})
+        self.until_headline("ok", "All 2 members alive")
+        self.assertIn("Local healthdegraded, 3 of 8", self.text("#facts"))
+
+    def test_headline_lists_failures_before_warnings(self) -> None:
+        info = dict(INFO)
+        members = [member(1), {**member(2), "state": "suspect"}]
+        self.fake(members, info=info)
+        self.until_headline("warning", "1 member suspect")
+        members.append({**member(3), "state": "dead"})
+        info |= {"ready": False, "unready": "no seed has answered",
+                 "members_missing": {"count": 2, "names": ["x", "y"]}}
+        text = "1 member dead, 1 member suspect, 2 members missing, this agent is not ready"
+        self.until_headline("failure", text)
+        self.until_rows("node-3:dead", "node-2:suspect", "node-1:alive")
+        self.assertIn("restarted: x, y; no seed has answered", self.text("#headline-note"))
+
+    def test_member_url_keeps_the_prefix(self) -> None:
+        answer = {"agent": "node-1", "member": member(1), "history": []}
+        fake = self.fake([member(1)], prefix="/ops/swim", **{"node-1": answer})
+        self.until_rows("node-1:alive")
+        self.one("#rows a").click()
+        self.assertEqual(self.driver.current_url, f"{fake.url}#member=node-1")
+        self.driver.refresh()
+        self.until_details("node-1", member(1)["address"])
+        self.close_details()
+        self.assertEqual(self.driver.current_url, fake.url)
+
+    def test_missing_member_shows_its_last_address(self) -> None:
+        answer = {"agent": "node-1", "member": None, "missing": "10.0.0.9:7946", "history": []}
+        fake = self.fake([member(1)], **{"node-9": answer})
+        self.driver.get(f"{fake.url}#member=node-9")
+        self.until_details("node-9", "last known address is 10.0.0.9:7946")
 
     def test_own_row_is_tagged_after_late_info(self):
         rows_are_there = threading.Event()
@@ -326,15 +438,15 @@ class FakeAgentAnswers(PageTest):
 
     def test_shortened_name_is_complete_for_assistive_tools(self):
         whole = f"{'x' * 100}-node-0"
-        long = {**member(0), "name": whole}
+        long = {**member(2), "name": whole}
         self.fake([long, member(1)], **{whole: {"agent": "node-1", "member": long, "history": []}})
         until("all members are rows", lambda: len(self.rows()) == 2)
-        button = self.one("#rows tr:nth-child(2) button")
+        button = self.one("#rows tr:nth-child(2) a")
         self.assertEqual(button.accessible_name, whole)
         seen = "return [...arguments[0].children].filter((text) => text.offsetWidth > 1).map((text) => text.textContent)"
         short = [f"{'x' * 29}…xxx-node-0"]
         self.assertEqual(self.js(seen, button), short)
-        self.one("#rows tr:first-child button").send_keys(Keys.ARROW_DOWN)
+        self.one("#rows tr:first-child a").send_keys(Keys.ARROW_DOWN)
         self.assertEqual(self.js(seen, button), [whole])
         self.keys(Keys.ARROW_UP)
         self.assertEqual(self.js(seen, button), short)
@@ -346,7 +458,7 @@ class FakeAgentAnswers(PageTest):
         path = "/v1/members/node-0"
         fake = self.fake([member(0)], **{"node-0": answer})
         until("it is a row", lambda: len(self.rows()) == 1)
-        self.one("#rows button").click()
+        self.one("#rows a").click()
         until("the details are there", lambda: "joined" in self.one("#detail").text)
         self.js("""window.changes = 0;
             const count = (records) => { window.changes += records.length };
@@ -399,24 +511,26 @@ class FakeAgentAnswers(PageTest):
             "node-0": {"agent": "node-1", "member": member(0), "history": history},
             "node-1": {"agent": "node-1", "member": None, "history": history}})
         until("all members are rows", lambda: len(self.rows()) == 2)
-        self.one("#rows tr:first-child button").click()
+        self.one("#rows tr:first-child a").click()
         until("the details are there", lambda: "History" in self.one("#detail").text)
         for part in ["suspected by node-9", "2 pings", "178 ms", "node-7\\u{202e}: got no answer", "node-8: did not respond",
                      "Connection refused", "received nothing from other members", "from 10.0.0.1:1 to 10.0.0.2:1"]:
             self.assertIn(part, self.one("#detail").text)
-        self.one("#detail-close").click()
-        self.one("#rows tr:nth-child(2) button").click()
+        self.close_details()
+        self.one("#rows tr:nth-child(2) a").click()
         until("the member was reaped", lambda: "no longer in the member list" in self.one("#detail").text)
         self.assertIn("suspected by node-9", self.one("#detail").text, "the history is still shown")
 
     def test_ten_thousand_members_stay_usable(self):
         self.fake([member(number) for number in range(10_000)])
         until("all are known", lambda: self.text("#member-count") == "10,000 members")
-        self.assertEqual(self.rows()[:3], ["node-0:dead", "node-1:alive", "node-2:alive"], "numbers are sorted by value")
+        dead = [f"node-{number}:dead" for number in range(0, 10_000, 1000)]
+        self.assertEqual(self.rows()[:12], [*dead, "node-1:alive", "node-2:alive"],
+                         "numbers are sorted by value")
         self.assertEqual(len(self.rows()), 50)
         self.assertEqual(self.text("#page-range"), "1 to 50 of 10,000")
         self.one("#next").click()
-        self.assertEqual(self.rows()[0], "node-50:alive")
+        self.assertEqual(self.rows()[0], "node-41:alive")
         took = self.js("""const start = performance.now();
             for (const head of document.querySelectorAll('#head button')) head.click();
             const field = document.querySelector('#filter');

@@ -76,13 +76,16 @@ class Agent:
 class FakeAgent:
     """Server of the page's files that gives fixed answers and counts requests.
 
-    An answer is a value or a function that returns one.
+    An answer is a value or a function that returns one. All paths are below `prefix`.
     """
 
-    def __init__(self, policy, answers):
+    def __init__(self, policy, answers, prefix=""):
         class Handler(http.server.BaseHTTPRequestHandler):
             def do_GET(self):
                 path = self.path.partition("?")[0]
+                if not path.startswith(f"{prefix}/"):
+                    return self.answer(404, "application/json", b'{"error":"outside the prefix"}')
+                path = path.removeprefix(prefix)
                 if path == "/v1/events":
                     return self.stay_silent()
                 if path in answers:
@@ -117,7 +120,7 @@ class FakeAgent:
         over = self.over = threading.Event()
         self.server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler)
         self.server.daemon_threads = True
-        self.url = "http://127.0.0.1:%d/" % self.server.server_address[1]
+        self.url = "http://127.0.0.1:%d%s/" % (self.server.server_address[1], prefix)
         threading.Thread(target=self.server.serve_forever, daemon=True).start()
 
     def kill(self):
@@ -213,6 +216,23 @@ class PageTest(unittest.TestCase):
 
     def until_rows(self, *rows):
         until(f"the rows are {rows}", lambda: self.rows() == list(rows))
+
+    def until_headline(self, severity: str, text: str) -> None:
+        shown = """return [document.querySelector('#headline').dataset.severity,
+            document.querySelector('#headline-text').textContent]"""
+        until(f"the headline is {text!r}", lambda: self.js(shown) == [severity, text])
+
+    def until_details(self, name: str, part: str = "History") -> None:
+        until(f"the details of {name} show {part!r}",
+              lambda: self.text("#detail-name") == name and part in self.one("#detail").text)
+
+    def until_details_are_closed(self) -> None:
+        until("the details are closed", lambda: not self.one("#detail").is_displayed())
+        until("the URL names no member", lambda: "#member=" not in self.driver.current_url)
+
+    def close_details(self) -> None:
+        self.one("#detail-close").click()
+        self.until_details_are_closed()
 
     def until_tagged(self, *names):
         """Waits until exactly the rows of `names` have the tag of the agent's own row."""

@@ -1,0 +1,74 @@
+// The headline: the problems of the cluster, or that it has none. `swim top` and `swim info` have
+// the same rules in `src/output/trouble.rs`.
+
+import { byId, el, patch, printable, setAttribute, setText } from './dom.js';
+import * as format from './format.js';
+
+/**
+ * Lists the problems, failures first. Each has a `severity` and a `text`, and may have a `note`
+ * that explains it and a `link` to its panel.
+ *
+ * A member that has left is no problem. Neither is a raised local health score, which only makes
+ * the agent's own timeouts longer.
+ */
+function findProblems(info, counts) {
+  const problems = [];
+  const failure = (text, more) => problems.push({ severity: 'failure', text, ...more });
+  const warning = (text, more) => problems.push({ severity: 'warning', text, ...more });
+  // Isolation comes first, because it makes everything else that the agent reports outdated.
+  if (info.isolated) {
+    const since = format.clock(info.isolated.since);
+    const note = `nothing has arrived from other members since ${since}, so states may be outdated`;
+    failure('this agent is isolated', { note });
+  }
+  if (counts.dead > 0) failure(`${format.count(counts.dead, 'member')} dead`);
+  const failing = info.services?.failing ?? 0;
+  if (failing > 0) {
+    failure(`${format.count(failing, 'service instance')} failing`, { link: '#services' });
+  }
+  if (counts.suspect > 0) warning(`${format.count(counts.suspect, 'member')} suspect`);
+  const missing = info.members_missing;
+  if (missing?.count > 0) {
+    const names = missing.names.slice(0, 3).join(', ') + (missing.count > 3 ? ', …' : '');
+    const note = `not seen since this agent restarted: ${names}`;
+    warning(`${format.count(missing.count, 'member')} missing`, { note });
+  }
+  // `unreached` is more complete than the reason in `unready`.
+  const reason = { note: info.unreached ?? info.unready };
+  if (info.unready) warning('this agent is not ready', reason);
+  else if (info.unreached) warning('a member does not reach or accept this agent', reason);
+  return problems;
+}
+
+const capitalized = (text) => text[0].toUpperCase() + text.slice(1);
+
+function show(severity, parts, note) {
+  setAttribute(byId('headline'), 'data-severity', severity);
+  patch(byId('headline-text'), parts);
+  setText(byId('headline-note'), printable(note));
+}
+
+/** Shows the state of the cluster. `counts` has the number of members in each state. */
+export function showHeadline(info, counts) {
+  const tally = Object.entries(counts).filter(([, count]) => count > 0)
+    .map(([state, count]) => `${count.toLocaleString('en')} ${state}`).join(', ');
+  const problems = findProblems(info, counts);
+  if (problems.length === 0) {
+    const text = counts.alive === 1 ? 'This agent is the only live member'
+      : `All ${format.count(counts.alive, 'member')} alive`;
+    show('ok', [el('span', {}, text)], tally);
+    return;
+  }
+  const parts = problems.map(({ text, link }, index) => {
+    const shown = index === 0 ? capitalized(text) : text;
+    const content = link ? el('a', { href: link }, shown) : shown;
+    return el('span', {}, content, index < problems.length - 1 ? ', ' : null);
+  });
+  const notes = problems.flatMap(({ note }) => note ?? []);
+  show(problems[0].severity, parts, [tally, ...notes].join('; '));
+}
+
+/** Shows that the page has no current data, so that an old "all alive" misleads nobody. */
+export function showUnknownHeadline(note) {
+  show('unknown', [el('span', {}, 'State of the cluster unknown')], note);
+}
