@@ -283,16 +283,17 @@ fn full_disk_at_start_is_an_error() {
 }
 
 /// Limits the size of the files that an agent can write.
-#[cfg(target_os = "linux")]
 fn limit_files(agent: &Agent, bytes: Option<u64>) {
-    use rustix::process::{Resource, Rlimit, prlimit};
-
-    let limit = Rlimit { current: bytes, maximum: None };
-    prlimit(Some(agent.process.pid()), Resource::Fsize, limit).expect("a limit");
+    let limit = rustix::process::Rlimit { current: bytes, maximum: None };
+    #[cfg(target_os = "linux")]
+    rustix::process::prlimit(Some(agent.process.pid()), rustix::process::Resource::Fsize, limit)
+        .expect("a limit");
+    #[cfg(not(target_os = "linux"))]
+    panic!("only Linux can give {} the limit {limit:?}", agent.name);
 }
 
 #[test]
-#[cfg(target_os = "linux")]
+#[cfg_attr(not(target_os = "linux"), ignore = "it needs the `prlimit` of Linux")]
 fn commands_report_changes_that_are_not_stored() {
     let place = empty_dir("not-stored");
     let a = Agent::of("a", limited(&place, "unlimited"));
@@ -310,7 +311,7 @@ fn commands_report_changes_that_are_not_stored() {
 }
 
 #[test]
-#[cfg(target_os = "linux")]
+#[cfg_attr(not(target_os = "linux"), ignore = "it needs the `prlimit` of Linux")]
 fn full_disk_while_running_is_logged_and_survived() {
     let place = empty_dir("full-later");
     let mut agent = Agent::of("a", limited(&place, "unlimited"));

@@ -1,7 +1,6 @@
 //! Tests of `swim demo`, also with `--keep`.
 
 use crate::common::{Process, eventually, run, stderr, stdout, swim, until};
-use rustix::process::Signal;
 
 #[test]
 fn demo_passes_all_its_checks() {
@@ -38,6 +37,9 @@ fn kept_demo_cluster_accepts_newcomers_until_ctrl_c() {
     until("the guest is known", || {
         stdout(&run(&members)).lines().any(|line| line.starts_with("guest "))
     });
-    demo.signal(Signal::INT);
-    assert_eq!(demo.wait().code(), Some(0));
+    #[cfg(unix)]
+    {
+        demo.signal(rustix::process::Signal::INT);
+        assert_eq!(demo.wait().code(), Some(0));
+    }
 }

@@ -4,14 +4,13 @@
 use std::fs;
 use std::path::Path;
 
-use rustix::fs::{CWD, Mode, mkfifoat};
 use rustix::process::Signal;
 
-use crate::common::{Agent, directory, until};
+use crate::common::{Agent, directory, make_pipe, until};
 use crate::metrics::get;
 
 fn make_pipe(path: &Path) {
-    mkfifoat(CWD, path, Mode::RWXU).expect("a named pipe");
+    make_pipe(path);
 }
 
 /// Checks that an agent reports the hang, and works otherwise.

@@ -65,6 +65,7 @@ pub(crate) fn assert_complete(address: SocketAddr, path: &str) {
 }
 
 #[test]
+#[cfg(unix)]
 fn page_needs_no_token_but_its_data_does() {
     use std::os::unix::fs::PermissionsExt;
     let token = crate::common::file("page-token", "secret\n");

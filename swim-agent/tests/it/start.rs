@@ -7,9 +7,10 @@ use std::net::{TcpStream, UdpSocket};
 use std::os::unix::fs::OpenOptionsExt;
 use std::os::unix::net::UnixListener;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
-use crate::common::{Agent, Process, TIMEOUT, assert_fails, eventually, run, swim, until};
+use crate::common::{
+    Agent, Process, TIMEOUT, assert_fails, eventually, make_pipe, run, swim, until,
+};
 use rustix::process::Signal;
 
 /// Arguments of the agents in these tests.
@@ -85,8 +86,7 @@ fn signal_stops_an_agent_during_startup() {
 fn pipe(name: &str) -> PathBuf {
     let path = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(name);
     let _ = fs::remove_file(&path);
-    let made = Command::new("mkfifo").args(["-m", "600"]).arg(&path).status();
-    assert!(made.expect("mkfifo").success());
+    make_pipe(&path);
     path
 }
 

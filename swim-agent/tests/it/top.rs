@@ -1,4 +1,5 @@
 //! Tests of `swim top` in a terminal of its own.
+#![cfg(unix)]
 
 use std::fs::File;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};

@@ -70,7 +70,7 @@ impl Insider {
     }
 }
 
-/// Returns the last packet of a session, in the format of `docs/security.md`.
+/// Returns the last packet of a session, in the format of `docs/encryption.md`.
 fn last_packet(session: [u8; 17], carrier: u8) -> Vec<u8> {
     let info: [&[u8]; 3] = [b"swim seal 1 session", &[1, carrier], &session[5..]];
     let mut key = [0; 32];

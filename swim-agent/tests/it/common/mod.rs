@@ -72,6 +72,12 @@ pub(crate) fn failing_output() -> std::os::fd::OwnedFd {
     std::os::unix::net::UnixDatagram::unbound().expect("a socket").into()
 }
 
+/// Makes a named pipe, whose readers and writers wait for each other.
+pub(crate) fn make_pipe(path: &std::path::Path) {
+    let made = Command::new("mkfifo").args(["-m", "600"]).arg(path).status();
+    assert!(made.expect("mkfifo").success());
+}
+
 /// Returns a page of `docs/`. In a package, which has none, the test is reported as skipped.
 pub(crate) fn manual(page: &str) -> Option<String> {
     let package = PathBuf::from(env!("CARGO_MANIFEST_DIR"));

@@ -4,7 +4,7 @@
 //! answers some pings, so it is never dead for long. The member itself sees the loss best, because
 //! each of its probes shows whether the first pings were answered. It keeps a cumulative sum of
 //! that evidence (Page 1954). At 20 % packet loss, the sum does not rise. At 80 %, it reaches the
-//! threshold within about twenty periods.
+//! threshold within about a minute.
 
 use std::time::Duration;
 
