@@ -56,6 +56,7 @@ struct Sources {
 
 /// The size and the state of a catalog.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "_schemas", derive(schemars::JsonSchema), schemars(rename = "CatalogSummary"))]
 #[non_exhaustive]
 pub struct Summary {
     /// Services with an instance on a live member.

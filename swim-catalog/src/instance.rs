@@ -13,6 +13,7 @@ pub const KEY_PREFIX: &str = "swim.service/";
 
 /// A service on one live member.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "_schemas", derive(schemars::JsonSchema))]
 #[non_exhaustive]
 pub struct Instance {
     /// The name of the service, in lower case.
@@ -25,11 +26,11 @@ pub struct Instance {
     pub member_address: IpAddr,
     /// Where clients reach the instance.
     pub address: SocketAddr,
-    /// See [`Service::tags`].
+    /// Texts by which clients select instances.
     pub tags: Vec<String>,
-    /// See [`Service::metadata`].
+    /// Further facts for clients.
     pub metadata: BTreeMap<String, String>,
-    /// See [`Service::weight`].
+    /// The share of the traffic, for load balancers.
     pub weight: u16,
     /// The result of its checks.
     pub status: Status,

@@ -10,6 +10,11 @@ use crate::instance::Instance;
 
 /// One target with its labels. A list of them is the answer to Prometheus.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[cfg_attr(
+    feature = "_schemas",
+    derive(schemars::JsonSchema),
+    schemars(rename = "PrometheusTarget")
+)]
 pub struct Target {
     targets: [String; 1],
     labels: BTreeMap<String, String>,

@@ -18,6 +18,7 @@ use crate::storage::Stored;
 
 /// One check of a service of this member. Only this member knows it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "_schemas", derive(schemars::JsonSchema))]
 #[non_exhaustive]
 pub struct CheckState {
     /// `http`, `tcp`, `ttl` or `command`.

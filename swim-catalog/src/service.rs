@@ -15,34 +15,50 @@ const MAX_ENTRIES: usize = 64;
 /// Maximum bytes of a tag, of a metadata key and of its value.
 const MAX_TEXT: usize = 512;
 const MAX_CHECKS: usize = 8;
+/// The texts that [`is_label`] accepts.
+#[cfg(feature = "_schemas")]
+const LABEL_PATTERN: &str = "^[A-Za-z0-9]([A-Za-z0-9-]{0,61}[A-Za-z0-9])?$";
 
 /// A service of this member.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "_schemas", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, expecting = "a service with name and port")]
 #[non_exhaustive]
 pub struct Service {
     /// A DNS label. Names that differ only in case are one service.
+    #[cfg_attr(feature = "_schemas", schemars(pattern(LABEL_PATTERN)))]
     pub name: String,
     /// Distinguishes the instances on one member. Default: the name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "_schemas", schemars(length(min = 1, max = MAX_ID)))]
     pub id: Option<String>,
     /// The port, 1 to 65,535.
+    #[cfg_attr(feature = "_schemas", schemars(range(min = 1)))]
     pub port: u16,
     /// Default: the advertised address of the member.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub address: Option<IpAddr>,
     /// Texts by which clients select instances.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[cfg_attr(feature = "_schemas", schemars(length(max = MAX_ENTRIES)))]
+    #[cfg_attr(feature = "_schemas", schemars(inner(length(min = 1, max = MAX_TEXT))))]
     pub tags: Vec<String>,
     /// Further facts for clients.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[cfg_attr(feature = "_schemas", schemars(extend(
+        "maxProperties" = MAX_ENTRIES,
+        "propertyNames" = { "minLength": 1, "maxLength": MAX_TEXT },
+        "additionalProperties" = { "type": "string", "maxLength": MAX_TEXT },
+    )))]
     pub metadata: BTreeMap<String, String>,
     /// The share of the traffic, for load balancers. Default: 1.
     #[serde(default = "one")]
+    #[cfg_attr(feature = "_schemas", schemars(range(min = 1)))]
     pub weight: u16,
     /// The instance is healthy while all of them pass. Without checks, it is while its member
     /// lives.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[cfg_attr(feature = "_schemas", schemars(length(max = MAX_CHECKS)))]
     pub checks: Vec<Check>,
 }
 

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 /// The health of an instance.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "_schemas", derive(schemars::JsonSchema), schemars(rename = "ServiceStatus"))]
 #[serde(rename_all = "lowercase")]
 #[non_exhaustive]
 pub enum Status {

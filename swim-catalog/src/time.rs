@@ -7,6 +7,13 @@ use serde::{Deserialize as _, Deserializer, Serializer};
 
 const UNITS: [(&str, u64); 4] = [("ms", 1), ("s", 1_000), ("m", 60_000), ("h", 3_600_000)];
 
+/// A time from 10 ms to 24 h, such as `500ms`, `10s` or `1m30s`.
+#[cfg(feature = "_schemas")]
+#[derive(schemars::JsonSchema)]
+#[schemars(rename = "Duration")]
+#[allow(dead_code, reason = "only its schema is used")]
+pub(crate) struct Text(#[schemars(pattern("^([0-9]{1,12}(ms|s|m|h))+$"))] String);
+
 /// Parses numbers with units. Consul's clients send several, as in `1m30s`.
 pub(crate) fn parse(mut text: &str) -> Option<Duration> {
     let mut millis = None;

@@ -17,7 +17,7 @@ use crate::admin::error::ApiError;
 
 /// Usual size limit in bytes. It is enough for some hundred addresses, and for far more metadata
 /// than a member may have.
-const USUAL_LIMIT: usize = 64 * 1024;
+pub(crate) const USUAL_LIMIT: usize = 64 * 1024;
 /// Maximum size in bytes of an oversized body that is read and discarded, so that the client can
 /// read the error. The connection of a larger body is closed.
 const DISCARD_LIMIT: usize = 64 * 1024 * 1024;
@@ -56,9 +56,13 @@ impl<T: DeserializeOwned> FromRequest<Arc<Admin>> for LargeBody<T> {
     type Rejection = ApiError;
 
     async fn from_request(request: Request, admin: &Arc<Admin>) -> Result<Self, ApiError> {
-        let limit = 6 * admin.settings.event_limit + USUAL_LIMIT;
-        parse(&json(request, limit, Some(admin)).await?, true).map(Self)
+        parse(&json(request, large_limit(admin), Some(admin)).await?, true).map(Self)
     }
+}
+
+/// Returns the size limit of a [`LargeBody`] in bytes.
+pub(crate) fn large_limit(admin: &Admin) -> usize {
+    6 * admin.settings.event_limit + USUAL_LIMIT
 }
 
 /// Reads a body and checks that its content type is JSON.

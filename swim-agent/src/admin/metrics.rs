@@ -12,11 +12,19 @@ use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse, Response};
 use swim_cluster::diagnostics::{Info, Metric, MetricKind, new_name};
 
+use crate::admin::openapi::Operation;
 use crate::admin::routes::health;
 use crate::admin::{Admin, ApiError, Shared};
 
 const OPENMETRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 const PROMETHEUS: &str = "text/plain; version=0.0.4; charset=utf-8";
+
+pub(crate) fn describe() -> Operation {
+    Operation::new("health", "getMetrics", "Get the metrics")
+        .details("The format is that of Prometheus, or OpenMetrics 1.0 if `Accept` prefers it.")
+        .content(&["text/plain", "application/openmetrics-text"], "All counters and gauges.")
+        .error(503, health::NO_RESPONSE)
+}
 
 /// Responds with all counters and gauges. Clients that do not ask for OpenMetrics get the older
 /// format, which all tools can read.

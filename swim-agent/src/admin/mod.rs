@@ -30,8 +30,9 @@
 //! }
 //! ```
 //!
-//! `docs/http-api.md` describes the paths. `nest` works like `nest_service`, but does not answer
-//! `/swim/`. The prefix must not have parameters such as `{tenant}`.
+//! `docs/http-api.md` describes the paths, and `/swim/v1/openapi.json` does so for tools. `nest`
+//! works like `nest_service`, but does not answer `/swim/`. The prefix must not have parameters
+//! such as `{tenant}`.
 //!
 //! `merge` adds the paths without a prefix, so commands such as `swim members` work too. It panics
 //! if your application already has one of them, such as `/`, `/healthz` or `/metrics`.
@@ -58,7 +59,8 @@
 //!   get 503. Your server has to limit connections and slow clients.
 //! - `meta` in `/v1/query` matches equal values only, unless the node has
 //!   [patterns](swim_cluster::NodeBuilder::patterns).
-//! - `/v1/keys` needs the feature `seal`.
+//! - `/v1/keys` needs the feature `seal`, and `/v1/kv` the feature `kv`.
+//! - There is no catalog of services, so `/v1/services` answers 404.
 
 mod auth;
 mod body;
@@ -70,6 +72,7 @@ mod field_descriptions;
 mod host;
 mod listener;
 pub(crate) mod metrics;
+mod openapi;
 pub(crate) mod patterns;
 pub(crate) mod payload;
 pub(crate) mod routes;
@@ -86,7 +89,6 @@ use axum::Router;
 use axum::extract::State;
 use axum::http::{Method, StatusCode, Uri};
 use axum::middleware;
-use axum::routing::{get, post, put};
 use axum::serve::Listener;
 use swim_cluster::{Node, SaveError};
 use tokio::sync::{Semaphore, mpsc, oneshot};
@@ -99,13 +101,7 @@ pub(crate) use auth::token::Token;
 use connection::Progress;
 use error::ApiError;
 use listener::LimitedListener;
-#[cfg(feature = "seal")]
-use routes::keys;
-use routes::series::Series;
-use routes::{
-    events, force_leave, health, info, join, leave, members, metadata, page, query, rtt,
-    send_event, series,
-};
+use routes::series::{self, Series};
 
 /// Maximum number of open connections, event streams and queries included.
 const MAX_CONNECTIONS: usize = 128;
@@ -248,6 +244,16 @@ impl Admin {
         Self { catalog: Some(catalog), ..self }
     }
 
+    #[cfg(feature = "catalog")]
+    fn has_catalog(&self) -> bool {
+        self.catalog.is_some()
+    }
+
+    #[cfg(not(feature = "catalog"))]
+    fn has_catalog(&self) -> bool {
+        false
+    }
+
     /// Counts a request that exceeds a limit, and returns its error.
     fn drop_request(&self, message: &str) -> ApiError {
         self.requests_dropped.fetch_add(1, Relaxed);
@@ -293,38 +299,7 @@ impl Admin {
 }
 
 fn routes() -> Router<Arc<Admin>> {
-    let routes = Router::new();
-    #[cfg(feature = "seal")]
-    let routes = routes
-        .route("/v1/keys", get(keys::list))
-        .route("/v1/keys/install", post(keys::install))
-        .route("/v1/keys/use", post(keys::use_key))
-        .route("/v1/keys/remove", post(keys::remove));
-    #[cfg(feature = "kv")]
-    let routes = routes
-        .route("/v1/kv", get(routes::kv::list).put(routes::kv::write))
-        .route("/v1/kv/value", get(routes::kv::value))
-        .route("/v1/kv/watch", get(routes::kv::watch));
-    #[cfg(feature = "catalog")]
-    let routes = routes.merge(routes::services::routes());
-    routes
-        .route("/healthz", get(health::alive))
-        .route("/readyz", get(health::ready))
-        .route("/metrics", get(metrics::metrics))
-        .route("/v1/info", get(info::info))
-        .route("/v1/members", get(members::members))
-        .route("/v1/members/{name}", get(members::member))
-        .route("/v1/rtt", get(rtt::rtt))
-        .route("/v1/join", post(join::join))
-        .route("/v1/leave", post(leave::leave))
-        .route("/v1/force-leave", post(force_leave::force_leave))
-        .route("/v1/metadata", put(metadata::change))
-        .route("/v1/events", get(events::events))
-        .route("/v1/series", get(series::series))
-        .route("/v1/event", post(send_event::send))
-        .route("/v1/query", post(query::query))
-        .merge(page::routes())
-        .method_not_allowed_fallback(wrong_method)
+    routes::router().method_not_allowed_fallback(wrong_method)
 }
 
 async fn unknown_path(uri: Uri) -> ApiError {

@@ -3,19 +3,21 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// Maximum size of a payload in bytes. The limit of an agent may be lower.
 pub(crate) const MAX_PAYLOAD: usize = 1024 * 1024;
 
 /// A payload in JSON.
-#[derive(Debug, Default, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Default, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct PayloadBody {
     /// The payload, if it is text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) payload: Option<String>,
     /// The payload in base64, if it is not text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("contentEncoding" = "base64"))]
     pub(crate) payload_base64: Option<String>,
 }
 

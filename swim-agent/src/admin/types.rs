@@ -1,39 +1,57 @@
 //! JSON bodies of the admin API, shared by the server and the commands.
 //!
 //! Incarnations are decimal strings, because JavaScript numbers cannot hold all of them exactly.
-//! Times are RFC 3339.
+//! Times are RFC 3339. The comments of the types and their fields are part of the OpenAPI
+//! description.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use swim_cluster::Unanswered;
+use swim_cluster::{EventStream, Unanswered};
 
 use crate::admin::payload::PayloadBody;
 use crate::admin::with_flags;
 
+/// Maximum number of addresses in one request to join.
+pub(crate) const MAX_ADDRESSES: usize = 64;
+/// Number of samples that are kept. They cover ten minutes.
+pub(crate) const MAX_SAMPLES: usize = 120;
+/// The names of all states of a member.
+pub(crate) const STATES: [&str; 4] = ["alive", "suspect", "dead", "left"];
+
 /// Answer to `GET /v1/members`.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "MemberList")]
 pub(crate) struct MembersBody {
     /// Sorted by name.
     pub(crate) members: Vec<MemberBody>,
 }
 
 /// The state of one member.
-#[derive(Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Member")]
 pub(crate) struct MemberBody {
+    /// Unique in the cluster.
     pub(crate) name: String,
+    /// Advertised address, as `IP:PORT`.
     pub(crate) address: String,
     /// `alive`, `suspect`, `dead` or `left`.
+    #[schemars(extend("enum" = STATES))]
     pub(crate) state: String,
+    /// A decimal number. It grows when the member restarts, changes its metadata or refutes a
+    /// suspicion.
     pub(crate) incarnation: String,
     pub(crate) metadata: BTreeMap<String, String>,
     /// Time of the last change of this record.
+    #[schemars(extend("format" = "date-time"))]
     pub(crate) last_update: String,
-    /// Milliseconds since then. Correct even if the clocks of two hosts differ.
+    /// Milliseconds since `last_update`. Correct even if the clocks of two hosts differ.
     pub(crate) age_ms: u64,
     /// Set while the agent is isolated: the time since which it receives nothing from this member.
     #[serde(default)]
+    #[schemars(extend("format" = "date-time"))]
     pub(crate) unreachable_since: Option<String>,
     /// Contact with the member. Empty for the agent itself.
     #[serde(flatten)]
@@ -41,7 +59,8 @@ pub(crate) struct MemberBody {
 }
 
 /// Answer to `GET /v1/members/{name}`.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "MemberDetail")]
 pub(crate) struct MemberDetailBody {
     /// Name of the agent that responds.
     pub(crate) agent: String,
@@ -55,10 +74,12 @@ pub(crate) struct MemberDetailBody {
 }
 
 /// An event or a failed probe in the history of a member.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Incident")]
 pub(crate) struct IncidentBody {
+    #[schemars(extend("format" = "date-time"))]
     pub(crate) time: String,
-    /// Milliseconds since then.
+    /// Milliseconds since `time`.
     pub(crate) age_ms: u64,
     /// The type of an event, or `probe_failed` if a probe by this agent failed.
     #[serde(rename = "type")]
@@ -71,14 +92,16 @@ pub(crate) struct IncidentBody {
     pub(crate) state: Option<String>,
     pub(crate) incarnation: Option<String>,
     pub(crate) address: Option<String>,
-    /// As in events.
+    /// Previous address of a member that has moved. In a name conflict, the address of the other
+    /// member.
     pub(crate) old_address: Option<String>,
     /// Details of a failed probe.
     pub(crate) probe: Option<ProbeBody>,
 }
 
 /// The pings of a failed probe.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "FailedProbe")]
 pub(crate) struct ProbeBody {
     /// For each ping by datagram, the milliseconds until the probe failed. The first ping comes
     /// first.
@@ -96,7 +119,8 @@ pub(crate) struct ProbeBody {
 }
 
 /// A member that was asked to ping the target.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Relay")]
 pub(crate) struct RelayBody {
     pub(crate) name: String,
     /// `nack` if the relay got no answer, `nothing` if the relay did not respond in time.
@@ -104,12 +128,13 @@ pub(crate) struct RelayBody {
 }
 
 /// Contact with a member. Unknown values are `null`.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub(crate) struct ContactBody {
-    /// Time of the last datagram or answer by stream from the member.
+    /// Time of the last datagram or answer by TCP from the member, if there was one.
+    #[schemars(extend("format" = "date-time"))]
     pub(crate) last_seen: Option<String>,
-    /// Milliseconds since then.
+    /// Milliseconds since `last_seen`.
     pub(crate) last_seen_ms: Option<u64>,
     /// Smoothed round trip of direct probes in milliseconds.
     pub(crate) round_trip_ms: Option<f64>,
@@ -117,18 +142,20 @@ pub(crate) struct ContactBody {
 }
 
 /// State of the two paths to a member.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "NetworkPaths")]
 pub(crate) struct PathsBody {
-    /// `ok` if the member is live and has sent a datagram, otherwise `failing`.
+    /// `ok` if the member is alive, otherwise `failing`. `null` until its first datagram.
     pub(crate) datagram: Option<PathBody>,
-    /// Result of the last stream that the agent opened to the member.
+    /// Result of the last TCP connection that the agent opened to the member, if there was one.
     pub(crate) stream: Option<PathBody>,
 }
 
 /// State of one path.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "NetworkPath")]
 pub(crate) struct PathBody {
-    /// `ok` or `failing`.
+    /// `ok` or `failing`. In a failed probe, it can also be `waiting`.
     pub(crate) state: String,
     /// Milliseconds since the last datagram or stream.
     pub(crate) age_ms: u64,
@@ -137,9 +164,11 @@ pub(crate) struct PathBody {
 }
 
 /// The certificate of the agent, with its authorities.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Certificate")]
 pub(crate) struct CertificateBody {
     /// The earliest end in the chain.
+    #[schemars(extend("format" = "date-time"))]
     pub(crate) expires: String,
     pub(crate) expires_in_ms: u64,
     /// Why it must be replaced.
@@ -147,27 +176,36 @@ pub(crate) struct CertificateBody {
 }
 
 /// Answer to `GET /v1/info`.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Info")]
 pub(crate) struct InfoBody {
     pub(crate) name: String,
     /// Advertised address.
     pub(crate) address: String,
     /// Address of the sockets.
     pub(crate) bind_address: String,
+    /// Address of this API. Empty if the API is embedded in a service.
     pub(crate) http_address: String,
     pub(crate) cluster: String,
-    /// `off`, `accept`, `send` or `require`.
+    /// Encryption mode: `off`, `accept`, `send` or `require`. It is `unknown` in a service that was
+    /// built without the feature `seal`.
     #[serde(default)]
     pub(crate) sealing: String,
     /// `null` without certificates.
     #[serde(default)]
     pub(crate) certificate: Option<CertificateBody>,
+    /// Version of the program.
     pub(crate) version: String,
+    /// `alive`, or `left` after the agent has begun to leave.
+    #[schemars(extend("enum" = STATES))]
     pub(crate) state: String,
+    /// A decimal number. It grows when the member restarts, changes its metadata or refutes a
+    /// suspicion.
     pub(crate) incarnation: String,
     pub(crate) uptime_ms: u64,
     /// Start time of the admin endpoint. It identifies this run of the agent.
     #[serde(default)]
+    #[schemars(extend("format" = "date-time"))]
     pub(crate) started: String,
     /// Result of `GET /readyz`.
     #[serde(default)]
@@ -187,7 +225,7 @@ pub(crate) struct InfoBody {
     pub(crate) probe_interval_ms: u64,
     /// Timeout of an unconfirmed suspicion in milliseconds.
     pub(crate) suspicion_timeout_ms: u64,
-    /// How long a member may be silent, in milliseconds. Older agents tolerate no pause.
+    /// A member that is silent for fewer milliseconds than this is not marked dead.
     #[serde(default)]
     pub(crate) tolerate_pause_ms: u64,
     pub(crate) members: MemberCounts,
@@ -207,6 +245,7 @@ pub(crate) struct InfoBody {
     pub(crate) events_waiting: usize,
     /// Old name of `events_waiting`.
     #[serde(default)]
+    #[schemars(extend("deprecated" = true))]
     pub(crate) notices_waiting: usize,
     /// Number of open queries of this agent.
     #[serde(default)]
@@ -247,7 +286,8 @@ pub(crate) struct InfoBody {
 }
 
 /// A time in which the process was paused or had no CPU time.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Standstill")]
 pub(crate) struct StandstillBody {
     pub(crate) lasted_ms: u64,
     /// Milliseconds since it ended.
@@ -255,15 +295,18 @@ pub(crate) struct StandstillBody {
 }
 
 /// A time in which the agent receives nothing from other members.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Isolation")]
 pub(crate) struct IsolatedBody {
+    #[schemars(extend("format" = "date-time"))]
     pub(crate) since: String,
-    /// Milliseconds since then.
+    /// Milliseconds since the isolation began.
     pub(crate) age_ms: u64,
 }
 
 /// Members from before a restart that have not come back.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "MissingMembers")]
 pub(crate) struct MissingBody {
     pub(crate) count: usize,
     /// The first of their names, at most 16.
@@ -271,16 +314,16 @@ pub(crate) struct MissingBody {
 }
 
 /// The query of `GET /v1/info`.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct InfoQuery {
-    /// Whether to add the descriptions.
+    /// Adds `glossary`, which describes the fields and counters.
     #[serde(default)]
     pub(crate) explain: bool,
 }
 
 /// Number of members in each state.
-#[derive(Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct MemberCounts {
     pub(crate) alive: usize,
     pub(crate) suspect: usize,
@@ -290,7 +333,8 @@ pub(crate) struct MemberCounts {
 
 /// A network coordinate. The estimated round trip between two members is the distance between their
 /// positions plus both heights.
-#[derive(Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Coordinate")]
 pub(crate) struct CoordinateBody {
     pub(crate) position_ms: [f64; 3],
     pub(crate) height_ms: f64,
@@ -299,23 +343,30 @@ pub(crate) struct CoordinateBody {
 }
 
 /// Measurements of how updates spread.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Convergence")]
 pub(crate) struct ConvergenceBody {
+    /// Mean number of gossip rounds until an update arrives at this agent.
     pub(crate) avg_rounds_to_converge: f64,
+    /// Messages sent per new update.
     pub(crate) message_overhead: f64,
+    /// Share of suspicions and deaths that were refuted.
     pub(crate) false_positive_rate: f64,
 }
 
 /// Body of `POST /v1/join`.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, expecting = "an object with addresses")]
 pub(crate) struct JoinRequest {
-    /// `HOST:PORT` of members.
+    /// Seeds, each as `HOST:PORT`, `srv:NAME` or `mdns:NAME`. If at least one is valid, the
+    /// response lists the invalid ones in `unanswered`.
+    #[schemars(length(min = 1, max = MAX_ADDRESSES), example = ["127.0.0.1:7947"])]
     pub(crate) addresses: Vec<String>,
 }
 
 /// Answer to `POST /v1/join`.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "JoinResult")]
 pub(crate) struct JoinBody {
     /// Number of addresses that answered.
     pub(crate) joined: usize,
@@ -328,7 +379,8 @@ pub(crate) struct JoinBody {
 }
 
 /// An address that did not answer a join.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "UnansweredSeed")]
 pub(crate) struct UnansweredBody {
     /// The address as it was given.
     pub(crate) address: String,
@@ -342,9 +394,10 @@ impl From<Unanswered> for UnansweredBody {
 }
 
 /// Body of `POST /v1/force-leave`.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, expecting = "an object with name and, if wanted, prune")]
 pub(crate) struct ForceLeaveRequest {
+    /// Name of the member.
     pub(crate) name: String,
     /// Whether to remove the member from all member lists.
     #[serde(default)]
@@ -352,10 +405,12 @@ pub(crate) struct ForceLeaveRequest {
 }
 
 /// Answer to `POST /v1/force-leave`.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "ForceLeaveResult")]
 pub(crate) struct ForceLeaveBody {
     pub(crate) name: String,
     /// State of the member before.
+    #[schemars(extend("enum" = STATES))]
     pub(crate) old_state: String,
     pub(crate) pruned: bool,
     /// Why a restarted agent will contact the member again, if the removal cannot be stored.
@@ -364,8 +419,10 @@ pub(crate) struct ForceLeaveBody {
 }
 
 /// Answer to `POST /v1/leave`. The agent ends after it.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "LeaveResult")]
 pub(crate) struct LeaveBody {
+    /// Always true.
     pub(crate) left: bool,
     /// Name of the agent.
     #[serde(default)]
@@ -375,31 +432,38 @@ pub(crate) struct LeaveBody {
 }
 
 /// Answer to `GET /healthz` and `GET /readyz`.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Health")]
 pub(crate) struct HealthBody {
+    /// `ok` for `/healthz`, and `ready` for `/readyz`.
     pub(crate) status: String,
-    /// Set while the agent receives nothing from other members.
+    /// Set by `/readyz` while the agent receives nothing from other members.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("format" = "date-time"))]
     pub(crate) isolated_since: Option<String>,
 }
 
 /// Body of every error response.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "ApiError")]
 pub(crate) struct ErrorBody {
+    /// The reason, for people. Its wording may change.
     pub(crate) error: String,
 }
 
 /// The query of `GET /v1/series`.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct SeriesQuery {
     /// Maximum number of samples. The default is all.
     #[serde(default)]
+    #[schemars(range(min = 1, max = MAX_SAMPLES))]
     pub(crate) last: Option<u16>,
 }
 
 /// Answer to `GET /v1/series`.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Series")]
 pub(crate) struct SeriesBody {
     /// Milliseconds between two samples.
     pub(crate) interval_ms: u64,
@@ -408,8 +472,10 @@ pub(crate) struct SeriesBody {
 }
 
 /// Member counts, and rates per second since the previous sample. Bytes exclude IP headers.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Sample")]
 pub(crate) struct SampleBody {
+    #[schemars(extend("format" = "date-time"))]
     pub(crate) time: String,
     pub(crate) alive: usize,
     pub(crate) suspect: usize,
@@ -425,17 +491,19 @@ pub(crate) struct SampleBody {
 }
 
 /// The query of `GET /v1/events`.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct EventsQuery {
-    /// Number of past events to send first, 0 to 512.
+    /// Number of past events to send first.
     #[serde(default)]
+    #[schemars(range(max = EventStream::KEPT))]
     pub(crate) backlog: usize,
 }
 
 /// The data of one server-sent event of `GET /v1/events`.
-#[derive(Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(untagged)]
+#[schemars(rename = "Event")]
 pub(crate) enum StreamBody {
     /// An event of a member.
     Event(Box<EventBody>),
@@ -446,7 +514,8 @@ pub(crate) enum StreamBody {
 }
 
 /// An event of a member.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "MemberEvent")]
 pub(crate) struct EventBody {
     /// `joined`, `suspected`, `refuted`, `died`, `left`, `updated`, `forgotten` or `conflict`.
     #[serde(rename = "type")]
@@ -461,38 +530,48 @@ pub(crate) struct EventBody {
     pub(crate) old_state: Option<String>,
     /// `null` for a reaped member.
     pub(crate) state: Option<String>,
+    /// A decimal number. It grows when the member restarts, changes its metadata or refutes a
+    /// suspicion.
     pub(crate) incarnation: String,
     /// Name of the member that sent the update, if known.
     pub(crate) by: Option<String>,
+    /// How the agent learned of the change, such as `probe_failed` or `rumor`.
     pub(crate) reason: String,
     /// Changed metadata of an updated member. Removed keys are `null`.
     #[serde(default)]
     pub(crate) changed: BTreeMap<String, Option<String>>,
+    #[schemars(extend("format" = "date-time"))]
     pub(crate) time: String,
 }
 
 /// A user event or a query.
-#[derive(Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "UserEvent")]
 pub(crate) struct UserEventBody {
     /// `user` or `query`.
     #[serde(rename = "type")]
+    #[schemars(extend("enum" = ["user", "query"]))]
     pub(crate) kind: String,
     pub(crate) name: String,
     #[serde(flatten)]
     pub(crate) payload: PayloadBody,
     /// Name of the member that sent it.
     pub(crate) origin: String,
-    /// Lamport time at the sender.
+    /// Lamport time at the sender, as a decimal number.
     pub(crate) ltime: String,
+    #[schemars(extend("format" = "date-time"))]
     pub(crate) time: String,
 }
 
 /// Events that a slow reader missed.
-#[derive(Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "MissedEvents")]
 pub(crate) struct MissedBody {
     /// `missed`.
     #[serde(rename = "type")]
+    #[schemars(extend("enum" = ["missed"]))]
     pub(crate) kind: String,
+    /// Number of events.
     pub(crate) missed: u64,
 }
 

@@ -32,6 +32,7 @@ mod kv;
 mod limits;
 mod metrics;
 mod odd_names;
+mod openapi;
 mod operator;
 mod orphans;
 mod page;

@@ -29,32 +29,41 @@ pub(crate) type Outcome = Result<String, String>;
 
 /// A health check. It has exactly one of `http`, `tcp`, `ttl` and `command`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "_schemas", derive(schemars::JsonSchema))]
 #[serde(default, deny_unknown_fields, expecting = "a check with http, tcp, ttl or command")]
 #[non_exhaustive]
 pub struct Check {
     /// Passes if a GET of this URL has a status from 200 to 399.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "_schemas", schemars(length(min = 1)))]
     pub http: Option<String>,
     /// Passes if `HOST:PORT` accepts a connection.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "_schemas", schemars(length(min = 1)))]
     pub tcp: Option<String>,
-    /// Passes while the service [reports](crate::Catalog::report) success at least this often.
+    /// Passes while the service reports success at least this often.
     #[serde(with = "crate::time", skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "_schemas", schemars(with = "crate::time::Text"))]
     pub ttl: Option<Duration>,
-    /// Passes if this command of `/bin/sh` exits with 0.
+    /// Passes if this command of `/bin/sh` exits with 0. Only configured services may have one.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "_schemas", schemars(skip))]
     pub command: Option<String>,
     /// Time from one start to the next. Default: 10 s.
     #[serde(with = "crate::time", skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "_schemas", schemars(with = "crate::time::Text"))]
     pub interval: Option<Duration>,
     /// Time after which a run has failed. Default: the interval, at most 5 s.
     #[serde(with = "crate::time", skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "_schemas", schemars(with = "crate::time::Text"))]
     pub timeout: Option<Duration>,
     /// Failures in a row after which a passing check fails. Default: 1.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "_schemas", schemars(range(min = 1, max = MAX_THRESHOLD)))]
     pub failures: Option<u8>,
     /// Successes in a row after which a check passes. Default: 1.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "_schemas", schemars(range(min = 1, max = MAX_THRESHOLD)))]
     pub successes: Option<u8>,
     /// Whether HTTPS accepts any certificate, and not only those of the system's authorities.
     #[serde(skip_serializing_if = "std::ops::Not::not")]

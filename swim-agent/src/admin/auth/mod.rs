@@ -28,6 +28,11 @@ use crate::admin::routes::page;
 /// requests without it get only states and counts.
 const OPEN_PATHS: [&str; 3] = ["/healthz", "/readyz", "/metrics"];
 
+/// Returns whether a path of the API needs no token.
+pub(crate) fn is_open(path: &str) -> bool {
+    OPEN_PATHS.contains(&path)
+}
+
 /// Middleware that rejects requests of foreign web pages and requests without the token.
 pub(crate) async fn authenticate(State(admin): Shared, request: Request, next: Next) -> Response {
     let path = request.uri().path();
@@ -38,7 +43,7 @@ pub(crate) async fn authenticate(State(admin): Shared, request: Request, next: N
     if let Some(error) = refuse_foreign_page(&request, any_host, is_page_file) {
         return error.into_response();
     }
-    let needs_token = !is_page_file && !OPEN_PATHS.contains(&path);
+    let needs_token = !is_page_file && !is_open(path);
     if let Some(token) = token
         && needs_token
         && !token.is_in(headers)

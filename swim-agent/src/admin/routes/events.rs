@@ -11,18 +11,35 @@ use axum::http::{HeaderMap, HeaderValue};
 use axum::response::sse::{self, KeepAlive, Sse};
 use futures_util::stream::{self, Stream};
 use jiff::Timestamp;
+use serde_json::json;
 use swim_cluster::{EventItem, EventStream, MemberEvent, UserEvent};
 use tokio::sync::OwnedSemaphorePermit;
 
 use crate::admin::error::ApiError;
+use crate::admin::openapi::Operation;
 use crate::admin::payload::PayloadBody;
 use crate::admin::types::{EventBody, EventsQuery, MissedBody, StreamBody, UserEventBody};
-use crate::admin::{Admin, Shared};
+use crate::admin::{Admin, MAX_STREAMS, Shared};
 
 /// Interval of comments in a silent stream, so that clients and proxies keep it open.
 pub(super) const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(15);
 /// Header in which a client that reconnects names the last event that it has received.
 const LAST_EVENT_ID: &str = "last-event-id";
+
+pub(crate) fn describe() -> Operation {
+    let resume = "The `id` of the last event that you received. The stream continues after it, \
+        and `backlog` is ignored. With an unknown ID, it begins with all stored events.";
+    Operation::new("events", "streamEvents", "Follow member events, user events and queries")
+        .query::<EventsQuery>()
+        .parameter("header", "Last-Event-ID", resume, json!({ "type": "string" }))
+        .events::<StreamBody>("Server-sent events, each with an `id`, until the agent stops.")
+        .error(503, &too_many_streams())
+}
+
+/// Describes the error at the limit that all event streams share.
+pub(super) fn too_many_streams() -> String {
+    format!("{MAX_STREAMS} event streams are open already.")
+}
 
 /// Responds with the last `backlog` events and a live stream of further ones. A client that
 /// reconnects gets the events since the last one that it has received.

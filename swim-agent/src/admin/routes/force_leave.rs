@@ -8,7 +8,17 @@ use swim_cluster::swim_core::RemovalError;
 use crate::admin::Shared;
 use crate::admin::body::RequestBody;
 use crate::admin::error::ApiError;
+use crate::admin::openapi::Operation;
 use crate::admin::types::{ForceLeaveBody, ForceLeaveRequest};
+
+pub(crate) fn describe() -> Operation {
+    Operation::new("members", "forceLeave", "Mark a failed member as left")
+        .details("The change spreads by gossip. A member that is still running refutes it.")
+        .body::<ForceLeaveRequest>()
+        .json::<ForceLeaveBody>("This agent has applied the change.")
+        .error(404, "No member has this name.")
+        .error(409, "The name is that of the agent itself, or the agent is leaving.")
+}
 
 /// Responds with the previous state of the member, without waiting for other members.
 pub(crate) async fn force_leave(

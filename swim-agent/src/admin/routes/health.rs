@@ -10,6 +10,7 @@ use swim_cluster::swim_transport::CertificateProblem;
 use swim_cluster::{MemberState, Unanswered};
 use tokio::time;
 
+use crate::admin::openapi::Operation;
 use crate::admin::routes::events::rfc3339;
 use crate::admin::types::HealthBody;
 use crate::admin::{Admin, ApiError, Shared, with_flags};
@@ -17,8 +18,19 @@ use crate::admin::{Admin, ApiError, Shared, with_flags};
 /// Time limit for the protocol task. An agent that takes longer is not healthy.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
+/// Describes the error after [`TIMEOUT`].
+pub(crate) const NO_RESPONSE: &str = "The protocol did not respond within 2 seconds.";
+
 /// Stands for the failed seeds where they must not be named.
 const SEE_INFO: &str = "see swim info";
+
+pub(crate) fn describe_alive() -> Operation {
+    Operation::new("health", "getLiveness", "Check that the agent runs")
+        .details("For a liveness probe: restart the agent if this fails.")
+        .json::<HealthBody>("The protocol runs.")
+        .error(503, NO_RESPONSE)
+        .error(503, "Other members reject the certificate of the agent.")
+}
 
 /// Responds with 200 while the protocol runs with a usable certificate. Restart the agent on any
 /// other status.
@@ -35,6 +47,16 @@ fn rejected_certificate(info: &Info) -> Option<String> {
         Some(CertificateProblem::Rejected(why)) => Some(why.clone()),
         _ => None,
     }
+}
+
+pub(crate) fn describe_ready() -> Operation {
+    Operation::new("health", "getReadiness", "Check that the agent is in its cluster")
+        .details("For a readiness probe. The error names seeds only if the request has the token.")
+        .json::<HealthBody>("The agent has joined, and another member reaches it.")
+        .error(503, "The agent has not joined yet, or other members do not reach or accept it.")
+        .error(503, "The host has lost the address of the agent.")
+        .error(503, "The agent is isolated, and `unready_when_isolated` is set.")
+        .error(503, NO_RESPONSE)
 }
 
 /// Responds with 200 while the agent is in its cluster, once other members reach it. Send no

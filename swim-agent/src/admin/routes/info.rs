@@ -9,6 +9,7 @@ use axum::extract::{Query, State};
 use swim_cluster::diagnostics::{Coordinate, Info};
 
 use crate::admin::metrics::{self, Counter};
+use crate::admin::openapi::Operation;
 use crate::admin::routes::{events, health, history};
 use crate::admin::types::{
     CertificateBody, ConvergenceBody, CoordinateBody, InfoBody, InfoQuery, IsolatedBody,
@@ -18,6 +19,12 @@ use crate::admin::{Admin, ApiError, Shared, field_descriptions, with_flags};
 
 /// Maximum number of accusations in the response.
 const MAX_ACCUSATIONS: usize = 8;
+
+pub(crate) fn describe() -> Operation {
+    Operation::new("agent", "getInfo", "Get the state, settings and counters of the agent")
+        .query::<InfoQuery>()
+        .json::<InfoBody>("The state of the agent.")
+}
 
 /// Responds with the state of the agent. `?explain=true` adds a description of each field.
 pub(crate) async fn info(

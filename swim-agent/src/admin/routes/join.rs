@@ -7,10 +7,18 @@ use swim_cluster::{JoinError, Seed};
 use crate::admin::Shared;
 use crate::admin::body::RequestBody;
 use crate::admin::error::ApiError;
-use crate::admin::types::{JoinBody, JoinRequest, UnansweredBody};
+use crate::admin::openapi::Operation;
+use crate::admin::types::{JoinBody, JoinRequest, MAX_ADDRESSES, UnansweredBody};
 
-/// Maximum number of addresses in one request.
-const MAX_ADDRESSES: usize = 64;
+pub(crate) fn describe() -> Operation {
+    Operation::new("agent", "join", "Join a cluster")
+        .details("The response comes when each seed has answered, failed or timed out.")
+        .body::<JoinRequest>()
+        .json::<JoinBody>("At least one seed has answered.")
+        .error(400, &format!("There is no valid address, or there are more than {MAX_ADDRESSES}."))
+        .error(409, "The agent is leaving.")
+        .error(504, "No seed has answered.")
+}
 
 /// Responds when each address has answered, failed or timed out.
 pub(crate) async fn join(

@@ -5,15 +5,21 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use axum::Json;
 use axum::extract::State;
+use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use swim_cluster::keys::{Key, KeyId, KeyReport, KeysError, MemberKeys, Zeroizing};
 
 use crate::admin::Shared;
 use crate::admin::body::SecretBody;
 use crate::admin::error::ApiError;
+use crate::admin::openapi::Operation;
+
+/// An algorithm and 32 bytes in base64. The last digit holds only four bits.
+const KEY_PATTERN: &str = "^(aes-256-gcm|chacha20-poly1305):[A-Za-z0-9+/]{42}[AEIMQUYcgkosw048]=$";
 
 /// Answer to `GET /v1/keys`.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "KeyList")]
 pub(crate) struct KeysBody {
     /// Number of members, including dead ones that may come back.
     pub(crate) members: usize,
@@ -26,9 +32,12 @@ pub(crate) struct KeysBody {
 }
 
 /// A key without its secret.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Key")]
 pub(crate) struct KeyBody {
+    /// Eight hexadecimal digits.
     pub(crate) id: String,
+    /// `aes-256-gcm` or `chacha20-poly1305`.
     pub(crate) algorithm: String,
     /// Number of members that can decrypt with this key.
     pub(crate) held: usize,
@@ -37,18 +46,23 @@ pub(crate) struct KeyBody {
 }
 
 /// Body of `POST /v1/keys/install`.
-#[derive(Serialize, Deserialize)]
+#[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, expecting = "an object with key")]
+#[schemars(rename = "InstallKeyRequest")]
 pub(crate) struct InstallRequest {
-    /// `ALGORITHM:BASE64`.
+    /// `ALGORITHM:BASE64`, as `swim keygen` prints it.
     #[serde(serialize_with = "write_secret", deserialize_with = "read_secret")]
+    #[schemars(with = "String", pattern(KEY_PATTERN))]
     pub(crate) key: Zeroizing<String>,
 }
 
 /// Body of `POST /v1/keys/use` and `POST /v1/keys/remove`.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, expecting = "an object with id")]
+#[schemars(rename = "KeyRequest")]
 pub(crate) struct IdRequest {
+    /// ID of the key, as `GET /v1/keys` lists it.
+    #[schemars(pattern("^[0-9a-fA-F]{8}$"))]
     pub(crate) id: String,
     /// Changes the key even if members lose contact.
     #[serde(default)]
@@ -56,9 +70,12 @@ pub(crate) struct IdRequest {
 }
 
 /// Result of a key change.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "KeyChange")]
 pub(crate) struct ChangeBody {
+    /// ID of the key.
     pub(crate) id: String,
+    /// Number of members that have confirmed the change.
     pub(crate) confirmed: usize,
     /// Number of members, including dead ones that may come back.
     pub(crate) members: usize,
@@ -75,6 +92,27 @@ fn write_secret<S: Serializer>(text: &Zeroizing<String>, serializer: S) -> Resul
 
 fn read_secret<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Zeroizing<String>, D::Error> {
     String::deserialize(deserializer).map(Zeroizing::new)
+}
+
+/// Starts the description of an operation that asks all members.
+fn operation(id: &str, summary: &str) -> Operation {
+    Operation::new("encryption", id, summary)
+        .details("The agent asks all members, and waits for those that do not answer at once.")
+        .error(409, "The agent has no keyring, still sends plaintext, or is leaving.")
+        .error(503, "Too many events and queries are waiting. Nothing was sent.")
+}
+
+/// Starts the description of an operation that changes all keyrings.
+fn change_operation(id: &str, summary: &str) -> Operation {
+    operation(id, summary)
+        .json::<ChangeBody>("The change is complete only if `unconfirmed` is empty.")
+        .error(400, "The key or the ID has the wrong format.")
+        .error(409, "The keyring of the agent rejects the change, or cannot be written.")
+}
+
+pub(crate) fn describe_list() -> Operation {
+    operation("listKeys", "List the encryption keys of all members")
+        .json::<KeysBody>("The IDs of the keys. No response contains a key.")
 }
 
 /// Responds with the keys that members have.
@@ -104,6 +142,12 @@ pub(crate) async fn list(State(admin): Shared) -> Result<Json<KeysBody>, ApiErro
     Ok(Json(KeysBody { members, keys, sealing, unconfirmed: report.silent }))
 }
 
+pub(crate) fn describe_install() -> Operation {
+    change_operation("installKey", "Add a key that all members can decrypt with")
+        .details("Send keys only over loopback, a Unix socket or TLS.")
+        .body::<InstallRequest>()
+}
+
 /// Adds a key that all members can decrypt with.
 pub(crate) async fn install(
     State(admin): Shared,
@@ -114,6 +158,12 @@ pub(crate) async fn install(
     Ok(change_body(key.id(), &report, |keys| keys.holds(key.id())))
 }
 
+pub(crate) fn describe_use() -> Operation {
+    change_operation("useKey", "Make all members encrypt with a key")
+        .body::<IdRequest>()
+        .error(409, "The change could cut off a member, and `force` is not set.")
+}
+
 /// Makes all members encrypt with a key.
 pub(crate) async fn use_key(
     State(admin): Shared,
@@ -122,6 +172,12 @@ pub(crate) async fn use_key(
     let id = parse_id(&request)?;
     let report = admin.node.use_key(id, request.force).await?;
     Ok(change_body(id, &report, |keys| keys.uses(id)))
+}
+
+pub(crate) fn describe_remove() -> Operation {
+    change_operation("removeKey", "Remove a key from all members")
+        .body::<IdRequest>()
+        .error(409, "The change could cut off a member, and `force` is not set.")
 }
 
 /// Removes a key from all members.

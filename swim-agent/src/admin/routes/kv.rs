@@ -12,20 +12,24 @@ use axum::response::{IntoResponse, Response};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use futures_util::{Stream, StreamExt as _, stream};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use swim_cluster::kv::{Copies, KvError, Update, WriteError};
+use serde_json::{Value, json};
+use swim_cluster::kv::{Copies, KvError, MAX_KEY, MAX_VALUE, Update, WriteError};
 use tokio::task;
 
 use crate::admin::body::LargeBody;
+use crate::admin::openapi::Operation;
 use crate::admin::payload::PayloadBody;
-use crate::admin::routes::events::KEEP_ALIVE_INTERVAL;
+use crate::admin::routes::events::{KEEP_ALIVE_INTERVAL, too_many_streams};
 use crate::admin::{ApiError, Shared};
 
 /// Begins the keys that only the agent writes, such as its services.
 const RESERVED: &str = "swim.";
 
 /// A key of a member. It has no value if it was removed.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Entry")]
 pub(crate) struct EntryBody {
     pub(crate) member: String,
     pub(crate) key: String,
@@ -34,8 +38,11 @@ pub(crate) struct EntryBody {
     /// The value, if it is text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) value: Option<String>,
+    /// The value in base64, if it is not text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("contentEncoding" = "base64"))]
     pub(crate) value_base64: Option<String>,
+    /// Set in a stream if the key was removed.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) removed: bool,
 }
@@ -50,7 +57,8 @@ impl EntryBody {
 }
 
 /// Answer to `GET /v1/kv`.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "EntryList")]
 pub(crate) struct EntriesBody {
     /// Sorted by member and key.
     pub(crate) entries: Vec<EntryBody>,
@@ -59,28 +67,45 @@ pub(crate) struct EntriesBody {
 }
 
 /// Body of `PUT /v1/kv`.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default, expecting = "an object with set, set_base64 and remove")]
 pub(crate) struct WriteRequest {
+    /// Keys with their new values as text.
+    #[schemars(extend("propertyNames" = key_schema()))]
     pub(crate) set: BTreeMap<String, String>,
+    /// Keys with their new values in base64 with padding.
+    #[schemars(extend("propertyNames" = key_schema()))]
     pub(crate) set_base64: BTreeMap<String, String>,
+    /// Keys to remove. Unknown keys are ignored.
+    #[schemars(inner(length(min = 1, max = MAX_KEY)))]
     pub(crate) remove: Vec<String>,
 }
 
+fn key_schema() -> Value {
+    json!({ "minLength": 1, "maxLength": MAX_KEY })
+}
+
 /// Answer to `PUT /v1/kv`.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "WriteResult")]
 pub(crate) struct WrittenBody {
+    /// Name of the agent.
     pub(crate) member: String,
+    /// The version of its keys that has all of the changes.
     pub(crate) version: u64,
 }
 
 /// Selects keys.
-#[derive(Deserialize)]
+#[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Selection {
+    /// Selects the keys of this member. The default is all members.
     member: Option<String>,
+    /// Selects the keys that begin with this text.
     #[serde(default)]
     prefix: String,
+    /// Maximum number of entries.
+    #[schemars(range(max = usize::MAX))]
     limit: Option<usize>,
 }
 
@@ -90,11 +115,19 @@ impl Selection {
     }
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct OneKey {
+    /// Name of the member that has written the key.
     member: String,
+    /// The whole key.
     key: String,
+}
+
+pub(crate) fn describe_list() -> Operation {
+    Operation::new("kv", "listEntries", "List the keys and values of all members")
+        .query::<Selection>()
+        .json::<EntriesBody>("The selected entries, from the copies that this agent has.")
 }
 
 /// Responds with the selected keys and their values.
@@ -121,6 +154,13 @@ fn entries(copies: &Copies, selection: &Selection) -> EntriesBody {
     body
 }
 
+pub(crate) fn describe_value() -> Operation {
+    Operation::new("kv", "getValue", "Get one value")
+        .query::<OneKey>()
+        .content(&["application/octet-stream"], "The bytes of the value.")
+        .error(404, "No member has this name, or the member does not have this key.")
+}
+
 /// Responds with the bytes of one value.
 pub(crate) async fn value(
     State(admin): Shared,
@@ -140,6 +180,17 @@ pub(crate) async fn value(
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
     ];
     Ok((headers, value.to_vec()).into_response())
+}
+
+pub(crate) fn describe_write() -> Operation {
+    Operation::new("kv", "writeEntries", "Set and remove keys of this agent")
+        .details("Other members receive all changes of one request together.")
+        .large_body::<WriteRequest>()
+        .json::<WrittenBody>("This agent has applied the changes.")
+        .error(400, &format!("A key is not 1 to {MAX_KEY} bytes long."))
+        .error(400, &format!("A key begins with `{RESERVED}`, or is in more than one field."))
+        .error(400, &format!("A value is longer than {MAX_VALUE} bytes, or is invalid base64."))
+        .error(409, "The keys would exceed `kv_member_limit` or `kv_total_limit`.")
 }
 
 /// Changes keys of this agent, as one version.
@@ -175,6 +226,17 @@ pub(crate) async fn write(
         }
     });
     Ok(Json(WrittenBody { version: written.await?, member: admin.node.name().to_owned() }))
+}
+
+pub(crate) fn describe_watch() -> Operation {
+    // The handler rejects `limit`, so the parameters are not all those of `Selection`.
+    let text = || json!({ "type": "string" });
+    Operation::new("kv", "watchEntries", "Follow the keys and values of all members")
+        .parameter("query", "member", "Selects the keys of this member.", text())
+        .parameter("query", "prefix", "Selects the keys that begin with this text.", text())
+        .events::<EntryBody>("Server-sent events: the entries that exist, and then their changes.")
+        .error(400, "A parameter is unknown or repeated.")
+        .error(503, &too_many_streams())
 }
 
 /// Streams the selected keys, and then their changes.

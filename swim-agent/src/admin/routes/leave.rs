@@ -7,8 +7,20 @@ use tokio::sync::{mpsc, oneshot};
 
 use crate::admin::body;
 use crate::admin::error::ApiError;
+use crate::admin::openapi::Operation;
 use crate::admin::types::LeaveBody;
 use crate::admin::{LeaveRequest, Shared};
+
+pub(crate) fn describe() -> Operation {
+    Operation::new("agent", "leave", "Leave the cluster")
+        .details(
+            "The program `swim` exits after the response. A service that embeds the API keeps \
+             running, but its node cannot join again. A request body is ignored.",
+        )
+        .json::<LeaveBody>("The leave message has been sent.")
+        .body_limit_error()
+        .error(409, "The agent is leaving already, or it is part of `swim demo`.")
+}
 
 /// Responds when the leave message has been sent.
 pub(crate) async fn leave(

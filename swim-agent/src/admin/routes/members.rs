@@ -7,6 +7,7 @@ use axum::extract::rejection::{PathRejection, QueryRejection};
 use axum::extract::{Path, Query, State};
 use axum::response::{IntoResponse, Response};
 use regex_automata::meta::Regex;
+use serde_json::json;
 use swim_cluster::MemberState;
 use swim_cluster::diagnostics::Contact;
 use swim_cluster::{MemberInfo, Members};
@@ -14,14 +15,38 @@ use tokio::task;
 
 use crate::admin::Shared;
 use crate::admin::error::ApiError;
+use crate::admin::openapi::Operation;
 use crate::admin::patterns::Budget;
 use crate::admin::routes::{events, history};
 use crate::admin::types::{
-    ContactBody, MemberBody, MemberDetailBody, MembersBody, PathBody, PathsBody, millis,
+    ContactBody, MemberBody, MemberDetailBody, MembersBody, PathBody, PathsBody, STATES, millis,
 };
 
 /// Maximum number of parameters. Each may be a regular expression to compile and match.
 const MAX_PARAMETERS: usize = 16;
+
+pub(crate) fn describe_members() -> Operation {
+    let list = |item| json!({ "type": "array", "items": item, "maxItems": MAX_PARAMETERS });
+    let states = list(json!({ "type": "string", "enum": STATES }));
+    let names = list(json!({ "type": "string" }));
+    let pairs = list(json!({ "type": "string", "pattern": "=" }));
+    Operation::new("members", "listMembers", "List the members")
+        .details(
+            "Each parameter can be repeated. A regular expression has the syntax of the Rust \
+             crate `regex`, and matches any part of the text.",
+        )
+        .parameter("query", "state", "A member must have one of these states.", states)
+        .parameter("query", "name", "Regular expressions that the name must all match.", names)
+        .parameter(
+            "query",
+            "meta",
+            "Conditions `KEY=REGEX` that the metadata must all meet.",
+            pairs,
+        )
+        .json::<MembersBody>("The members that match, the agent itself included.")
+        .error(400, "A parameter is unknown or invalid.")
+        .error(400, &format!("There are more than {MAX_PARAMETERS} parameters in all."))
+}
 
 /// Responds with all members that match the query, sorted by name.
 ///
@@ -49,6 +74,15 @@ pub(crate) async fn members(
     };
     let response = task::spawn_blocking(move || members_response(&matching, contacts, &local));
     response.await.map_err(|_| shutting_down())
+}
+
+pub(crate) fn describe_member() -> Operation {
+    let name = json!({ "type": "string", "minLength": 1 });
+    Operation::new("members", "getMember", "Get one member with its history")
+        .parameter("path", "name", "Name of the member.", name)
+        .json::<MemberDetailBody>("The member, as this agent sees it.")
+        .error(400, "The name is not UTF-8.")
+        .error(404, "No member has this name.")
 }
 
 /// Responds with the state and the history of one member.

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use axum::Json;
 use axum::extract::State;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use swim_cluster::swim_core::MetadataError;
 use swim_cluster::{SaveError, UpdateMetadataError};
@@ -11,13 +12,15 @@ use swim_cluster::{SaveError, UpdateMetadataError};
 use crate::admin::Shared;
 use crate::admin::body::RequestBody;
 use crate::admin::error::ApiError;
+use crate::admin::openapi::Operation;
 
 /// Body of `PUT /v1/metadata`.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, expecting = "an object with set, remove or both")]
 pub(crate) struct MetadataRequest {
-    /// Pairs to add or replace.
+    /// Pairs to add or replace. A key must not be empty or begin with `swim.`.
     #[serde(default)]
+    #[schemars(extend("propertyNames" = { "minLength": 1 }))]
     pub(crate) set: BTreeMap<String, String>,
     /// Keys to remove. Unknown keys are ignored.
     #[serde(default)]
@@ -25,7 +28,8 @@ pub(crate) struct MetadataRequest {
 }
 
 /// Answer to `PUT /v1/metadata`.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "MetadataResult")]
 pub(crate) struct MetadataBody {
     /// The new metadata of the agent.
     pub(crate) metadata: BTreeMap<String, String>,
@@ -36,6 +40,16 @@ pub(crate) struct MetadataBody {
     /// `new_value` in the configuration.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) returns: BTreeMap<String, String>,
+}
+
+pub(crate) fn describe() -> Operation {
+    Operation::new("agent", "changeMetadata", "Change the metadata of the agent")
+        .details("Keys that the request does not name keep their values.")
+        .body::<MetadataRequest>()
+        .json::<MetadataBody>("The metadata has changed.")
+        .error(400, "A key is empty or reserved, or it is in both `set` and `remove`.")
+        .error(400, "The metadata would exceed `protocol.metadata_limit`, by default 512 bytes.")
+        .error(409, "The agent is leaving.")
 }
 
 /// Responds with the new metadata.

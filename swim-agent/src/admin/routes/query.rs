@@ -12,63 +12,82 @@ use axum::extract::State;
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
 use futures_util::stream;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use swim_cluster::swim_core::{MemberId, UserEvent, UserQuery};
 use swim_cluster::{Answers, Decline, MemberState, Pattern, Query, Reply};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time;
 
-use crate::admin::Shared;
 use crate::admin::body::LargeBody;
 use crate::admin::error::ApiError;
+use crate::admin::openapi::Operation;
 use crate::admin::patterns::Budget;
 use crate::admin::payload::PayloadBody;
+use crate::admin::routes::send_event::with_broadcast_errors;
 use crate::admin::types::millis;
+use crate::admin::{MAX_QUERIES, Shared};
 
 /// Interval of empty lines in a silent stream, so that clients and proxies keep it open.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(15);
 
 /// Body of `POST /v1/query`.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, expecting = "an object with name")]
 pub(crate) struct QueryRequest {
+    /// Handlers select queries by this name.
+    #[schemars(length(min = 1, max = UserEvent::MAX_NAME))]
     pub(crate) name: String,
+    /// The payload as text. Without it and `payload_base64`, the payload is empty.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) payload: Option<String>,
+    /// The payload in base64 with padding. Do not send `payload` too.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("contentEncoding" = "base64"))]
     pub(crate) payload_base64: Option<String>,
     /// Names of the members to ask, all if empty.
     #[serde(default)]
+    #[schemars(length(max = UserQuery::MAX_FILTERS))]
+    #[schemars(inner(length(min = 1, max = MemberId::MAX_LEN)))]
     pub(crate) nodes: Vec<String>,
-    /// Conditions for metadata in the form `KEY=REGEX`. A member must match all of them.
+    /// Conditions for metadata in the form `KEY=REGEX`. A member must match all of them. A node
+    /// that is embedded in a service compares for equality, unless it has `NodeBuilder::patterns`.
     #[serde(default)]
+    #[schemars(length(max = UserQuery::MAX_FILTERS), inner(pattern("=")))]
     pub(crate) meta: Vec<String>,
     /// Time limit for answers in milliseconds. The default is 5,000.
     #[serde(default)]
+    #[schemars(range(min = 1, max = millis(Query::MAX_TIMEOUT)))]
     pub(crate) timeout_ms: Option<u64>,
     /// Whether members acknowledge the query. The default is true.
     #[serde(default)]
     pub(crate) ack: Option<bool>,
+    /// Number of members that also relay each answer, for networks with high packet loss.
     #[serde(default)]
+    #[schemars(range(max = Query::MAX_RELAYS))]
     pub(crate) relays: u8,
 }
 
 /// One line of the answer to `POST /v1/query`.
-#[derive(Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "type", rename_all = "lowercase")]
 pub(crate) enum QueryLine {
     /// The query has been sent.
+    #[schemars(title = "QuerySent")]
     Query {
         name: String,
         /// Live members that match the query.
         expected: BTreeSet<String>,
     },
     /// A member has received the query.
+    #[schemars(title = "QueryAck")]
     Ack {
         from: String,
         /// Time since the query was sent.
         after_ms: u64,
     },
     /// A member answered.
+    #[schemars(title = "QueryAnswer")]
     Answer {
         from: String,
         after_ms: u64,
@@ -76,6 +95,7 @@ pub(crate) enum QueryLine {
         payload: PayloadBody,
     },
     /// A member declined the query, because none of its handlers answers.
+    #[schemars(title = "QueryDeclined")]
     Declined {
         from: String,
         after_ms: u64,
@@ -83,6 +103,7 @@ pub(crate) enum QueryLine {
         reason: String,
     },
     /// An expected member died or left, so its answer is no longer expected.
+    #[schemars(title = "QueryGone")]
     Gone {
         from: String,
         after_ms: u64,
@@ -90,6 +111,7 @@ pub(crate) enum QueryLine {
         state: String,
     },
     /// The last line.
+    #[schemars(title = "QueryDone")]
     Done {
         acks: usize,
         answers: usize,
@@ -105,6 +127,21 @@ pub(crate) enum QueryLine {
         dropped: u64,
         after_ms: u64,
     },
+}
+
+pub(crate) fn describe() -> Operation {
+    let filters = UserQuery::MAX_FILTERS;
+    let operation = Operation::new("events", "sendQuery", "Send a query and read the answers")
+        .details("The response ends when all members have answered or the query has timed out.")
+        .large_body::<QueryRequest>()
+        .json_lines::<QueryLine>(
+            "One JSON object in each line, from `query` to `done`. Skip empty lines, which only \
+             keep the connection open.",
+        )
+        .error(400, "A field is out of range, or a regular expression is invalid.")
+        .error(400, &format!("`nodes` and `meta` have more than {filters} entries together."))
+        .error(503, &format!("{MAX_QUERIES} queries are open already."));
+    with_broadcast_errors(operation)
 }
 
 /// Responds with the answers until all members have answered or the query has timed out.

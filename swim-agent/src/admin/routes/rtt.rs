@@ -3,14 +3,16 @@
 use axum::Json;
 use axum::extract::rejection::QueryRejection;
 use axum::extract::{Query, State};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use swim_cluster::diagnostics::{RoundTrip, RoundTripError};
 
 use crate::admin::Shared;
 use crate::admin::error::ApiError;
+use crate::admin::openapi::Operation;
 
 /// The query of `GET /v1/rtt`.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct RttQuery {
     /// Name of a member. The default is the agent itself.
@@ -20,16 +22,27 @@ pub(crate) struct RttQuery {
 }
 
 /// Answer to `GET /v1/rtt`.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "RoundTrip")]
 pub(crate) struct RttBody {
     pub(crate) from: String,
     pub(crate) to: String,
-    /// Milliseconds.
+    /// The round trip in milliseconds.
     pub(crate) round_trip_ms: f64,
     /// `measured` by the agent's own probes, or `estimated` from network coordinates.
     pub(crate) source: String,
     /// Expected error of an estimate in milliseconds.
     pub(crate) error_ms: Option<f64>,
+}
+
+pub(crate) fn describe() -> Operation {
+    Operation::new("members", "getRoundTrip", "Get the round trip between two members")
+        .query::<RttQuery>()
+        .json::<RttBody>("The measured round trip, or an estimate.")
+        .error(400, "`from` and `to` are the same member.")
+        .error(404, "No member has one of the names.")
+        .error(409, "Network coordinates are turned off.")
+        .error(503, "The network coordinate of a member is not known yet.")
 }
 
 /// Responds with the measured round trip, or with an estimate.

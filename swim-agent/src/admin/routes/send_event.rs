@@ -2,34 +2,59 @@
 
 use axum::Json;
 use axum::extract::State;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use swim_cluster::BroadcastError;
-use swim_cluster::swim_core::EventError;
+use swim_cluster::swim_core::{EventError, UserEvent};
 
 use crate::admin::Shared;
 use crate::admin::body::LargeBody;
 use crate::admin::error::ApiError;
+use crate::admin::openapi::Operation;
 use crate::admin::payload::PayloadBody;
 
 /// Body of `POST /v1/event`.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, expecting = "an object with name and payload")]
 pub(crate) struct EventRequest {
+    /// Handlers select events by this name.
+    #[schemars(length(min = 1, max = UserEvent::MAX_NAME))]
     pub(crate) name: String,
+    /// The payload as text. Without it and `payload_base64`, the payload is empty.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) payload: Option<String>,
+    /// The payload in base64 with padding. Do not send `payload` too.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("contentEncoding" = "base64"))]
     pub(crate) payload_base64: Option<String>,
 }
 
 /// Answer to `POST /v1/event`.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "SentEvent")]
 pub(crate) struct SentBody {
     /// Always true.
     pub(crate) sent: bool,
     pub(crate) name: String,
-    /// Size of the payload.
+    /// Size of the payload in bytes.
     pub(crate) bytes: usize,
+}
+
+pub(crate) fn describe() -> Operation {
+    let operation = Operation::new("events", "sendEvent", "Send a user event to all members")
+        .large_body::<EventRequest>()
+        .json::<SentBody>("The event is queued for gossip.");
+    with_broadcast_errors(operation)
+}
+
+/// Adds the errors that events and queries share.
+pub(super) fn with_broadcast_errors(operation: Operation) -> Operation {
+    operation
+        .error(400, "The name is empty or too long.")
+        .error(400, "`payload_base64` is invalid, or `payload` is there too.")
+        .error(400, "The encoded message exceeds `Options::event_limit`, by default 64 KiB.")
+        .error(409, "The agent is leaving.")
+        .error(503, "Too many events and queries are waiting. Nothing was sent.")
 }
 
 /// Responds when the event has been queued for gossip.

@@ -13,13 +13,18 @@ use tokio::time::{self, MissedTickBehavior};
 
 use crate::admin::Shared;
 use crate::admin::error::ApiError;
+use crate::admin::openapi::Operation;
 use crate::admin::routes::events;
-use crate::admin::types::{SampleBody, SeriesBody, SeriesQuery, millis};
+use crate::admin::types::{MAX_SAMPLES, SampleBody, SeriesBody, SeriesQuery, millis};
 
 /// Time between two samples.
 const INTERVAL: Duration = Duration::from_secs(5);
-/// Number of samples that are kept. They cover ten minutes.
-const MAX_SAMPLES: usize = 120;
+
+pub(crate) fn describe() -> Operation {
+    Operation::new("agent", "getSeries", "Get member counts and traffic of the last ten minutes")
+        .query::<SeriesQuery>()
+        .json::<SeriesBody>("The latest samples.")
+}
 
 /// Responds with the samples of the last ten minutes. The query parameter `last` limits their
 /// number.

@@ -2,21 +2,28 @@
 
 use std::sync::Arc;
 
+use axum::Json;
 use axum::extract::rejection::QueryRejection;
 use axum::extract::{Query, State};
 use axum::response::{IntoResponse as _, Response};
-use axum::routing::{get, post};
-use axum::{Json, Router};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use swim_catalog::prometheus::Target;
 use swim_catalog::{Catalog, CatalogError, CheckState, Instance, Service};
 use tokio::task;
 
 use crate::admin::body::{LargeBody, RequestBody};
+use crate::admin::openapi::Operation;
 use crate::admin::{Admin, ApiError, Shared};
 
+// Causes of errors in the descriptions.
+const UNKNOWN: &str = "This agent has no service with this ID.";
+const CONFIGURED: &str = "The service is in the configuration file, and can be changed only there.";
+const NOT_STORED: &str = "The data directory cannot be written. Nothing has changed.";
+
 /// An instance, with its checks if it is one of this agent.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "ServiceInstance")]
 pub(crate) struct InstanceBody {
     #[serde(flatten)]
     pub(crate) instance: Arc<Instance>,
@@ -25,7 +32,7 @@ pub(crate) struct InstanceBody {
 }
 
 /// The number of instances of one service.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct ServiceCount {
     pub(crate) name: String,
     pub(crate) instances: usize,
@@ -33,69 +40,83 @@ pub(crate) struct ServiceCount {
 }
 
 /// Answer to `GET /v1/services`.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "ServiceList")]
 pub(crate) struct ServicesBody {
+    /// The counts do not depend on `healthy` and `limit`.
     pub(crate) services: Vec<ServiceCount>,
     /// Sorted by service, member and ID.
     pub(crate) instances: Vec<InstanceBody>,
+    /// Whether the agent has fetched the services of the other members.
     pub(crate) synced: bool,
+    /// Whether the agent is isolated. The list is then the one from before.
     pub(crate) stale: bool,
 }
 
-/// Body of `POST /v1/services/remove`, and answer to each change.
-#[derive(Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, expecting = "an object with id")]
+/// The ID of a service, as the answer to each change.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "ServiceId")]
 pub(crate) struct IdBody {
     pub(crate) id: String,
 }
 
+/// Body of `POST /v1/services/remove`.
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, expecting = "an object with id")]
+#[schemars(rename = "RemoveServiceRequest")]
+pub(crate) struct RemoveRequest {
+    /// ID of a service of this agent.
+    id: String,
+}
+
 /// Body of `POST /v1/services/maintenance`.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, expecting = "an object with id and on")]
 pub(crate) struct MaintenanceRequest {
+    /// ID of a service of this agent.
     pub(crate) id: String,
+    /// True takes the service out, and false puts it back.
     pub(crate) on: bool,
 }
 
 /// Body of `POST /v1/services/report`.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, expecting = "an object with id and passing")]
 pub(crate) struct ReportRequest {
+    /// ID of a service of this agent.
     pub(crate) id: String,
+    /// Whether the service is healthy.
     pub(crate) passing: bool,
+    /// A text for operators.
     #[serde(default)]
     pub(crate) output: String,
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-struct Selection {
+pub(crate) struct Selection {
+    /// Selects the instances of this service.
     name: Option<String>,
+    /// Selects the instances that are healthy, or those that are not.
     healthy: Option<bool>,
+    /// Maximum number of instances.
+    #[schemars(range(max = usize::MAX))]
     limit: Option<usize>,
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-struct Targets {
+pub(crate) struct Targets {
+    /// Selects the instances of this service.
     service: Option<String>,
     /// Whether instances that are not healthy are targets too.
     #[serde(default)]
     all: bool,
-    /// Whether the targets are the agents.
+    /// Whether the targets are the agents instead of the services.
     #[serde(default)]
     agents: bool,
-    /// The port of their HTTP APIs.
+    /// With `agents`, the port of their HTTP APIs. The default is this agent's port.
     port: Option<u16>,
-}
-
-pub(crate) fn routes() -> Router<Arc<Admin>> {
-    Router::new()
-        .route("/v1/services", get(list).put(register))
-        .route("/v1/services/remove", post(remove))
-        .route("/v1/services/maintenance", post(maintenance))
-        .route("/v1/services/report", post(report))
-        .route("/v1/sd/prometheus", get(targets))
 }
 
 fn catalog(admin: &Admin) -> Result<&Catalog, ApiError> {
@@ -117,7 +138,13 @@ async fn long<B: Serialize>(
     response.await.map_err(|_| ApiError::unavailable("the agent is shutting down"))
 }
 
-async fn list(
+pub(crate) fn describe_list() -> Operation {
+    Operation::new("services", "listServices", "List the services of all live members")
+        .query::<Selection>()
+        .json::<ServicesBody>("The selected instances, and their counts by service.")
+}
+
+pub(crate) async fn list(
     State(admin): Shared,
     query: Result<Query<Selection>, QueryRejection>,
 ) -> Result<Response, ApiError> {
@@ -143,7 +170,22 @@ async fn list(
     .await
 }
 
-async fn register(
+pub(crate) fn describe_register() -> Operation {
+    Operation::new("services", "registerService", "Add or replace a service of this agent")
+        .details(
+            "The ID, the tags and the keys of the metadata must not have control characters. The \
+             address must not be `0.0.0.0` or `::`. Only services in the configuration file can \
+             have a check with `command`.",
+        )
+        .large_body::<Service>()
+        .json::<IdBody>("The service is registered.")
+        .error(400, "The service or a check is invalid, or the agent has too many services.")
+        .error(409, CONFIGURED)
+        .error(409, "The services would exceed `kv_member_limit` or `kv_total_limit`.")
+        .error(503, NOT_STORED)
+}
+
+pub(crate) async fn register(
     State(admin): Shared,
     LargeBody(service): LargeBody<Service>,
 ) -> Result<Json<IdBody>, ApiError> {
@@ -152,15 +194,33 @@ async fn register(
     Ok(Json(IdBody { id }))
 }
 
-async fn remove(
-    State(admin): Shared,
-    RequestBody(request): RequestBody<IdBody>,
-) -> Result<Json<IdBody>, ApiError> {
-    catalog(&admin)?.deregister(&request.id).await?;
-    Ok(Json(request))
+pub(crate) fn describe_remove() -> Operation {
+    Operation::new("services", "removeService", "Remove a service of this agent")
+        .body::<RemoveRequest>()
+        .json::<IdBody>("The service is removed.")
+        .error(404, UNKNOWN)
+        .error(409, CONFIGURED)
+        .error(503, NOT_STORED)
 }
 
-async fn maintenance(
+pub(crate) async fn remove(
+    State(admin): Shared,
+    RequestBody(RemoveRequest { id }): RequestBody<RemoveRequest>,
+) -> Result<Json<IdBody>, ApiError> {
+    catalog(&admin)?.deregister(&id).await?;
+    Ok(Json(IdBody { id }))
+}
+
+pub(crate) fn describe_maintenance() -> Operation {
+    Operation::new("services", "setMaintenance", "Start or end the maintenance of a service")
+        .details("An instance in maintenance is not healthy, so clients do not use it.")
+        .body::<MaintenanceRequest>()
+        .json::<IdBody>("The change is applied.")
+        .error(404, UNKNOWN)
+        .error(503, NOT_STORED)
+}
+
+pub(crate) async fn maintenance(
     State(admin): Shared,
     RequestBody(MaintenanceRequest { id, on }): RequestBody<MaintenanceRequest>,
 ) -> Result<Json<IdBody>, ApiError> {
@@ -168,7 +228,15 @@ async fn maintenance(
     Ok(Json(IdBody { id }))
 }
 
-async fn report(
+pub(crate) fn describe_report() -> Operation {
+    Operation::new("services", "reportHealth", "Report the result of a TTL check")
+        .body::<ReportRequest>()
+        .json::<IdBody>("The report is accepted.")
+        .error(400, "The service has no TTL check.")
+        .error(404, UNKNOWN)
+}
+
+pub(crate) async fn report(
     State(admin): Shared,
     RequestBody(ReportRequest { id, passing, output }): RequestBody<ReportRequest>,
 ) -> Result<Json<IdBody>, ApiError> {
@@ -176,8 +244,17 @@ async fn report(
     Ok(Json(IdBody { id }))
 }
 
+pub(crate) fn describe_targets() -> Operation {
+    Operation::new("services", "listPrometheusTargets", "List targets for Prometheus")
+        .query::<Targets>()
+        .json::<Vec<Target>>("The targets, in the format of `http_sd_configs`.")
+        .error(400, "`agents` is set together with `service` or `all`, or `port` without it.")
+        .error(400, "`agents` is set without `port`, and this API listens on a Unix socket.")
+        .error(503, "The agent has not fetched the services of the other members yet.")
+}
+
 /// Responds in the format of Prometheus's `http_sd`. After an error, Prometheus keeps its targets.
-async fn targets(
+pub(crate) async fn targets(
     State(admin): Shared,
     query: Result<Query<Targets>, QueryRejection>,
 ) -> Result<Response, ApiError> {

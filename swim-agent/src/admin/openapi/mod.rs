@@ -1,0 +1,94 @@
+//! Builds the OpenAPI 3.1 description of the HTTP API.
+//!
+//! The schemas are derived from the types that the routes parse and serialize, so the comments of
+//! these types are public text. Clients are generated from the IDs of operations and the names of
+//! schemas: do not rename them. `.ci/openapi` compares the description with a running agent.
+
+mod operation;
+mod responses;
+mod schemas;
+
+use axum::http::Method;
+use serde_json::{Value, json};
+
+pub(crate) use operation::Operation;
+use schemas::Schemas;
+
+/// Name of the security scheme.
+const TOKEN: &str = "token";
+
+const INTRODUCTION: &str = "\
+The HTTP API of one swim agent. This description lists the operations that this agent has.
+
+- Request bodies are JSON in UTF-8, and must not have unknown fields.
+- Integers must be written without a fraction: `1`, not `1.0`.
+- Later versions may add fields to responses. Ignore those that you do not know.
+- Limits for the length of a text count its bytes in UTF-8.
+- Incarnations are decimal strings, because they exceed the integers of JavaScript.
+- Each `GET` also works as `HEAD`. `OPTIONS` gets 204, and any other method 405. Both responses \
+have the header `Allow`.
+
+The files of the web page are not described here. Neither is the read API for Consul's clients, \
+which has its own port (`consul_listen`). Consul's documentation describes it.";
+
+/// The properties of an endpoint that its description depends on.
+pub(crate) struct Endpoint<'a> {
+    /// The path below which a service has mounted the API. Empty in the program.
+    pub(crate) prefix: &'a str,
+    pub(crate) has_token: bool,
+    /// Size limit in bytes of a request body with a payload.
+    pub(crate) large_body_limit: usize,
+}
+
+/// A description to which operations are added.
+pub(crate) struct Document<'a> {
+    endpoint: Endpoint<'a>,
+    paths: Value,
+    schemas: Schemas,
+}
+
+impl<'a> Document<'a> {
+    pub(crate) fn new(endpoint: Endpoint<'a>) -> Self {
+        Self { endpoint, paths: json!({}), schemas: Schemas::new() }
+    }
+
+    /// Adds an operation. With `is_open`, it works without the token.
+    pub(crate) fn add(&mut self, method: &Method, path: &str, operation: Operation, is_open: bool) {
+        let limit = self.endpoint.large_body_limit;
+        let mut operation = operation.into_json(&mut self.schemas, limit, is_open);
+        // An empty requirement makes the token optional. So a client that is generated from an
+        // agent without a token also works with agents that have one.
+        if is_open || !self.endpoint.has_token {
+            operation["security"] = json!([{}, { TOKEN: [] }]);
+        } else {
+            operation["security"] = json!([{ TOKEN: [] }]);
+        }
+        self.paths[path][method.as_str().to_ascii_lowercase()] = operation;
+    }
+
+    pub(crate) fn into_json(self) -> Value {
+        let url = if self.endpoint.prefix.is_empty() { "/" } else { self.endpoint.prefix };
+        json!({
+            "openapi": "3.1.0",
+            "info": {
+                "title": "swim",
+                "version": env!("CARGO_PKG_VERSION"),
+                "description": INTRODUCTION,
+                "license": { "name": "MIT or Apache 2.0", "identifier": env!("CARGO_PKG_LICENSE") },
+            },
+            "servers": [{ "url": url }],
+            "paths": self.paths,
+            "components": {
+                "schemas": self.schemas.into_components(),
+                "securitySchemes": {
+                    TOKEN: {
+                        "type": "http",
+                        "scheme": "bearer",
+                        "description": "The text of the agent's `http_token_file`, or the token \
+                            that a service has passed to `AdminApi::new`.",
+                    },
+                },
+            },
+        })
+    }
+}
