@@ -9,10 +9,6 @@ use rustix::process::Signal;
 use crate::common::{Agent, directory, make_pipe, until};
 use crate::metrics::get;
 
-fn make_pipe(path: &Path) {
-    make_pipe(path);
-}
-
 /// Checks that an agent reports the hang, and works otherwise.
 fn assert_works_during_hang(agent: &Agent, place: &Path) {
     until("the log names it", || agent.process.stderr().contains(&format!("{place:?} hangs")));

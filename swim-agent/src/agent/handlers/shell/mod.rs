@@ -1,8 +1,11 @@
 //! The parts of running a command that differ between systems: the shell, and its child processes.
 
-#[cfg_attr(unix, path = "unix.rs")]
-#[cfg_attr(windows, path = "windows.rs")]
-mod system;
+#[cfg(unix)]
+mod unix;
+#[cfg(windows)]
+mod windows;
 
-pub(crate) use system::keep_reading;
-pub(super) use system::{ProcessGroup, command, program, read_rest};
+#[cfg(unix)]
+pub(crate) use unix::{ProcessGroup, command, keep_reading, program, read_rest};
+#[cfg(windows)]
+pub(crate) use windows::{ProcessGroup, command, keep_reading, program, read_rest};
