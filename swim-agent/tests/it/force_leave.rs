@@ -105,7 +105,7 @@ fn invalid_force_leave_is_rejected_in_one_line() {
     assert_fails(&a.run(&["force-leave"]), 2, "<NAME>");
     assert_fails(&a.run(&["force-leave", ""]), 2, "0 bytes");
     assert_fails(&a.run(&["force-leave", "b", "--purge"]), 2, "--purge");
-    assert_fails(&a.run(&["force-leave", &"n".repeat(100_000)]), 2, "100000 bytes");
+    assert_fails(&a.run(&["force-leave", &"n".repeat(30_000)]), 2, "30000 bytes");
     let nobody = crate::common::run(&["force-leave", "b", "--http-addr", "127.0.0.1:1"]);
     assert_fails(&nobody, 3, "127.0.0.1:1");
     a.until_states("a:alive b:alive");

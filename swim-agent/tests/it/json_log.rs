@@ -25,7 +25,7 @@ fn errors_at_the_start_are_json() {
         (&["--log-format=json", "--config", "/nowhere/x.toml"], "/nowhere/x.toml"),
         (&["--config", &json, "--bnd"], "'--bnd'"),
         (&["--config", &invalid], "`bnd`"),
-        (&["--config", &json, "--bind", "127.0.0.1:0", "--http-addr", &taken], "in use"),
+        (&["--config", &json, "--bind", "127.0.0.1:0", "--http-addr", &taken], &taken),
     ] {
         let output = run(&[&["agent"], args].concat());
         let log = parse(&stderr(&output));

@@ -67,11 +67,11 @@ fn unknown_member_is_reported_in_one_line() {
         assert_fails(&output, 1, "no member ");
         assert!(!stderr(&output).contains('\u{1b}'));
     }
-    let long = "n".repeat(100_000);
-    assert_fails(&a.run(&["rtt", &long]), 2, "to of 100000 bytes");
+    let long = "n".repeat(30_000);
+    assert_fails(&a.run(&["rtt", &long]), 2, "to of 30000 bytes");
     let no_such = "n".repeat(10_000);
     assert_fails(&a.run(&["rtt", &no_such]), 1, "no member");
-    assert_fails(&a.run(&["members", "--name", &long]), 2, "name of 100000 bytes");
+    assert_fails(&a.run(&["members", "--name", &long]), 2, "name of 30000 bytes");
     assert_eq!(a.states(), "a:alive", "the agent still runs");
 }
 

@@ -98,7 +98,8 @@ impl Store {
         let epoch = state.epoch.saturating_add(1).max(epoch).min(MAX_EPOCH);
         state.apply(Record::Epoch(epoch));
         on_read(&state);
-        let (file, length) = write_compacted(directory, &state).map_err(failed(path))?;
+        let (file, length) = write_new_file(directory, &state).map_err(failed(path.clone()))?;
+        rename_new_file(directory).map_err(failed(path))?;
         Ok(Self {
             directory: directory.to_owned(),
             file,
@@ -121,11 +122,15 @@ impl Store {
             return check_owner(&self.directory, Some(stored), owner);
         }
         self.state.apply(Record::Owner { name: name.to_owned(), cluster: cluster.to_owned() });
-        let written = write_compacted(&self.directory, &self.state);
-        let failed = |source| StateError::Io { path: self.directory.join(FILE), source };
-        (self.file, self.length) = written.map_err(failed)?;
+        self.rewrite().map_err(|source| StateError::Io { path: self.directory.join(FILE), source })
+    }
+
+    /// Replaces the file by a compacted one. O(members).
+    fn rewrite(&mut self) -> io::Result<()> {
+        // This closes the old file, because Windows cannot replace an open one on all file systems.
+        (self.file, self.length) = write_new_file(&self.directory, &self.state)?;
         self.compact = self.length;
-        Ok(())
+        rename_new_file(&self.directory)
     }
 
     /// Prepares the next write if somebody has deleted or replaced the file or the directory. That
@@ -177,8 +182,7 @@ impl Store {
                 // Another node may use the directory by now. The next attempt locks it first.
                 return Err(io::Error::other("the data directory was deleted or replaced"));
             }
-            (self.file, self.length) = write_compacted(&self.directory, &self.state)?;
-            self.compact = self.length;
+            self.rewrite()?;
         }
         self.broken = false;
         Ok(())
@@ -306,9 +310,8 @@ fn log_damage(path: &Path, damage: &Damage) {
     }
 }
 
-/// Writes `state` to a new file, syncs it, and replaces the old file with it. Returns the new file
-/// and its size.
-fn write_compacted(directory: &Path, state: &State) -> io::Result<(File, u64)> {
+/// Writes `state` to [`NEW_FILE`] and syncs it. Returns the file and its size.
+fn write_new_file(directory: &Path, state: &State) -> io::Result<(File, u64)> {
     let bytes = compacted(state);
     let path = directory.join(NEW_FILE);
     // Emptied by a separate call, because Windows does not truncate a file in append mode.
@@ -317,11 +320,16 @@ fn write_compacted(directory: &Path, state: &State) -> io::Result<(File, u64)> {
     let mut file = OpenOptions::new().append(true).open(&path)?;
     file.write_all(&bytes)?;
     file.sync_all()?;
-    fs::rename(&path, directory.join(FILE))?;
+    Ok((file, bytes.len() as u64))
+}
+
+/// Replaces [`FILE`] by [`NEW_FILE`].
+fn rename_new_file(directory: &Path) -> io::Result<()> {
+    fs::rename(directory.join(NEW_FILE), directory.join(FILE))?;
     // Stores the new name on disk. Only Unix needs this step.
     #[cfg(unix)]
     File::open(directory)?.sync_all()?;
-    Ok((file, bytes.len() as u64))
+    Ok(())
 }
 
 #[cfg(test)]
