@@ -39,6 +39,8 @@ jobs:
           echo "TARGET_CC=musl-gcc" >> "$GITHUB_ENV"
       - run: rustup default stable && rustup target add "$TARGET"
       - run: python tools/release/build --target "$TARGET"
+      - if: runner.os == 'Linux'
+        run: sudo .ci/installed --built
       - name: The tag names this version
         run: ls target/packages/swim-"${GITHUB_REF_NAME#v}-$TARGET"*
       - uses: actions/upload-artifact@v4

@@ -32,5 +32,8 @@ jobs:
           fetch-depth: 0
       # The counts of instructions and the lints are those of this compiler.
       - run: rustup default 1.95.0 && rustup component add clippy rustfmt
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
       # As root, the checks can install their tools and make network namespaces.
       - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run

@@ -43,6 +43,8 @@ mod files;
 #[cfg(feature = "cli")]
 mod home;
 #[cfg(feature = "cli")]
+mod open_files;
+#[cfg(feature = "cli")]
 mod output;
 #[cfg(feature = "cli")]
 mod signals;

@@ -37,6 +37,9 @@ def build(root: Path, archive: Path, version: str, target: str, out: Path) -> No
     tree, templates = archive.with_name("debian"), root / "deploy/debian"
     for name, place in PLACES.items():
         write(tree / place, (archive / name).read_bytes(), is_program=name == "swim")
+    # systemd would prefer another program of that name in /usr/local/bin.
+    unit = tree / PLACES["deploy/swim.service"]
+    write(unit, unit.read_bytes().replace(b"=swim ", b"=/usr/bin/swim "))
     for page in (archive / "man").iterdir():
         write(tree / f"usr/share/man/man1/{page.name}.gz", page.read_bytes())
     shutil.copytree(archive / "docs", tree / "usr/share/doc/swim/docs")

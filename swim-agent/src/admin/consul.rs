@@ -19,7 +19,6 @@ use crate::admin::{Token, auth, host};
 /// Maximum number of connections. Prometheus holds one for each service.
 const MAX_CONNECTIONS: usize = 4_096;
 /// File descriptors that are left to the rest of the agent.
-#[cfg(unix)]
 const RESERVED_FILES: usize = 768;
 
 /// Binds the port, with a queue for clients that all connect at once.
@@ -46,27 +45,13 @@ pub(crate) async fn serve(
 }
 
 /// Raises the limit of open files, which is often 1,024. Returns the connections that it allows.
-#[cfg(unix)]
 fn make_room() -> usize {
-    use rustix::process::{Resource, getrlimit, setrlimit};
-    let (wanted, mut limit) =
-        ((MAX_CONNECTIONS + RESERVED_FILES) as u64, getrlimit(Resource::Nofile));
-    if limit.current.is_some_and(|current| current < wanted) {
-        limit.current = Some(limit.maximum.map_or(wanted, |maximum| maximum.min(wanted)));
-        // The lower limit then counts.
-        let _ = setrlimit(Resource::Nofile, limit);
-    }
-    let files = getrlimit(Resource::Nofile).current.map_or(wanted, |current| current.min(wanted));
-    let connections = (files as usize).saturating_sub(RESERVED_FILES).max(16);
+    let files = crate::open_files::allow(MAX_CONNECTIONS + RESERVED_FILES);
+    let connections = files.saturating_sub(RESERVED_FILES).max(16);
     if connections < MAX_CONNECTIONS {
         tracing::info!("Consul's clients get {connections} connections: {files} files may be open");
     }
     connections
-}
-
-#[cfg(not(unix))]
-fn make_room() -> usize {
-    MAX_CONNECTIONS
 }
 
 async fn authenticate(

@@ -50,6 +50,9 @@ use transport::Certificates;
 /// Tokio's default of 512 exceeds the task limit of many services.
 const BLOCKING_THREADS: usize = 16;
 
+/// Number of files that an agent may need to have open. The default limit of macOS is 256.
+const OPEN_FILES: usize = 1_024;
+
 /// Time limit for the leave. With the endpoint and the log, a stop then takes less than 10 s.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(7);
 
@@ -190,6 +193,7 @@ pub(crate) fn run(args: Args, early_signals: EarlySignals) -> Result<(), Failure
     let cannot_start = |error| failed("cannot start", &error);
     let log = logging::start(settings.log_level, settings.log_format).map_err(cannot_start)?;
     settings.log_warnings();
+    crate::open_files::allow(OPEN_FILES);
     let mut runtime = runtime::Builder::new_current_thread();
     let runtime = runtime.enable_all().max_blocking_threads(BLOCKING_THREADS).build();
     let runtime = runtime.map_err(cannot_start)?;

@@ -62,17 +62,17 @@ impl Reload {
             };
             let file = file.display();
             match self.reload(&handle, &handlers, &certificates).await {
-                Ok(()) => {
+                Ok(for_restart) => {
                     let sealing = if handle.sealing().is_some() { ", sealing" } else { "" };
                     let tls = if self.start.tls.is_some() { ", certificates" } else { "" };
                     let services = if cfg!(feature = "catalog") { ", services" } else { "" };
                     let rest = format!("{sealing}{tls}{services}");
                     info!("SIGHUP: reloaded {file}: log level, metadata, event handlers{rest}");
-                    systemd::set_status("reloaded the configuration");
+                    systemd::report_reload(Ok(&for_restart));
                 }
                 Err(why) => {
                     error!("SIGHUP: nothing was changed: {why}");
-                    systemd::set_status(&format!("rejected the new configuration: {why}"));
+                    systemd::report_reload(Err(&why));
                 }
             }
         }
@@ -88,13 +88,14 @@ impl Reload {
         catalog.configure(services).await.map_err(|error| format!("services: {error}"))
     }
 
-    /// Applies all changes. An error means that nothing has changed.
+    /// Applies all changes, and returns the names of those that need a restart. An error means that
+    /// nothing has changed.
     async fn reload(
         &self,
         handle: &Node,
         handlers: &watch::Sender<Vec<Handler>>,
         certificates: &Certificates,
-    ) -> Result<(), String> {
+    ) -> Result<String, String> {
         let (args, name) = (self.args.clone(), handle.name().to_owned());
         // A disk that hangs must not stop the agent.
         let read = task::spawn_blocking(move || {
@@ -106,7 +107,7 @@ impl Reload {
             Ok::<_, String>(settings)
         });
         let settings = read.await.map_err(|error| error.to_string())??;
-        let for_restart = settings.changes_for_restart(&self.start);
+        let for_restart = settings.changes_for_restart(&self.start).join(", ");
         settings.log_warnings();
         // Both can be too large, together with what was set at run time.
         #[cfg(feature = "catalog")]
@@ -127,8 +128,8 @@ impl Reload {
         handlers.send_replace(settings.handlers);
         self.level.set(settings.log_level);
         if !for_restart.is_empty() {
-            warn!("these changes need a restart: {}", for_restart.join(", "));
+            warn!("these changes need a restart: {for_restart}");
         }
-        Ok(())
+        Ok(for_restart)
     }
 }

@@ -2,7 +2,9 @@
 //!
 //! Without the variable `NOTIFY_SOCKET`, and on other systems than Linux, nothing is sent.
 
+use std::path::Path;
 use std::time::Duration;
+use std::{env, fs};
 
 use swim_cluster::Node;
 use tokio::time;
@@ -33,8 +35,30 @@ pub(crate) async fn supervise(node: Node) {
     tokio::join!(report_join, feed_watchdog);
 }
 
+/// Reports the result of a reload: the settings that need a restart, or why it was rejected.
+///
+/// systemd has no notification for a rejected reload. So the unit's `ExecReload` waits for a line
+/// in the file `reload` of its `RuntimeDirectory`, and fails unless that line is `ok`.
+pub(crate) fn report_reload(result: Result<&str, &str>) {
+    let status = match result {
+        Ok("") => "reloaded the configuration".to_owned(),
+        Ok(names) => format!("reloaded the configuration; these changes need a restart: {names}"),
+        Err(why) => format!("rejected the new configuration: {why}"),
+    };
+    set_status(&status);
+    if env::var_os("NOTIFY_SOCKET").is_some()
+        && let Some(directory) = env::var_os("RUNTIME_DIRECTORY")
+    {
+        let path = Path::new(&directory).join("reload");
+        // The directory is in memory, so this does not block.
+        if let Err(error) = fs::write(&path, if result.is_ok() { "ok\n" } else { "rejected\n" }) {
+            tracing::warn!("cannot write the result of the reload to {path:?}: {error}");
+        }
+    }
+}
+
 /// Sets the line that `systemctl status` shows.
-pub(crate) fn set_status(text: &str) {
+fn set_status(text: &str) {
     notify(&format!("STATUS={}", printable(text)));
 }
 

@@ -53,11 +53,17 @@ impl Runner {
     /// Pauses between two steps, if the output is a terminal.
     pub(crate) async fn pause(&mut self) -> Result<(), Failure> {
         if self.screen.is_terminal() {
-            let mut redraws = time::interval(REDRAW_INTERVAL);
-            let end = Instant::now() + PAUSE;
-            while Instant::now() < end {
-                self.next(&mut redraws).await?;
-            }
+            self.let_agents_run().await?;
+        }
+        Ok(())
+    }
+
+    /// Shows the agents for the length of a pause.
+    pub(crate) async fn let_agents_run(&mut self) -> Result<(), Failure> {
+        let mut redraws = time::interval(REDRAW_INTERVAL);
+        let end = Instant::now() + PAUSE;
+        while Instant::now() < end {
+            self.next(&mut redraws).await?;
         }
         Ok(())
     }

@@ -42,7 +42,8 @@ fn find_missing_members(cluster: &Cluster, count: usize) -> Option<String> {
 
 /// Crashes one agent. All others must detect it.
 pub(crate) async fn crash(runner: &mut Runner) -> Result<StepResult, Failure> {
-    runner.pause().await?;
+    // New members need a moment to open the streams by which they notice a crash.
+    runner.let_agents_run().await?;
     let index = runner.cluster.agents.len() - 2;
     runner.crash_index = index;
     let name = runner.cluster.agents[index].name.clone();

@@ -88,6 +88,8 @@ fn removed_member_is_not_contacted_after_restart() {
         again.until_states("a:alive b:alive");
         let log = again.process.stderr();
         assert!(log.contains("through 1 of 1 remembered"), "only b is contacted: {log}");
+        // Windows does not delete the directory while it is in use.
+        drop(again);
         std::fs::remove_dir_all(&directory).unwrap();
     }
 }

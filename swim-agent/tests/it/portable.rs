@@ -29,6 +29,23 @@ fn handler_answers_a_query_with_its_variables() {
 }
 
 #[test]
+fn name_of_a_query_runs_no_command() {
+    let name = if cfg!(windows) { "%SWIM_QUERY_NAME%" } else { "$SWIM_QUERY_NAME" };
+    let file = directory("portable-injection").join("made");
+    let mut command = swim(&["agent", "--bind=127.0.0.1:0", "--http-addr=127.0.0.1:0"]);
+    command.arg(format!("--event-handler=query=echo \"<{name}>\""));
+    command.current_dir(file.parent().unwrap());
+    let answer =
+        Agent::of("a", command).ok(&["query", "a\"&echo>made&echo \"", "--timeout", "30s"]);
+    assert!(answer.contains("made") && !file.exists(), "{answer}");
+}
+
+#[test]
+#[cfg(windows)]
+#[ignore = "most tests of the agent need Unix: the files with #![cfg(unix)] are left out"]
+fn other_files_are_left_out() {}
+
+#[test]
 fn ready_fails_until_the_agent_has_joined() {
     let seed = format!("127.0.0.1:{}", free_port());
     let b = Agent::start("b", &["--join", &seed]);

@@ -225,3 +225,13 @@ fn burst_of_filters_uses_few_threads() {
     println!("{most} threads");
     assert!(most <= 16 + 5, "{most}");
 }
+
+#[test]
+fn agent_raises_a_low_limit_of_open_files() {
+    let script = "ulimit -S -n 256 && exec \"$0\" \"$@\"";
+    let mut shell = std::process::Command::new("sh");
+    crate::common::without_settings(&mut shell).args(["-c", script, env!("CARGO_BIN_EXE_swim")]);
+    shell.args(QUIET).args(["--http-addr=127.0.0.1:0", "--event-handler=query:files=ulimit -n"]);
+    let answer = Agent::of("a", shell).ok(&["query", "files", "--timeout", "30s"]);
+    assert!(answer.contains("1024"), "{answer}");
+}

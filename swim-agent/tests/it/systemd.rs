@@ -6,7 +6,7 @@ use std::os::unix::net::UnixDatagram;
 
 use rustix::process::Signal;
 
-use crate::common::{Agent, eventually, file, free_port, swim};
+use crate::common::{Agent, directory, eventually, file, free_port, swim, until};
 
 /// Starts an agent as systemd does. Returns it with the socket for its notifications.
 fn supervised(name: &str, args: &[&str]) -> (Agent, UnixDatagram) {
@@ -16,6 +16,7 @@ fn supervised(name: &str, args: &[&str]) -> (Agent, UnixDatagram) {
     socket.set_nonblocking(true).unwrap();
     let mut command = swim(&["agent", "--bind=127.0.0.1:0", "--http-addr=127.0.0.1:0"]);
     command.args(["--name", name]).args(args).env("NOTIFY_SOCKET", &path);
+    command.env("RUNTIME_DIRECTORY", directory(name));
     command.env("WATCHDOG_USEC", "3000000").env_remove("WATCHDOG_PID");
     (Agent::of(name, command), socket)
 }
@@ -43,7 +44,7 @@ fn start_is_reported_before_the_join() {
 }
 
 #[test]
-fn rejected_reload_becomes_the_status() {
+fn result_of_a_reload_is_reported() {
     let config = file("notify.toml", "");
     let (agent, socket) = supervised("notify-reload", &["--config", &config]);
     expect(&socket, "STATUS=joined");
@@ -51,9 +52,13 @@ fn rejected_reload_becomes_the_status() {
     agent.process.signal(Signal::HUP);
     let status = expect(&socket, "STATUS=rejected");
     assert!(status.contains("notify.toml") && status.lines().count() == 1, "{status}");
-    file("notify.toml", "");
+    let result = concat!(env!("CARGO_TARGET_TMPDIR"), "/notify-reload/reload");
+    let result_is = |line| fs::read_to_string(result).is_ok_and(|text| text == line);
+    until("the unit can read the rejection", || result_is("rejected\n"));
+    file("notify.toml", "max_members = 9\n");
     agent.process.signal(Signal::HUP);
-    expect(&socket, "STATUS=reloaded");
+    assert!(expect(&socket, "STATUS=reloaded").contains("need a restart: max_members"));
+    until("the unit can read the success", || result_is("ok\n"));
 }
 
 #[test]

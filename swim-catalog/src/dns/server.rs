@@ -17,8 +17,9 @@ const MAX_CONNECTIONS: usize = 128;
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Pause after an error of a socket, which may last.
 const ERROR_PAUSE: Duration = Duration::from_millis(20);
-/// Number of free UDP ports that are tried for TCP too.
-const PORT_TRIES: usize = 16;
+/// Number of free UDP ports that are tried for TCP too. Windows assigns ports in sequence, and
+/// reserves blocks of some hundred.
+const PORT_TRIES: usize = 1_000;
 
 /// The bound sockets of a DNS server.
 #[derive(Debug)]

@@ -194,7 +194,9 @@ mod tests {
             Segment { interface: interface.map(str::to_owned), bound, own }.interface()
         };
         let name = loopback.name.as_str();
-        let own = "127.64.0.9:1";
+        // An address on the network of the interface, if that has more than one.
+        let is_network = is_on_network(loopback, addr("127.64.0.9:1").ip());
+        let own = if is_network { "127.64.0.9:1" } else { "127.0.0.1:1" };
         assert_eq!(segment(None, own, own), Ok((name.to_owned(), addr(own).ip())));
         // The advertised address is on no interface.
         let (any, behind) = ("0.0.0.0:1", "203.0.113.9:1");

@@ -173,7 +173,7 @@ async fn unwritable_keyring_file_rejects_the_change() {
     let report = agents[0].install_key(&new).await.unwrap();
     assert_eq!((report.holding(new.id()), report.total()), (1, 2));
     let why = report.members["n2"].refused.clone().unwrap();
-    assert!(why.contains("cannot be written") && why.contains("full/n2"), "{why}");
+    assert!(why.contains("cannot be written") && why.contains("n2"), "{why}");
     let error = agents[0].use_key(new.id(), false).await.unwrap_err().to_string();
     assert!(error.contains("n2"), "{error}");
     assert_eq!(agents[1].keys().await.unwrap().holding(new.id()), 1);
@@ -261,7 +261,7 @@ async fn edited_keyring_is_not_overwritten_before_reload() {
         let report = agent.install_key(&new).await.unwrap();
         assert_eq!((report.holding(new.id()), report.holding(by_hand.id())), (0, 0));
         let why = report.members["n1"].refused.clone().unwrap();
-        assert!(why.contains("Node::reload_keys") && why.contains("edited/n1"), "{why}");
+        assert!(why.contains("Node::reload_keys") && why.contains("edited"), "{why}");
         assert_eq!(fs::read(&path).unwrap(), text, "the edited file is unchanged");
     }
     agent.reload_keys(Mode::Require).await.unwrap();

@@ -23,8 +23,9 @@ use udp::Udp;
 pub use stats::NetStats;
 
 /// Number of ports to try if port 0 is requested. On a busy machine, about one port in several
-/// thousand is free for TCP but in use for UDP. If all tries fail, there is another cause.
-const PORT_ATTEMPTS: usize = 32;
+/// thousand is free for TCP but in use for UDP. Windows assigns ports in sequence, and reserves
+/// blocks of some hundred for UDP. If all tries fail, there is another cause.
+const PORT_ATTEMPTS: usize = 1_000;
 
 /// Datagrams by UDP and streams by TCP, both on one port.
 ///

@@ -5,6 +5,7 @@ use swim_cluster::{EventItem, MemberInfo};
 use crate::admin::routes::events;
 use crate::admin::routes::kv::EntryBody;
 use crate::agent::handlers::filter::Input;
+use crate::agent::handlers::shell;
 use crate::agent::handlers::trigger::{MemberChange, Trigger};
 
 /// Returns the environment variables of a command. `own` is this agent.
@@ -14,9 +15,8 @@ pub(super) fn environment(
     input: Input,
 ) -> Vec<(String, String)> {
     let mut variables = Vec::new();
-    // Environment variables cannot contain zero bytes.
     let mut set = |name: &str, value: &str| {
-        variables.push((name.to_owned(), value.replace('\0', "\u{fffd}")));
+        variables.push((name.to_owned(), value.replace(shell::is_barred, "\u{fffd}")));
     };
     let kind = if trigger.query().is_some() { "QUERY" } else { "USER" };
     set("SWIM_EVENT", trigger.kind());

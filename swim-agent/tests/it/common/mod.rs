@@ -46,9 +46,20 @@ pub(crate) fn directory(name: &str) -> PathBuf {
 
 /// Returns the command under test without environment variables that would change its behaviour.
 pub(crate) fn swim(args: &[&str]) -> Command {
+    #[cfg(unix)]
+    allow_many_sockets();
     let mut command = Command::new(env!("CARGO_BIN_EXE_swim"));
     without_settings(&mut command).args(args).stdin(Stdio::null());
     command
+}
+
+/// Raises this process's limit of open files. Some tests hold more sockets than the 256 of macOS.
+#[cfg(unix)]
+fn allow_many_sockets() {
+    use rustix::process::{Resource, getrlimit, setrlimit};
+    let mut limit = getrlimit(Resource::Nofile);
+    limit.current = limit.current.map(|it| it.max(limit.maximum.unwrap_or(u64::MAX).min(4_096)));
+    setrlimit(Resource::Nofile, limit).expect("it is within the hard limit");
 }
 
 /// Removes the variables that `swim` reads.

@@ -6,6 +6,6 @@ mod unix;
 mod windows;
 
 #[cfg(unix)]
-pub(crate) use unix::{ProcessGroup, command, keep_reading, program, read_rest};
+pub(crate) use unix::{ProcessGroup, command, is_barred, keep_reading, program, read_rest};
 #[cfg(windows)]
-pub(crate) use windows::{ProcessGroup, command, keep_reading, program, read_rest};
+pub(crate) use windows::{ProcessGroup, command, is_barred, keep_reading, program, read_rest};

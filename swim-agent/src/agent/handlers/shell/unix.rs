@@ -24,6 +24,11 @@ pub(crate) fn command(text: &str) -> Command {
     command
 }
 
+/// Returns whether a character must not be in the value of a variable.
+pub(crate) fn is_barred(char: char) -> bool {
+    char == '\0'
+}
+
 /// All processes of a command. They are killed when this is dropped.
 pub(crate) struct ProcessGroup(Option<Pid>);
 

@@ -27,6 +27,12 @@ pub(crate) fn command(text: &str) -> Command {
     command
 }
 
+/// Returns whether a character must not be in the value of a variable. cmd.exe replaces `%NAME%`
+/// before it parses a line, so no quotes keep another member's text from becoming a command.
+pub(crate) fn is_barred(char: char) -> bool {
+    char.is_control() || "\"&|<>()^%!".contains(char)
+}
+
 /// All processes of a command. They are killed when this is dropped.
 pub(crate) struct ProcessGroup(Job);
 
