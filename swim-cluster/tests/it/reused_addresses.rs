@@ -68,6 +68,7 @@ async fn successor_at_an_address_joins_no_clusters() {
 }
 
 #[tokio::test(start_paused = true)]
+#[cfg_attr(windows, ignore = "Windows may not delete a directory that is in use")]
 async fn restarted_agent_joins_no_successor_of_members() {
     for leaves in [false, true] {
         restart_beside_successor(leaves).await;

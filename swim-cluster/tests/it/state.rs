@@ -218,6 +218,7 @@ async fn failed_start_does_not_claim_the_directory() {
 }
 
 #[tokio::test(start_paused = true)]
+#[cfg_attr(windows, ignore = "Windows may not delete a directory that is in use")]
 async fn save_restores_a_deleted_directory() {
     let (network, directory) = (Network::new(), unused_dir("deleted"));
     let n1 = start_first(&network, &directory, 1).await;
@@ -230,6 +231,7 @@ async fn save_restores_a_deleted_directory() {
 }
 
 #[tokio::test(start_paused = true)]
+#[cfg_attr(windows, ignore = "Windows may not delete a directory that is in use")]
 async fn node_without_lock_does_not_overwrite_the_state() {
     let directory = unused_dir("taken-over");
     let first = start_first(&Network::new(), &directory, 1).await;

@@ -114,7 +114,8 @@ mod tests {
         let [from, to] = [from, to].map(|at| at.parse().expect("an address"));
         let tcp = Tcp::bind(from).expect("a free port");
         let socket = tcp.socket_towards(to).expect("a socket");
-        socket.local_addr().expect("its address").port() != 0
+        // Windows has no address for a socket that is not bound.
+        socket.local_addr().is_ok_and(|address| address.port() != 0)
     }
 
     #[tokio::test]
