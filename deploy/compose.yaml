@@ -14,14 +14,14 @@ services:
   a:
     <<: *agent
     command: [agent, --name=a, --join=b:7946, --join=c:7946]
-    volumes: ["a:/var/lib/swim"]
+    volumes: ["data-a:/var/lib/swim"]
   b:
     <<: *agent
     command: [agent, --name=b, --join=a:7946, --join=c:7946]
-    volumes: ["b:/var/lib/swim"]
+    volumes: ["data-b:/var/lib/swim"]
   c:
     <<: *agent
     command: [agent, --name=c, --join=a:7946, --join=b:7946]
-    volumes: ["c:/var/lib/swim"]
+    volumes: ["data-c:/var/lib/swim"]
 
-volumes: {a: {}, b: {}, c: {}}
+volumes: {data-a: {}, data-b: {}, data-c: {}}
