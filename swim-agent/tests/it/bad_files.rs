@@ -169,7 +169,7 @@ fn mounted_secret_may_be_world_readable() {
     fs::create_dir_all(&place).unwrap();
     fs::set_permissions(&place, Permissions::from_mode(0o755)).unwrap();
     let ask = |mode| {
-        let token = write(&place, "token", b"s3cr3t\n", mode);
+        let token = write(&place, &format!("token-{mode:o}"), b"s3cr3t\n", mode);
         as_nobody(&["info", "--http-addr", "127.0.0.1:1", "--token-file", &token])
     };
     let Some(mut readable) = ask(0o444) else { return };

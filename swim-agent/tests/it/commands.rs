@@ -195,9 +195,9 @@ fn monitor_shows_changes_with_accuser_and_reason() {
 
 #[test]
 fn flags_override_the_configuration_file() {
-    // Secret files need a mode that files in a repository cannot have.
+    // These keys name files and an interface that a machine may not have, or not let a test use.
     let mut all = include_str!("data/all-keys.toml").to_owned();
-    for key in ["http_token_file", "keyring_file", "sealing"] {
+    for key in ["http_token_file", "keyring_file", "sealing", "data_dir", "discover"] {
         all = all.replace(key, &format!("# {key}"));
     }
     let path = file("override.toml", &all);
