@@ -407,7 +407,10 @@ fn missed_events_are_reported_and_counted() {
     let send_event = || assert_eq!(ask(&a, "POST", "/v1/event", &[JSON], r#"{"name":"e"}"#).0, 200);
     send_event();
     let first = read(stream(&a, "/v1/events?backlog=1", &[]).unwrap(), 1);
-    (0..600).for_each(|_| send_event());
+    (0..599).for_each(|_| send_event());
+    // The ring keeps all events of the last second, and drops older ones when the next arrives.
+    thread::sleep(Duration::from_secs(1));
+    send_event();
     // The reader returns after the ring of 512 events has dropped some.
     let cut = [("last-event-id", first[0].0.as_str())];
     let missed = read(stream(&a, "/v1/events", &cut).unwrap(), 1);
