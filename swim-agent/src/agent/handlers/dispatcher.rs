@@ -50,9 +50,9 @@ pub(super) struct Dispatcher {
     missed: MissedEvents,
     runners: Vec<Runner>,
     known: KnownMembers,
-    /// The keys that the runners have been told of.
+    /// The keys as they were last sent to the runners.
     keys: Copies,
-    /// The instances that they have been told of, by member and ID.
+    /// The instances as they were last sent to the runners, by member and ID.
     instances: BTreeMap<(String, String), ServiceChange>,
     /// Each command returns the ID of its runner, and whether it was for a member event.
     commands: JoinSet<(u64, bool)>,
