@@ -1,7 +1,7 @@
 """Real clients follow a new instance, a failing check and a killed host.
 
 Run by .ci/clients in an empty network namespace: clients.py SWIM CLIENT...
-The configurations are those of docs/services.md.
+The configurations are those of docs/tasks/services.md.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ import urllib.request
 from collections.abc import Callable
 from pathlib import Path
 
-MANUAL = Path(__file__).parents[2] / "docs" / "services.md"
+MANUAL = Path(__file__).parents[2] / "docs/tasks/services.md"
 TIMEOUT = 90
 BLOCKING_QUERIES = 1_000
 Ports = Callable[[], set[int]]

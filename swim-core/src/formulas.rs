@@ -1,4 +1,4 @@
-//! Timeouts and limits as pure functions; `docs/protocol.md` lists them with their sources.
+//! Timeouts and limits as pure functions; `docs/internals/protocol.md` lists them with their sources.
 
 use std::time::Duration;
 

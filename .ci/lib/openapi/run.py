@@ -18,9 +18,9 @@ from lib.openapi.client import Client
 
 def check_manual(client: Client) -> None:
     """Checks that the manual lists each operation."""
-    manual = (ROOT / "docs/http-api.md").read_text("utf-8")
+    manual = (ROOT / "docs/reference/http-api.md").read_text("utf-8")
     missing = [it for it in client.operations().values() if f"`{it}`" not in manual]
-    assert not missing, f"docs/http-api.md lacks {missing}"
+    assert not missing, f"docs/reference/http-api.md lacks {missing}"
 
 
 def run_schemathesis(url: str, peer: Agent, folder: Path, arguments: list[str]) -> None:

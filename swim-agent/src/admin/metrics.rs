@@ -1,6 +1,6 @@
 //! `GET /metrics`: counters and gauges, in the text format of Prometheus or OpenMetrics.
 //!
-//! The names are a fixed set (`docs/http-api.md`), and no label has a value that a peer or a user
+//! The names are a fixed set (`docs/reference/http-api.md`), and no label has a value that a peer or a user
 //! can choose.
 
 use std::collections::BTreeMap;

@@ -30,7 +30,7 @@
 //! }
 //! ```
 //!
-//! `docs/http-api.md` describes the paths, and `/swim/v1/openapi.json` does so for tools. `nest`
+//! `docs/reference/http-api.md` describes the paths, and `/swim/v1/openapi.json` does so for tools. `nest`
 //! works like `nest_service`, but does not answer `/swim/`. The prefix must not have parameters
 //! such as `{tenant}`.
 //!

@@ -1,26 +1,26 @@
 //! Compiles the examples in `docs/` as doc tests. No package of a shipped crate has these pages.
 #![cfg(doctest)]
 
-#[doc = include_str!("../../../docs/embedding.md")]
+#[doc = include_str!("../../../docs/tasks/embedding.md")]
 mod embedding {}
 
 #[doc = include_str!("../../../docs/events.md")]
 mod events {}
 
-#[doc = include_str!("../../../docs/keys-and-values.md")]
+#[doc = include_str!("../../../docs/tasks/keys-and-values.md")]
 mod keys_and_values {}
 
-#[doc = include_str!("../../../docs/leader-and-ring.md")]
+#[doc = include_str!("../../../docs/tasks/leader-and-ring.md")]
 mod leader_and_ring {}
 
-#[doc = include_str!("../../../docs/moving-from-chitchat.md")]
+#[doc = include_str!("../../../docs/tasks/moving-from-chitchat.md")]
 mod moving_from_chitchat {}
 
-#[doc = include_str!("../../../docs/moving-from-foca.md")]
+#[doc = include_str!("../../../docs/tasks/moving-from-foca.md")]
 mod moving_from_foca {}
 
-#[doc = include_str!("../../../docs/moving-from-memberlist-and-serf.md")]
+#[doc = include_str!("../../../docs/tasks/moving-from-memberlist-and-serf.md")]
 mod moving_from_memberlist_and_serf {}
 
-#[doc = include_str!("../../../docs/requests.md")]
+#[doc = include_str!("../../../docs/tasks/requests.md")]
 mod requests {}

@@ -1,4 +1,4 @@
-//! The interface with named timers: what each call returns. `docs/protocol.md` promises this
+//! The interface with named timers: what each call returns. `docs/internals/protocol.md` promises this
 //! behaviour.
 
 mod dissemination;

@@ -1,5 +1,5 @@
 //! Convergence: when no fault is active, all healthy nodes agree on the live members within a bound
-//! (SWIM, section 4.1; docs/protocol.md, Anti-entropy, Reconnect after a split).
+//! (SWIM, section 4.1; docs/internals/protocol.md, Anti-entropy, Reconnect after a split).
 //!
 //! The caller says when the last fault has ended, and sets the bound. A later fault of a node
 //! restarts the time. Views agree if their hashes are equal: same members at the same incarnations.

@@ -10,7 +10,7 @@ use crate::node::{Io, Node, Sent, Via};
 use crate::nodes::swim::SwimPacket;
 use crate::world::{Moment, Observer};
 
-/// Bounds that follow from a configuration, by the formulas of docs/protocol.md.
+/// Bounds that follow from a configuration, by the formulas of docs/internals/protocol.md.
 ///
 /// Times are true times, so nodes with a fast clock may stay below the minimum ones.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -60,7 +60,7 @@ pub struct TimeLimits {
     pub converged: Duration,
 }
 
-/// Bounded fan-out: one gossip round reaches at most `fanout` members (docs/protocol.md, Gossip;
+/// Bounded fan-out: one gossip round reaches at most `fanout` members (docs/internals/protocol.md, Gossip;
 /// the load of each node is constant, SWIM, section 2).
 ///
 /// The check looks at one call of a node, which has at most one round: datagrams with nothing but
@@ -115,7 +115,7 @@ impl<N: Node<Packet = SwimPacket>> Invariant<N> for Fanout {
     }
 }
 
-/// Bounded piggyback (SWIM, section 4.1; docs/protocol.md, Gossip): no `Gossip` has more than
+/// Bounded piggyback (SWIM, section 4.1; docs/internals/protocol.md, Gossip): no `Gossip` has more than
 /// `max_piggyback` updates, and no datagram is larger than its budget.
 #[derive(Debug)]
 pub struct Piggyback {
@@ -163,7 +163,7 @@ impl<N: Node<Packet = SwimPacket>> Invariant<N> for Piggyback {
 }
 
 /// Bounded broadcast queue: it never has more than `broadcast_queue_size` updates
-/// (docs/protocol.md, Gossip).
+/// (docs/internals/protocol.md, Gossip).
 #[derive(Debug)]
 pub struct Queue {
     max: usize,

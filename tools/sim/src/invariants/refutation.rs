@@ -1,4 +1,4 @@
-//! Refutation raises the incarnation (SWIM, section 4.2; docs/protocol.md, Member records and
+//! Refutation raises the incarnation (SWIM, section 4.2; docs/internals/protocol.md, Member records and
 //! incarnations).
 //!
 //! A node may receive an update that calls it Suspect, Dead or Left at its incarnation or above. It
@@ -21,7 +21,7 @@ struct Accusation {
     incarnation: Incarnation,
 }
 
-/// Limit from which incarnations are forged and cannot be exceeded (docs/protocol.md, Member
+/// Limit from which incarnations are forged and cannot be exceeded (docs/internals/protocol.md, Member
 /// records and incarnations).
 const FORGED_FROM: Incarnation = u64::MAX - (1 << 33) + 1;
 

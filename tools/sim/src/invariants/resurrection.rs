@@ -1,4 +1,4 @@
-//! Outdated updates resurrect no member (SWIM, section 4.2; docs/protocol.md, Member records and
+//! Outdated updates resurrect no member (SWIM, section 4.2; docs/internals/protocol.md, Member records and
 //! incarnations).
 //!
 //! A member that is Dead or Left becomes live only at a higher incarnation. After it is reaped, any

@@ -1,5 +1,5 @@
 //! Bounded retransmission: a node gossips each update at most `retransmit_mult * ceil(log10(n +
-//! 1))` times (SWIM, section 4.1; docs/protocol.md, Gossip).
+//! 1))` times (SWIM, section 4.1; docs/internals/protocol.md, Gossip).
 //!
 //! An update consists of a member's state and incarnation, and for a suspicion also of its
 //! accusers. The count restarts when the node's record changes, or when an accuser is added:
