@@ -103,7 +103,8 @@ spec:
             - --bind=$(POD_IP):7946
             - --join=swim:7946
             - --data-dir=/var/lib/swim
-            # Encrypts all packets. docs/tasks/encryption.md shows how to replace the key of a secret.
+            # Encrypts all packets. docs/tasks/encryption.md shows how to replace the key of a
+            # secret.
             - --keyring-file=/etc/swim/keyring
             # The kubelet and Prometheus connect from outside of the pod. /healthz, /readyz and
             # /metrics need no token.

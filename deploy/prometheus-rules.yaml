@@ -1,4 +1,5 @@
-# Alerts on the metrics of `swim agent` (`GET /metrics`). docs/tasks/recovery.md explains the failures.
+# Alerts on the metrics of `swim agent` (`GET /metrics`). docs/tasks/recovery.md explains the
+# failures.
 #
 # The agents of a cluster share a scrape job, and in Kubernetes a namespace. No other cluster may
 # have the same two. The labels `namespace` and `pod` are those of the usual Kubernetes jobs, which

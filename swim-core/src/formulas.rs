@@ -1,4 +1,5 @@
-//! Timeouts and limits as pure functions; `docs/internals/protocol.md` lists them with their sources.
+//! Timeouts and limits as pure functions; `docs/internals/protocol.md` lists them with their
+//! sources.
 
 use std::time::Duration;
 

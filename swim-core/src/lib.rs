@@ -84,8 +84,8 @@
 //! - Configuration, members, messages and formulas import neither of these two layers.
 //!
 //! `Builder::clock` and `Options::seed` replace time and randomness. So a cluster of any size runs
-//! on virtual time, and a seed replays a run. `docs/internals/protocol.md` in the repository explains the
-//! mechanisms and their sources.
+//! on virtual time, and a seed replays a run. `docs/internals/protocol.md` in the repository
+//! explains the mechanisms and their sources.
 #![forbid(unsafe_code)]
 
 mod config;

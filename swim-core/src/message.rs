@@ -295,8 +295,8 @@ pub struct Accusation {
     pub health: u8,
 }
 
-/// A summary of live members, from coarse to fine. `docs/internals/protocol.md` explains the exchange under
-/// anti-entropy.
+/// A summary of live members, from coarse to fine. `docs/internals/protocol.md` explains the
+/// exchange under anti-entropy.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Digest {

@@ -215,7 +215,8 @@ def bridge(world):
         for host in group:
             host.set_drop_rules(f"in:ip saddr {addresses(rest)}")
     time.sleep(15)
-    # A member that has not found the bridge yet can report a death, once (docs/tasks/failure-detection.md).
+    # A member that has not found the bridge yet can report a death, once
+    # (docs/tasks/failure-detection.md).
     deaths, middle = world.events("died"), world[7].name
     pairs = [event[:2] for event in deaths]
     wrong = [event for event in deaths if middle in event[:3] or pairs.count(event[:2]) > 1]

@@ -30,9 +30,9 @@
 //! }
 //! ```
 //!
-//! `docs/reference/http-api.md` describes the paths, and `/swim/v1/openapi.json` does so for tools. `nest`
-//! works like `nest_service`, but does not answer `/swim/`. The prefix must not have parameters
-//! such as `{tenant}`.
+//! `docs/reference/http-api.md` describes the paths, and `/swim/v1/openapi.json` does so for tools.
+//! `nest` works like `nest_service`, but does not answer `/swim/`. The prefix must not have
+//! parameters such as `{tenant}`.
 //!
 //! `merge` adds the paths without a prefix, so commands such as `swim members` work too. It panics
 //! if your application already has one of them, such as `/`, `/healthz` or `/metrics`.

@@ -100,8 +100,7 @@ fn renamed_metrics_have_both_names() {
 
 #[test]
 fn metrics_match_the_documentation() {
-    let (Some(http_api), Some(upgrading)) =
-        (manual("reference/http-api.md"), manual("upgrading.md"))
+    let (Some(page), Some(upgrading)) = (manual("reference/metrics.md"), manual("upgrading.md"))
     else {
         return;
     };
@@ -110,9 +109,9 @@ fn metrics_match_the_documentation() {
     let (text, scrape) = scrape(&agent);
     let names: BTreeSet<_> =
         scrape.samples.iter().map(|sample| new_name(&upgrading, &sample.metric)).collect();
-    let documented = documented(&http_api);
+    let documented = documented(&page);
     let promised: BTreeSet<_> = documented.keys().cloned().collect();
-    assert_eq!(names, promised, "docs/reference/http-api.md has the list");
+    assert_eq!(names, promised, "docs/reference/metrics.md has the list");
     assert!(text.ends_with("# EOF\n"), "the end marker shows that the answer is complete");
     for (name, kind) in documented {
         // The name of an OpenMetrics family lacks the suffix that marks the type of its samples.

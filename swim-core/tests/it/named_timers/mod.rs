@@ -1,5 +1,5 @@
-//! The interface with named timers: what each call returns. `docs/internals/protocol.md` promises this
-//! behaviour.
+//! The interface with named timers: what each call returns. `docs/internals/protocol.md` promises
+//! this behaviour.
 
 mod dissemination;
 mod members;

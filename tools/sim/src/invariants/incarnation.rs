@@ -1,5 +1,5 @@
-//! Incarnations only grow, and only their owner raises them (SWIM, section 4.2; docs/internals/protocol.md,
-//! Member records and incarnations).
+//! Incarnations only grow, and only their owner raises them (SWIM, section 4.2;
+//! docs/internals/protocol.md, Member records and incarnations).
 //!
 //! At each node, a member's incarnation never decreases until the member is reaped. No node stores
 //! or sends an incarnation that its owner has not had.

@@ -60,8 +60,8 @@ pub struct TimeLimits {
     pub converged: Duration,
 }
 
-/// Bounded fan-out: one gossip round reaches at most `fanout` members (docs/internals/protocol.md, Gossip;
-/// the load of each node is constant, SWIM, section 2).
+/// Bounded fan-out: one gossip round reaches at most `fanout` members (docs/internals/protocol.md,
+/// Gossip; the load of each node is constant, SWIM, section 2).
 ///
 /// The check looks at one call of a node, which has at most one round: datagrams with nothing but
 /// gossip. Updates on pings and acks are piggyback and do not count. Updates sent to the member
@@ -115,8 +115,8 @@ impl<N: Node<Packet = SwimPacket>> Invariant<N> for Fanout {
     }
 }
 
-/// Bounded piggyback (SWIM, section 4.1; docs/internals/protocol.md, Gossip): no `Gossip` has more than
-/// `max_piggyback` updates, and no datagram is larger than its budget.
+/// Bounded piggyback (SWIM, section 4.1; docs/internals/protocol.md, Gossip): no `Gossip` has more
+/// than `max_piggyback` updates, and no datagram is larger than its budget.
 #[derive(Debug)]
 pub struct Piggyback {
     updates: usize,

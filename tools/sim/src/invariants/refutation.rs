@@ -1,5 +1,5 @@
-//! Refutation raises the incarnation (SWIM, section 4.2; docs/internals/protocol.md, Member records and
-//! incarnations).
+//! Refutation raises the incarnation (SWIM, section 4.2; docs/internals/protocol.md, Member records
+//! and incarnations).
 //!
 //! A node may receive an update that calls it Suspect, Dead or Left at its incarnation or above. It
 //! answers the sender at once with Alive, at an incarnation above its own and that of the update. A
@@ -21,8 +21,8 @@ struct Accusation {
     incarnation: Incarnation,
 }
 
-/// Limit from which incarnations are forged and cannot be exceeded (docs/internals/protocol.md, Member
-/// records and incarnations).
+/// Limit from which incarnations are forged and cannot be exceeded (docs/internals/protocol.md,
+/// Member records and incarnations).
 const FORGED_FROM: Incarnation = u64::MAX - (1 << 33) + 1;
 
 /// Invariant of this module.

@@ -1,5 +1,5 @@
-//! Outdated updates resurrect no member (SWIM, section 4.2; docs/internals/protocol.md, Member records and
-//! incarnations).
+//! Outdated updates resurrect no member (SWIM, section 4.2; docs/internals/protocol.md, Member
+//! records and incarnations).
 //!
 //! A member that is Dead or Left becomes live only at a higher incarnation. After it is reaped, any
 //! update about it is accepted. But a crashed member does not come back at an incarnation at which
