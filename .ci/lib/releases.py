@@ -10,6 +10,7 @@ from pathlib import Path
 from lib.cargo import ROOT, TARGET, write_workspace
 
 FIRST_CRATES = ("swim-core", "swim-wire", "swim-transport", "swim-agent")
+SECOND_CRATES = (*FIRST_CRATES, "swim-quic", "swim-cluster")
 
 
 @dataclass(frozen=True)
@@ -27,6 +28,10 @@ class Release:
     def folder(self) -> Path:
         """The place of everything that is made from this release."""
         return TARGET / "released" / self.version
+
+    def is_since(self, version: str) -> bool:
+        """Returns true if this is that release or a later one."""
+        return [*map(int, self.version.split("."))] >= [*map(int, version.split("."))]
 
     def unpack(self, name: str) -> Path:
         """Writes the files of the release to a new folder, as a workspace of its libraries."""
@@ -48,9 +53,10 @@ RELEASES = (
         FIRST_CRATES,
         later_variants=("Reachability", "Signatures"),
     ),
+    Release("0.2.0", "b25c57971cb3f9208cdb2cf1156672a6662fc262", SECOND_CRATES),
     Release(
-        "0.2.0",
-        "b25c57971cb3f9208cdb2cf1156672a6662fc262",
-        (*FIRST_CRATES, "swim-quic", "swim-cluster"),
+        "0.3.0",
+        "fea295480fdf279a10d92a1aeb03e14a61d16691",
+        (*SECOND_CRATES, "swim-node", "swim-kv", "swim-catalog"),
     ),
 )

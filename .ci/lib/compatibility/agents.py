@@ -16,6 +16,8 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+from lib.releases import Release
+
 LIMIT = 60.0  # seconds for any one condition: far more than an idle machine needs
 
 
@@ -145,8 +147,9 @@ class Agent:
 class Cluster:
     """Agents of both kinds, in a folder of their own."""
 
-    def __init__(self, old: Path, today: Path, place: Path, *, has_quic: bool) -> None:
-        self.old, self.today, self.place, self.has_quic = old, today, place, has_quic
+    def __init__(self, release: Release, today: Path, place: Path, *, has_quic: bool) -> None:
+        self.release, self.old, self.today = release, release.folder / "swim", today
+        self.place, self.has_quic = place, has_quic
         self.agents: dict[str, Agent] = {}
         self.first_key = self.keygen("first.key")
         if has_quic:
@@ -176,6 +179,10 @@ class Cluster:
             arguments += ("--transport", "quic")
             arguments += tuple(f"--tls-{flag}={self.place / file}" for flag, file in files.items())
         return agent.start("--meta", f"kind={name[:3]}", *arguments)
+
+    def running(self) -> tuple[Agent, ...]:
+        """The agents that have not ended."""
+        return tuple(it for it in self.agents.values() if it.process and it.process.poll() is None)
 
     def agree(
         self, what: str, *, among: tuple[Agent, ...], condition: Callable[[Agent], bool]

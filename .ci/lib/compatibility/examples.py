@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import os
 import re
 import subprocess
+from contextlib import ExitStack
 from pathlib import Path
 
 from lib.compatibility.agents import LIMIT, Cluster, Failure, step, wait
@@ -32,3 +34,56 @@ def try_examples(cluster: Cluster) -> None:
         wait("all have left", lambda: states.items() <= old.states().items())
         if not re.search(r"^swim_skipped_fields_total 0$", old.get("/metrics"), re.MULTILINE):
             raise Failure("the old agent has received frames")
+
+
+class Shouter:
+    """A running example `shout`, which the stack ends."""
+
+    def __init__(self, stack: ExitStack, program: Path, name: str, **variables: str) -> None:
+        self.name = name
+        # If it hangs, its output ends, so that no read waits for ever.
+        command: list[str | Path] = ["timeout", str(3 * LIMIT), program, name]
+        environment = {"PATH": os.environ["PATH"], **variables}
+        self.process = subprocess.Popen(
+            command, env=environment, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
+        )
+        stack.enter_context(self.process)
+        stack.callback(self.process.terminate)
+        self.address = self.read()
+
+    def read(self) -> str:
+        """Returns the next line of its output."""
+        assert self.process.stdout
+        line: str = self.process.stdout.readline()
+        if not line:
+            raise Failure(f"{self.name} has ended with exit code {self.process.wait()}")
+        return line.rstrip("\n")
+
+    def request(self, member: Shouter, name: str, text: str) -> str:
+        """Returns the answer of a member, or the error."""
+        print(member.name, name, text, file=self.process.stdin, flush=True)
+        return self.read()
+
+
+def try_requests(cluster: Cluster) -> None:
+    """One program, built with the libraries of each kind, sends requests in both directions."""
+    with step("requests"), ExitStack() as stack:
+        tls = {}
+        if cluster.has_quic:
+            tls = {"TLS_DIR": str(cluster.place)}
+            for name in ("old-shout", "new-shout"):
+                cluster.tls("issue", name)
+        old = Shouter(stack, cluster.old.with_name("shout"), "old-shout", **tls)
+        new = Shouter(stack, cluster.today.with_name("shout"), "new-shout", SEED=old.address, **tls)
+        # The second text needs a stream.
+        cases = [("shout", text, text.upper()) for text in ("hello", "x" * 100_000)]
+        cases.append(("whisper", "hello", "error: NoHandler"))
+        for asking, asked in ((old, new), (new, old)):
+            wait(
+                f"{asking.name} knows {asked.name}",
+                lambda: "UnknownMember" not in asking.request(asked, "shout", "first"),
+            )
+            for name, text, expected in cases:
+                answer = asking.request(asked, name, text)
+                if not answer.startswith(expected):
+                    raise Failure(f"{asked.name} answers {name} {text:.20} with {answer:.200}")

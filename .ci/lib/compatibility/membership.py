@@ -30,10 +30,11 @@ def try_cluster(cluster: Cluster) -> None:
 
         def has_metadata(agent: Agent) -> bool:
             seen = {name: agent.metadata(name) for name in expected}
-            # Older agents show the key that announces extensions (docs/upgrading.md).
+            # Agents before 0.3.0 show the key that announces extensions (docs/upgrading.md).
             showing = {name for name in seen if seen[name].pop("swim.ext", None)}
             new_ones = {name for name in expected if name.startswith("new")}
-            return seen == metadata and showing == (set() if agent.name in new_ones else new_ones)
+            is_hidden = agent.name in new_ones or cluster.release.is_since("0.3.0")
+            return seen == metadata and showing == (set() if is_hidden else new_ones)
 
         cluster.agree("the metadata has changed", among=everybody, condition=has_metadata)
     with step("user events"):
@@ -61,7 +62,7 @@ def try_cluster(cluster: Cluster) -> None:
             }
             if answers != {name: name for name in expected}:
                 raise Failure(f"a query of {agent.name} to all members is answered by {answers}")
-    with step("keys"):
+    with step("encryption keys"):
         second_key = cluster.keygen("second.key")
         old.swim("keys", "install", "--key-file", str(cluster.place / "second.key"))
         new.swim("keys", "use", second_key)

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import json
 import signal
+from pathlib import Path
+from typing import Any
 
-from lib.compatibility.agents import Agent, Cluster, Failure, step
+from lib.compatibility.agents import Agent, Cluster, Failure, step, wait
 from lib.compatibility.membership import check_keys
 
 
@@ -56,3 +58,69 @@ def try_upgrade(cluster: Cluster) -> None:
             among=(former, new),
             condition=lambda agent: both.items() <= agent.states().items(),
         )
+
+
+def try_stored_services(cluster: Cluster) -> None:
+    """`services.json` means the same to both programs, also after each has written it again."""
+    with step("services.json"):
+        target, agent = cluster.add("new-target"), cluster.add("old-services")
+        flags = f"""--id web-1 --port 8080 --address 127.0.0.2 --tag v2 --meta zone=a --weight 3
+            --check-http http://{target.http}/healthz --check-tls-skip-verify
+            --check-tcp {target.http} --check-interval 90s --check-timeout 1500ms
+            --check-failures 2 --check-successes 3"""
+        agent.swim("service", "add", "web", *flags.split())
+        agent.swim("service", "maintenance", "web-1", "on")
+        agent.swim("service", "add", "db", "--port", "5432", "--check-ttl", "1h")
+
+        def state() -> Any:
+            instances = agent.get("/v1/services")["instances"]
+            for instance in instances:
+                instance["checks"] = [check["kind"] for check in instance.get("checks", [])]
+            return instances
+
+        file = cluster.place / f"{agent.name}.data/services.json"
+        instances, stored = state(), json.loads(file.read_bytes())
+        for program, change in ((cluster.today, "add more --port 1"), (cluster.old, "rm more")):
+            agent.end(signal.SIGTERM)
+            agent.program = program
+            agent.start()
+            restored = [instance for instance in state() if instance["id"] != "more"]
+            if lacking := [
+                old for old in instances if not any(old.items() <= it.items() for it in restored)
+            ]:
+                raise Failure(f"{program} has restored {restored}, and not {lacking}")
+            agent.swim("service", *change.split())
+        if json.loads(file.read_bytes()) != stored:
+            raise Failure(f"services before the upgrade: {stored}; now: {file.read_text()}")
+
+
+def try_stored_handlers(cluster: Cluster) -> None:
+    """Each program reports a member that left while it replaced the other.
+
+    Only `handlers.json` has the metadata of that member.
+    """
+    with step("handlers.json"):
+        calls = cluster.place / "member-events"
+        calls.touch()
+        # Handlers get the event with the name, the address and the metadata of the member.
+        handler = f"member-join,member-leave=echo $SWIM_EVENT $(cat) >> '{calls}'"
+        arguments = ("--event-handler", handler, "--join", cluster.add("new-seed").gossip)
+        agent = cluster.add("old-handlers", *arguments)
+        for number, program in enumerate((cluster.today, cluster.old)):
+            mark = f"mark=only-{number}"
+            member = cluster.add(f"new-leaving-{number}", "--meta", mark, "--join", agent.gossip)
+            wait(f"the join is handled with {mark}", lambda: has_line(calls, "member-join", mark))
+            agent.end(signal.SIGTERM)
+            # Without the member in its table, the cluster cannot supply the metadata.
+            member.end(signal.SIGTERM)
+            seed = cluster.agents["new-seed"]
+            wait("the member has left", lambda: seed.states().get(member.name) == "left")
+            seed.swim("force-leave", "--prune", member.name)
+            agent.program = program
+            agent.start(*arguments)
+            wait(f"the leave is handled with {mark}", lambda: has_line(calls, "member-leave", mark))
+
+
+def has_line(file: Path, *words: str) -> bool:
+    """Returns true if one line of the file has all these words."""
+    return any(all(word in line for word in words) for line in file.read_text().splitlines())
