@@ -86,6 +86,8 @@ mod discovery;
 mod driver;
 mod error;
 mod events;
+#[doc(hidden)]
+pub mod internal;
 #[cfg(feature = "seal")]
 pub mod keys;
 mod shared;

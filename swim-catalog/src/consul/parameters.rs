@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use axum::extract::Query;
 use axum::http::{StatusCode, Uri};
+use swim_cluster::internal::duration;
 
 use crate::instance::Instance;
-use crate::time;
 
 /// Longest wait of a blocking query. Consul allows ten minutes, but may answer earlier too, and
 /// proxies close a connection that is silent for a minute.
@@ -53,7 +53,8 @@ impl Parameters {
                     parameters.index = Some(value.parse().map_err(|_| invalid("a number"))?);
                 }
                 ("wait", _) => {
-                    let wait = time::parse(&value).ok_or_else(|| invalid("a time such as 30s"))?;
+                    let wait =
+                        duration::parse(&value).map_err(|_| invalid("a time such as 30s"))?;
                     parameters.wait = if wait.is_zero() { MAX_WAIT } else { wait.min(MAX_WAIT) };
                 }
                 ("dc", _) if value != datacenter => {

@@ -1,0 +1,60 @@
+//! The grammar of durations in flags, files and requests.
+
+use std::time::Duration;
+
+/// Units with their milliseconds. `ms` must be tried before `m`.
+const UNITS: [(&str, u64); 4] = [("ms", 1), ("s", 1_000), ("m", 60_000), ("h", 3_600_000)];
+
+/// Parses one or more whole numbers with units, as in `500ms` or `1m30s`.
+///
+/// The caller checks the bounds. The result is at most `u64::MAX` milliseconds.
+///
+/// # Errors
+/// A message with examples. It does not repeat the text.
+pub fn parse(text: &str) -> Result<Duration, String> {
+    let millis = parse_millis(text).ok_or("expected a time such as 500ms, 5s, 2m or 1h")?;
+    Ok(Duration::from_millis(millis))
+}
+
+fn parse_millis(mut text: &str) -> Option<u64> {
+    let mut sum = 0_u64;
+    loop {
+        let (number, rest) = text.split_at(text.find(|it: char| !it.is_ascii_digit())?);
+        let (unit, factor) = UNITS.iter().find(|(unit, _)| rest.starts_with(unit))?;
+        sum = sum.saturating_add(number.parse::<u64>().ok()?.saturating_mul(*factor));
+        text = &rest[unit.len()..];
+        if text.is_empty() {
+            return Some(sum);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn numbers_with_units_add_up() {
+        let single = [("0s", 0), ("500ms", 500), ("05s", 5_000), ("2m", 120_000)];
+        let several = [("1m30s", 90_000), ("1h0m1ms", 3_600_001), ("1s1m1s", 62_000)];
+        for (text, millis) in single.into_iter().chain(several) {
+            assert_eq!(parse(text), Ok(Duration::from_millis(millis)), "{text}");
+        }
+    }
+
+    #[test]
+    fn huge_times_do_not_wrap() {
+        for text in [format!("{}h", u64::MAX), format!("{}ms1s", u64::MAX)] {
+            assert_eq!(parse(&text), Ok(Duration::from_millis(u64::MAX)), "{text}");
+        }
+    }
+
+    #[test]
+    fn other_texts_are_rejected() {
+        let numbers = ["", "s", "-1s", "+1s", "1.5s", "５s", "99999999999999999999s"];
+        let units = ["5", "1m30", "1d", "1S", "1sec", "1µs", "1 s", " 1s", "1s ", "1m 30s"];
+        for text in numbers.into_iter().chain(units) {
+            assert!(parse(text).unwrap_err().starts_with("expected a time"), "{text}");
+        }
+    }
+}

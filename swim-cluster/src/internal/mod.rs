@@ -1,0 +1,3 @@
+//! Utilities that the crates above this one share with it. They are not part of the public API.
+
+pub mod duration;
