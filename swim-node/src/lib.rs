@@ -49,6 +49,7 @@ pub mod extension;
 mod guard;
 mod join;
 mod leave;
+mod log_limit;
 mod metadata;
 mod node;
 mod outbox;

@@ -6,16 +6,16 @@ use std::time::{Duration, Instant};
 
 use bytes::BytesMut;
 pub(crate) use swim_wire::seal::{Carrier, OpenError, is_sealed as is_encrypted};
-use swim_wire::seal::{KeyId, OVERHEAD, Opened, Seal};
+use swim_wire::seal::{OVERHEAD, Opened, Seal};
 
 use super::Plaintext;
 use crate::diagnostics::counters::Counters;
 use crate::diagnostics::status::SessionCounts;
+use crate::log_limit::LogLimit;
 
 /// Time before the log names the same unknown key again.
 const LOG_PAUSE: Duration = Duration::from_secs(60);
-/// Maximum keys that the log names per [`LOG_PAUSE`], because forged packets can name any number of
-/// keys.
+/// Maximum keys that the log names in a minute.
 const MAX_LOGGED_KEYS: usize = 16;
 
 /// Returns whether a packet was rejected because this node itself has sent it.
@@ -92,11 +92,12 @@ impl Encryption {
 }
 
 /// Counts and logs the packets that cannot be decrypted.
-#[derive(Default)]
-pub(crate) struct KeyLog {
-    /// Unknown keys that were logged recently, and when. `None` stands for all keys of a node
-    /// without a keyring.
-    logged: Vec<(Option<KeyId>, Instant)>,
+pub(crate) struct KeyLog(LogLimit);
+
+impl Default for KeyLog {
+    fn default() -> Self {
+        Self(LogLimit::new(LOG_PAUSE, MAX_LOGGED_KEYS))
+    }
 }
 
 impl KeyLog {
@@ -116,30 +117,20 @@ impl KeyLog {
         };
         *counter += 1;
         if let OpenError::UnknownKey { id } = error
-            && self.take_line(Some(*id), now)
+            && self.0.take_line(id, now)
         {
             log!(WARN, %from, "{error}");
         }
     }
 
     pub(crate) fn log_missing_keyring(&mut self, from: SocketAddr, now: Instant) {
-        if self.take_line(None, now) {
+        if self.0.take_line("no keyring", now) {
             log!(
                 WARN,
                 %from,
                 "packet rejected: it is encrypted, and this agent has no keyring (NodeBuilder::seal)"
             );
         }
-    }
-
-    /// Returns whether the log may name this key now.
-    fn take_line(&mut self, key: Option<KeyId>, now: Instant) -> bool {
-        self.logged.retain(|(_, at)| now.saturating_duration_since(*at) < LOG_PAUSE);
-        if self.logged.len() >= MAX_LOGGED_KEYS || self.logged.iter().any(|(it, _)| *it == key) {
-            return false;
-        }
-        self.logged.push((key, now));
-        true
     }
 }
 
@@ -149,11 +140,13 @@ mod tests {
 
     #[test]
     fn unknown_keys_are_logged_at_limited_rate() {
-        let (mut log, now) = (KeyLog::default(), Instant::now());
-        let key = |number: u32| Some(format!("{number:08x}").parse().unwrap());
+        let (mut log, now) = (KeyLog::default().0, Instant::now());
+        let key = |number: u32| format!("{number:08x}").parse::<swim_wire::seal::KeyId>().unwrap();
         assert!(log.take_line(key(0), now) && !log.take_line(key(0), now));
         let named = (0..1_000).filter(|&number| log.take_line(key(number), now)).count();
         assert_eq!(named, MAX_LOGGED_KEYS - 1);
-        assert!(log.take_line(key(0), now + LOG_PAUSE) && log.take_line(None, now + LOG_PAUSE));
+        assert!(
+            log.take_line(key(0), now + LOG_PAUSE) && log.take_line("no keyring", now + LOG_PAUSE)
+        );
     }
 }

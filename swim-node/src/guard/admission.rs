@@ -13,9 +13,9 @@ use crate::access::{Admit, AdmitMerge, Merge};
 use crate::config::Config;
 use crate::env::Env;
 use crate::guard::admission_questions::{call_program, has_changes, metadata, newcomer};
-use crate::guard::peer_log::PeerLog;
 use crate::guard::repeated_exchanges::{RejectedDifferences, count_differences, has_requests};
 use crate::guard::rules::{all_updates, is_forced_leave};
+use crate::log_limit::LogLimit;
 
 /// Log line about a member whose incarnation is rejected.
 const DISTANT_CLOCK: &str =
@@ -81,7 +81,7 @@ pub(crate) struct Admission {
     max_members: usize,
     admit: Option<Admit>,
     admit_merge: Option<AdmitMerge>,
-    log: PeerLog,
+    log: LogLimit,
     /// Updates that the protocol had ignored because of their incarnations when that was last
     /// logged.
     logged_incarnations: u64,
@@ -100,7 +100,7 @@ impl Admission {
             max_members: config.max_members,
             admit: config.admit.take(),
             admit_merge: config.admit_merge.take(),
-            log: PeerLog::default(),
+            log: LogLimit::default(),
             logged_incarnations: 0,
             rejected_differences: RejectedDifferences::default(),
             sync_requester: None,

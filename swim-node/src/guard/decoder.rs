@@ -9,7 +9,7 @@ use swim_wire::{Codec, DecodeError, Messages};
 use crate::encryption::{self, Carrier, KeyLog, OpenError, Plaintext};
 use crate::env::Env;
 use crate::event::IncomingQuery;
-use crate::guard::peer_log::PeerLog;
+use crate::log_limit::LogLimit;
 
 /// Why a packet was rejected.
 #[derive(Debug, thiserror::Error)]
@@ -46,9 +46,9 @@ pub(crate) struct Decoder {
     codec: Arc<dyn Codec>,
     keys: KeyLog,
     /// Hosts whose QUIC packets were logged.
-    quic_hosts: PeerLog,
+    quic_hosts: LogLimit,
     /// Hosts whose requests were refused and logged.
-    refused_hosts: PeerLog,
+    refused_hosts: LogLimit,
 }
 
 impl Decoder {

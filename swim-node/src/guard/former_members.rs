@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use swim_core::GossipMessage;
 
-use crate::guard::peer_log::PeerLog;
+use crate::log_limit::LogLimit;
 
 /// Maximum addresses for which messages are delayed.
 const MAX_ADDRESSES: usize = 64;
@@ -32,7 +32,7 @@ struct DelayedMessages {
 pub(crate) struct FormerMembers {
     /// Oldest first.
     delayed: VecDeque<DelayedMessages>,
-    log: PeerLog,
+    log: LogLimit,
 }
 
 impl FormerMembers {

@@ -17,7 +17,6 @@ mod member_sources;
 pub(crate) mod namesakes;
 mod new_addresses;
 pub(crate) mod packet;
-mod peer_log;
 pub(crate) mod rate_limit;
 mod reachability_checks;
 mod relayed_acks;

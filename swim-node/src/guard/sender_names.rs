@@ -11,13 +11,13 @@ use swim_wire::Messages;
 
 use crate::env::{Env, has_name};
 use crate::guard::challenge::cookie;
-use crate::guard::peer_log::PeerLog;
 use crate::guard::rules::{Name, rule};
+use crate::log_limit::LogLimit;
 
 /// State of the check.
 #[derive(Default)]
 pub(crate) struct SenderNames {
-    log: PeerLog,
+    log: LogLimit,
 }
 
 impl SenderNames {

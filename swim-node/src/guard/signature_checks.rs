@@ -13,9 +13,9 @@ use swim_wire::Messages;
 
 use crate::env::{Env, has_name};
 use crate::guard::packet::Packet;
-use crate::guard::peer_log::PeerLog;
 use crate::guard::rate_limit::{Rate, SourceLimits};
 use crate::guard::relayed_acks::RelayedAcks;
+use crate::log_limit::LogLimit;
 use crate::outbox::Outbox;
 use crate::random::Secret;
 use crate::signatures::statement::Statement;
@@ -34,7 +34,7 @@ const REFUTATION_TIME: Duration = Duration::from_secs(5);
 #[derive(Debug)]
 pub(crate) struct SignatureChecks {
     limits: SourceLimits,
-    log: PeerLog,
+    log: LogLimit,
     pub(crate) relayed_acks: RelayedAcks,
 }
 
@@ -42,7 +42,7 @@ impl SignatureChecks {
     pub(super) fn new(secret: Secret) -> Self {
         let limits = SourceLimits::new(Rate::new(MAX_PER_SECOND, BURST), secret);
         let relayed_acks = RelayedAcks::new(secret.derive("relayed acks"));
-        Self { limits, log: PeerLog::default(), relayed_acks }
+        Self { limits, log: LogLimit::default(), relayed_acks }
     }
 
     /// Removes what a peer passes on without a valid signature of the origin, if the transport

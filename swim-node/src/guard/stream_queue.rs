@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 
 use crate::access::Allowed;
 use crate::guard::member_hosts::Hosts;
-use crate::guard::peer_log::PeerLog;
 use crate::guard::rate_limit::{Rate, SourceLimits, network, source};
+use crate::log_limit::LogLimit;
 use crate::random::Secret;
 use crate::watcher::NEIGHBOURS;
 
@@ -127,7 +127,7 @@ pub struct StreamQueue<S, T> {
     member_hosts: Arc<Hosts>,
     allowed: Allowed,
     /// Hosts outside of the allowed networks that were logged.
-    log: PeerLog,
+    log: LogLimit,
     /// Streams closed since the last [`take_closed`](Self::take_closed).
     closed: usize,
 }
@@ -142,7 +142,7 @@ impl<S, T> StreamQueue<S, T> {
             unknown_rate: SourceLimits::new(Rate::new(rate, BURST), key),
             member_hosts,
             allowed,
-            log: PeerLog::default(),
+            log: LogLimit::default(),
             closed: 0,
         }
     }
