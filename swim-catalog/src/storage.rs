@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
-use std::io::{self, Read as _, Write as _};
+use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
+use swim_cluster::internal::file::{self, Readers};
 
 use crate::service::Service;
 
@@ -51,12 +52,6 @@ pub(crate) fn read(path: &Path) -> io::Result<Stored> {
 
 /// Replaces the file as a whole.
 pub(crate) fn write(path: &Path, stored: &Stored) -> io::Result<()> {
-    let (new, mut options) = (path.with_extension("new"), File::options());
     // The URL of a check may have a secret.
-    #[cfg(unix)]
-    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
-    let mut file = options.write(true).create(true).truncate(true).open(&new)?;
-    file.write_all(&serde_json::to_vec_pretty(stored)?)?;
-    file.sync_all()?;
-    fs::rename(new, path)
+    file::replace(path, &serde_json::to_vec_pretty(stored)?, Readers::Owner)
 }

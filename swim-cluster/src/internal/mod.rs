@@ -1,3 +1,4 @@
 //! Utilities that the crates above this one share with it. They are not part of the public API.
 
 pub mod duration;
+pub mod file;

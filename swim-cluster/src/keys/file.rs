@@ -1,11 +1,12 @@
 //! Reads and writes secret files: only the owner can access them, and a write is atomic.
 
-use std::ffi::OsString;
-use std::fs::{self, File, OpenOptions};
-use std::io::{self, Read as _, Write as _};
+use std::fs::File;
+use std::io::{self, Read as _};
 use std::path::Path;
 
 use swim_wire::seal::Zeroizing;
+
+use crate::internal::file::{self, Readers};
 
 /// Reads a file that holds a secret, up to `most` + 1 bytes. A result longer than `most` means that
 /// the file is too long.
@@ -42,7 +43,7 @@ fn private(file: &File) -> io::Result<()> {
 /// Returns whether this user cannot follow the advice to run `chmod`. Platforms mount secrets into
 /// containers as files of root or read-only.
 #[cfg(unix)]
-fn is_mounted_secret(file: &File, metadata: &fs::Metadata) -> io::Result<bool> {
+fn is_mounted_secret(file: &File, metadata: &std::fs::Metadata) -> io::Result<bool> {
     use std::os::unix::fs::MetadataExt;
     let is_read_only =
         rustix::fs::fstatvfs(file)?.f_flag.contains(rustix::fs::StatVfsMountFlags::RDONLY);
@@ -56,53 +57,12 @@ fn is_mounted_secret(file: &File, metadata: &fs::Metadata) -> io::Result<bool> {
 /// # Errors
 /// Returns the error of the system. The file is unchanged.
 pub fn write_private(path: &Path, text: &[u8]) -> io::Result<()> {
-    let path = match fs::canonicalize(path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => path.to_owned(),
-        found => found?,
-    };
-    let name = path.file_name().ok_or(io::ErrorKind::InvalidFilename)?;
-    let mut new = OsString::from(".");
-    new.push(name);
-    new.push(".new");
-    let new = path.with_file_name(new);
-    // Opened before the change, so that an unreadable directory is an error while the old file is
-    // still in place.
-    #[cfg(unix)]
-    let directory = {
-        let parent = path.parent().filter(|parent| *parent != Path::new(""));
-        let directory = File::open(parent.unwrap_or(Path::new(".")))?;
-        directory.sync_all()?;
-        directory
-    };
-    // Left over from a power failure.
-    match fs::remove_file(&new) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-        _ => {}
-    }
-    let written = write(&new, text).and_then(|()| fs::rename(&new, &path));
-    if written.is_err() {
-        // Removes the partial file. The original error is returned below.
-        let _ = fs::remove_file(&new);
-    }
-    written?;
-    // Stores the new name on disk too. The file is already replaced, so an error here is ignored.
-    #[cfg(unix)]
-    let _ = directory.sync_all();
-    Ok(())
-}
-
-fn write(new: &Path, text: &[u8]) -> io::Result<()> {
-    let mut options = OpenOptions::new();
-    options.write(true).create_new(true);
-    #[cfg(unix)]
-    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
-    let mut file = options.open(new)?;
-    file.write_all(text)?;
-    file.sync_all()
+    file::replace_target(path, text, Readers::Owner)
 }
 
 #[cfg(all(test, unix))]
 mod tests {
+    use std::fs;
     use std::os::unix::fs::{PermissionsExt as _, symlink};
     use std::path::PathBuf;
 
@@ -126,18 +86,6 @@ mod tests {
         assert!(fs::symlink_metadata(&link).unwrap().is_symlink());
         assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
         assert_eq!(fs::read_dir(&place).unwrap().count(), 2, "nothing else is left");
-        fs::remove_dir_all(place).unwrap();
-    }
-
-    #[test]
-    fn failed_write_keeps_the_old_file() {
-        let place = place("kept");
-        let path = place.join("ring");
-        fs::write(&path, "old").unwrap();
-        // A directory in place of the new file stops even root.
-        fs::create_dir(place.join(".ring.new")).unwrap();
-        write_private(&path, b"new").unwrap_err();
-        assert_eq!(fs::read(&path).unwrap(), b"old");
         fs::remove_dir_all(place).unwrap();
     }
 

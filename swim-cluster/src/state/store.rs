@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 
 use fs4::TryLockError;
 
+use crate::internal::file::{NewFile, Readers, sync_directory_of};
 use crate::state::error::StateError;
 use crate::state::frame::{self, Damage, HEADER};
 use crate::state::model::State;
@@ -15,8 +16,6 @@ use crate::state::record::Record;
 
 /// Current state file.
 const FILE: &str = "state";
-/// Next state file, renamed to [`FILE`] once it is complete and synced.
-const NEW_FILE: &str = "state.new";
 /// Copy of the last file with unreadable parts.
 const DAMAGED_FILE: &str = "state.damaged";
 /// Locked while a node uses the directory.
@@ -98,8 +97,8 @@ impl Store {
         let epoch = state.epoch.saturating_add(1).max(epoch).min(MAX_EPOCH);
         state.apply(Record::Epoch(epoch));
         on_read(&state);
-        let (file, length) = write_new_file(directory, &state).map_err(failed(path.clone()))?;
-        rename_new_file(directory).map_err(failed(path))?;
+        let (new, file, length) = write_new_file(&path, &state).map_err(failed(path.clone()))?;
+        new.rename().and_then(|()| sync_directory_of(&path)).map_err(failed(path))?;
         Ok(Self {
             directory: directory.to_owned(),
             file,
@@ -127,10 +126,12 @@ impl Store {
 
     /// Replaces the file by a compacted one. O(members).
     fn rewrite(&mut self) -> io::Result<()> {
+        let path = self.directory.join(FILE);
+        let (new, file, length) = write_new_file(&path, &self.state)?;
         // This closes the old file, because Windows cannot replace an open one on all file systems.
-        (self.file, self.length) = write_new_file(&self.directory, &self.state)?;
-        self.compact = self.length;
-        rename_new_file(&self.directory)
+        (self.file, self.length, self.compact) = (file, length, length);
+        new.rename()?;
+        sync_directory_of(&path)
     }
 
     /// Prepares the next write if somebody has deleted or replaced the file or the directory. That
@@ -310,26 +311,13 @@ fn log_damage(path: &Path, damage: &Damage) {
     }
 }
 
-/// Writes `state` to [`NEW_FILE`] and syncs it. Returns the file and its size.
-fn write_new_file(directory: &Path, state: &State) -> io::Result<(File, u64)> {
+/// Writes the next state file. Returns it, the same file for appending, and its size.
+fn write_new_file(path: &Path, state: &State) -> io::Result<(NewFile, File, u64)> {
     let bytes = compacted(state);
-    let path = directory.join(NEW_FILE);
-    // Emptied by a separate call, because Windows does not truncate a file in append mode.
-    File::create(&path)?;
+    let new = NewFile::write(path, &bytes, Readers::ByUmask)?;
     // Append mode: writes go to the end, even after a partial write.
-    let mut file = OpenOptions::new().append(true).open(&path)?;
-    file.write_all(&bytes)?;
-    file.sync_all()?;
-    Ok((file, bytes.len() as u64))
-}
-
-/// Replaces [`FILE`] by [`NEW_FILE`].
-fn rename_new_file(directory: &Path) -> io::Result<()> {
-    fs::rename(directory.join(NEW_FILE), directory.join(FILE))?;
-    // Stores the new name on disk. Only Unix needs this step.
-    #[cfg(unix)]
-    File::open(directory)?.sync_all()?;
-    Ok(())
+    let file = OpenOptions::new().append(true).open(&new.path)?;
+    Ok((new, file, bytes.len() as u64))
 }
 
 #[cfg(test)]

@@ -175,7 +175,7 @@ fn leftovers_of_a_crash_are_ignored() {
     let (state, damage) = read(&directory.file()).unwrap();
     assert_eq!((state, damage.torn), (after(&records), 4_096));
     // A new file counts only after it was renamed.
-    fs::write(directory.0.join(NEW_FILE), &zeros[..100]).unwrap();
+    fs::write(directory.0.join("state.new"), &zeros[..100]).unwrap();
     assert_eq!(directory.open(1).state().members, after(&records).members);
 }
 

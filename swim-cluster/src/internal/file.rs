@@ -1,0 +1,190 @@
+//! Replaces files atomically: readers find the old or the new contents, even after a power failure.
+
+use std::ffi::OsString;
+use std::fs::{self, File};
+use std::io::{self, Write as _};
+use std::path::{Path, PathBuf};
+
+/// The users that may read a file on Unix.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Readers {
+    /// Only the owner, for secrets.
+    Owner,
+    /// Those that the umask allows.
+    ByUmask,
+    /// All users, whatever the umask is.
+    All,
+}
+
+/// Replaces or creates a file, and syncs it and its directory. A symbolic link is itself replaced.
+///
+/// # Errors
+/// Returns the error of the system. The file is unchanged.
+pub fn replace(path: &Path, bytes: &[u8], readers: Readers) -> io::Result<()> {
+    let new = NewFile::write(path, bytes, readers)?;
+    // A directory that cannot be synced is an error while the old file is still in place.
+    sync_directory_of(path)?;
+    new.rename()?;
+    // The file is already replaced, so an error must not be returned.
+    let _ = sync_directory_of(path);
+    Ok(())
+}
+
+/// Like [`replace`], but replaces the target of a symbolic link. For paths that users choose.
+///
+/// # Errors
+/// Returns the error of the system. The file is unchanged.
+pub fn replace_target(path: &Path, bytes: &[u8], readers: Readers) -> io::Result<()> {
+    match fs::canonicalize(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => replace(path, bytes, readers),
+        target => replace(&target?, bytes, readers),
+    }
+}
+
+/// The next contents of a file, in `NAME.new` beside it, or in `.NAME.new` for a secret. That file
+/// is removed if this is dropped before the rename.
+pub(crate) struct NewFile {
+    pub(crate) path: PathBuf,
+    target: PathBuf,
+    is_renamed: bool,
+}
+
+impl NewFile {
+    /// Writes and syncs the contents.
+    pub(crate) fn write(target: &Path, bytes: &[u8], readers: Readers) -> io::Result<Self> {
+        let mut name = OsString::from(if readers == Readers::Owner { "." } else { "" });
+        name.push(target.file_name().ok_or(io::ErrorKind::InvalidFilename)?);
+        name.push(".new");
+        let path = target.with_file_name(name);
+        let mut file = create(&path, readers)?;
+        let new = Self { path, target: target.to_owned(), is_renamed: false };
+        #[cfg(unix)]
+        if readers == Readers::All {
+            file.set_permissions(std::os::unix::fs::PermissionsExt::from_mode(0o644))?;
+        }
+        file.write_all(bytes)?;
+        file.sync_all()?;
+        Ok(new)
+    }
+
+    /// Replaces the target. Only [`sync_directory_of`] stores that on disk.
+    pub(crate) fn rename(mut self) -> io::Result<()> {
+        fs::rename(&self.path, &self.target)?;
+        self.is_renamed = true;
+        Ok(())
+    }
+}
+
+impl Drop for NewFile {
+    fn drop(&mut self) {
+        if !self.is_renamed {
+            // The caller returns the original error.
+            let _ = fs::remove_file(&self.path);
+        }
+    }
+}
+
+fn create(path: &Path, readers: Readers) -> io::Result<File> {
+    if readers == Readers::ByUmask {
+        return File::create(path);
+    }
+    // A file that is left from a power failure may have another mode or owner.
+    match fs::remove_file(path) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+        _ => {}
+    }
+    let mut options = File::options();
+    #[cfg(unix)]
+    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
+    options.write(true).create_new(true).open(path)
+}
+
+/// Stores the name of a file on disk. Only Unix needs this step.
+pub(crate) fn sync_directory_of(path: &Path) -> io::Result<()> {
+    if cfg!(unix) {
+        File::open(path.with_file_name("."))?.sync_all()?;
+    }
+    Ok(())
+}
+
+#[cfg(all(test, unix))]
+mod tests {
+    use std::os::unix::fs::{PermissionsExt as _, symlink};
+
+    use super::*;
+
+    const CASES: [(Readers, &str); 3] =
+        [(Readers::Owner, ".a.new"), (Readers::ByUmask, "a.new"), (Readers::All, "a.new")];
+
+    fn place(name: &str) -> PathBuf {
+        let place = std::env::temp_dir().join(format!("swim-file-{name}-{}", std::process::id()));
+        fs::create_dir_all(&place).unwrap();
+        place
+    }
+
+    fn mode(path: &Path) -> u32 {
+        fs::metadata(path).unwrap().permissions().mode() & 0o777
+    }
+
+    #[test]
+    fn leftover_changes_neither_contents_nor_mode() {
+        for (readers, leftover) in CASES {
+            let place = place("mode");
+            let (path, leftover) = (place.join("a"), place.join(leftover));
+            fs::write(&leftover, "half of what was writ").unwrap();
+            let expected = match readers {
+                Readers::Owner => 0o600,
+                Readers::ByUmask => mode(&leftover),
+                Readers::All => 0o644,
+            };
+            replace(&path, b"new", readers).unwrap();
+            assert_eq!((fs::read(&path).unwrap(), mode(&path)), (b"new".to_vec(), expected));
+            assert_eq!(fs::read_dir(&place).unwrap().count(), 1, "nothing else is left");
+            fs::remove_dir_all(place).unwrap();
+        }
+    }
+
+    #[test]
+    fn failed_write_keeps_the_old_file() {
+        for (readers, new) in CASES {
+            let place = place("kept");
+            fs::write(place.join("a"), "old").unwrap();
+            // A directory in place of the new file stops even root.
+            fs::create_dir(place.join(new)).unwrap();
+            replace(&place.join("a"), b"new", readers).unwrap_err();
+            assert_eq!(fs::read(place.join("a")).unwrap(), b"old");
+            fs::remove_dir_all(place).unwrap();
+        }
+    }
+
+    #[test]
+    fn failed_rename_leaves_no_file() {
+        let place = place("rename");
+        fs::create_dir(place.join("a")).unwrap();
+        for (readers, _) in CASES {
+            replace(&place.join("a"), b"new", readers).unwrap_err();
+            assert_eq!(fs::read_dir(&place).unwrap().count(), 1, "{readers:?}");
+        }
+        fs::remove_dir_all(place).unwrap();
+    }
+
+    #[test]
+    fn only_replace_target_follows_links() {
+        let place = place("link");
+        let (target, link) = (place.join("target"), place.join("link"));
+        replace_target(&target, b"first", Readers::All).unwrap();
+        symlink("target", &link).unwrap();
+        replace_target(&link, b"second", Readers::All).unwrap();
+        assert!(link.is_symlink());
+        replace(&link, b"third", Readers::All).unwrap();
+        assert!(!link.is_symlink());
+        assert_eq!(fs::read(target).unwrap(), b"second");
+        fs::remove_dir_all(place).unwrap();
+    }
+
+    #[test]
+    fn bare_name_is_in_the_working_directory() {
+        sync_directory_of(Path::new("name")).unwrap();
+        sync_directory_of(Path::new("missing/name")).unwrap_err();
+    }
+}
