@@ -2,3 +2,5 @@
 
 pub mod duration;
 pub mod file;
+#[cfg(feature = "_shell")]
+pub mod shell;
