@@ -27,7 +27,6 @@
 #![forbid(unsafe_code)]
 
 #[cfg(feature = "admin")]
-#[cfg_attr(not(feature = "cli"), allow(dead_code, reason = "the program uses the rest"))]
 pub mod admin;
 #[cfg(feature = "cli")]
 mod agent;
@@ -42,8 +41,6 @@ mod demo;
 mod files;
 #[cfg(feature = "cli")]
 mod home;
-#[cfg(feature = "cli")]
-mod open_files;
 #[cfg(feature = "cli")]
 mod output;
 #[cfg(feature = "cli")]

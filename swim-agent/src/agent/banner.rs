@@ -8,8 +8,8 @@ use swim_cluster::Node;
 use tokio::task;
 
 use crate::agent::config::choices::Profile;
-use crate::client::address::HttpAddr;
 use crate::output::printable;
+use swim_admin::address::HttpAddr;
 
 /// Returns the banner: one `key: value` per line, and `up` at the end. Scripts wait for it.
 pub(crate) fn text(

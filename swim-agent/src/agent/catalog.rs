@@ -15,10 +15,10 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 use tracing::error;
 
-use crate::admin::consul;
 use crate::agent::config::settings::Settings;
 use crate::agent::handlers::ServiceChange;
 use crate::output::failure::Failure;
+use swim_admin::consul;
 
 /// Time limit for killing the commands of checks.
 const STOP_TIMEOUT: Duration = Duration::from_millis(200);

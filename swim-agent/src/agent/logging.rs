@@ -22,8 +22,8 @@ use tracing_subscriber::prelude::*;
 use tracing_subscriber::registry::LookupSpan;
 use tracing_subscriber::{Registry, reload};
 
-use crate::output::flags::with_flags;
 use crate::output::log_line::LogLine;
+use swim_admin::flags::with_flags;
 
 /// Log levels. Each includes the ones before it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]

@@ -1,6 +1,5 @@
 //! `swim agent`: one member, with its admin endpoint.
 
-mod admin_endpoint;
 mod banner;
 #[cfg(feature = "catalog")]
 mod catalog;
@@ -27,13 +26,10 @@ use tokio::sync::mpsc;
 use tokio::{task, time};
 use tracing::info;
 
-use crate::admin::routes::query;
-use crate::admin::{Admin, LeaveRequest};
-use crate::client::address::{self, HttpAddr};
+use crate::client::address;
 use crate::commands::meta;
 use crate::output::failure::Failure;
 use crate::signals::{EarlySignals, Hangups, Signals};
-use admin_endpoint::{BoundEndpoint, Server};
 use config::choices::{Profile, SocketMode};
 use config::keyring::{KeyringFile, Sealing};
 use config::secret_file::{self, TokenFile};
@@ -44,6 +40,11 @@ use handlers::filter::Handler;
 use handlers::{Handlers, Surroundings};
 use logging::{LogFormat, LogLevel};
 use reload::Reload;
+use swim_admin::EndpointSettings;
+use swim_admin::address::HttpAddr;
+use swim_admin::routes::query;
+use swim_admin::server::{self, BoundEndpoint, Server};
+use swim_admin::{Admin, LeaveRequest};
 use transport::Certificates;
 
 /// Maximum number of threads for blocking work, such as filters over all members and reading files.
@@ -193,7 +194,7 @@ pub(crate) fn run(args: Args, early_signals: EarlySignals) -> Result<(), Failure
     let cannot_start = |error| failed("cannot start", &error);
     let log = logging::start(settings.log_level, settings.log_format).map_err(cannot_start)?;
     settings.log_warnings();
-    crate::open_files::allow(OPEN_FILES);
+    swim_admin::open_files::allow(OPEN_FILES);
     let mut runtime = runtime::Builder::new_current_thread();
     let runtime = runtime.enable_all().max_blocking_threads(BLOCKING_THREADS).build();
     let runtime = runtime.map_err(cannot_start)?;
@@ -253,7 +254,13 @@ async fn serve(
     let http_addr = bound.as_ref().map_or(&HttpAddr::None, |bound| &bound.address);
     let banner = banner::text(&handle, http_addr, settings.profile, &ports);
     let server = bound.map(|bound| {
-        let endpoint = bound.endpoint_settings(&settings);
+        let endpoint = EndpointSettings {
+            address: bound.address.to_string(),
+            token: settings.http_token.as_ref().map(|file| file.token.clone()),
+            any_host: false,
+            event_limit: settings.options.event_limit,
+            unready_when_isolated: settings.unready_when_isolated,
+        };
         let admin = Admin::new(handle.clone(), endpoint, Some(sender), handlers.dropped());
         #[cfg(feature = "catalog")]
         let admin = admin.with_catalog(services.catalog.clone());
@@ -312,7 +319,17 @@ async fn start(
     settings: &Settings,
     certificates: &Certificates,
 ) -> Result<(Option<BoundEndpoint>, Node), Failure> {
-    let bound = BoundEndpoint::new(settings).await?;
+    let mode = match settings.http_socket_mode {
+        SocketMode::Owner => server::SocketMode::Owner,
+        SocketMode::Group => server::SocketMode::Group,
+    };
+    let bound = BoundEndpoint::new(&settings.http_addr, mode).await.map_err(|error| {
+        Failure::Failed(format!(
+            "cannot bind the admin endpoint on {}: {error} (set another address with \
+             --http-addr, or none)",
+            settings.http_addr
+        ))
+    })?;
     Ok((bound, spawn(settings, certificates).await?))
 }
 
@@ -441,7 +458,32 @@ fn failed(what: &str, error: &io::Error) -> Failure {
 
 #[cfg(test)]
 mod tests {
+    use clap::Args as _;
+    use swim_admin::flags::with_flags;
+
     use super::*;
+
+    #[test]
+    fn settings_are_named_by_their_flags() {
+        let flags = Args::augment_args(clap::Command::new("agent"));
+        for setting in [
+            "name",
+            "bind",
+            "advertise",
+            "join",
+            "discover",
+            "discover_interface",
+            "allow",
+            "max_members",
+            "seal",
+        ] {
+            let message = with_flags(&format!("set one (NodeBuilder::{setting}) or not"));
+            let (_, flag) = message.strip_suffix(") or not").unwrap().split_once(", --").unwrap();
+            assert!(flags.get_arguments().any(|known| known.get_long() == Some(flag)), "{message}");
+        }
+        assert_eq!(with_flags("NodeBuilder::bind"), "bind, --bind");
+        assert_eq!(with_flags("the node has stopped"), "the agent has stopped");
+    }
 
     #[test]
     fn missing_network_is_no_usage_error() {

@@ -2,9 +2,9 @@
 
 pub(crate) mod address;
 mod socket;
+pub(crate) mod token_file;
 
 use std::io::{BufRead, BufReader};
-use std::str::FromStr;
 use std::time::Duration;
 
 use clap::ValueEnum;
@@ -13,10 +13,10 @@ use serde::de::DeserializeOwned;
 use ureq::http::Response;
 use ureq::{RequestBuilder, Timeout};
 
-use crate::admin::Token;
-use crate::admin::types::ErrorBody;
 use crate::output;
 use crate::output::failure::Failure;
+use swim_admin::Token;
+use swim_admin::types::ErrorBody;
 
 /// The agent to contact, and the output format.
 #[derive(clap::Args)]
@@ -32,7 +32,7 @@ pub(crate) struct Endpoint {
     )]
     http_addr: String,
     /// File with the agent's token, if the agent requires one.
-    #[arg(long, global = true, env = "SWIM_TOKEN_FILE", value_name = "FILE", value_parser = Token::from_str)]
+    #[arg(long, global = true, env = "SWIM_TOKEN_FILE", value_name = "FILE", value_parser = token_file::read)]
     token_file: Option<Token>,
     /// Output format.
     #[arg(long, global = true, value_enum, default_value_t = Format::Table)]
@@ -91,7 +91,7 @@ impl Client {
             .user_agent(concat!("swim/", env!("CARGO_PKG_VERSION")))
             .build();
         let address = endpoint.http_addr.clone();
-        let (base, agent) = match address.strip_prefix(address::UNIX_PREFIX) {
+        let (base, agent) = match address.strip_prefix(swim_admin::address::UNIX_PREFIX) {
             // The host name is not resolved, but the agent checks the `Host` header.
             Some(path) => ("http://localhost".to_owned(), socket::http_client(config, path)),
             None => (format!("http://{address}"), config.new_agent()),

@@ -2,11 +2,11 @@
 
 use std::io::Read as _;
 
-use crate::admin::payload::{MAX_PAYLOAD, PayloadBody};
-use crate::admin::routes::send_event::{EventRequest, SentBody};
 use crate::client::{Client, Endpoint};
 use crate::output;
 use crate::output::failure::Failure;
+use swim_admin::payload::{MAX_PAYLOAD, PayloadBody};
+use swim_admin::routes::send_event::{EventRequest, SentBody};
 
 /// Send a user event to all members.
 #[derive(clap::Args)]

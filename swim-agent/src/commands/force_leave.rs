@@ -1,10 +1,10 @@
 //! `swim force-leave`: removes a failed member from the cluster.
 
-use crate::admin::types::{ForceLeaveBody, ForceLeaveRequest};
 use crate::client::address;
 use crate::client::{Client, Endpoint};
 use crate::output;
 use crate::output::failure::Failure;
+use swim_admin::types::{ForceLeaveBody, ForceLeaveRequest};
 
 /// Remove a failed member from the cluster permanently. If the member is still running, it rejoins.
 #[derive(clap::Args)]

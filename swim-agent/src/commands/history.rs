@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use swim_cluster::Reason;
 
-use crate::admin::types::{IncidentBody, ProbeBody};
 use crate::output;
+use swim_admin::types::{IncidentBody, ProbeBody};
 
 /// Formats an incident that `agent` recorded. A second line describes the probe, or names the agent
 /// that has the details of the probe.

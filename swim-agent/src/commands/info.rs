@@ -5,16 +5,16 @@ use std::time::Duration;
 
 use swim_cluster::diagnostics::new_name;
 
-use crate::admin::types::{
-    CoordinateBody, InfoBody, IsolatedBody, MemberCounts, MemberDetailBody, MissingBody,
-    StandstillBody, UnansweredBody,
-};
 use crate::client::address;
 use crate::client::{Client, Endpoint};
 use crate::commands::{history, members};
 use crate::output;
 use crate::output::failure::Failure;
 use crate::output::trouble;
+use swim_admin::types::{
+    CoordinateBody, InfoBody, IsolatedBody, MemberCounts, MemberDetailBody, MissingBody,
+    StandstillBody, UnansweredBody,
+};
 
 /// Show the problems of the cluster and the state of the agent, or the state of one member.
 #[derive(clap::Args)]

@@ -1,10 +1,10 @@
 //! `swim join`: makes a running agent join a cluster.
 
-use crate::admin::types::{JoinBody, JoinRequest, UnansweredBody};
 use crate::client::address;
 use crate::client::{Client, Endpoint};
 use crate::output;
 use crate::output::failure::Failure;
+use swim_admin::types::{JoinBody, JoinRequest, UnansweredBody};
 
 /// Make the agent join the cluster of these members.
 #[derive(clap::Args)]

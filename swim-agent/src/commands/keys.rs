@@ -7,10 +7,10 @@ use std::sync::Arc;
 use clap::Subcommand;
 use swim_cluster::keys::{KeyId, Keys, Zeroizing};
 
-use crate::admin::routes::keys::{ChangeBody, IdRequest, InstallRequest, KeysBody};
 use crate::client::{Client, Endpoint, Format};
 use crate::output;
 use crate::output::failure::{Failure, print_stderr};
+use swim_admin::routes::keys::{ChangeBody, IdRequest, InstallRequest, KeysBody};
 
 /// List or replace the encryption keys of all members.
 #[derive(clap::Args)]
@@ -159,7 +159,7 @@ fn unconfirmed_lines(unconfirmed: &BTreeMap<String, String>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::admin::routes::keys::KeyBody;
+    use swim_admin::routes::keys::KeyBody;
 
     #[test]
     fn unconfirmed_members_are_listed_and_escaped() {

@@ -1,9 +1,9 @@
 //! `swim leave`: makes a running agent leave its cluster and stop.
 
-use crate::admin::types::LeaveBody;
 use crate::client::{Client, Endpoint};
 use crate::output;
 use crate::output::failure::Failure;
+use swim_admin::types::LeaveBody;
 
 /// Make the agent leave its cluster and stop.
 #[derive(clap::Args)]

@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use clap::ValueEnum;
 
-use crate::admin::patterns::Budget;
-use crate::admin::types::{ContactBody, MemberBody, MembersBody, PathBody};
 use crate::client::{Client, Endpoint, Format, ResponseBody};
 use crate::commands::meta;
 use crate::output;
 use crate::output::failure::Failure;
 use crate::output::trouble::state_rank;
+use swim_admin::patterns::Budget;
+use swim_admin::types::{ContactBody, MemberBody, MembersBody, PathBody};
 
 /// List the members that the agent knows, dead and suspect ones first.
 #[derive(clap::Args)]
@@ -216,8 +216,8 @@ pub(crate) fn details(member: &MemberBody) -> Vec<(&'static str, String)> {
 #[cfg(test)]
 mod tests {
     use super::{key_regex, regex, to_text};
-    use crate::admin::types::MembersBody;
     use crate::top::fixtures::members;
+    use swim_admin::types::MembersBody;
 
     #[test]
     fn table_lists_dead_and_suspect_members_first() {

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use clap::Subcommand;
 
-use crate::admin::routes::metadata::{MetadataBody, MetadataRequest};
 use crate::client::{Client, Endpoint};
 use crate::output;
 use crate::output::failure::{self, Failure};
+use swim_admin::routes::metadata::{MetadataBody, MetadataRequest};
 
 /// Change the metadata of the agent, which all members receive.
 #[derive(clap::Args)]

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use swim_cluster::EventStream;
 
-use crate::admin::types::{EventBody, InfoBody, StreamBody, UserEventBody};
 use crate::client::{Client, Endpoint, Format};
 use crate::commands::event;
 use crate::output;
 use crate::output::failure::{self, Failure};
+use swim_admin::types::{EventBody, InfoBody, StreamBody, UserEventBody};
 
 /// Print member events and user events as they arrive, until Ctrl-C.
 #[derive(clap::Args)]

@@ -4,13 +4,13 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::admin::payload::PayloadBody;
-use crate::admin::routes::query::{QueryLine, QueryRequest};
-use crate::admin::types::millis;
 use crate::client::{Client, Endpoint, Format};
 use crate::commands::{event, members};
 use crate::output;
 use crate::output::failure::{self, Failure};
+use swim_admin::payload::PayloadBody;
+use swim_admin::routes::query::{QueryLine, QueryRequest};
+use swim_admin::types::millis;
 
 /// Send a query to members, and print acknowledgements and answers as they arrive.
 #[derive(clap::Args)]

@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use crate::admin::routes::query::{QueryLine, QueryRequest};
-use crate::admin::types::millis;
 use crate::client::{Endpoint, Format};
 use crate::commands::query;
 use crate::output;
 use crate::output::failure::Failure;
+use swim_admin::routes::query::{QueryLine, QueryRequest};
+use swim_admin::types::millis;
 
 /// Ask all live members for an acknowledgement, and list those that do not answer.
 #[derive(clap::Args)]

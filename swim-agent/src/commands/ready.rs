@@ -3,10 +3,10 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::admin::types::HealthBody;
 use crate::client::{Client, Endpoint};
 use crate::commands::query;
 use crate::output::failure::Failure;
+use swim_admin::types::HealthBody;
 
 /// Pause between two requests of `--wait`.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);

@@ -1,9 +1,9 @@
 //! `swim rtt`: shows the round-trip time between two members.
 
-use crate::admin::routes::rtt::RttBody;
 use crate::client::{Client, Endpoint};
 use crate::output;
 use crate::output::failure::Failure;
+use swim_admin::routes::rtt::RttBody;
 
 /// Show the round-trip time between two members, measured or estimated.
 #[derive(clap::Args)]

@@ -6,11 +6,11 @@ use std::time::Duration;
 use clap::{ArgGroup, Subcommand, ValueEnum};
 use swim_catalog::{Check, Service};
 
-use crate::admin::routes::services::{IdBody, MaintenanceRequest, ReportRequest};
 use crate::client::{Client, Endpoint};
 use crate::commands::{meta, query};
 use crate::output;
 use crate::output::failure::Failure;
+use swim_admin::routes::services::{IdBody, MaintenanceRequest, ReportRequest};
 
 /// Add and remove the services of this agent.
 #[derive(clap::Args)]

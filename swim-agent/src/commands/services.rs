@@ -2,10 +2,10 @@
 
 use swim_catalog::Status;
 
-use crate::admin::routes::services::{InstanceBody, ServicesBody};
 use crate::client::{Client, Endpoint};
 use crate::output::failure::{self, Failure};
 use crate::output::{self, printable};
+use swim_admin::routes::services::{InstanceBody, ServicesBody};
 
 /// List the instances of services on all members, with their health.
 #[derive(clap::Args)]

@@ -7,10 +7,10 @@ use swim_cluster::Options;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 
-use crate::admin::{Admin, EndpointSettings};
 use crate::demo::cluster;
 use crate::demo::runner::Runner;
 use crate::output::failure::Failure;
+use swim_admin::{Admin, EndpointSettings};
 
 /// Prints how to use the cluster, and shows the agents until a signal arrives.
 pub(crate) async fn keep_running(runner: &mut Runner) -> Result<(), Failure> {

@@ -9,9 +9,9 @@ use jiff::Timestamp;
 use serde::Serialize;
 use serde_json::{Map, Value};
 
-use crate::output::flags::with_flags;
 use crate::output::stderr::print_stderr;
 use crate::output::{is_unprintable, printable};
+use swim_admin::flags::with_flags;
 
 /// Whether this process writes its errors as JSON.
 static IS_JSON: OnceLock<bool> = OnceLock::new();

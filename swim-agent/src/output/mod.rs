@@ -1,7 +1,6 @@
 //! Prints tables, ages and escaped text.
 
 pub(crate) mod failure;
-pub(crate) mod flags;
 pub(crate) mod log_line;
 pub(crate) mod secrets;
 mod serf_flags;

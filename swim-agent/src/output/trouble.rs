@@ -4,8 +4,8 @@
 
 use std::time::Duration;
 
-use crate::admin::types::InfoBody;
 use crate::output;
+use swim_admin::types::InfoBody;
 
 /// How serious a problem is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -75,8 +75,8 @@ pub(crate) fn state_rank(state: &str) -> u8 {
 mod tests {
     use super::Severity::{Failure, Warning};
     use super::{Severity, problems};
-    use crate::admin::types::{InfoBody, IsolatedBody, MemberCounts};
     use crate::top::fixtures::info;
+    use swim_admin::types::{InfoBody, IsolatedBody, MemberCounts};
 
     fn cluster(suspect: usize, dead: usize, left: usize) -> InfoBody {
         InfoBody { members: MemberCounts { alive: 2, suspect, dead, left }, ..info(1, 0) }

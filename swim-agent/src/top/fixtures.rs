@@ -2,8 +2,8 @@
 
 use serde_json::json;
 
-use crate::admin::types::{InfoBody, MembersBody};
 use crate::top::state::TopState;
+use swim_admin::types::{InfoBody, MembersBody};
 
 /// Returns the state of an agent with this uptime and this number of sent datagrams.
 pub(crate) fn info(uptime_ms: u64, sent: u64) -> InfoBody {

@@ -12,12 +12,12 @@ use anstream::adapter::strip_str;
 use ratatui::crossterm::event::{self, Event, KeyEvent};
 use ratatui::crossterm::terminal::disable_raw_mode;
 
-use crate::admin::types::{InfoBody, MembersBody};
 use crate::client::Client;
 use crate::commands::{info, monitor};
 use crate::output::failure::Failure;
 use crate::signals::{Hangups, Signals};
 use crate::top::state::MemberDetails;
+use swim_admin::types::{InfoBody, MembersBody};
 
 /// Time between two requests to the agent.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);

@@ -2,8 +2,8 @@
 
 use std::cmp::Reverse;
 
-use crate::admin::types::MemberBody;
 use crate::output::trouble::state_rank;
+use swim_admin::types::MemberBody;
 
 /// The order of the table. Equal members are sorted by name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -3,9 +3,9 @@
 use std::collections::VecDeque;
 use std::time::Instant;
 
-use crate::admin::types::{InfoBody, MemberBody, MemberDetailBody, MembersBody};
 use crate::top::keys::{Action, Movement};
 use crate::top::rows::{self, Sort};
+use swim_admin::types::{InfoBody, MemberBody, MemberDetailBody, MembersBody};
 
 /// Maximum number of events that are kept.
 const MAX_EVENTS: usize = 500;

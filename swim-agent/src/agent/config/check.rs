@@ -13,7 +13,6 @@ use swim_cluster::swim_core::{ConfigError, Member};
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-use crate::admin::Token;
 use crate::agent::Args as AgentArgs;
 use crate::agent::config::choices::Profile;
 use crate::agent::config::environment;
@@ -323,7 +322,7 @@ impl<'i> Check<'i> {
             self.report_keys(entries, Some("metadata"), &[], error);
         }
         let keyring = file.keyring_file.as_ref().map(|path| path.parse::<KeyringFile>());
-        let token = file.http_token_file.as_ref().map(|path| path.parse::<Token>());
+        let token = file.http_token_file.as_ref().map(|path| crate::client::token_file::read(path));
         let has_token = token.is_some() || environment.http_token_file.is_some();
         let has_keyring = keyring.is_some() || environment.keyring_file.is_some();
         let sealing =

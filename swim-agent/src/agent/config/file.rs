@@ -24,10 +24,10 @@ use crate::agent::config::tls::{TlsMode, TlsNames, TlsSettings, Transport};
 use crate::agent::config::value::{self, Millis};
 use crate::agent::handlers::filter::{self, HandlerTable};
 use crate::agent::logging::{LogFormat, LogLevel};
-use crate::client::address::HttpAddr;
 use crate::files;
 use crate::output::failure::Failure;
 use crate::output::secrets;
+use swim_admin::address::HttpAddr;
 
 /// Size limit of the file in MiB. That is room for 30,000 seeds or 10,000 handlers.
 const MAX_MEBIBYTES: u64 = 1;

@@ -6,33 +6,10 @@ use std::io::ErrorKind;
 use std::path::{self, PathBuf};
 use std::str::FromStr;
 
-use swim_cluster::keys::read_private;
-use swim_cluster::utf8_text;
-
-use crate::admin::Token;
+use crate::client::token_file;
 use crate::home;
 use crate::output::failure::MissingFile;
-
-/// Maximum size of a token in bytes. A longer one means that the path names a wrong file.
-const MAX_TOKEN: usize = 1024;
-
-/// A token is parsed from the path of its file, so that an unreadable file is an invalid flag.
-impl FromStr for Token {
-    type Err = String;
-
-    fn from_str(path: &str) -> Result<Self, String> {
-        let path = home::expand(path)?;
-        let text = read_private(&path, MAX_TOKEN).map_err(|error| error.to_string())?;
-        if text.len() > MAX_TOKEN {
-            return Err(format!("a token of more than {MAX_TOKEN} bytes"));
-        }
-        match utf8_text(&text).map_err(|error| error.to_string())?.trim_ascii() {
-            "" => Err("the file is empty".to_owned()),
-            token if token.bytes().all(|byte| byte.is_ascii_graphic()) => Ok(Self::new(token)),
-            _ => Err("a token is one line of visible ASCII characters without spaces".to_owned()),
-        }
-    }
-}
+use swim_admin::Token;
 
 /// The token of an agent, and its file for the commands of event handlers.
 #[derive(Debug, Clone, PartialEq)]
@@ -45,7 +22,7 @@ impl FromStr for TokenFile {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let token = text.parse()?;
+        let token = token_file::read(text)?;
         let path = path::absolute(home::expand(text)?).map_err(|error| error.to_string())?;
         Ok(Self { token, path })
     }

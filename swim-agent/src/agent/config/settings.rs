@@ -23,11 +23,12 @@ use crate::agent::handlers::filter::{self, Handler};
 use crate::agent::handlers::{check_shell, script};
 use crate::agent::logging::{LogFormat, LogLevel};
 use crate::agent::transport::Tls;
-use crate::client::address::{self, HttpAddr};
+use crate::client::address;
 use crate::home;
 use crate::output::failure::Failure;
 use crate::output::log_line;
 use crate::output::secrets::shown_path;
+use swim_admin::address::HttpAddr;
 
 /// The settings of an agent.
 #[derive(Debug, Clone)]

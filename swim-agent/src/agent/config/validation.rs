@@ -7,8 +7,8 @@ use swim_cluster::Options;
 use swim_cluster::swim_core::{GossipProtocol, MemberId};
 use swim_cluster::swim_wire::ProtobufCodec;
 
-use crate::client::address::HttpAddr;
 use crate::commands::query;
+use swim_admin::address::HttpAddr;
 
 /// Upper limit of `max_members`. Each member takes about 600 bytes.
 const MAX_MEMBERS: usize = 1 << 24;

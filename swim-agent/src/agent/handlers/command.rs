@@ -12,11 +12,11 @@ use tokio::sync::watch;
 use tokio::time;
 use tracing::{debug, warn};
 
-use crate::admin::payload::MAX_PAYLOAD;
 use crate::agent::handlers::filter::Handler;
 use crate::agent::handlers::trigger::Trigger;
 use crate::agent::handlers::{input, script, shell};
 use crate::agent::systemd;
+use swim_admin::payload::MAX_PAYLOAD;
 
 /// The parts of a command's environment that are the same for all.
 pub(crate) struct Surroundings {

@@ -2,11 +2,11 @@
 
 use swim_cluster::{EventItem, MemberInfo};
 
-use crate::admin::routes::events;
-use crate::admin::routes::kv::EntryBody;
 use crate::agent::handlers::filter::Input;
 use crate::agent::handlers::shell;
 use crate::agent::handlers::trigger::{MemberChange, Trigger};
+use swim_admin::routes::events;
+use swim_admin::routes::kv::EntryBody;
 
 /// Returns the environment variables of a command. `own` is this agent.
 pub(super) fn environment(

@@ -9,8 +9,8 @@ use swim_cluster::{
     Decline, EventKind, MemberEvent, MemberState, Members, ReceivedQuery, UserEvent,
 };
 
-use crate::admin::routes::events;
-use crate::admin::types::EventBody;
+use swim_admin::routes::events;
+use swim_admin::types::EventBody;
 
 /// An event or a query that can trigger handlers.
 #[derive(Debug)]

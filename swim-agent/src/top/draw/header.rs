@@ -5,11 +5,11 @@ use std::time::{Duration, Instant};
 use ratatui::style::{Modifier, Style};
 use ratatui::text::{Line, Span};
 
-use crate::admin::types::InfoBody;
 use crate::output::trouble::{self, Severity};
 use crate::output::{self, printable};
 use crate::top::draw::theme::{Theme, bold};
 use crate::top::state::TopState;
+use swim_admin::types::InfoBody;
 
 pub(super) fn header_lines(state: &TopState, theme: &Theme, now: Instant) -> Vec<Line<'static>> {
     let mut lines = Vec::new();

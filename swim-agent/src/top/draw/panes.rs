@@ -4,13 +4,13 @@ use anstream::adapter::strip_str;
 use ratatui::style::Style;
 use ratatui::text::{Line, Span};
 
-use crate::admin::types::{IncidentBody, MemberBody, PathBody};
 use crate::commands::history;
 use crate::output::printable;
 use crate::top::draw::table::{ago, round_trip};
 use crate::top::draw::theme::{Theme, bold};
 use crate::top::keys;
 use crate::top::state::TopState;
+use swim_admin::types::{IncidentBody, MemberBody, PathBody};
 
 pub(super) fn help_pane() -> Vec<Line<'static>> {
     let mut lines = vec![Line::styled("Keys", bold())];

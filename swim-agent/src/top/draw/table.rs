@@ -8,10 +8,10 @@ use ratatui::style::{Modifier, Style};
 use ratatui::text::Span;
 use ratatui::widgets::{Row, Table, TableState};
 
-use crate::admin::types::{MemberBody, PathBody};
 use crate::output::{self, printable};
 use crate::top::draw::theme::{Theme, bold};
 use crate::top::state::TopState;
+use swim_admin::types::{MemberBody, PathBody};
 
 /// A column of the table: title, width, minimum width of the screen, content.
 type Column = (&'static str, Constraint, u16, fn(&MemberBody) -> String);

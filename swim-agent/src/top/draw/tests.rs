@@ -9,10 +9,10 @@ use ratatui::style::{Color, Modifier};
 use serde_json::{Value, json};
 
 use super::{Theme, draw_screen};
-use crate::admin::types::{InfoBody, MemberCounts, MemberDetailBody};
 use crate::top::fixtures::{four_members, info, members};
 use crate::top::keys::{Action, Movement};
 use crate::top::state::TopState;
+use swim_admin::types::{InfoBody, MemberCounts, MemberDetailBody};
 
 const COLOR: Theme = Theme { color: true };
 

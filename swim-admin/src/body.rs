@@ -1,0 +1,196 @@
+//! Reads request bodies: JSON within a size limit, with errors that name the wrong field.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::body::HttpBody as _;
+use axum::extract::{ConnectInfo, FromRequest, Request};
+use axum::http::{StatusCode, header};
+use futures_util::StreamExt as _;
+use serde::de::DeserializeOwned;
+use tokio::sync::SemaphorePermit;
+use tokio::time::timeout;
+
+use crate::Admin;
+use crate::connection::Progress;
+use crate::error::ApiError;
+
+/// Usual size limit in bytes. It is enough for some hundred addresses, and for far more metadata
+/// than a member may have.
+pub(crate) const USUAL_LIMIT: usize = 64 * 1024;
+/// Maximum size in bytes of an oversized body that is read and discarded, so that the client can
+/// read the error. The connection of a larger body is closed.
+const DISCARD_LIMIT: usize = 64 * 1024 * 1024;
+/// Maximum number of bodies above the usual size that are read at the same time.
+pub(crate) const MAX_LARGE_BODIES: usize = 8;
+/// Time limit for a large body that waits for a permit.
+const LARGE_BODY_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// JSON of the usual size.
+pub(crate) struct RequestBody<T>(pub(crate) T);
+
+/// JSON that may contain a secret. Errors never quote it, because the secret may be in any field.
+pub(crate) struct SecretBody<T>(pub(crate) T);
+
+/// JSON with a payload. The size limit is higher, because escapes can make a payload six times as
+/// long.
+pub(crate) struct LargeBody<T>(pub(crate) T);
+
+impl<T: DeserializeOwned, S: Sync> FromRequest<S> for RequestBody<T> {
+    type Rejection = ApiError;
+
+    async fn from_request(request: Request, _: &S) -> Result<Self, ApiError> {
+        parse(&json(request, USUAL_LIMIT, None).await?, true).map(Self)
+    }
+}
+
+impl<T: DeserializeOwned, S: Sync> FromRequest<S> for SecretBody<T> {
+    type Rejection = ApiError;
+
+    async fn from_request(request: Request, _: &S) -> Result<Self, ApiError> {
+        parse(&json(request, USUAL_LIMIT, None).await?, false).map(Self)
+    }
+}
+
+impl<T: DeserializeOwned> FromRequest<Arc<Admin>> for LargeBody<T> {
+    type Rejection = ApiError;
+
+    async fn from_request(request: Request, admin: &Arc<Admin>) -> Result<Self, ApiError> {
+        parse(&json(request, large_limit(admin), Some(admin)).await?, true).map(Self)
+    }
+}
+
+/// Returns the size limit of a [`LargeBody`] in bytes.
+pub(crate) fn large_limit(admin: &Admin) -> usize {
+    6 * admin.settings.event_limit + USUAL_LIMIT
+}
+
+/// Reads a body and checks that its content type is JSON.
+async fn json(request: Request, limit: usize, admin: Option<&Admin>) -> Result<Vec<u8>, ApiError> {
+    let content_type = match request.headers().get(header::CONTENT_TYPE) {
+        Some(value) => String::from_utf8_lossy(value.as_bytes()).into_owned(),
+        None => "missing".to_owned(),
+    };
+    let (bytes, _permit) = read(request, limit, admin).await?;
+    let media_type = content_type.split(';').next().unwrap_or_default();
+    if !media_type.trim().eq_ignore_ascii_case("application/json") {
+        let message = format!("the content type is {content_type}, expected application/json");
+        return Err(ApiError::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, message));
+    }
+    Ok(bytes)
+}
+
+/// Reads and discards a body, because a client may read the response only after sending the body.
+pub(crate) async fn discard(request: Request) -> Result<(), ApiError> {
+    read(request, USUAL_LIMIT, None).await.map(drop)
+}
+
+/// Reads a body. The result includes the permit that a body above the usual size needs.
+///
+/// # Errors
+/// The body is too large or incomplete, or too many large ones are being read.
+async fn read(
+    request: Request,
+    limit: usize,
+    admin: Option<&Admin>,
+) -> Result<(Vec<u8>, Option<SemaphorePermit<'_>>), ApiError> {
+    let progress = request.extensions().get::<ConnectInfo<Progress>>().cloned();
+    let announced = usize::try_from(request.body().size_hint().lower()).unwrap_or(usize::MAX);
+    if announced > limit && request.headers().contains_key(header::EXPECT) {
+        // The client waits for permission to send the body.
+        return Err(too_large(announced, limit));
+    }
+    let mut parts = request.into_body().into_data_stream();
+    let mut bytes = Vec::new();
+    let mut length = 0;
+    let mut permit = None;
+    while let Some(part) = parts.next().await {
+        let part = part.map_err(|error| {
+            ApiError::bad_request(format!("the body ended early, after {length} bytes: {error}"))
+        })?;
+        length += part.len();
+        if announced > limit || length > limit {
+            bytes = Vec::new();
+            if length > limit.max(DISCARD_LIMIT) {
+                break;
+            }
+            continue;
+        }
+        if let Some(admin) = admin
+            && length > USUAL_LIMIT
+            && permit.is_none()
+        {
+            let Ok(Ok(acquired)) = timeout(LARGE_BODY_TIMEOUT, admin.large_bodies.acquire()).await
+            else {
+                let message = "too many large requests at a time: try again";
+                return Err(admin.drop_request(message));
+            };
+            permit = Some(acquired);
+        }
+        bytes.extend_from_slice(&part);
+    }
+    if let Some(ConnectInfo(progress)) = progress {
+        progress.on_request();
+    }
+    if length > limit {
+        return Err(too_large(length, limit));
+    }
+    Ok((bytes, permit))
+}
+
+fn too_large(length: usize, limit: usize) -> ApiError {
+    let message = format!("a body of {length} bytes is above the limit of {limit} bytes");
+    ApiError::new(StatusCode::PAYLOAD_TOO_LARGE, message)
+}
+
+/// Parses a body. Errors name the wrong field, and quote its value if `may_quote`.
+fn parse<T: DeserializeOwned>(bytes: &[u8], may_quote: bool) -> Result<T, ApiError> {
+    let mut json = serde_json::Deserializer::from_str(utf8(bytes)?);
+    let value = match serde_path_to_error::deserialize(&mut json) {
+        Ok(value) => value,
+        Err(error) => {
+            let path = error.path().to_string();
+            return Err(parse_error(&path, &error.into_inner(), may_quote));
+        }
+    };
+    json.end().map_err(|error| parse_error(".", &error, may_quote))?;
+    Ok(value)
+}
+
+/// Returns the text of a body without its byte-order mark, which Windows tools send.
+fn utf8(bytes: &[u8]) -> Result<&str, ApiError> {
+    if bytes.starts_with(b"\x1f\x8b") {
+        return Err(ApiError::bad_request("the body is compressed: send it as it is"));
+    }
+    // JSON begins with an ASCII character, which has a zero byte in UTF-16.
+    if matches!(bytes, [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [0, _, ..] | [_, 0, ..]) {
+        return Err(ApiError::bad_request("the body is UTF-16: send it as UTF-8"));
+    }
+    let text = std::str::from_utf8(bytes).map_err(|error| {
+        let offset = error.valid_up_to();
+        ApiError::bad_request(format!("the body is not UTF-8 at byte {offset}: send it as UTF-8"))
+    })?;
+    Ok(text.strip_prefix('\u{feff}').unwrap_or(text))
+}
+
+/// Describes an error at a path, which is `.` for the whole body.
+fn parse_error(path: &str, error: &serde_json::Error, may_quote: bool) -> ApiError {
+    let message = error.to_string();
+    if !error.is_data() {
+        return ApiError::bad_request(format!("the body is not valid JSON: {message}"));
+    }
+    // A program has written the JSON, so the position would not help its user.
+    let position = format!(" at line {} column {}", error.line(), error.column());
+    let mut text = message.strip_suffix(&position).unwrap_or(&message).to_owned();
+    if !may_quote && let Some((_, expected)) = text.rsplit_once(", expected ") {
+        text = format!("expected {expected}");
+    }
+    text = text.replace("expected u8", "expected 0 to 255");
+    text = text.replace("expected u64", "expected a whole number");
+    // The client chose the name of an unknown field, so that name may be a secret too.
+    let is_unknown_field = message.starts_with("unknown field");
+    if path != "." && (may_quote || !is_unknown_field) {
+        text = format!("{path}: {text}");
+    }
+    ApiError::new(StatusCode::UNPROCESSABLE_ENTITY, text)
+}

@@ -1,0 +1,112 @@
+//! Error responses: a status and `{"error": "..."}`.
+
+use axum::Json;
+use axum::extract::rejection::{PathRejection, QueryRejection};
+use axum::http::{HeaderName, StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use swim_cluster::Stopped;
+
+use crate::types::ErrorBody;
+use crate::with_flags;
+
+/// An error response.
+#[derive(Debug)]
+pub(crate) struct ApiError {
+    status: StatusCode,
+    message: String,
+    /// A header that the status needs.
+    header: Option<(HeaderName, &'static str)>,
+}
+
+impl ApiError {
+    /// The request is invalid.
+    pub(crate) fn bad_request(message: impl Into<String>) -> Self {
+        Self::new(StatusCode::BAD_REQUEST, message)
+    }
+
+    /// The request has no token.
+    pub(crate) fn no_token() -> Self {
+        let message = "this request needs the agent's token (set --token-file or SWIM_TOKEN_FILE)";
+        let challenge = (header::WWW_AUTHENTICATE, r#"Bearer realm="swim""#);
+        Self { header: Some(challenge), ..Self::new(StatusCode::UNAUTHORIZED, message) }
+    }
+
+    /// The request has a wrong token.
+    pub(crate) fn wrong_token() -> Self {
+        let message = "wrong token for this agent (check --token-file or SWIM_TOKEN_FILE)";
+        let challenge = r#"Bearer realm="swim", error="invalid_token""#;
+        let header = Some((header::WWW_AUTHENTICATE, challenge));
+        Self { header, ..Self::new(StatusCode::UNAUTHORIZED, message) }
+    }
+
+    /// A foreign web page sent the request.
+    pub(crate) fn forbidden(message: impl Into<String>) -> Self {
+        Self::new(StatusCode::FORBIDDEN, message)
+    }
+
+    /// The path or the member does not exist.
+    pub(crate) fn not_found(message: impl Into<String>) -> Self {
+        Self::new(StatusCode::NOT_FOUND, message)
+    }
+
+    /// The path does not support the method.
+    pub(crate) fn wrong_method(message: impl Into<String>) -> Self {
+        Self::new(StatusCode::METHOD_NOT_ALLOWED, message)
+    }
+
+    /// The state of the agent does not allow the request.
+    pub(crate) fn conflict(message: impl Into<String>) -> Self {
+        Self::new(StatusCode::CONFLICT, message)
+    }
+
+    /// Another member did not answer.
+    pub(crate) fn no_answer(message: impl Into<String>) -> Self {
+        Self::new(StatusCode::GATEWAY_TIMEOUT, message)
+    }
+
+    /// The agent cannot serve the request now.
+    pub(crate) fn unavailable(message: impl Into<String>) -> Self {
+        Self::new(StatusCode::SERVICE_UNAVAILABLE, message)
+    }
+
+    /// A queue or a table is full. A retry after a second is likely to succeed.
+    pub(crate) fn busy(message: impl Into<String>) -> Self {
+        Self { header: Some((header::RETRY_AFTER, "1")), ..Self::unavailable(message) }
+    }
+
+    #[cfg(feature = "catalog")]
+    pub(crate) fn with_message(self, message: &str) -> Self {
+        Self { message: message.to_owned(), ..self }
+    }
+
+    pub(crate) fn new(status: StatusCode, message: impl Into<String>) -> Self {
+        Self { status, message: with_flags(&message.into()), header: None }
+    }
+}
+
+impl IntoResponse for ApiError {
+    fn into_response(self) -> Response {
+        let body = Json(ErrorBody { error: self.message });
+        (self.status, self.header.map(|header| [header]), body).into_response()
+    }
+}
+
+impl From<QueryRejection> for ApiError {
+    fn from(rejection: QueryRejection) -> Self {
+        let text = rejection.body_text();
+        let message = text.strip_prefix("Failed to deserialize query string: ").unwrap_or(&text);
+        Self::new(rejection.status(), message)
+    }
+}
+
+impl From<PathRejection> for ApiError {
+    fn from(rejection: PathRejection) -> Self {
+        Self::new(rejection.status(), rejection.body_text())
+    }
+}
+
+impl From<Stopped> for ApiError {
+    fn from(stopped: Stopped) -> Self {
+        Self::unavailable(stopped.to_string())
+    }
+}

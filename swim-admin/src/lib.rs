@@ -1,0 +1,274 @@
+//! The HTTP API, its OpenAPI description, the metrics and the web page of the program `swim`.
+//!
+//! This crate is a part of that program. Only [`AdminApi`] is offered to users, as
+//! `swim_agent::admin::AdminApi`. All other items are hidden, and any release may change them.
+#![forbid(unsafe_code)]
+
+#[doc(hidden)]
+pub mod address;
+mod auth;
+mod body;
+mod connection;
+#[cfg(feature = "catalog")]
+#[doc(hidden)]
+pub mod consul;
+mod error;
+mod field_descriptions;
+#[doc(hidden)]
+pub mod flags;
+mod host;
+mod listener;
+mod metrics;
+#[cfg(feature = "server")]
+#[doc(hidden)]
+pub mod open_files;
+mod openapi;
+#[doc(hidden)]
+pub mod patterns;
+#[doc(hidden)]
+pub mod payload;
+#[doc(hidden)]
+pub mod routes;
+#[cfg(feature = "server")]
+#[doc(hidden)]
+pub mod server;
+#[doc(hidden)]
+pub mod types;
+
+use std::fmt;
+use std::future::Future;
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::time::SystemTime;
+
+use axum::Router;
+use axum::extract::State;
+use axum::http::{Method, StatusCode, Uri};
+use axum::middleware;
+use axum::serve::Listener;
+use swim_cluster::{Node, SaveError};
+use tokio::sync::{Semaphore, mpsc, oneshot};
+use tokio::task::JoinSet;
+
+#[doc(hidden)]
+pub use auth::token::Token;
+use connection::Progress;
+use error::ApiError;
+use flags::with_flags;
+use listener::LimitedListener;
+use routes::series::{self, Series};
+
+/// Maximum number of open connections, event streams and queries included.
+const MAX_CONNECTIONS: usize = 128;
+/// Maximum number of event streams. Each keeps a connection and a task.
+const MAX_STREAMS: usize = 64;
+/// Maximum number of open queries. Queries and event streams together leave some connections free
+/// for short requests.
+const MAX_QUERIES: usize = 32;
+
+/// Builds a router with the HTTP API, the metrics and the web page of a node.
+///
+/// The node runs until the router and all its connections are dropped too. Call [`Node::leave`] to
+/// stop it.
+#[derive(Debug)]
+#[must_use]
+pub struct AdminApi {
+    node: Node,
+    token: Option<Token>,
+    any_host: bool,
+}
+
+impl AdminApi {
+    /// Creates the API of a node. Requests need `Authorization: Bearer TOKEN`.
+    ///
+    /// White space around the token is ignored, so it can be the text of a file. If the token is
+    /// empty, all requests that need one are rejected.
+    pub fn new(node: Node, token: impl AsRef<str>) -> Self {
+        Self { node, token: Some(Token::new(token.as_ref())), any_host: false }
+    }
+
+    /// Creates the API without a token. Use it only on a loopback address, or if a layer of your
+    /// service authenticates all requests.
+    pub fn without_token(node: Node) -> Self {
+        Self { node, token: None, any_host: false }
+    }
+
+    /// Accepts any host name, also without a token. Use it only if a layer of your service
+    /// authenticates all requests. Otherwise any web page can send requests by DNS rebinding.
+    pub fn any_host(mut self) -> Self {
+        self.any_host = true;
+        self
+    }
+
+    /// Returns the router, and starts a task that records the samples of `/v1/series` on the
+    /// runtime of the node. The task ends when the router is dropped.
+    pub fn router(self) -> Router {
+        let settings = EndpointSettings {
+            address: String::new(),
+            token: self.token,
+            any_host: self.any_host,
+            event_limit: payload::MAX_PAYLOAD,
+            unready_when_isolated: false,
+        };
+        let admin = Arc::new(Admin::new(self.node, settings, None, Arc::default()));
+        let authenticate = middleware::from_fn_with_state(Arc::clone(&admin), auth::authenticate);
+        // A layer on the fallback would also answer the unknown paths of the service.
+        routes().route_layer(authenticate).with_state(admin)
+    }
+}
+
+/// A request to leave. The agent answers through this sender when it has sent the leave message.
+#[doc(hidden)]
+pub type LeaveRequest = oneshot::Sender<()>;
+
+/// Settings of the endpoint.
+#[derive(Debug)]
+#[doc(hidden)]
+pub struct EndpointSettings {
+    /// The address, in the format of `--http-addr`. Empty if a service has the endpoint.
+    pub address: String,
+    /// The token that requests must have. Endpoints that other machines can reach always have one.
+    pub token: Option<Token>,
+    /// Whether `Host` may be any name without a token too.
+    pub any_host: bool,
+    /// [`swim_cluster::Options::event_limit`]. It limits the size of request bodies.
+    pub event_limit: usize,
+    /// Whether `/readyz` responds with 503 while the agent is isolated.
+    pub unready_when_isolated: bool,
+}
+
+/// State that all requests share.
+#[doc(hidden)]
+pub struct Admin {
+    node: Node,
+    settings: EndpointSettings,
+    /// Where the agent receives requests to leave. Without an agent, only the node leaves.
+    leave: Option<mpsc::Sender<LeaveRequest>>,
+    streams: Arc<Semaphore>,
+    queries: Arc<Semaphore>,
+    /// A permit for each body above the usual size.
+    large_bodies: Semaphore,
+    /// Distinguishes this run of the agent from earlier ones.
+    started: SystemTime,
+    series: Arc<Series>,
+    /// The task that records samples. It ends when this is dropped.
+    _sampling: JoinSet<()>,
+    /// Counts events that the event handlers missed.
+    handler_events_dropped: Arc<AtomicU64>,
+    /// Counts events that readers of event streams missed.
+    reader_events_dropped: AtomicU64,
+    connections_dropped: Arc<AtomicU64>,
+    requests_dropped: AtomicU64,
+    #[cfg(feature = "catalog")]
+    catalog: Option<swim_catalog::Catalog>,
+}
+
+/// Argument of each route.
+type Shared = State<Arc<Admin>>;
+
+impl Admin {
+    /// Creates the endpoint of a node. Requests to leave are sent to `leave`, if there is one.
+    pub fn new(
+        node: Node,
+        settings: EndpointSettings,
+        leave: Option<mpsc::Sender<LeaveRequest>>,
+        handler_events_dropped: Arc<AtomicU64>,
+    ) -> Self {
+        let series = Arc::new(Series::default());
+        let mut sampling = JoinSet::new();
+        let samples = series::record_samples(node.clone(), Arc::clone(&series));
+        sampling.spawn_on(samples, node.runtime());
+        Self {
+            node,
+            settings,
+            leave,
+            streams: Arc::new(Semaphore::new(MAX_STREAMS)),
+            queries: Arc::new(Semaphore::new(MAX_QUERIES)),
+            large_bodies: Semaphore::new(body::MAX_LARGE_BODIES),
+            started: SystemTime::now(),
+            series,
+            _sampling: sampling,
+            handler_events_dropped,
+            reader_events_dropped: AtomicU64::new(0),
+            connections_dropped: Arc::default(),
+            requests_dropped: AtomicU64::new(0),
+            #[cfg(feature = "catalog")]
+            catalog: None,
+        }
+    }
+
+    #[cfg(feature = "catalog")]
+    pub fn with_catalog(self, catalog: swim_catalog::Catalog) -> Self {
+        Self { catalog: Some(catalog), ..self }
+    }
+
+    #[cfg(feature = "catalog")]
+    fn has_catalog(&self) -> bool {
+        self.catalog.is_some()
+    }
+
+    #[cfg(not(feature = "catalog"))]
+    fn has_catalog(&self) -> bool {
+        false
+    }
+
+    /// Counts a request that exceeds a limit, and returns its error.
+    fn drop_request(&self, message: &str) -> ApiError {
+        self.requests_dropped.fetch_add(1, Relaxed);
+        ApiError::busy(message)
+    }
+
+    /// Stores all changes so far. Returns the reason if the data directory cannot be written.
+    async fn save(&self) -> Option<String> {
+        match self.node.save().await {
+            // An agent that stops stores all changes at the end.
+            Ok(()) | Err(SaveError::NoDirectory | SaveError::Stopped(_)) => None,
+            Err(error) => Some(error.to_string()),
+        }
+    }
+
+    /// Returns the number of open event streams.
+    fn streams_open(&self) -> usize {
+        MAX_STREAMS - self.streams.available_permits()
+    }
+
+    /// Serves requests until `stop`, then completes the open responses. Event streams end with the
+    /// agent.
+    pub async fn serve<L: Listener>(
+        self,
+        listener: L,
+        stop: impl Future<Output = ()> + Send + 'static,
+    ) -> io::Result<()>
+    where
+        L::Addr: fmt::Debug,
+    {
+        let dropped = Arc::clone(&self.connections_dropped);
+        let listener = LimitedListener::new(listener, MAX_CONNECTIONS, dropped);
+        let admin = Arc::new(self);
+        let router = routes()
+            .fallback(unknown_path)
+            .layer(middleware::from_fn_with_state(Arc::clone(&admin), auth::authenticate))
+            .layer(middleware::from_fn(host::require_host))
+            .layer(middleware::from_fn(connection::record_progress))
+            .with_state(admin)
+            .into_make_service_with_connect_info::<Progress>();
+        axum::serve(listener, router).with_graceful_shutdown(stop).await
+    }
+}
+
+fn routes() -> Router<Arc<Admin>> {
+    routes::router().method_not_allowed_fallback(wrong_method)
+}
+
+async fn unknown_path(uri: Uri) -> ApiError {
+    ApiError::not_found(format!("there is no path {}", uri.path()))
+}
+
+/// Responds to methods without a handler. The router adds the header `Allow`.
+async fn wrong_method(method: Method, uri: Uri) -> Result<StatusCode, ApiError> {
+    if method == Method::OPTIONS {
+        return Ok(StatusCode::NO_CONTENT);
+    }
+    Err(ApiError::wrong_method(format!("{} does not support {method}", uri.path())))
+}

@@ -1,0 +1,344 @@
+//! Limits the number of connections to the admin endpoint, so that gossip keeps enough file
+//! descriptors. Further clients wait in the system's queue until a connection closes. If that queue
+//! is full too, Linux ignores their handshakes, and they connect by retransmission or time out.
+//!
+//! An operator must get a response even if other clients hold all connections open. While a client
+//! waits, the listener therefore evicts the connection that has been silent longest. Keep-alive is
+//! off during that time: a connection closes after its response.
+
+use std::io;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use axum::extract::connect_info::Connected;
+use axum::serve::{IncomingStream, Listener};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::{Interval, MissedTickBehavior, interval, timeout};
+
+use crate::connection::Progress;
+
+/// Interval at which a connection checks its time limits.
+const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+/// Pause before another connection is evicted for the same client.
+const EVICTION_INTERVAL: Duration = Duration::from_millis(100);
+
+/// A listener with a maximum number of open connections.
+pub(crate) struct LimitedListener<L> {
+    listener: L,
+    /// A permit for each connection that may still be accepted.
+    free: Arc<Semaphore>,
+    /// Progress of each open connection.
+    connections: Vec<Progress>,
+    /// Whether a client waits until a connection closes.
+    is_client_waiting: Arc<AtomicBool>,
+    /// Number of connections that timed out during a request or were evicted.
+    dropped: Arc<AtomicU64>,
+}
+
+impl<L: Listener> LimitedListener<L> {
+    pub(crate) fn new(listener: L, max_connections: usize, dropped: Arc<AtomicU64>) -> Self {
+        Self {
+            listener,
+            free: Arc::new(Semaphore::new(max_connections)),
+            connections: Vec::new(),
+            is_client_waiting: Arc::default(),
+            dropped,
+        }
+    }
+
+    /// Waits until one more connection may open. Meanwhile, evicts the connection that has been
+    /// silent longest.
+    async fn acquire_permit(&mut self) -> Option<OwnedSemaphorePermit> {
+        if let Ok(permit) = Arc::clone(&self.free).try_acquire_owned() {
+            return Some(permit);
+        }
+        self.is_client_waiting.store(true, Relaxed);
+        let permit = loop {
+            let connections = self.connections.iter();
+            let silent =
+                connections.filter_map(|progress| Some((progress.silent_since()?, progress)));
+            if let Some((_, progress)) = silent.min_by_key(|(since, _)| *since) {
+                progress.evict();
+            }
+            let permit = Arc::clone(&self.free).acquire_owned();
+            if let Ok(permit) = timeout(EVICTION_INTERVAL, permit).await {
+                // The semaphore is never closed, so this is always a permit.
+                break permit.ok();
+            }
+        };
+        self.is_client_waiting.store(false, Relaxed);
+        permit
+    }
+}
+
+impl<L: Listener> Listener for LimitedListener<L> {
+    type Io = LimitedConnection<L::Io>;
+    type Addr = L::Addr;
+
+    async fn accept(&mut self) -> (LimitedConnection<L::Io>, L::Addr) {
+        let (stream, address) = self.listener.accept().await;
+        self.connections.retain(Progress::is_open);
+        let permit = self.acquire_permit().await;
+        let progress = Progress::new(Arc::clone(&self.is_client_waiting));
+        self.connections.push(progress.clone());
+        let mut checks = interval(CHECK_INTERVAL);
+        checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let connection = LimitedConnection {
+            stream,
+            progress,
+            checks,
+            dropped: Arc::clone(&self.dropped),
+            _permit: permit,
+        };
+        (connection, address)
+    }
+
+    fn local_addr(&self) -> io::Result<L::Addr> {
+        self.listener.local_addr()
+    }
+}
+
+impl<L: Listener> Connected<IncomingStream<'_, LimitedListener<L>>> for Progress {
+    fn connect_info(stream: IncomingStream<'_, LimitedListener<L>>) -> Self {
+        stream.io().progress.clone()
+    }
+}
+
+/// A connection whose reads and writes fail when it has timed out.
+pub(crate) struct LimitedConnection<S> {
+    stream: S,
+    progress: Progress,
+    /// Ticks at which the progress is compared with the time limits.
+    checks: Interval,
+    dropped: Arc<AtomicU64>,
+    _permit: Option<OwnedSemaphorePermit>,
+}
+
+impl<S> LimitedConnection<S> {
+    /// Returns `Pending` until the connection has timed out, and then an error.
+    fn poll_timeout<T>(&mut self, context: &mut Context<'_>) -> Poll<io::Result<T>> {
+        self.progress.on_pending(context.waker());
+        while !self.progress.has_timed_out() {
+            ready!(self.checks.poll_tick(context));
+        }
+        if !self.progress.is_idle() || self.progress.is_evicted() {
+            self.dropped.fetch_add(1, Relaxed);
+        }
+        Poll::Ready(Err(io::ErrorKind::TimedOut.into()))
+    }
+}
+
+impl<S: AsyncRead + Unpin> AsyncRead for LimitedConnection<S> {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buf: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        let result = Pin::new(&mut self.stream).poll_read(context, buf);
+        if result.is_pending() {
+            return self.poll_timeout(context);
+        }
+        self.progress.on_received();
+        result
+    }
+}
+
+impl<S: AsyncWrite + Unpin> AsyncWrite for LimitedConnection<S> {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buf: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        let result = Pin::new(&mut self.stream).poll_write(context, buf);
+        if result.is_pending() {
+            return self.poll_timeout(context);
+        }
+        self.progress.on_sent();
+        result
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_flush(context)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_shutdown(context)
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bufs: &[io::IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        let result = Pin::new(&mut self.stream).poll_write_vectored(context, bufs);
+        if result.is_pending() {
+            return self.poll_timeout(context);
+        }
+        self.progress.on_sent();
+        result
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        self.stream.is_write_vectored()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
+    use tokio::time::{Instant, sleep};
+
+    use super::*;
+
+    const SECOND: Duration = Duration::from_secs(1);
+
+    /// A listener that accepts at once and keeps the client's end of each connection.
+    #[derive(Default)]
+    struct Pipes(Vec<DuplexStream>);
+
+    impl Listener for Pipes {
+        type Io = DuplexStream;
+        type Addr = ();
+
+        async fn accept(&mut self) -> (DuplexStream, ()) {
+            let (server, client) = duplex(64);
+            self.0.push(client);
+            (server, ())
+        }
+
+        fn local_addr(&self) -> io::Result<()> {
+            Ok(())
+        }
+    }
+
+    async fn accept(
+        listener: &mut LimitedListener<Pipes>,
+    ) -> (LimitedConnection<DuplexStream>, DuplexStream) {
+        let (connection, ()) = listener.accept().await;
+        (connection, listener.listener.0.pop().unwrap())
+    }
+
+    fn listener(max_connections: usize) -> LimitedListener<Pipes> {
+        LimitedListener::new(Pipes::default(), max_connections, Arc::default())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn silent_connection_times_out_and_frees_its_permit() {
+        let mut listener = listener(1);
+        let (mut connection, mut client) = accept(&mut listener).await;
+        connection.progress.on_request();
+        let start = Instant::now();
+        for _ in 0..3 {
+            sleep(40 * SECOND).await;
+            connection.write_all(b"keep-alive").await.unwrap();
+            client.read_exact(&mut [0; 10]).await.unwrap();
+        }
+        let error = connection.read(&mut [0; 1]).await.unwrap_err();
+        assert_eq!(error.kind(), io::ErrorKind::TimedOut);
+        assert_eq!(start.elapsed().as_secs(), 180);
+        drop(connection);
+        accept(&mut listener).await;
+    }
+
+    /// Sends a byte a second for two minutes. Returns the seconds until the connection times out.
+    async fn trickle(
+        connection: &mut LimitedConnection<DuplexStream>,
+        mut client: DuplexStream,
+    ) -> u64 {
+        let start = Instant::now();
+        let writing = tokio::spawn(async move {
+            for _ in 0..120 {
+                sleep(SECOND).await;
+                // This fails once the connection has timed out.
+                let _ = client.write_all(b"x").await;
+            }
+            client
+        });
+        let error = loop {
+            if let Err(error) = connection.read(&mut [0]).await {
+                break error;
+            }
+        };
+        assert_eq!(error.kind(), io::ErrorKind::TimedOut);
+        writing.abort();
+        start.elapsed().as_secs()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_slow_requests_time_out() {
+        for (phase, seconds) in [("headers", 3), ("body", 30), ("response", 180), ("idle", 4)] {
+            // The only connection is in use, but no client waits for it.
+            let (mut connection, client) = accept(&mut listener(1)).await;
+            match phase {
+                "body" => connection.progress.on_headers(),
+                "response" => connection.progress.on_request(),
+                "idle" => connection.progress.on_response(),
+                _ => {}
+            }
+            assert_eq!(trickle(&mut connection, client).await, seconds, "{phase}");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn silent_connections_close_early_under_load() {
+        let mut listener = listener(2);
+        let (mut answered, _answered_client) = accept(&mut listener).await;
+        answered.progress.on_request();
+        let (mut silent, _silent_client) = accept(&mut listener).await;
+        let reading = tokio::spawn(async move { silent.read(&mut [0; 1]).await.unwrap_err() });
+        let start = Instant::now();
+        let (_newcomer, _newcomer_client) = accept(&mut listener).await;
+        assert!(start.elapsed() < SECOND, "{:?}", start.elapsed());
+        assert_eq!(reading.await.unwrap().kind(), io::ErrorKind::TimedOut);
+        assert_eq!(listener.dropped.load(Relaxed), 1);
+        let read = timeout(10 * SECOND, answered.read(&mut [0])).await;
+        assert!(read.is_err(), "{read:?}");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn open_request_keeps_its_connection_under_load() {
+        let mut listener = listener(1);
+        let (mut first, mut client) = accept(&mut listener).await;
+        let answering = tokio::spawn(async move {
+            first.read_exact(&mut [0]).await.unwrap();
+            first.progress.on_request();
+            sleep(10 * SECOND).await;
+        });
+        client.write_all(b"x").await.unwrap();
+        let start = Instant::now();
+        accept(&mut listener).await;
+        assert!(start.elapsed() >= 10 * SECOND && answering.await.is_ok());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn newcomer_closes_only_the_longest_silent_connection() {
+        let mut listener = listener(3);
+        let mut connections = Vec::new();
+        for is_response_unread in [false, true, false] {
+            let (mut connection, client) = accept(&mut listener).await;
+            connection.progress.on_response();
+            connections.push(tokio::spawn(async move {
+                let _client = client;
+                if is_response_unread {
+                    connection.write_all(&[0; 100]).await.unwrap_err();
+                } else {
+                    connection.read(&mut [0]).await.unwrap_err();
+                }
+            }));
+            // No connection closes during this pause, because no client waits.
+            sleep(SECOND).await;
+        }
+        let mut newcomers = Vec::new();
+        for expected in [[true, false, false], [true, true, false]] {
+            let (newcomer, client) = accept(&mut listener).await;
+            newcomers.push((newcomer, client));
+            let closed: Vec<_> = connections.iter().map(|task| task.is_finished()).collect();
+            assert_eq!(closed, expected);
+        }
+        assert_eq!(listener.dropped.load(Relaxed), 2);
+    }
+}

@@ -1,0 +1,182 @@
+//! `GET /metrics`: counters and gauges, in the text format of Prometheus or OpenMetrics.
+//!
+//! The names are a fixed set (`docs/reference/metrics.md`), and no label has a value that a peer or
+//! a user can choose.
+
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+
+use axum::extract::State;
+use axum::http::{HeaderMap, header};
+use axum::response::{IntoResponse, Response};
+use swim_cluster::diagnostics::{Info, Metric, MetricKind, new_name};
+
+use crate::openapi::Operation;
+use crate::routes::health;
+use crate::{Admin, ApiError, Shared};
+
+const OPENMETRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
+const PROMETHEUS: &str = "text/plain; version=0.0.4; charset=utf-8";
+
+pub(crate) fn describe() -> Operation {
+    Operation::new("health", "getMetrics", "Get the metrics")
+        .details("The format is that of Prometheus, or OpenMetrics 1.0 if `Accept` prefers it.")
+        .content(&["text/plain", "application/openmetrics-text"], "All counters and gauges.")
+        .error(503, health::NO_RESPONSE)
+}
+
+/// Responds with all counters and gauges. Clients that do not ask for OpenMetrics get the older
+/// format, which all tools can read.
+pub(crate) async fn metrics(
+    State(admin): Shared,
+    headers: HeaderMap,
+) -> Result<Response, ApiError> {
+    let info = health::info(&admin).await?;
+    let is_openmetrics = prefers_openmetrics(&headers);
+    let content_type = if is_openmetrics { OPENMETRICS } else { PROMETHEUS };
+    let headers = [(header::CONTENT_TYPE, content_type), (header::VARY, "accept")];
+    let metrics = all(&admin, &info);
+    #[cfg(feature = "kv")]
+    let metrics = [metrics, admin.node.kv().metrics().await.unwrap_or_default()].concat();
+    #[cfg(feature = "catalog")]
+    let metrics = [metrics, admin.catalog.iter().flat_map(|it| it.metrics()).collect()].concat();
+    Ok((headers, to_text(&metrics, is_openmetrics)).into_response())
+}
+
+/// Returns the metrics of the node and of this endpoint.
+fn all(admin: &Admin, info: &Info) -> Vec<Metric> {
+    let mut metrics: Vec<Metric> = info.metrics().collect();
+    // `/readyz` can also depend on isolation.
+    let is_ready = health::readyz_error(admin, info).is_none();
+    for metric in metrics.iter_mut().filter(|metric| metric.name == "swim_ready") {
+        metric.value = f64::from(is_ready);
+    }
+    metrics.extend(own_counters(admin));
+    let tasks = tokio::runtime::Handle::current().metrics().num_alive_tasks();
+    metrics.extend([
+        Metric::size("streams_open", admin.streams_open(), "Open event streams."),
+        Metric::gauge("tasks", tasks as f64, "Tasks of the agent's async runtime."),
+        Metric::size("build_info", 1, "Version of the agent; the value is always 1.")
+            .with_labels(&[("version", env!("CARGO_PKG_VERSION"))]),
+    ]);
+    // Dashboards may still use the old names.
+    metrics.extend(renamed_counters(info));
+    let help = "Queued user events and queries.";
+    metrics.push(Metric::size("notices_waiting", info.notices_waiting, help));
+    metrics
+}
+
+/// Returns the counters of this endpoint and of the event handlers.
+fn own_counters(admin: &Admin) -> [Metric; 4] {
+    let counter = |name, count: &AtomicU64, help| Metric::counter(name, count.load(Relaxed), help);
+    [
+        counter(
+            "handler_events_dropped",
+            &admin.handler_events_dropped,
+            "Events that event handlers missed, because a queue was full, a handler was removed or \
+             events arrived too fast.",
+        ),
+        counter(
+            "reader_events_dropped",
+            &admin.reader_events_dropped,
+            "Events that clients of /v1/events missed, because they read too slowly or were \
+             disconnected for too long.",
+        ),
+        counter(
+            "http_connections_dropped",
+            &admin.connections_dropped,
+            "Connections to the admin endpoint that were closed before their response: too slow, \
+             or silent while all connections were in use.",
+        ),
+        counter(
+            "http_requests_dropped",
+            &admin.requests_dropped,
+            "Requests to the admin endpoint that were rejected, because too many event streams, \
+             queries or large bodies were open.",
+        ),
+    ]
+}
+
+/// Returns the renamed counters under their old names.
+fn renamed_counters(info: &Info) -> impl Iterator<Item = Metric> {
+    let counters = info.stats.entries().chain(info.counters.entries());
+    let renamed = counters.filter(|(name, ..)| new_name(name).is_some());
+    renamed.map(|(name, value, help)| Metric::counter(name, value, help))
+}
+
+/// A counter of `GET /v1/info`.
+#[derive(Debug, Default)]
+pub(crate) struct Counter {
+    pub(crate) value: u64,
+    pub(crate) description: &'static str,
+}
+
+/// Returns all counters by their names without `swim_` and `_total`. Renamed ones have both names.
+pub(crate) fn counters(admin: &Admin, info: &Info) -> BTreeMap<String, Counter> {
+    let mut counters: BTreeMap<String, Counter> = BTreeMap::new();
+    for metric in info.metrics().chain(own_counters(admin)).chain(renamed_counters(info)) {
+        let name = metric.name.strip_prefix("swim_").and_then(|name| name.strip_suffix("_total"));
+        let Some(name) = name else { continue };
+        let counter = counters.entry(name.to_owned()).or_default();
+        // A counter with labels is the sum over them.
+        counter.value += metric.value as u64;
+        counter.description = metric.help;
+    }
+    counters
+}
+
+/// Returns whether `Accept` prefers OpenMetrics to plain text.
+fn prefers_openmetrics(headers: &HeaderMap) -> bool {
+    let (mut openmetrics, mut plain) = (0.0, 0.0);
+    for value in headers.get_all(header::ACCEPT) {
+        for range in value.to_str().unwrap_or_default().to_ascii_lowercase().split(',') {
+            let mut parts = range.split(';').map(str::trim);
+            let media_type = parts.next();
+            let quality = parts.find_map(|part| part.strip_prefix("q=")?.parse().ok());
+            let quality: f32 = quality.unwrap_or(1.0);
+            match media_type {
+                Some("application/openmetrics-text") => openmetrics = quality.max(openmetrics),
+                Some("text/plain") => plain = quality.max(plain),
+                _ => {}
+            }
+        }
+    }
+    openmetrics > 0.0 && openmetrics >= plain
+}
+
+/// Writes metrics as text. Metrics of one name must follow each other.
+fn to_text(metrics: &[Metric], is_openmetrics: bool) -> String {
+    let mut text = String::new();
+    let mut last_name = "";
+    for metric in metrics {
+        if metric.name != last_name {
+            write_header(&mut text, metric, is_openmetrics);
+            last_name = &metric.name;
+        }
+        // Writing to a string cannot fail.
+        let _ = writeln!(text, "{metric}");
+    }
+    if is_openmetrics {
+        text.push_str("# EOF\n");
+    }
+    text
+}
+
+/// Writes the description and the type of a metric. OpenMetrics names a family without the suffix
+/// that shows its type, and also has units.
+fn write_header(text: &mut String, metric: &Metric, is_openmetrics: bool) {
+    let (mut family, help) = (metric.name.as_str(), metric.help);
+    let mut kind = if metric.kind == MetricKind::Counter { "counter" } else { "gauge" };
+    if is_openmetrics && let Some(name) = family.strip_suffix("_info") {
+        (family, kind) = (name, "info");
+    } else if is_openmetrics {
+        family = family.strip_suffix("_total").unwrap_or(family);
+    }
+    let _ = writeln!(text, "# HELP {family} {help}\n# TYPE {family} {kind}");
+    for unit in ["seconds", "bytes", "ratio"] {
+        if is_openmetrics && family.ends_with(unit) {
+            let _ = writeln!(text, "# UNIT {family} {unit}");
+        }
+    }
+}

@@ -1,0 +1,181 @@
+//! `GET /v1/events`: member events and user events as server-sent events.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::{Duration, SystemTime};
+
+use axum::extract::rejection::QueryRejection;
+use axum::extract::{Query, State};
+use axum::http::{HeaderMap, HeaderValue};
+use axum::response::sse::{self, KeepAlive, Sse};
+use futures_util::stream::{self, Stream};
+use jiff::Timestamp;
+use serde_json::json;
+use swim_cluster::{EventItem, EventStream, MemberEvent, UserEvent};
+use tokio::sync::OwnedSemaphorePermit;
+
+use crate::error::ApiError;
+use crate::openapi::Operation;
+use crate::payload::PayloadBody;
+use crate::types::{EventBody, EventsQuery, MissedBody, StreamBody, UserEventBody};
+use crate::{Admin, MAX_STREAMS, Shared};
+
+/// Interval of comments in a silent stream, so that clients and proxies keep it open.
+pub(super) const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(15);
+/// Header in which a client that reconnects names the last event that it has received.
+const LAST_EVENT_ID: &str = "last-event-id";
+
+pub(crate) fn describe() -> Operation {
+    let resume = "The `id` of the last event that you received. The stream continues after it, \
+        and `backlog` is ignored. With an unknown ID, it begins with all stored events.";
+    Operation::new("events", "streamEvents", "Follow member events, user events and queries")
+        .query::<EventsQuery>()
+        .parameter("header", "Last-Event-ID", resume, json!({ "type": "string" }))
+        .events::<StreamBody>("Server-sent events, each with an `id`, until the agent stops.")
+        .error(503, &too_many_streams())
+}
+
+/// Describes the error at the limit that all event streams share.
+pub(super) fn too_many_streams() -> String {
+    format!("{MAX_STREAMS} event streams are open already.")
+}
+
+/// Responds with the last `backlog` events and a live stream of further ones. A client that
+/// reconnects gets the events since the last one that it has received.
+pub(crate) async fn events(
+    State(admin): Shared,
+    headers: HeaderMap,
+    query: Result<Query<EventsQuery>, QueryRejection>,
+) -> Result<Sse<impl Stream<Item = Result<sse::Event, Infallible>>>, ApiError> {
+    let Query(EventsQuery { backlog }) = query?;
+    if backlog > EventStream::KEPT {
+        let kept = EventStream::KEPT;
+        let message = format!("backlog: {backlog} is above the maximum of {kept}");
+        return Err(ApiError::bad_request(message));
+    }
+    let permit = admin.streams.clone().try_acquire_owned();
+    let permit = permit.map_err(|_| admin.drop_request("too many event streams are open"))?;
+    let run = admin.started.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_micros();
+    let events = match headers.get(LAST_EVENT_ID) {
+        Some(id) => admin.node.events_from(position_after(id, run)),
+        None => admin.node.events_with_backlog(backlog),
+    };
+    let reader = EventReader { events, run, admin, _permit: permit };
+    let keep_alive = KeepAlive::new().interval(KEEP_ALIVE_INTERVAL);
+    Ok(Sse::new(stream::unfold(reader, next_event)).keep_alive(keep_alive))
+}
+
+/// Returns the position after an event ID. Returns 0 if the ID is invalid or belongs to another run
+/// of the agent.
+fn position_after(id: &HeaderValue, run: u128) -> u64 {
+    let Ok(id) = id.to_str() else { return 0 };
+    let Some((id_run, position)) = id.split_once('-') else { return 0 };
+    if u128::from_str_radix(id_run, 16) != Ok(run) {
+        return 0;
+    }
+    match position.parse::<u64>() {
+        Ok(position) => position.saturating_add(1),
+        Err(_) => 0,
+    }
+}
+
+/// State of one event stream. The permit is released when the client has gone.
+struct EventReader {
+    events: EventStream,
+    run: u128,
+    admin: Arc<Admin>,
+    _permit: OwnedSemaphorePermit,
+}
+
+async fn next_event(
+    mut reader: EventReader,
+) -> Option<(Result<sse::Event, Infallible>, EventReader)> {
+    let item = reader.events.next().await?;
+    if let EventItem::Missed(missed) = &item {
+        reader.admin.reader_events_dropped.fetch_add(*missed, Relaxed);
+    }
+    let id = format!("{:x}-{}", reader.run, reader.events.position() - 1);
+    // This cannot fail: `serde_json` rejects only maps whose keys are not text.
+    let event = sse::Event::default().json_data(stream_body(item)).unwrap_or_default().id(id);
+    Some((Ok(event), reader))
+}
+
+/// Converts an event to its JSON body.
+pub fn stream_body(item: EventItem) -> StreamBody {
+    match item {
+        EventItem::Event(event) => StreamBody::Event(Box::new(event_body(event))),
+        EventItem::User(event) => StreamBody::User(user_event_body("user", event)),
+        EventItem::Query(event) => StreamBody::User(user_event_body("query", event)),
+        EventItem::Missed(missed) => {
+            StreamBody::Missed(MissedBody { kind: "missed".to_owned(), missed })
+        }
+        // A kind that this API cannot express counts as missed.
+        _ => StreamBody::Missed(MissedBody { kind: "missed".to_owned(), missed: 1 }),
+    }
+}
+
+fn user_event_body(kind: &str, event: UserEvent) -> UserEventBody {
+    UserEventBody {
+        kind: kind.to_owned(),
+        name: event.name,
+        payload: PayloadBody::new(event.payload),
+        origin: event.origin,
+        ltime: event.ltime.to_string(),
+        time: rfc3339(event.time),
+    }
+}
+
+pub fn event_body(event: MemberEvent) -> EventBody {
+    EventBody {
+        kind: event.kind.as_str().to_owned(),
+        name: event.name,
+        address: event.address.to_string(),
+        old_address: event.old_address.map(|address| address.to_string()),
+        old_state: event.old_state.map(|state| state.to_string()),
+        state: event.state.map(|state| state.to_string()),
+        incarnation: event.incarnation.to_string(),
+        by: event.by,
+        reason: event.reason.as_str().to_owned(),
+        changed: event.changed,
+        time: rfc3339(event.time),
+    }
+}
+
+/// Formats a time as RFC 3339 with milliseconds. A time that is out of range becomes 1970.
+pub fn rfc3339(time: SystemTime) -> String {
+    let time = Timestamp::try_from(time).unwrap_or(Timestamp::UNIX_EPOCH);
+    format!("{time:.3}")
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::{Duration, SystemTime};
+
+    use axum::http::HeaderValue;
+
+    use super::{position_after, rfc3339};
+
+    #[test]
+    fn stream_resumes_after_the_last_event_id() {
+        let run = 0x1a;
+        for (id, position) in [
+            ("1a-0", 1),
+            ("1a-41", 42),
+            ("1b-41", 0),
+            ("41", 0),
+            ("1a-x", 0),
+            ("", 0),
+            ("1a-18446744073709551615", u64::MAX),
+        ] {
+            assert_eq!(position_after(&HeaderValue::from_static(id), run), position, "{id}");
+        }
+        assert_eq!(position_after(&HeaderValue::from_bytes(b"\xff-1").unwrap(), run), 0);
+    }
+
+    #[test]
+    fn times_are_rfc_3339_with_milliseconds() {
+        let time = SystemTime::UNIX_EPOCH + Duration::from_millis(1_500);
+        assert_eq!(rfc3339(time), "1970-01-01T00:00:01.500Z");
+    }
+}

@@ -1,0 +1,154 @@
+//! `GET /healthz` and `GET /readyz`: liveness and readiness, answered by the protocol task itself.
+
+use std::time::Duration;
+
+use axum::Json;
+use axum::extract::State;
+use axum::http::HeaderMap;
+use swim_cluster::diagnostics::{Info, UnreachedReason};
+use swim_cluster::swim_transport::CertificateProblem;
+use swim_cluster::{MemberState, Unanswered};
+use tokio::time;
+
+use crate::openapi::Operation;
+use crate::routes::events::rfc3339;
+use crate::types::HealthBody;
+use crate::{Admin, ApiError, Shared, with_flags};
+
+/// Time limit for the protocol task. An agent that takes longer is not healthy.
+const TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Describes the error after [`TIMEOUT`].
+pub(crate) const NO_RESPONSE: &str = "The protocol did not respond within 2 seconds.";
+
+/// Stands for the failed seeds where they must not be named.
+const SEE_INFO: &str = "see swim info";
+
+pub(crate) fn describe_alive() -> Operation {
+    Operation::new("health", "getLiveness", "Check that the agent runs")
+        .details("For a liveness probe: restart the agent if this fails.")
+        .json::<HealthBody>("The protocol runs.")
+        .error(503, NO_RESPONSE)
+        .error(503, "Other members reject the certificate of the agent.")
+}
+
+/// Responds with 200 while the protocol runs with a usable certificate. Restart the agent on any
+/// other status.
+pub(crate) async fn alive(State(admin): Shared) -> Result<Json<HealthBody>, ApiError> {
+    match rejected_certificate(&info(&admin).await?) {
+        Some(why) => Err(ApiError::unavailable(why)),
+        None => Ok(body("ok")),
+    }
+}
+
+/// Returns why members do not accept the certificate of this agent, if they do not.
+fn rejected_certificate(info: &Info) -> Option<String> {
+    match &info.certificate_problem {
+        Some(CertificateProblem::Rejected(why)) => Some(why.clone()),
+        _ => None,
+    }
+}
+
+pub(crate) fn describe_ready() -> Operation {
+    Operation::new("health", "getReadiness", "Check that the agent is in its cluster")
+        .details("For a readiness probe. The error names seeds only if the request has the token.")
+        .json::<HealthBody>("The agent has joined, and another member reaches it.")
+        .error(503, "The agent has not joined yet, or other members do not reach or accept it.")
+        .error(503, "The host has lost the address of the agent.")
+        .error(503, "The agent is isolated, and `unready_when_isolated` is set.")
+        .error(503, NO_RESPONSE)
+}
+
+/// Responds with 200 while the agent is in its cluster, once other members reach it. Send no
+/// requests to it on any other status. The response names seeds only if the request may read
+/// `/v1/info` too.
+pub(crate) async fn ready(
+    State(admin): Shared,
+    headers: HeaderMap,
+) -> Result<Json<HealthBody>, ApiError> {
+    let info = info(&admin).await?;
+    let isolated_since = info.isolation.map(|isolation| rfc3339(isolation.since));
+    let is_trusted = admin.settings.token.as_ref().is_none_or(|token| token.is_in(&headers));
+    let error =
+        if is_trusted { detailed_error(&admin, &info) } else { readyz_error(&admin, &info) };
+    match error {
+        Some(reason) => Err(ApiError::unavailable(reason)),
+        None => Ok(Json(HealthBody { status: "ready".to_owned(), isolated_since })),
+    }
+}
+
+/// Returns the reason for which `/readyz` responds with 503, if it does. By default, an isolated
+/// agent stays ready. The reason has no names or addresses, because `/readyz` needs no token.
+pub(crate) fn readyz_error(admin: &Admin, info: &Info) -> Option<String> {
+    error(admin, info, SEE_INFO)
+}
+
+/// Returns the same as [`readyz_error`], but names the seeds that have not answered, with reasons.
+pub(crate) fn detailed_error(admin: &Admin, info: &Info) -> Option<String> {
+    let seeds: Vec<String> = info.unanswered_seeds.iter().map(Unanswered::to_string).collect();
+    let seeds = with_flags(&seeds.join("; "));
+    error(admin, info, if seeds.is_empty() { SEE_INFO } else { &seeds })
+}
+
+fn error(admin: &Admin, info: &Info, seeds: &str) -> Option<String> {
+    let unready = reason(info, seeds);
+    match info.isolation {
+        Some(isolation) if unready.is_none() && admin.settings.unready_when_isolated => {
+            let since = rfc3339(isolation.since);
+            Some(format!("isolated: nothing has arrived from other members since {since}"))
+        }
+        _ => unready,
+    }
+}
+
+/// Asks the protocol task for its state, with a time limit.
+pub(crate) async fn info(admin: &Admin) -> Result<Info, ApiError> {
+    match time::timeout(TIMEOUT, admin.node.info()).await {
+        Ok(info) => Ok(info?),
+        Err(_) => Err(ApiError::unavailable("the protocol task does not respond")),
+    }
+}
+
+/// Returns the reason why the agent is not ready, if it is not. `seeds` describes the seeds that
+/// have not answered.
+///
+/// An agent that has lost contact with its cluster stays ready. It still serves its member list,
+/// and removing it from a load balancer would not bring the other members back.
+fn reason(info: &Info, seeds: &str) -> Option<String> {
+    if info.state == MemberState::Left {
+        return Some("the agent is leaving".to_owned());
+    }
+    if let Some(why) = rejected_certificate(info) {
+        return Some(why);
+    }
+    if info.lost_addr.is_some() {
+        return Some("this host has lost the address of the agent".to_owned());
+    }
+    if info.ready {
+        return None;
+    }
+    if let Some(unreached) = &info.unreached {
+        let reason = match unreached.reason {
+            UnreachedReason::NoAnswer => {
+                "another member does not reach this agent at its advertised address"
+            }
+            _ => "another member rejects this agent",
+        };
+        return Some(reason.to_owned());
+    }
+    let is_alone = info.counts.alive + info.counts.suspect <= 1;
+    if info.joined && is_alone && info.members_missing.count > 0 {
+        let reason = "no member from before the restart has answered yet";
+        return Some(reason.to_owned());
+    }
+    if info.joined {
+        let reason = "no member has confirmed yet that it reaches this agent";
+        return Some(reason.to_owned());
+    }
+    let attempts = info.join_attempts.unwrap_or_default();
+    Some(format!("no seed has answered the join yet ({attempts} failed attempts): {seeds}"))
+}
+
+fn body(status: &str) -> Json<HealthBody> {
+    Json(HealthBody { status: status.to_owned(), isolated_since: None })
+}

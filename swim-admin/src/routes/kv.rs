@@ -1,0 +1,279 @@
+//! `/v1/kv`: the keys and values of all members.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+
+use axum::Json;
+use axum::extract::rejection::QueryRejection;
+use axum::extract::{Query, State};
+use axum::http::header;
+use axum::response::sse::{self, KeepAlive, Sse};
+use axum::response::{IntoResponse, Response};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use futures_util::{Stream, StreamExt as _, stream};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use swim_cluster::kv::{Copies, KvError, MAX_KEY, MAX_VALUE, Update, WriteError};
+use tokio::task;
+
+use crate::body::LargeBody;
+use crate::openapi::Operation;
+use crate::payload::PayloadBody;
+use crate::routes::events::{KEEP_ALIVE_INTERVAL, too_many_streams};
+use crate::{ApiError, Shared};
+
+/// Begins the keys that only the agent writes, such as its services.
+const RESERVED: &str = "swim.";
+
+/// A key of a member. It has no value if it was removed.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Entry")]
+pub struct EntryBody {
+    pub member: String,
+    pub key: String,
+    /// The version of all of the member's keys; 0 if they are gone.
+    pub version: u64,
+    /// The value, if it is text.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub value: Option<String>,
+    /// The value in base64, if it is not text.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("contentEncoding" = "base64"))]
+    pub value_base64: Option<String>,
+    /// Set in a stream if the key was removed.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub removed: bool,
+}
+
+impl EntryBody {
+    pub fn new(member: &str, version: u64, (key, value): (&str, Option<&[u8]>)) -> Self {
+        let PayloadBody { payload, payload_base64 } =
+            value.map(|value| PayloadBody::new(value.to_vec())).unwrap_or_default();
+        let (member, key, removed) = (member.to_owned(), key.to_owned(), value.is_none());
+        Self { member, key, version, value: payload, value_base64: payload_base64, removed }
+    }
+}
+
+/// Answer to `GET /v1/kv`.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "EntryList")]
+pub struct EntriesBody {
+    /// Sorted by member and key.
+    pub entries: Vec<EntryBody>,
+    /// The number of entries without `limit`.
+    pub total: usize,
+}
+
+/// Body of `PUT /v1/kv`.
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default, expecting = "an object with set, set_base64 and remove")]
+pub struct WriteRequest {
+    /// Keys with their new values as text.
+    #[schemars(extend("propertyNames" = key_schema()))]
+    pub set: BTreeMap<String, String>,
+    /// Keys with their new values in base64 with padding.
+    #[schemars(extend("propertyNames" = key_schema()))]
+    pub set_base64: BTreeMap<String, String>,
+    /// Keys to remove. Unknown keys are ignored.
+    #[schemars(inner(length(min = 1, max = MAX_KEY)))]
+    pub remove: Vec<String>,
+}
+
+fn key_schema() -> Value {
+    json!({ "minLength": 1, "maxLength": MAX_KEY })
+}
+
+/// Answer to `PUT /v1/kv`.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "WriteResult")]
+pub struct WrittenBody {
+    /// Name of the agent.
+    pub member: String,
+    /// The version of its keys that has all of the changes.
+    pub version: u64,
+}
+
+/// Selects keys.
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Selection {
+    /// Selects the keys of this member. The default is all members.
+    member: Option<String>,
+    /// Selects the keys that begin with this text.
+    #[serde(default)]
+    prefix: String,
+    /// Maximum number of entries.
+    #[schemars(range(max = usize::MAX))]
+    limit: Option<usize>,
+}
+
+impl Selection {
+    fn has(&self, member: &str) -> bool {
+        self.member.as_ref().is_none_or(|wanted| wanted == member)
+    }
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct OneKey {
+    /// Name of the member that has written the key.
+    member: String,
+    /// The whole key.
+    key: String,
+}
+
+pub(crate) fn describe_list() -> Operation {
+    Operation::new("kv", "listEntries", "List the keys and values of all members")
+        .query::<Selection>()
+        .json::<EntriesBody>("The selected entries, from the copies that this agent has.")
+}
+
+/// Responds with the selected keys and their values.
+pub(crate) async fn list(
+    State(admin): Shared,
+    query: Result<Query<Selection>, QueryRejection>,
+) -> Result<Response, ApiError> {
+    let (Query(selection), copies) = (query?, admin.node.kv().all());
+    // Megabytes of JSON must not block the thread that gossips.
+    let response = task::spawn_blocking(move || Json(entries(&copies, &selection)).into_response());
+    response.await.map_err(|_| ApiError::unavailable("the agent is shutting down"))
+}
+
+fn entries(copies: &Copies, selection: &Selection) -> EntriesBody {
+    let mut body = EntriesBody { entries: Vec::new(), total: 0 };
+    for (member, snapshot) in copies.iter().filter(|(member, _)| selection.has(member)) {
+        for (key, value) in snapshot.prefix(&selection.prefix) {
+            body.total += 1;
+            if selection.limit.is_none_or(|limit| body.total <= limit) {
+                body.entries.push(EntryBody::new(member, snapshot.version(), (key, Some(value))));
+            }
+        }
+    }
+    body
+}
+
+pub(crate) fn describe_value() -> Operation {
+    Operation::new("kv", "getValue", "Get one value")
+        .query::<OneKey>()
+        .content(&["application/octet-stream"], "The bytes of the value.")
+        .error(404, "No member has this name, or the member does not have this key.")
+}
+
+/// Responds with the bytes of one value.
+pub(crate) async fn value(
+    State(admin): Shared,
+    query: Result<Query<OneKey>, QueryRejection>,
+) -> Result<Response, ApiError> {
+    let Query(OneKey { member, key }) = query?;
+    let snapshot = admin.node.kv().of(&member).unwrap_or_default();
+    let Some(value) = snapshot.get(&key) else {
+        return Err(ApiError::not_found(match admin.node.members().get(&member) {
+            Some(_) => format!("{member:?} has no key {key:?}"),
+            None => format!("no member is named {member:?}"),
+        }));
+    };
+    // A browser must not run a value as a page.
+    let headers = [
+        (header::CONTENT_TYPE, "application/octet-stream"),
+        (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
+    ];
+    Ok((headers, value.to_vec()).into_response())
+}
+
+pub(crate) fn describe_write() -> Operation {
+    Operation::new("kv", "writeEntries", "Set and remove keys of this agent")
+        .details("Other members receive all changes of one request together.")
+        .large_body::<WriteRequest>()
+        .json::<WrittenBody>("This agent has applied the changes.")
+        .error(400, &format!("A key is not 1 to {MAX_KEY} bytes long."))
+        .error(400, &format!("A key begins with `{RESERVED}`, or is in more than one field."))
+        .error(400, &format!("A value is longer than {MAX_VALUE} bytes, or is invalid base64."))
+        .error(409, "The keys would exceed `kv_member_limit` or `kv_total_limit`.")
+}
+
+/// Changes keys of this agent, as one version.
+pub(crate) async fn write(
+    State(admin): Shared,
+    LargeBody(request): LargeBody<WriteRequest>,
+) -> Result<Json<WrittenBody>, ApiError> {
+    let mut changes: BTreeMap<String, Option<Vec<u8>>> =
+        request.remove.into_iter().map(|key| (key, None)).collect();
+    let texts = request.set.into_iter().map(|(key, text)| (key, Ok(text.into_bytes())));
+    let encoded = request.set_base64.into_iter().map(|(key, text)| (key, STANDARD.decode(text)));
+    for (key, value) in texts.chain(encoded) {
+        let invalid =
+            |why: &dyn std::fmt::Display| ApiError::bad_request(format!("key {key:?}: {why}"));
+        if changes.contains_key(&key) {
+            return Err(invalid(&"it is in more than one of set, set_base64 and remove"));
+        }
+        let value = value.map_err(|error| invalid(&error))?;
+        changes.insert(key, Some(value));
+    }
+    if let Some(key) = changes.keys().find(|key| key.starts_with(RESERVED)) {
+        return Err(ApiError::bad_request(format!(
+            "key {key:?}: {RESERVED} begins the keys of swim itself"
+        )));
+    }
+    let kv = admin.node.kv();
+    let written = kv.update(|batch| {
+        for (key, value) in changes {
+            match value {
+                Some(value) => batch.set(key, value),
+                None => batch.remove(key),
+            }
+        }
+    });
+    Ok(Json(WrittenBody { version: written.await?, member: admin.node.name().to_owned() }))
+}
+
+pub(crate) fn describe_watch() -> Operation {
+    // The handler rejects `limit`, so the parameters are not all those of `Selection`.
+    let text = || json!({ "type": "string" });
+    Operation::new("kv", "watchEntries", "Follow the keys and values of all members")
+        .parameter("query", "member", "Selects the keys of this member.", text())
+        .parameter("query", "prefix", "Selects the keys that begin with this text.", text())
+        .events::<EntryBody>("Server-sent events: the entries that exist, and then their changes.")
+        .error(400, "A parameter is unknown or repeated.")
+        .error(503, &too_many_streams())
+}
+
+/// Streams the selected keys, and then their changes.
+pub(crate) async fn watch(
+    State(admin): Shared,
+    query: Result<Query<Selection>, QueryRejection>,
+) -> Result<Sse<impl Stream<Item = Result<sse::Event, Infallible>>>, ApiError> {
+    let Query(selection) = query?;
+    if selection.limit.is_some() {
+        return Err(ApiError::bad_request("limit: a stream has no limit"));
+    }
+    let permit = admin.streams.clone().try_acquire_owned();
+    let permit = permit.map_err(|_| admin.drop_request("too many event streams are open"))?;
+    let reader = (admin.node.kv().watch(&selection.prefix), permit);
+    let updates = stream::unfold(reader, async |mut reader| Some((reader.0.next().await?, reader)));
+    let updates = updates.filter(move |update| std::future::ready(selection.has(&update.member)));
+    let events = updates.flat_map(|Update { member, version, changes, .. }| {
+        stream::iter(changes).map(move |change| {
+            let body = EntryBody::new(&member, version, (change.key(), change.value()));
+            // This cannot fail: `serde_json` rejects only maps whose keys are not text.
+            Ok(sse::Event::default().json_data(body).unwrap_or_default())
+        })
+    });
+    Ok(Sse::new(events).keep_alive(KeepAlive::new().interval(KEEP_ALIVE_INTERVAL)))
+}
+
+impl From<KvError> for ApiError {
+    fn from(error: KvError) -> Self {
+        match error {
+            KvError::Refused(WriteError::MemberLimit { .. }) => {
+                Self::conflict(format!("{error} (kv_member_limit, --kv-member-limit)"))
+            }
+            KvError::Refused(WriteError::TotalLimit { .. }) => {
+                Self::conflict(format!("{error} (kv_total_limit, --kv-total-limit)"))
+            }
+            KvError::Refused(_) => Self::bad_request(error.to_string()),
+            _ => Self::unavailable(error.to_string()),
+        }
+    }
+}

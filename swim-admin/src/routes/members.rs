@@ -1,0 +1,268 @@
+//! `GET /v1/members`: lists the members.
+
+use std::time::{Duration, SystemTime};
+
+use axum::Json;
+use axum::extract::rejection::{PathRejection, QueryRejection};
+use axum::extract::{Path, Query, State};
+use axum::response::{IntoResponse, Response};
+use regex_automata::meta::Regex;
+use serde_json::json;
+use swim_cluster::MemberState;
+use swim_cluster::diagnostics::Contact;
+use swim_cluster::{MemberInfo, Members};
+use tokio::task;
+
+use crate::Shared;
+use crate::error::ApiError;
+use crate::openapi::Operation;
+use crate::patterns::Budget;
+use crate::routes::{events, history};
+use crate::types::{
+    ContactBody, MemberBody, MemberDetailBody, MembersBody, PathBody, PathsBody, STATES, millis,
+};
+
+/// Maximum number of parameters. Each may be a regular expression to compile and match.
+const MAX_PARAMETERS: usize = 16;
+
+pub(crate) fn describe_members() -> Operation {
+    let list = |item| json!({ "type": "array", "items": item, "maxItems": MAX_PARAMETERS });
+    let states = list(json!({ "type": "string", "enum": STATES }));
+    let names = list(json!({ "type": "string" }));
+    let pairs = list(json!({ "type": "string", "pattern": "=" }));
+    Operation::new("members", "listMembers", "List the members")
+        .details(
+            "Each parameter can be repeated. A regular expression has the syntax of the Rust \
+             crate `regex`, and matches any part of the text.",
+        )
+        .parameter("query", "state", "A member must have one of these states.", states)
+        .parameter("query", "name", "Regular expressions that the name must all match.", names)
+        .parameter(
+            "query",
+            "meta",
+            "Conditions `KEY=REGEX` that the metadata must all meet.",
+            pairs,
+        )
+        .json::<MembersBody>("The members that match, the agent itself included.")
+        .error(400, "A parameter is unknown or invalid.")
+        .error(400, &format!("There are more than {MAX_PARAMETERS} parameters in all."))
+}
+
+/// Responds with all members that match the query, sorted by name.
+///
+/// The parameters are `state`, `name` and `meta=KEY=REGEX`. A member must have one of the states
+/// and match all other parameters. Regular expressions match any part of the text, as in grep.
+pub(crate) async fn members(
+    State(admin): Shared,
+    query: Result<Query<Vec<(String, String)>>, QueryRejection>,
+) -> Result<Response, ApiError> {
+    let Query(query) = query?;
+    if query.len() > MAX_PARAMETERS {
+        let message = format!("{} parameters exceed the maximum of {MAX_PARAMETERS}", query.len());
+        return Err(ApiError::bad_request(message));
+    }
+    let members = admin.node.members();
+    let (local, has_left) = (members.local().name.clone(), !members.local().state.is_live());
+    // Many members or a costly expression must not block the thread that gossips.
+    let matching = task::spawn_blocking(move || filter_members(&members, &query));
+    let matching = matching.await.map_err(|_| shutting_down())??;
+    let names = matching.iter().map(|member| member.name.clone()).collect();
+    let contacts = match admin.node.contacts(names).await {
+        // The last handlers of an agent that has left get its last view.
+        Err(_) if has_left => vec![Contact::default(); matching.len()],
+        contacts => contacts?,
+    };
+    let response = task::spawn_blocking(move || members_response(&matching, contacts, &local));
+    response.await.map_err(|_| shutting_down())
+}
+
+pub(crate) fn describe_member() -> Operation {
+    let name = json!({ "type": "string", "minLength": 1 });
+    Operation::new("members", "getMember", "Get one member with its history")
+        .parameter("path", "name", "Name of the member.", name)
+        .json::<MemberDetailBody>("The member, as this agent sees it.")
+        .error(400, "The name is not UTF-8.")
+        .error(404, "No member has this name.")
+}
+
+/// Responds with the state and the history of one member.
+pub(crate) async fn member(
+    State(admin): Shared,
+    name: Result<Path<String>, PathRejection>,
+) -> Result<Json<MemberDetailBody>, ApiError> {
+    let Path(name) = name?;
+    let members = admin.node.members();
+    let history = admin.node.history(name.as_str()).await?;
+    let missing = admin.node.missing(name.as_str()).await?;
+    let member = match members.get(&name).or_else(|| members.get_failed(&name)) {
+        Some(member) if name == members.local().name => {
+            Some(member_body(member, Contact::default(), SystemTime::now()))
+        }
+        Some(member) => {
+            let contact = admin.node.contact(name).await?;
+            Some(member_body(member, contact, SystemTime::now()))
+        }
+        None if history.is_empty() && missing.is_none() => {
+            return Err(ApiError::not_found(format!("no member is named {name:?}")));
+        }
+        None => None,
+    };
+    let agent = admin.node.name().to_owned();
+    let missing = missing.map(|address| address.to_string());
+    Ok(Json(MemberDetailBody { agent, member, missing, history: history::bodies(history) }))
+}
+
+fn shutting_down() -> ApiError {
+    ApiError::unavailable("the agent is shutting down")
+}
+
+fn filter_members(
+    members: &Members,
+    query: &[(String, String)],
+) -> Result<Vec<MemberInfo>, ApiError> {
+    let filter = MemberFilter::parse(query)?;
+    let listed = members.iter().chain(members.failed());
+    let mut matching: Vec<_> = listed.filter(|member| filter.matches(member)).cloned().collect();
+    matching.sort_by(|a, b| a.name.cmp(&b.name));
+    Ok(matching)
+}
+
+/// Builds the response from members and the contact with each.
+fn members_response(members: &[MemberInfo], contacts: Vec<Contact>, local: &str) -> Response {
+    let now = SystemTime::now();
+    let mut bodies = Vec::with_capacity(members.len());
+    for (member, contact) in members.iter().zip(contacts) {
+        let contact = if member.name == local { Contact::default() } else { contact };
+        bodies.push(member_body(member, contact, now));
+    }
+    Json(MembersBody { members: bodies }).into_response()
+}
+
+fn member_body(member: &MemberInfo, contact: Contact, now: SystemTime) -> MemberBody {
+    MemberBody {
+        name: member.name.clone(),
+        address: member.address.to_string(),
+        state: member.state.to_string(),
+        incarnation: member.incarnation.to_string(),
+        metadata: member.metadata.clone(),
+        last_update: events::rfc3339(member.last_update),
+        age_ms: millis(member.age()),
+        unreachable_since: contact.unreachable_since.map(events::rfc3339),
+        contact: contact_body(contact, member.state, now),
+    }
+}
+
+fn contact_body(contact: Contact, state: MemberState, now: SystemTime) -> ContactBody {
+    let mut last_seen = contact.heard;
+    if let Some(stream) = &contact.stream
+        && stream.failure.is_none()
+    {
+        let since_datagram = last_seen.unwrap_or(Duration::MAX);
+        last_seen = Some(since_datagram.min(stream.ago));
+    }
+    let is_alive = state == MemberState::Alive;
+    let datagram = contact.heard.map(|ago| path_body(ago, is_alive, None));
+    let stream = contact.stream;
+    let stream = stream.map(|last| path_body(last.ago, last.failure.is_none(), last.failure));
+    ContactBody {
+        last_seen: last_seen.and_then(|ago| now.checked_sub(ago)).map(events::rfc3339),
+        last_seen_ms: last_seen.map(millis),
+        round_trip_ms: contact.round_trip.map(|time| time.as_secs_f64() * 1e3),
+        paths: PathsBody { datagram, stream },
+    }
+}
+
+fn path_body(ago: Duration, is_ok: bool, why: Option<String>) -> PathBody {
+    let state = if is_ok { "ok" } else { "failing" };
+    PathBody { state: state.to_owned(), age_ms: millis(ago), why }
+}
+
+/// Conditions that a member must meet.
+#[derive(Debug, Default)]
+struct MemberFilter {
+    states: Vec<MemberState>,
+    names: Vec<Regex>,
+    metadata: Vec<(String, Regex)>,
+}
+
+impl MemberFilter {
+    fn parse(query: &[(String, String)]) -> Result<Self, ApiError> {
+        let (mut filter, budget) = (Self::default(), &mut Budget::default());
+        for (key, value) in query {
+            match key.as_str() {
+                "state" => filter.states.push(parse_state(value)?),
+                "name" => filter.names.push(parse_regex(budget, "name", value)?),
+                "meta" => {
+                    let Some((key, pattern)) = value.split_once('=') else {
+                        let message = format!("meta: expected KEY=REGEX, not {value:?}");
+                        return Err(ApiError::bad_request(message));
+                    };
+                    filter.metadata.push((key.to_owned(), parse_regex(budget, "meta", pattern)?));
+                }
+                _ => {
+                    let message =
+                        format!("unknown parameter {key:?}, expected state, name or meta");
+                    return Err(ApiError::bad_request(message));
+                }
+            }
+        }
+        Ok(filter)
+    }
+
+    fn matches(&self, member: &MemberInfo) -> bool {
+        (self.states.is_empty() || self.states.contains(&member.state))
+            && self.names.iter().all(|regex| regex.is_match(&member.name))
+            && self.metadata.iter().all(|(key, regex)| {
+                member.metadata.get(key).is_some_and(|value| regex.is_match(value))
+            })
+    }
+}
+
+fn parse_state(text: &str) -> Result<MemberState, ApiError> {
+    for state in [MemberState::Alive, MemberState::Suspect, MemberState::Dead, MemberState::Left] {
+        if state.as_str() == text {
+            return Ok(state);
+        }
+    }
+    let message = format!("state: expected alive, suspect, dead or left, not {text:?}");
+    Err(ApiError::bad_request(message))
+}
+
+/// Compiles the regular expression of a parameter.
+fn parse_regex(budget: &mut Budget, parameter: &str, pattern: &str) -> Result<Regex, ApiError> {
+    let invalid = |reason| ApiError::bad_request(format!("{parameter}: {pattern:?}: {reason}"));
+    budget.compile(pattern).map_err(invalid)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::MemberFilter;
+
+    fn parse(key: &str, value: &str) -> Result<MemberFilter, super::ApiError> {
+        MemberFilter::parse(&[(key.to_owned(), value.to_owned())])
+    }
+
+    #[test]
+    fn invalid_filters_are_rejected() {
+        for (key, value) in [
+            ("sate", "alive"),
+            ("state", "Alive"),
+            ("name", "a("),
+            ("meta", "role"),
+            ("meta", "r=["),
+        ] {
+            assert!(parse(key, value).is_err(), "{key}={value}");
+        }
+    }
+
+    #[test]
+    fn huge_regex_is_rejected() {
+        assert!(parse("name", r"(\w{100}){1000}").is_err());
+    }
+
+    #[test]
+    fn pattern_may_contain_an_equals_sign() {
+        let (key, regex) = parse("meta", "k=a=b").unwrap().metadata.remove(0);
+        assert!(key == "k" && regex.is_match("a=b") && !regex.is_match("a"));
+    }
+}

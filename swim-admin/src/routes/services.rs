@@ -1,0 +1,294 @@
+//! `/v1/services`: registers the services of this agent, and lists those of all members.
+
+use std::sync::Arc;
+
+use axum::Json;
+use axum::extract::rejection::QueryRejection;
+use axum::extract::{Query, State};
+use axum::response::{IntoResponse as _, Response};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use swim_catalog::prometheus::Target;
+use swim_catalog::{Catalog, CatalogError, CheckState, Instance, Service};
+use tokio::task;
+
+use crate::body::{LargeBody, RequestBody};
+use crate::openapi::Operation;
+use crate::{Admin, ApiError, Shared};
+
+// Causes of errors in the descriptions.
+const UNKNOWN: &str = "This agent has no service with this ID.";
+const CONFIGURED: &str = "The service is in the configuration file, and can be changed only there.";
+const NOT_STORED: &str = "The data directory cannot be written. Nothing has changed.";
+
+/// An instance, with its checks if it is one of this agent.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "ServiceInstance")]
+pub struct InstanceBody {
+    #[serde(flatten)]
+    pub instance: Arc<Instance>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub checks: Vec<CheckState>,
+}
+
+/// The number of instances of one service.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct ServiceCount {
+    pub name: String,
+    pub instances: usize,
+    pub healthy: usize,
+}
+
+/// Answer to `GET /v1/services`.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "ServiceList")]
+pub struct ServicesBody {
+    /// The counts do not depend on `healthy` and `limit`.
+    pub services: Vec<ServiceCount>,
+    /// Sorted by service, member and ID.
+    pub instances: Vec<InstanceBody>,
+    /// Whether the agent has fetched the services of the other members.
+    pub synced: bool,
+    /// Whether the agent is isolated. The list is then the one from before.
+    pub stale: bool,
+}
+
+/// The ID of a service, as the answer to each change.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "ServiceId")]
+pub struct IdBody {
+    pub id: String,
+}
+
+/// Body of `POST /v1/services/remove`.
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, expecting = "an object with id")]
+#[schemars(rename = "RemoveServiceRequest")]
+pub struct RemoveRequest {
+    /// ID of a service of this agent.
+    id: String,
+}
+
+/// Body of `POST /v1/services/maintenance`.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, expecting = "an object with id and on")]
+pub struct MaintenanceRequest {
+    /// ID of a service of this agent.
+    pub id: String,
+    /// True takes the service out, and false puts it back.
+    pub on: bool,
+}
+
+/// Body of `POST /v1/services/report`.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, expecting = "an object with id and passing")]
+pub struct ReportRequest {
+    /// ID of a service of this agent.
+    pub id: String,
+    /// Whether the service is healthy.
+    pub passing: bool,
+    /// A text for operators.
+    #[serde(default)]
+    pub output: String,
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Selection {
+    /// Selects the instances of this service.
+    name: Option<String>,
+    /// Selects the instances that are healthy, or those that are not.
+    healthy: Option<bool>,
+    /// Maximum number of instances.
+    #[schemars(range(max = usize::MAX))]
+    limit: Option<usize>,
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Targets {
+    /// Selects the instances of this service.
+    service: Option<String>,
+    /// Whether instances that are not healthy are targets too.
+    #[serde(default)]
+    all: bool,
+    /// Whether the targets are the agents instead of the services.
+    #[serde(default)]
+    agents: bool,
+    /// With `agents`, the port of their HTTP APIs. The default is this agent's port.
+    port: Option<u16>,
+}
+
+fn catalog(admin: &Admin) -> Result<&Catalog, ApiError> {
+    admin
+        .catalog
+        .as_ref()
+        .ok_or_else(|| ApiError::not_found("this node has no catalog of services"))
+}
+
+fn instances(catalog: &Catalog, service: Option<&str>) -> Vec<Arc<Instance>> {
+    service.map_or_else(|| catalog.all(), |name| catalog.instances(name))
+}
+
+/// Makes a long answer. Megabytes of JSON must not block the thread that gossips.
+async fn long<B: Serialize>(
+    body: impl FnOnce() -> B + Send + 'static,
+) -> Result<Response, ApiError> {
+    let response = task::spawn_blocking(move || Json(body()).into_response());
+    response.await.map_err(|_| ApiError::unavailable("the agent is shutting down"))
+}
+
+pub(crate) fn describe_list() -> Operation {
+    Operation::new("services", "listServices", "List the services of all live members")
+        .query::<Selection>()
+        .json::<ServicesBody>("The selected instances, and their counts by service.")
+}
+
+pub(crate) async fn list(
+    State(admin): Shared,
+    query: Result<Query<Selection>, QueryRejection>,
+) -> Result<Response, ApiError> {
+    let (Query(Selection { name, healthy, limit }), catalog) = (query?, catalog(&admin)?.clone());
+    long(move || {
+        let (summary, found) = (catalog.summary(), instances(&catalog, name.as_deref()));
+        let count = |all: &[Arc<Instance>]| ServiceCount {
+            name: all[0].service.clone(),
+            instances: all.len(),
+            healthy: all.iter().filter(|it| it.is_healthy()).count(),
+        };
+        let services = found.chunk_by(|a, b| a.service == b.service).map(count).collect();
+        let body = |instance: Arc<Instance>| {
+            let is_own = instance.member == admin.node.name();
+            let checks = if is_own { catalog.checks(&instance.id) } else { Vec::new() };
+            InstanceBody { instance, checks }
+        };
+        let selected =
+            found.into_iter().filter(|it| healthy.is_none_or(|is| is == it.is_healthy()));
+        let instances = selected.take(limit.unwrap_or(usize::MAX)).map(body).collect();
+        ServicesBody { services, instances, synced: summary.synced, stale: summary.stale }
+    })
+    .await
+}
+
+pub(crate) fn describe_register() -> Operation {
+    Operation::new("services", "registerService", "Add or replace a service of this agent")
+        .details(
+            "The ID, the tags and the keys of the metadata must not have control characters. The \
+             address must not be `0.0.0.0` or `::`. Only services in the configuration file can \
+             have a check with `command`.",
+        )
+        .large_body::<Service>()
+        .json::<IdBody>("The service is registered.")
+        .error(400, "The service or a check is invalid, or the agent has too many services.")
+        .error(409, CONFIGURED)
+        .error(409, "The services would exceed `kv_member_limit` or `kv_total_limit`.")
+        .error(503, NOT_STORED)
+}
+
+pub(crate) async fn register(
+    State(admin): Shared,
+    LargeBody(service): LargeBody<Service>,
+) -> Result<Json<IdBody>, ApiError> {
+    let id = service.id().to_owned();
+    catalog(&admin)?.register(service).await?;
+    Ok(Json(IdBody { id }))
+}
+
+pub(crate) fn describe_remove() -> Operation {
+    Operation::new("services", "removeService", "Remove a service of this agent")
+        .body::<RemoveRequest>()
+        .json::<IdBody>("The service is removed.")
+        .error(404, UNKNOWN)
+        .error(409, CONFIGURED)
+        .error(503, NOT_STORED)
+}
+
+pub(crate) async fn remove(
+    State(admin): Shared,
+    RequestBody(RemoveRequest { id }): RequestBody<RemoveRequest>,
+) -> Result<Json<IdBody>, ApiError> {
+    catalog(&admin)?.deregister(&id).await?;
+    Ok(Json(IdBody { id }))
+}
+
+pub(crate) fn describe_maintenance() -> Operation {
+    Operation::new("services", "setMaintenance", "Start or end the maintenance of a service")
+        .details("An instance in maintenance is not healthy, so clients do not use it.")
+        .body::<MaintenanceRequest>()
+        .json::<IdBody>("The change is applied.")
+        .error(404, UNKNOWN)
+        .error(503, NOT_STORED)
+}
+
+pub(crate) async fn maintenance(
+    State(admin): Shared,
+    RequestBody(MaintenanceRequest { id, on }): RequestBody<MaintenanceRequest>,
+) -> Result<Json<IdBody>, ApiError> {
+    catalog(&admin)?.set_maintenance(&id, on).await?;
+    Ok(Json(IdBody { id }))
+}
+
+pub(crate) fn describe_report() -> Operation {
+    Operation::new("services", "reportHealth", "Report the result of a TTL check")
+        .body::<ReportRequest>()
+        .json::<IdBody>("The report is accepted.")
+        .error(400, "The service has no TTL check.")
+        .error(404, UNKNOWN)
+}
+
+pub(crate) async fn report(
+    State(admin): Shared,
+    RequestBody(ReportRequest { id, passing, output }): RequestBody<ReportRequest>,
+) -> Result<Json<IdBody>, ApiError> {
+    catalog(&admin)?.report(&id, if passing { Ok(output) } else { Err(output) })?;
+    Ok(Json(IdBody { id }))
+}
+
+pub(crate) fn describe_targets() -> Operation {
+    Operation::new("services", "listPrometheusTargets", "List targets for Prometheus")
+        .query::<Targets>()
+        .json::<Vec<Target>>("The targets, in the format of `http_sd_configs`.")
+        .error(400, "`agents` is set together with `service` or `all`, or `port` without it.")
+        .error(400, "`agents` is set without `port`, and this API listens on a Unix socket.")
+        .error(503, "The agent has not fetched the services of the other members yet.")
+}
+
+/// Responds in the format of Prometheus's `http_sd`. After an error, Prometheus keeps its targets.
+pub(crate) async fn targets(
+    State(admin): Shared,
+    query: Result<Query<Targets>, QueryRejection>,
+) -> Result<Response, ApiError> {
+    let (Query(Targets { service, all, agents, port }), catalog) =
+        (query?, catalog(&admin)?.clone());
+    if if agents { service.is_some() || all } else { port.is_some() } {
+        return Err(ApiError::bad_request("expected service and all, or agents and port"));
+    }
+    if !catalog.summary().synced {
+        return Err(ApiError::busy("this agent has not fetched the services of the cluster yet"));
+    }
+    if agents {
+        let own = admin.settings.address.parse::<std::net::SocketAddr>().ok();
+        let port = port.or(own.map(|address| address.port()));
+        let port =
+            port.ok_or_else(|| ApiError::bad_request("port: this agent has none, so set it"))?;
+        return long(move || Target::of_members(&admin.node.members(), port)).await;
+    }
+    long(move || {
+        let found = instances(&catalog, service.as_deref());
+        let selected = found.iter().filter(|instance| all || instance.is_healthy());
+        selected.map(|instance| Target::of_instance(instance)).collect::<Vec<_>>()
+    })
+    .await
+}
+
+impl From<CatalogError> for ApiError {
+    fn from(error: CatalogError) -> Self {
+        match error {
+            CatalogError::Invalid(why) => Self::bad_request(why),
+            CatalogError::Unknown(_) => Self::not_found(error.to_string()),
+            CatalogError::Configured(_) => Self::conflict(error.to_string()),
+            CatalogError::Keys(error) => error.into(),
+            _ => Self::unavailable(error.to_string()),
+        }
+    }
+}
