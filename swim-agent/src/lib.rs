@@ -38,10 +38,6 @@ mod commands;
 #[cfg(feature = "cli")]
 mod demo;
 #[cfg(feature = "cli")]
-mod files;
-#[cfg(feature = "cli")]
-mod home;
-#[cfg(feature = "cli")]
 mod output;
 #[cfg(feature = "cli")]
 mod signals;

@@ -18,7 +18,13 @@ use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
 
+use swim_admin::EndpointSettings;
+use swim_admin::address::HttpAddr;
+use swim_admin::routes::query;
+use swim_admin::server::{self, BoundEndpoint, Server};
+use swim_admin::{Admin, LeaveRequest};
 use swim_cluster::access::Subnet;
+use swim_cluster::internal::duration;
 use swim_cluster::kv::Limits;
 use swim_cluster::{Node, SpawnError};
 use tokio::runtime;
@@ -40,11 +46,6 @@ use handlers::filter::Handler;
 use handlers::{Handlers, Surroundings};
 use logging::{LogFormat, LogLevel};
 use reload::Reload;
-use swim_admin::EndpointSettings;
-use swim_admin::address::HttpAddr;
-use swim_admin::routes::query;
-use swim_admin::server::{self, BoundEndpoint, Server};
-use swim_admin::{Admin, LeaveRequest};
 use transport::Certificates;
 
 /// Maximum number of threads for blocking work, such as filters over all members and reading files.
@@ -178,7 +179,7 @@ pub(crate) struct Args {
     #[arg(long, value_name = "[FILTER=]COMMAND", value_parser = handlers::filter::handler)]
     event_handler: Vec<Handler>,
     /// Time limit for the commands of event handlers; slower ones are killed [default: 30s].
-    #[arg(long, value_name = "TIME", value_parser = crate::commands::query::duration)]
+    #[arg(long, value_name = "TIME", value_parser = duration::parse_timeout)]
     event_handler_timeout: Option<Duration>,
     /// Log level; logs go to standard error [default: info].
     #[arg(long, value_enum, value_name = "LEVEL")]

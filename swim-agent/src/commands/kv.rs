@@ -6,14 +6,15 @@ use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use swim_admin::payload::PayloadBody;
+use swim_admin::routes::kv::{EntriesBody, EntryBody, WriteRequest, WrittenBody};
+use swim_cluster::internal::home;
 use swim_cluster::kv::{MAX_KEY, MAX_VALUE};
 
 use crate::client::{Client, Endpoint, Format};
 use crate::commands::event;
+use crate::output;
 use crate::output::failure::{self, Failure};
-use crate::{home, output};
-use swim_admin::payload::PayloadBody;
-use swim_admin::routes::kv::{EntriesBody, EntryBody, WriteRequest, WrittenBody};
 
 /// Set keys of this agent, and read the keys of all members.
 #[derive(clap::Args)]

@@ -4,13 +4,15 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use swim_admin::payload::PayloadBody;
+use swim_admin::routes::query::{QueryLine, QueryRequest};
+use swim_admin::types::millis;
+use swim_cluster::internal::duration;
+
 use crate::client::{Client, Endpoint, Format};
 use crate::commands::{event, members};
 use crate::output;
 use crate::output::failure::{self, Failure};
-use swim_admin::payload::PayloadBody;
-use swim_admin::routes::query::{QueryLine, QueryRequest};
-use swim_admin::types::millis;
 
 /// Send a query to members, and print acknowledgements and answers as they arrive.
 #[derive(clap::Args)]
@@ -28,7 +30,7 @@ pub(crate) struct Args {
     #[arg(long, value_name = "K=REGEX", value_parser = members::key_regex)]
     meta: Vec<String>,
     /// Time for answers, such as 500ms, 5s or 2m.
-    #[arg(long, default_value = "5s", value_name = "TIME", value_parser = duration)]
+    #[arg(long, default_value = "5s", value_name = "TIME", value_parser = duration::parse_timeout)]
     timeout: Duration,
     /// Do not request acknowledgements.
     #[arg(long)]
@@ -173,48 +175,5 @@ fn reason_text(reason: &str) -> Cow<'_, str> {
         "busy" => "too many queries are waiting".into(),
         "failed" => "its handler failed".into(),
         other => output::printable(other),
-    }
-}
-
-/// Parses the time limit of a query or a handler, 1 ms to 1 h.
-pub(crate) fn duration(text: &str) -> Result<Duration, String> {
-    let duration = time(text)?;
-    match duration.as_millis() {
-        1..=3_600_000 => Ok(duration),
-        _ => Err("a timeout is 1ms to 1h".to_owned()),
-    }
-}
-
-/// Parses a number with the unit `ms`, `s`, `m` or `h`.
-pub(crate) fn time(text: &str) -> Result<Duration, String> {
-    let end = text.find(|char: char| !char.is_ascii_digit()).unwrap_or(text.len());
-    let (number, unit) = text.split_at(end);
-    let factor = match unit {
-        "ms" => 1,
-        "s" => 1_000,
-        "m" => 60_000,
-        "h" => 3_600_000,
-        _ => return Err("expected a time such as 500ms, 5s, 2m or 1h".to_owned()),
-    };
-    let number: u64 =
-        number.parse().map_err(|_| "expected a time such as 500ms, 5s, 2m or 1h".to_owned())?;
-    Ok(Duration::from_millis(number.saturating_mul(factor)))
-}
-
-#[cfg(test)]
-mod tests {
-    use std::time::Duration;
-
-    use super::duration;
-
-    #[test]
-    fn durations_have_a_unit_and_bounds() {
-        assert_eq!(duration("500ms"), Ok(Duration::from_millis(500)));
-        assert_eq!(duration("60m"), Ok(Duration::from_secs(3600)));
-        assert_eq!(duration("1h"), duration("60m"));
-        for wrong in ["", "5", "s", "0s", "61m", "-1s", "2h", "1d", "99999999999999999999s", "1.5s"]
-        {
-            assert!(duration(wrong).is_err(), "{wrong}");
-        }
     }
 }

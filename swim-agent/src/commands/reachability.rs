@@ -4,19 +4,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde::Serialize;
+use swim_admin::routes::query::{QueryLine, QueryRequest};
+use swim_admin::types::millis;
+use swim_cluster::internal::duration;
 
 use crate::client::{Endpoint, Format};
 use crate::commands::query;
 use crate::output;
 use crate::output::failure::Failure;
-use swim_admin::routes::query::{QueryLine, QueryRequest};
-use swim_admin::types::millis;
 
 /// Ask all live members for an acknowledgement, and list those that do not answer.
 #[derive(clap::Args)]
 pub(crate) struct Args {
     /// Time for answers, such as 500ms, 5s or 2m.
-    #[arg(long, default_value = "5s", value_name = "TIME", value_parser = query::duration)]
+    #[arg(long, default_value = "5s", value_name = "TIME", value_parser = duration::parse_timeout)]
     timeout: Duration,
     #[command(flatten)]
     endpoint: Endpoint,

@@ -3,10 +3,11 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::client::{Client, Endpoint};
-use crate::commands::query;
-use crate::output::failure::Failure;
 use swim_admin::types::HealthBody;
+use swim_cluster::internal::duration;
+
+use crate::client::{Client, Endpoint};
+use crate::output::failure::Failure;
 
 /// Pause between two requests of `--wait`.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
@@ -15,7 +16,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 #[derive(clap::Args)]
 pub(crate) struct Args {
     /// Wait this long for the agent to start and to join, at most 1h [default: do not wait].
-    #[arg(long, value_name = "TIME", value_parser = query::duration)]
+    #[arg(long, value_name = "TIME", value_parser = duration::parse_timeout)]
     wait: Option<Duration>,
     #[command(flatten)]
     endpoint: Endpoint,

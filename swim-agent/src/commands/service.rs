@@ -4,13 +4,14 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use clap::{ArgGroup, Subcommand, ValueEnum};
+use swim_admin::routes::services::{IdBody, MaintenanceRequest, ReportRequest};
 use swim_catalog::{Check, Service};
+use swim_cluster::internal::duration;
 
 use crate::client::{Client, Endpoint};
-use crate::commands::{meta, query};
+use crate::commands::meta;
 use crate::output;
 use crate::output::failure::Failure;
-use swim_admin::routes::services::{IdBody, MaintenanceRequest, ReportRequest};
 
 /// Add and remove the services of this agent.
 #[derive(clap::Args)]
@@ -93,13 +94,13 @@ struct Definition {
     #[arg(long, value_name = "HOST:PORT", group = "check")]
     check_tcp: Option<String>,
     /// Check that `swim service pass` is called at least this often.
-    #[arg(long, value_name = "TIME", group = "check", value_parser = query::duration)]
+    #[arg(long, value_name = "TIME", group = "check", value_parser = duration::parse_timeout)]
     check_ttl: Option<Duration>,
     /// Time between two checks [default: 10s].
-    #[arg(long, value_name = "TIME", requires = "check", value_parser = query::duration)]
+    #[arg(long, value_name = "TIME", requires = "check", value_parser = duration::parse_timeout)]
     check_interval: Option<Duration>,
     /// Time after which a check has failed [default: the interval, at most 5s].
-    #[arg(long, value_name = "TIME", requires = "check", value_parser = query::duration)]
+    #[arg(long, value_name = "TIME", requires = "check", value_parser = duration::parse_timeout)]
     check_timeout: Option<Duration>,
     /// Failures in a row after which a check fails [default: 1].
     #[arg(long, value_name = "N", requires = "check")]

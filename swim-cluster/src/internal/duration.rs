@@ -29,6 +29,15 @@ fn parse_millis(mut text: &str) -> Option<u64> {
     }
 }
 
+/// Parses the time limit of a query or a handler, 1 ms to 1 h.
+pub fn parse_timeout(text: &str) -> Result<Duration, String> {
+    let duration = parse(text)?;
+    match duration.as_millis() {
+        1..=3_600_000 => Ok(duration),
+        _ => Err("a timeout is 1ms to 1h".to_owned()),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -55,6 +64,14 @@ mod tests {
         let units = ["5", "1m30", "1d", "1S", "1sec", "1µs", "1 s", " 1s", "1s ", "1m 30s"];
         for text in numbers.into_iter().chain(units) {
             assert!(parse(text).unwrap_err().starts_with("expected a time"), "{text}");
+        }
+    }
+
+    #[test]
+    fn timeouts_have_bounds() {
+        assert_eq!(super::parse_timeout("60m"), Ok(Duration::from_secs(3600)));
+        for wrong in ["0s", "61m", "2h", "99999999999999999999s"] {
+            assert!(super::parse_timeout(wrong).is_err(), "{wrong}");
         }
     }
 }

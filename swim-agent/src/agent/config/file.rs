@@ -9,7 +9,9 @@ use std::time::Duration;
 use clap::ValueEnum;
 use serde::de::{DeserializeSeed, Error, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
+use swim_admin::address::HttpAddr;
 use swim_cluster::Options;
+use swim_cluster::internal::limited_file;
 use swim_cluster::swim_core::{ConfigError, Mechanisms};
 use swim_cluster::utf8_text;
 use toml::de::DeTable;
@@ -24,10 +26,8 @@ use crate::agent::config::tls::{TlsMode, TlsNames, TlsSettings, Transport};
 use crate::agent::config::value::{self, Millis};
 use crate::agent::handlers::filter::{self, HandlerTable};
 use crate::agent::logging::{LogFormat, LogLevel};
-use crate::files;
 use crate::output::failure::Failure;
 use crate::output::secrets;
-use swim_admin::address::HttpAddr;
 
 /// Size limit of the file in MiB. That is room for 30,000 seeds or 10,000 handlers.
 const MAX_MEBIBYTES: u64 = 1;
@@ -400,8 +400,8 @@ impl File {
 
 /// Reads the text of a configuration file.
 pub(crate) fn read_text(path: &Path) -> Result<String, Failure> {
-    let text =
-        files::read(path, MAX_MEBIBYTES).and_then(|bytes| utf8_text(&bytes).map(str::to_owned));
+    let text = limited_file::read(path, MAX_MEBIBYTES)
+        .and_then(|bytes| utf8_text(&bytes).map(str::to_owned));
     text.map_err(|error| Failure::Usage(format!("{}: {error}", path.display())))
 }
 

@@ -4,9 +4,8 @@ use std::path::PathBuf;
 use std::str::FromStr;
 
 use clap::ValueEnum;
+use swim_cluster::internal::home;
 use swim_cluster::keys::{Keys, Mode};
-
-use crate::home;
 
 /// Encryption modes: the steps from plaintext to encrypted traffic.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]

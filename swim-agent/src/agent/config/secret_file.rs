@@ -6,10 +6,11 @@ use std::io::ErrorKind;
 use std::path::{self, PathBuf};
 use std::str::FromStr;
 
-use crate::client::token_file;
-use crate::home;
-use crate::output::failure::MissingFile;
 use swim_admin::Token;
+use swim_cluster::internal::home;
+
+use crate::client::token_file;
+use crate::output::failure::MissingFile;
 
 /// The token of an agent, and its file for the commands of event handlers.
 #[derive(Debug, Clone, PartialEq)]

@@ -7,8 +7,10 @@ use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
 
+use swim_admin::address::HttpAddr;
 use swim_cluster::Options;
 use swim_cluster::access::{RateLimits, Subnet};
+use swim_cluster::internal::home;
 use swim_cluster::keys::{Keys, Mode};
 
 use crate::agent::Args;
@@ -24,11 +26,9 @@ use crate::agent::handlers::{check_shell, script};
 use crate::agent::logging::{LogFormat, LogLevel};
 use crate::agent::transport::Tls;
 use crate::client::address;
-use crate::home;
 use crate::output::failure::Failure;
 use crate::output::log_line;
 use crate::output::secrets::shown_path;
-use swim_admin::address::HttpAddr;
 
 /// The settings of an agent.
 #[derive(Debug, Clone)]

@@ -3,12 +3,11 @@
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
+use swim_admin::address::HttpAddr;
 use swim_cluster::Options;
+use swim_cluster::internal::duration;
 use swim_cluster::swim_core::{GossipProtocol, MemberId};
 use swim_cluster::swim_wire::ProtobufCodec;
-
-use crate::commands::query;
-use swim_admin::address::HttpAddr;
 
 /// Upper limit of `max_members`. Each member takes about 600 bytes.
 const MAX_MEMBERS: usize = 1 << 24;
@@ -84,7 +83,7 @@ pub(crate) fn parse_max_members(given: &str) -> Result<usize, String> {
 
 /// Parses how long a member may be silent without being reported dead.
 pub(crate) fn tolerate_pause(given: &str) -> Result<Duration, String> {
-    match query::time(given) {
+    match duration::parse(given) {
         _ if given == "0" => Ok(Duration::ZERO),
         Ok(time) if time <= MAX_PAUSE => Ok(time),
         _ => Err("expected a time from 0s to 24h, such as 5s".to_owned()),
@@ -93,7 +92,7 @@ pub(crate) fn tolerate_pause(given: &str) -> Result<Duration, String> {
 
 /// Parses how long dead members are listed. Zero turns the list off.
 pub(crate) fn failed_retention(given: &str) -> Result<Duration, String> {
-    match query::time(given) {
+    match duration::parse(given) {
         Ok(time) if time <= MAX_FAILED_RETENTION => Ok(time),
         _ => Err("expected a time from 0s to 720h, such as 24h".to_owned()),
     }

@@ -10,10 +10,10 @@ use clap::ValueEnum;
 use serde::de::value::{MapDeserializer, StringDeserializer};
 use serde::de::{self, DeserializeOwned, Error, SeqAccess, Unexpected, Visitor};
 use serde::{Deserialize, Deserializer};
+use swim_cluster::internal::duration;
 
 use crate::agent::config::validation;
 use crate::client::address;
-use crate::commands::query;
 
 /// A duration of the table `[protocol]`.
 #[derive(Debug, Clone, Copy)]
@@ -57,7 +57,7 @@ impl Visitor<'_> for Time {
     }
 
     fn visit_str<E: Error>(self, text: &str) -> Result<Millis, E> {
-        match query::time(text).map(|time| u64::try_from(time.as_millis())) {
+        match duration::parse(text).map(|time| u64::try_from(time.as_millis())) {
             Ok(Ok(value)) => Ok(Millis { value, has_unit: true }),
             _ => Err(E::invalid_value(Unexpected::Str(text), &self)),
         }

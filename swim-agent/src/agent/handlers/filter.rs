@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use serde::Deserialize;
+use swim_cluster::internal::duration;
 
 use crate::agent::handlers::trigger::Trigger;
-use crate::commands::query;
 
 /// Default time limit of a command.
 pub(crate) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -60,7 +60,7 @@ impl HandlerTable {
             _ => (key, why),
         })?;
         handler.timeout = match &self.timeout {
-            Some(timeout) => query::duration(timeout).map_err(|why| ("timeout", why))?,
+            Some(timeout) => duration::parse_timeout(timeout).map_err(|why| ("timeout", why))?,
             None => default_timeout,
         };
         Ok(handler)

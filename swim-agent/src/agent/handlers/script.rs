@@ -6,8 +6,9 @@ use std::fs::File;
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
+use swim_cluster::internal::home;
+
 use crate::agent::handlers::filter::{Handler, Input};
-use crate::home;
 
 /// Programs whose first argument is a script.
 const INTERPRETERS: [&str; 8] = ["sh", "bash", "dash", "python", "python3", "perl", "ruby", "node"];

@@ -2,12 +2,12 @@
 
 use std::path::{Path, PathBuf};
 
+use swim_cluster::internal::{home, limited_file};
 use swim_cluster::keys::read_private;
 use swim_quic::{Identity, IdentityPart, Mode, NameRule};
 
 use crate::agent::config::tls::{TlsError, TlsMode, TlsNames, TlsSettings};
 use crate::output::secrets::shown_path;
-use crate::{files, home};
 
 /// Maximum size of a private key file. A longer one means that the path names a wrong file.
 const MAX_KEY: usize = 1 << 16;
@@ -114,8 +114,9 @@ impl Sources {
             let path = if key == "tls_key" { shown_path(&path) } else { &path };
             TlsError::new(key, format!("{path}: {why}"))
         };
-        let read =
-            |key, path| files::read(path, MAX_MEBIBYTES).map_err(|it| failed(key, path, &it));
+        let read = |key, path| {
+            limited_file::read(path, MAX_MEBIBYTES).map_err(|it| failed(key, path, &it))
+        };
         let (authorities, certificate) = (read("tls_ca", &self.ca)?, read("tls_cert", &self.cert)?);
         let lists = self.crl.as_deref().map(|path| read("tls_crl", path)).transpose()?;
         let key =

@@ -112,7 +112,8 @@ struct Certificate {
 impl Certificate {
     /// Reads the first certificate in a file.
     fn read(path: &Path) -> Result<Self, Failure> {
-        let text = crate::files::read(path, 16).map_err(|error| file_error(path, error))?;
+        let text = swim_cluster::internal::limited_file::read(path, 16)
+            .map_err(|error| file_error(path, error))?;
         Self::parse(&text).ok_or_else(|| file_error(path, "expected a certificate in PEM format"))
     }
 

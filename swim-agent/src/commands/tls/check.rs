@@ -2,13 +2,14 @@
 
 use std::path::PathBuf;
 
+use swim_cluster::internal::home;
 use swim_cluster::swim_transport::CertificateProblem;
 
 use crate::agent::config::file::{self, File};
 use crate::agent::config::tls::{TlsSettings, Transport};
 use crate::agent::transport::Tls;
+use crate::output;
 use crate::output::failure::{Failure, print_stderr};
-use crate::{home, output};
 
 #[derive(clap::Args)]
 #[command(mut_args = hide_irrelevant)]

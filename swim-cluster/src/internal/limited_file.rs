@@ -8,7 +8,7 @@ use std::path::Path;
 ///
 /// # Errors
 /// The file cannot be read or is larger.
-pub(crate) fn read(path: &Path, mebibytes: u64) -> io::Result<Vec<u8>> {
+pub fn read(path: &Path, mebibytes: u64) -> io::Result<Vec<u8>> {
     let (limit, mut bytes) = (mebibytes << 20, Vec::new());
     File::open(path)?.take(limit + 1).read_to_end(&mut bytes)?;
     if bytes.len() as u64 > limit {

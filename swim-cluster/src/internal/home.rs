@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 ///
 /// # Errors
 /// The user has no home directory, as in some containers.
-pub(crate) fn expand(path: impl AsRef<Path>) -> Result<PathBuf, String> {
+pub fn expand(path: impl AsRef<Path>) -> Result<PathBuf, String> {
     let path = path.as_ref();
     let Ok(rest) = path.strip_prefix("~") else { return Ok(path.to_owned()) };
     match env::home_dir() {
