@@ -102,7 +102,7 @@ async fn next_event(
 }
 
 /// Converts an event to its JSON body.
-pub fn stream_body(item: EventItem) -> StreamBody {
+fn stream_body(item: EventItem) -> StreamBody {
     match item {
         EventItem::Event(event) => StreamBody::Event(Box::new(event_body(event))),
         EventItem::User(event) => StreamBody::User(user_event_body("user", event)),
@@ -126,7 +126,7 @@ fn user_event_body(kind: &str, event: UserEvent) -> UserEventBody {
     }
 }
 
-pub fn event_body(event: MemberEvent) -> EventBody {
+fn event_body(event: MemberEvent) -> EventBody {
     EventBody {
         kind: event.kind.as_str().to_owned(),
         name: event.name,
@@ -143,7 +143,7 @@ pub fn event_body(event: MemberEvent) -> EventBody {
 }
 
 /// Formats a time as RFC 3339 with milliseconds. A time that is out of range becomes 1970.
-pub fn rfc3339(time: SystemTime) -> String {
+pub(crate) fn rfc3339(time: SystemTime) -> String {
     let time = Timestamp::try_from(time).unwrap_or(Timestamp::UNIX_EPOCH);
     format!("{time:.3}")
 }

@@ -7,18 +7,18 @@ use std::net::{SocketAddr, TcpListener};
 use std::time::Duration;
 use std::{io, thread};
 
+use swim_admin::consul;
+use swim_catalog::Catalog;
 use swim_catalog::dns::{self, Responder};
-use swim_catalog::{Catalog, Change};
 use swim_cluster::Node;
+use swim_handlers::ServiceChange;
 use tokio::runtime::{self, Handle};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 use tracing::error;
 
 use crate::agent::config::settings::Settings;
-use crate::agent::handlers::ServiceChange;
 use crate::output::failure::Failure;
-use swim_admin::consul;
 
 /// Time limit for killing the commands of checks.
 const STOP_TIMEOUT: Duration = Duration::from_millis(200);
@@ -101,7 +101,7 @@ impl Services {
         let catalog = started.await.map_err(|error| failed(error.into()))?;
         let configured = catalog.configure(settings.services.clone()).await;
         configured.map_err(|error| Failure::Usage(format!("services: {error}")))?;
-        runtime.spawn(forward(catalog.clone(), changes));
+        runtime.spawn(swim_handlers::services::forward(catalog.clone(), changes));
         let servers = serve(&catalog, settings, ports).map_err(failed)?;
         Ok(Self { catalog, checks, _servers: servers })
     }
@@ -134,25 +134,4 @@ fn serve(catalog: &Catalog, settings: &Settings, ports: Ports) -> io::Result<Opt
         runtime.spawn(async move { log("Consul's clients", serving.await) });
     }
     Ok(Some(stop))
-}
-
-/// Passes the changes to the handlers. While they take none, the changes merge.
-async fn forward(catalog: Catalog, changes: mpsc::Sender<ServiceChange>) {
-    let mut watch = catalog.watch();
-    while let Ok(permit) = changes.reserve().await
-        && let Some(Change { instance, is_gone, .. }) = watch.next().await
-    {
-        let status = if is_gone { "gone" } else { instance.status.as_str() };
-        // This cannot fail: `serde_json` rejects only maps whose keys are not text.
-        let mut json = serde_json::to_value(&*instance).unwrap_or_default();
-        json["status"] = status.into();
-        permit.send(ServiceChange {
-            service: instance.service.clone(),
-            id: instance.id.clone(),
-            member: instance.member.clone(),
-            address: instance.address,
-            status,
-            json: json.to_string(),
-        });
-    }
 }

@@ -4,7 +4,6 @@ mod banner;
 #[cfg(feature = "catalog")]
 mod catalog;
 pub(crate) mod config;
-mod handlers;
 mod logging;
 mod orphans;
 mod reload;
@@ -27,6 +26,8 @@ use swim_cluster::access::Subnet;
 use swim_cluster::internal::duration;
 use swim_cluster::kv::Limits;
 use swim_cluster::{Node, SpawnError};
+use swim_handlers::filter::Handler;
+use swim_handlers::{Handlers, Surroundings};
 use tokio::runtime;
 use tokio::sync::mpsc;
 use tokio::{task, time};
@@ -42,8 +43,6 @@ use config::secret_file::{self, TokenFile};
 use config::settings::Settings;
 use config::tls::TlsSettings;
 use config::validation;
-use handlers::filter::Handler;
-use handlers::{Handlers, Surroundings};
 use logging::{LogFormat, LogLevel};
 use reload::Reload;
 use transport::Certificates;
@@ -176,7 +175,7 @@ pub(crate) struct Args {
     config: Option<PathBuf>,
     /// Command to run on events, [FILTER=]COMMAND; may be given several times. See docs/events.md
     /// for filters, environment and input.
-    #[arg(long, value_name = "[FILTER=]COMMAND", value_parser = handlers::filter::handler)]
+    #[arg(long, value_name = "[FILTER=]COMMAND", value_parser = swim_handlers::filter::handler)]
     event_handler: Vec<Handler>,
     /// Time limit for the commands of event handlers; slower ones are killed [default: 30s].
     #[arg(long, value_name = "TIME", value_parser = duration::parse_timeout)]
@@ -307,7 +306,7 @@ async fn serve(
         },
     };
     if !handlers.is_empty() {
-        handlers::keep_reading(stderr_reader);
+        swim_handlers::keep_reading(stderr_reader);
     }
     handlers.kill().await;
     #[cfg(feature = "catalog")]

@@ -4,13 +4,13 @@
 //! override the file, and changes at run time override both. An invalid file changes nothing.
 
 use swim_cluster::Node;
+use swim_handlers::filter::Handler;
 use tokio::sync::watch;
 use tokio::task;
 use tracing::{error, info, warn};
 
 use crate::agent::config::keyring;
 use crate::agent::config::settings::Settings;
-use crate::agent::handlers::filter::Handler;
 use crate::agent::logging::LevelHandle;
 use crate::agent::transport::Certificates;
 use crate::agent::{Args, systemd};

@@ -11,9 +11,6 @@ use tokio::time;
 
 use crate::output::printable;
 
-/// The variables that systemd sets for the agent. Its commands must not inherit them.
-pub(crate) const VARIABLES: [&str; 3] = ["NOTIFY_SOCKET", "WATCHDOG_USEC", "WATCHDOG_PID"];
-
 /// Reports the start, and then feeds the watchdog as long as the protocol task responds.
 ///
 /// The start does not wait for the join. systemd would otherwise kill an agent whose seeds are

@@ -11,6 +11,7 @@ use swim_cluster::Seed;
 use swim_cluster::access::Subnet;
 use swim_cluster::internal::home;
 use swim_cluster::swim_core::{ConfigError, Member};
+use swim_handlers::filter::HandlerTable;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
@@ -22,7 +23,6 @@ use crate::agent::config::keyring::{KeyringFile, NO_KEYRING};
 use crate::agent::config::settings::Settings;
 use crate::agent::config::tls::TlsError;
 use crate::agent::config::{serf, validation};
-use crate::agent::handlers::filter::HandlerTable;
 use crate::agent::transport::Tls;
 use crate::client::Format;
 use crate::client::address;

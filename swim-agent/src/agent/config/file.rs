@@ -14,6 +14,7 @@ use swim_cluster::Options;
 use swim_cluster::internal::limited_file;
 use swim_cluster::swim_core::{ConfigError, Mechanisms};
 use swim_cluster::utf8_text;
+use swim_handlers::filter::{self, HandlerTable};
 use toml::de::DeTable;
 
 #[cfg(feature = "catalog")]
@@ -24,7 +25,6 @@ use crate::agent::config::serf;
 use crate::agent::config::size;
 use crate::agent::config::tls::{TlsMode, TlsNames, TlsSettings, Transport};
 use crate::agent::config::value::{self, Millis};
-use crate::agent::handlers::filter::{self, HandlerTable};
 use crate::agent::logging::{LogFormat, LogLevel};
 use crate::output::failure::Failure;
 use crate::output::secrets;
@@ -455,7 +455,7 @@ impl From<MechanismSet> for Mechanisms {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::agent::handlers::filter::DEFAULT_TIMEOUT;
+    use swim_handlers::filter::DEFAULT_TIMEOUT;
 
     #[test]
     fn all_keys_are_parsed() {

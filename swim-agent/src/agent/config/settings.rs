@@ -12,6 +12,8 @@ use swim_cluster::Options;
 use swim_cluster::access::{RateLimits, Subnet};
 use swim_cluster::internal::home;
 use swim_cluster::keys::{Keys, Mode};
+use swim_handlers::filter::{self, Handler};
+use swim_handlers::{check_shell, script};
 
 use crate::agent::Args;
 #[cfg(feature = "catalog")]
@@ -21,8 +23,6 @@ use crate::agent::config::file::{self, File, Protocol, RestartSetting, protocol_
 use crate::agent::config::secret_file::TokenFile;
 use crate::agent::config::tls;
 use crate::agent::config::{environment, keyring, secret_file, validation};
-use crate::agent::handlers::filter::{self, Handler};
-use crate::agent::handlers::{check_shell, script};
 use crate::agent::logging::{LogFormat, LogLevel};
 use crate::agent::transport::Tls;
 use crate::client::address;

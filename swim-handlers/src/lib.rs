@@ -5,15 +5,23 @@
 //!
 //! A reload can add and remove handlers. Unchanged handlers keep their queues. The running commands
 //! of a removed handler continue, and its queue is dropped.
+//!
+//! This crate is a part of the program `swim`. It offers nothing to other programs, so its items are
+//! hidden, and any release may change them.
+#![doc(hidden)]
+#![forbid(unsafe_code)]
 
 mod command;
 mod dispatcher;
-pub(crate) mod filter;
+pub mod filter;
 mod input;
+mod json;
 mod missed;
 mod queue;
 mod restart;
-pub(crate) mod script;
+pub mod script;
+#[cfg(feature = "catalog")]
+pub mod services;
 mod shell;
 mod trigger;
 
@@ -26,12 +34,12 @@ use std::{fs, io, thread};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::{runtime, time};
 
-pub(crate) use command::Surroundings;
+pub use command::Surroundings;
 use dispatcher::{Dispatcher, Sources};
 use filter::Handler;
 use missed::MissedEvents;
-pub(crate) use shell::keep_reading;
-pub(crate) use trigger::ServiceChange;
+pub use shell::keep_reading;
+pub use trigger::ServiceChange;
 
 /// Time limit for the end of the commands. It is a little longer than the dispatcher takes.
 const STOP_TIMEOUT: Duration = Duration::from_millis(7_200);
@@ -42,7 +50,7 @@ const KILL_TIMEOUT: Duration = Duration::from_millis(500);
 ///
 /// # Errors
 /// There is no shell, as in some container images.
-pub(crate) fn check_shell(handlers: &[Handler]) -> Result<(), String> {
+pub fn check_shell(handlers: &[Handler]) -> Result<(), String> {
     check_program(handlers, &shell::program())
 }
 
@@ -56,7 +64,7 @@ fn check_program(handlers: &[Handler], shell: &Path) -> Result<(), String> {
 }
 
 /// The event handlers of an agent. Dropping this kills their commands.
-pub(crate) struct Handlers {
+pub struct Handlers {
     lists: watch::Sender<Vec<Handler>>,
     dropped: Arc<AtomicU64>,
     /// The thread starts to end its commands when this is dropped.
@@ -72,7 +80,7 @@ impl Handlers {
     ///
     /// # Errors
     /// The system cannot start a thread.
-    pub(crate) fn start(
+    pub fn start(
         surroundings: Surroundings,
         handlers: Vec<Handler>,
         services: mpsc::Receiver<ServiceChange>,
@@ -109,7 +117,7 @@ impl Handlers {
     }
 
     /// Takes no more events, and gives the commands time to end. Returns a future for their end.
-    pub(crate) fn stop(&mut self) -> impl Future<Output = ()> + use<> {
+    pub fn stop(&mut self) -> impl Future<Output = ()> + use<> {
         self.stop = None;
         let mut ended = self.ended.clone();
         // The thread may block on a disk that hangs, so there is a time limit.
@@ -118,22 +126,22 @@ impl Handlers {
     }
 
     /// Kills all running commands.
-    pub(crate) async fn kill(mut self) {
+    pub async fn kill(mut self) {
         drop(self.kill);
         let _ = time::timeout(KILL_TIMEOUT, self.ended.changed()).await;
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.lists.borrow().is_empty()
     }
 
     /// Returns the channel that replaces the list of handlers.
-    pub(crate) fn lists(&self) -> watch::Sender<Vec<Handler>> {
+    pub fn lists(&self) -> watch::Sender<Vec<Handler>> {
         self.lists.clone()
     }
 
     /// Returns the number of events that handlers missed.
-    pub(crate) fn dropped(&self) -> Arc<AtomicU64> {
+    pub fn dropped(&self) -> Arc<AtomicU64> {
         Arc::clone(&self.dropped)
     }
 }
@@ -141,7 +149,7 @@ impl Handlers {
 #[cfg(test)]
 mod tests {
     use super::check_program;
-    use crate::agent::handlers::filter::handler;
+    use crate::filter::handler;
 
     #[test]
     fn handlers_need_a_shell() {

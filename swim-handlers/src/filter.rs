@@ -5,22 +5,22 @@ use std::time::Duration;
 use serde::Deserialize;
 use swim_cluster::internal::duration;
 
-use crate::agent::handlers::trigger::Trigger;
+use crate::trigger::Trigger;
 
 /// Default time limit of a command.
-pub(crate) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
+pub const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A command and the events that trigger it. A reload keeps handlers that are equal.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Handler {
+pub struct Handler {
     filters: Vec<EventFilter>,
     pub(crate) input: Input,
     /// Whether commands for member events run side by side.
     pub(crate) is_parallel: bool,
     /// The argument of `/bin/sh -c`.
-    pub(crate) command: String,
+    pub command: String,
     /// Time limit after which the command is killed.
-    pub(crate) timeout: Duration,
+    pub timeout: Duration,
 }
 
 /// The form in which a command gets its event.
@@ -33,12 +33,12 @@ pub(crate) enum Input {
 }
 
 /// The end of the error for a handler that is no table, as in Serf's list of strings.
-pub(crate) const TABLE: &str = "a table with filter and command";
+pub const TABLE: &str = "a table with filter and command";
 
 /// A table `[[event_handlers]]` of the configuration file.
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(deny_unknown_fields, expecting = "a table with filter and command")]
-pub(crate) struct HandlerTable {
+pub struct HandlerTable {
     filter: Option<String>,
     command: Option<String>,
     timeout: Option<String>,
@@ -49,10 +49,7 @@ impl HandlerTable {
     ///
     /// # Errors
     /// A value is invalid. The error contains its key and the reason.
-    pub(crate) fn handler(
-        &self,
-        default_timeout: Duration,
-    ) -> Result<Handler, (&'static str, String)> {
+    pub fn handler(&self, default_timeout: Duration) -> Result<Handler, (&'static str, String)> {
         let command = self.command.as_deref().unwrap_or_default();
         let filters = self.filter.as_deref().unwrap_or("*");
         let mut handler = Handler::new(filters, command).map_err(|(key, why)| match key {
@@ -67,7 +64,7 @@ impl HandlerTable {
     }
 
     /// Returns all invalid keys, each with the reason.
-    pub(crate) fn problems(&self) -> Vec<(&'static str, String)> {
+    pub fn problems(&self) -> Vec<(&'static str, String)> {
         let valid = Self { command: Some("true".to_owned()), ..Self::default() };
         // Each table tests one key, because `handler` returns only the first error.
         let tables = [
@@ -167,7 +164,7 @@ impl EventFilter {
 ///
 /// The text before the first `=` is part of the command if it contains characters that no filter
 /// has, as in `PATH=x command`.
-pub(crate) fn handler(text: &str) -> Result<Handler, String> {
+pub fn handler(text: &str) -> Result<Handler, String> {
     let (filters, command) = match text.split_once('=') {
         Some((filters, command)) if is_filter_list(filters) => (filters, command),
         _ => ("*", text),

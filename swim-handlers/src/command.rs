@@ -12,21 +12,24 @@ use tokio::sync::watch;
 use tokio::time;
 use tracing::{debug, warn};
 
-use crate::agent::handlers::filter::Handler;
-use crate::agent::handlers::trigger::Trigger;
-use crate::agent::handlers::{input, script, shell};
-use crate::agent::systemd;
-use swim_admin::payload::MAX_PAYLOAD;
+use crate::filter::Handler;
+use crate::trigger::Trigger;
+use crate::{input, script, shell};
+
+/// The variables that systemd sets for the agent. Its commands must not inherit them.
+const SYSTEMD_VARIABLES: [&str; 3] = ["NOTIFY_SOCKET", "WATCHDOG_USEC", "WATCHDOG_PID"];
+/// Bytes of output that are read for an answer. No setting allows a larger answer.
+const MAX_OUTPUT: usize = 1 << 20;
 
 /// The parts of a command's environment that are the same for all.
-pub(crate) struct Surroundings {
-    pub(crate) node: Node,
+pub struct Surroundings {
+    pub node: Node,
     /// The values of `SWIM_HTTP_ADDR` and `SWIM_TOKEN_FILE` that lead to this agent.
-    pub(crate) http_addr: String,
-    pub(crate) token_file: OsString,
+    pub http_addr: String,
+    pub token_file: OsString,
     /// Leads to the agent's log. Its own standard error may be closed or full.
-    pub(crate) stderr: PipeWriter,
-    pub(crate) data_dir: Option<PathBuf>,
+    pub stderr: PipeWriter,
+    pub data_dir: Option<PathBuf>,
 }
 
 /// Runs one command to its end. Its output is the answer to a query. When `terminate` becomes true,
@@ -82,7 +85,7 @@ async fn execute(
 ) -> io::Result<Vec<u8>> {
     let Surroundings { node, http_addr, token_file, stderr, .. } = surroundings;
     let mut command = shell::command(&handler.command);
-    for variable in systemd::VARIABLES {
+    for variable in SYSTEMD_VARIABLES {
         command.env_remove(variable);
     }
     command.stderr(stderr.try_clone()?);
@@ -141,7 +144,7 @@ async fn communicate(
         while let Some(pipe) = &mut stdout {
             let count = pipe.read_buf(&mut output).await?;
             // Reads beyond the limit, so that a larger answer is rejected and not truncated.
-            if count == 0 || output.len() > MAX_PAYLOAD {
+            if count == 0 || output.len() > MAX_OUTPUT {
                 stdout = None;
             }
         }
@@ -156,7 +159,7 @@ async fn communicate(
         }
     };
     if let Some(pipe) = &mut stdout {
-        shell::read_rest(pipe, &mut output, MAX_PAYLOAD).await;
+        shell::read_rest(pipe, &mut output, MAX_OUTPUT).await;
     }
     Ok((status, output, stdout))
 }

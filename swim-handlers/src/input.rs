@@ -1,12 +1,11 @@
 //! The environment and standard input of an event handler, as `docs/events.md` describes them.
 
-use swim_cluster::{EventItem, MemberInfo};
+use swim_cluster::MemberInfo;
 
-use crate::agent::handlers::filter::Input;
-use crate::agent::handlers::shell;
-use crate::agent::handlers::trigger::{MemberChange, Trigger};
-use swim_admin::routes::events;
-use swim_admin::routes::kv::EntryBody;
+use crate::filter::Input;
+use crate::json;
+use crate::shell;
+use crate::trigger::{MemberChange, Trigger};
 
 /// Returns the environment variables of a command. `own` is this agent.
 pub(super) fn environment(
@@ -64,7 +63,7 @@ fn variable_name(key: &str) -> String {
 /// Returns the standard input of a command.
 pub(super) fn stdin(trigger: &Trigger, input: Input) -> Vec<u8> {
     let mut bytes = match (input, trigger) {
-        (Input::Json, trigger) => json(trigger),
+        (Input::Json, trigger) => to_json(trigger),
         (Input::Plain, Trigger::Member(change)) => member_line(change).into_bytes(),
         (Input::Serf, Trigger::Member(change)) => serf_line(change).into_bytes(),
         (_, Trigger::Key(key)) => key.change.value().unwrap_or_default().to_vec(),
@@ -77,17 +76,13 @@ pub(super) fn stdin(trigger: &Trigger, input: Input) -> Vec<u8> {
     bytes
 }
 
-fn json(trigger: &Trigger) -> Vec<u8> {
-    let of_item = |item| serde_json::to_vec(&events::stream_body(item));
+fn to_json(trigger: &Trigger) -> Vec<u8> {
     let text = match trigger {
         Trigger::Member(change) => serde_json::to_vec(&change.body),
-        Trigger::Key(key) => {
-            let change = (key.change.key(), key.change.value());
-            serde_json::to_vec(&EntryBody::new(&key.member, key.version, change))
-        }
+        Trigger::Key(key) => serde_json::to_vec(&json::key(&key.member, key.version, &key.change)),
         Trigger::Service(instance) => Ok(instance.json.clone().into_bytes()),
-        Trigger::User(event) => of_item(EventItem::User(event.clone())),
-        Trigger::Query(query) => of_item(EventItem::Query(query.event().clone())),
+        Trigger::User(event) => serde_json::to_vec(&json::user_event("user", event)),
+        Trigger::Query(query) => serde_json::to_vec(&json::user_event("query", query.event())),
     };
     // This cannot fail: `serde_json` rejects only maps whose keys are not text.
     text.unwrap_or_default()

@@ -14,7 +14,7 @@ use swim_cluster::{MemberState, Node};
 use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::{sleep, timeout};
 
-use crate::agent::handlers::trigger::{MemberChange, Trigger};
+use crate::trigger::{MemberChange, Trigger};
 
 const FILE: &str = "handlers.json";
 /// Size limit of the file, in MiB.

@@ -79,7 +79,7 @@ pub(crate) async fn read_rest(pipe: &mut ChildStdout, output: &mut Vec<u8>, limi
 
 /// Leaves a process behind that reads the standard error of commands. Their background processes
 /// would otherwise get SIGPIPE once the agent has ended. It ends with the last of them.
-pub(crate) fn keep_reading(stderr: io::PipeReader) {
+pub fn keep_reading(stderr: io::PipeReader) {
     let mut reader = std::process::Command::new(program());
     reader.args(["-c", "cat >&2 || exec cat >/dev/null"]).stdin(stderr);
     // Without it, only those processes are worse off.

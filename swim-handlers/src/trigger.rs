@@ -9,8 +9,7 @@ use swim_cluster::{
     Decline, EventKind, MemberEvent, MemberState, Members, ReceivedQuery, UserEvent,
 };
 
-use swim_admin::routes::events;
-use swim_admin::types::EventBody;
+use crate::json::{MemberJson, rfc3339};
 
 /// An event or a query that can trigger handlers.
 #[derive(Debug)]
@@ -29,7 +28,7 @@ pub(crate) struct MemberChange {
     pub(super) kind: &'static str,
     pub(super) address: SocketAddr,
     pub(super) metadata: BTreeMap<String, String>,
-    pub(super) body: EventBody,
+    pub(super) body: MemberJson,
 }
 
 /// A key of a member that was set or removed.
@@ -42,7 +41,7 @@ pub(crate) struct KeyChange {
 
 /// An instance of a service that is new, has changed or is gone.
 #[derive(Debug, Clone)]
-pub(crate) struct ServiceChange {
+pub struct ServiceChange {
     pub(crate) service: String,
     pub(crate) id: String,
     pub(crate) member: String,
@@ -61,8 +60,8 @@ impl MemberChange {
     /// Returns a change of the address as a failure and a join. Serf's members never move, so its
     /// scripts expect these.
     pub(super) fn as_serf_events(&self) -> Option<[Trigger; 2]> {
-        let old = self.body.old_address.as_ref().filter(|_| self.kind == "member-update")?;
-        let failed = Self { kind: "member-failed", address: old.parse().ok()?, ..self.clone() };
+        let old = self.body.old_address.filter(|_| self.kind == "member-update")?;
+        let failed = Self { kind: "member-failed", address: old, ..self.clone() };
         let joined = Self { kind: "member-join", ..self.clone() };
         Some([failed, joined].map(|change| Trigger::Member(Box::new(change))))
     }
@@ -73,7 +72,7 @@ impl Trigger {
     pub(super) fn of_member(event: MemberEvent, members: &Members) -> Option<Self> {
         let (kind, address) = (filter_name(event.kind)?, event.address);
         let metadata = members.get(&event.name).map(|it| it.metadata.clone()).unwrap_or_default();
-        let body = events::event_body(event);
+        let body = event.into();
         Some(Self::Member(Box::new(MemberChange { kind, address, metadata, body })))
     }
 
@@ -95,18 +94,18 @@ impl Trigger {
             MemberState::Dead => ("member-failed", EventKind::Died),
             MemberState::Alive | MemberState::Suspect => ("member-join", EventKind::Joined),
         };
-        let body = EventBody {
-            kind: event.as_str().to_owned(),
+        let body = MemberJson {
+            kind: event.as_str(),
             name,
-            address: address.to_string(),
+            address,
             old_address: None,
             old_state: (!state.is_live()).then(|| MemberState::Alive.to_string()),
             state: Some(state.to_string()),
             incarnation: "0".to_owned(),
             by: None,
-            reason: "agent_restarted".to_owned(),
+            reason: "agent_restarted",
             changed: BTreeMap::new(),
-            time: events::rfc3339(SystemTime::now()),
+            time: rfc3339(SystemTime::now()),
         };
         Self::Member(Box::new(MemberChange { kind, address, metadata, body }))
     }
@@ -172,7 +171,7 @@ mod tests {
         let Trigger::Member(mut change) = trigger else { panic!("{trigger:?}") };
         change.kind = "member-update";
         assert!(change.as_serf_events().is_none());
-        change.body.old_address = Some("10.0.0.1:1".to_owned());
+        change.body.old_address = Some(([10, 0, 0, 1], 1).into());
         let events = change.as_serf_events().unwrap().map(|trigger| match trigger {
             Trigger::Member(it) => format!("{} {}", it.kind, it.address),
             other => panic!("{other:?}"),

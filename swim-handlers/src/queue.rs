@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;
 
-use crate::agent::handlers::trigger::Trigger;
+use crate::trigger::Trigger;
 
 /// Maximum number of commands that run side by side, for each of the two kinds.
 const MAX_COMMANDS: usize = 8;

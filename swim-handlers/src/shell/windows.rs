@@ -70,4 +70,4 @@ pub(crate) async fn read_rest(pipe: &mut ChildStdout, output: &mut Vec<u8>, limi
 }
 
 /// Does nothing, because a closed pipe ends no process on Windows.
-pub(crate) fn keep_reading(_stderr: io::PipeReader) {}
+pub fn keep_reading(_stderr: io::PipeReader) {}

@@ -11,12 +11,12 @@ use tokio::task::JoinSet;
 use tokio::time::{interval, timeout};
 use tracing::{info, warn};
 
-use crate::agent::handlers::command::{self, Surroundings};
-use crate::agent::handlers::filter::{Handler, Input};
-use crate::agent::handlers::missed::MissedEvents;
-use crate::agent::handlers::queue::Queue;
-use crate::agent::handlers::restart::KnownMembers;
-use crate::agent::handlers::trigger::{ServiceChange, Trigger};
+use crate::command::{self, Surroundings};
+use crate::filter::{Handler, Input};
+use crate::missed::MissedEvents;
+use crate::queue::Queue;
+use crate::restart::KnownMembers;
+use crate::trigger::{ServiceChange, Trigger};
 
 /// Time after a stop in which waiting member events still start.
 const DRAIN_TIME: Duration = Duration::from_secs(2);

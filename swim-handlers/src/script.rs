@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use swim_cluster::internal::home;
 
-use crate::agent::handlers::filter::{Handler, Input};
+use crate::filter::{Handler, Input};
 
 /// Programs whose first argument is a script.
 const INTERPRETERS: [&str; 8] = ["sh", "bash", "dash", "python", "python3", "perl", "ruby", "node"];
@@ -19,7 +19,7 @@ const SHELL_WORDS: &str = ". : alias case cd command echo eval exec exit export 
 const SEARCHED_BYTES: u64 = 64 * 1024;
 
 /// Returns a warning if the script is missing, or was written for Serf and does not get its input.
-pub(crate) fn warning(handler: &Handler) -> Option<String> {
+pub fn warning(handler: &Handler) -> Option<String> {
     // The command is not shown, because it may have a secret.
     let path = match script(&handler.command) {
         Some(Err(why)) => return Some(format!("event handler: {why}")),
@@ -91,7 +91,7 @@ fn is_executable(_: &Path) -> bool {
 #[cfg(all(test, unix))]
 mod tests {
     use super::*;
-    use crate::agent::handlers::filter::handler;
+    use crate::filter::handler;
 
     #[test]
     fn only_certain_mistakes_get_a_warning() {
