@@ -32,17 +32,9 @@ pub mod admin;
 mod agent;
 mod aliases;
 #[cfg(feature = "cli")]
-mod client;
+mod early_signals;
 #[cfg(feature = "cli")]
-mod commands;
-#[cfg(feature = "cli")]
-mod demo;
-#[cfg(feature = "cli")]
-mod output;
-#[cfg(feature = "cli")]
-mod signals;
-#[cfg(feature = "cli")]
-mod top;
+mod program;
 
 /// Parses a configuration file as the program does; for fuzzers.
 #[cfg(feature = "fuzz")]
@@ -52,4 +44,4 @@ pub use aliases::*;
 /// Runs the program `swim`. This function is public only for `main.rs`.
 #[cfg(feature = "cli")]
 #[doc(hidden)]
-pub use commands::run as command;
+pub use program::run as command;

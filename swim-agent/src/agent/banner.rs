@@ -4,12 +4,12 @@ use std::fmt::Display;
 use std::io::{self, Write};
 use std::net::SocketAddr;
 
+use swim_admin::address::HttpAddr;
+use swim_cli::output::printable;
 use swim_cluster::Node;
 use tokio::task;
 
 use crate::agent::config::choices::Profile;
-use crate::output::printable;
-use swim_admin::address::HttpAddr;
 
 /// Returns the banner: one `key: value` per line, and `up` at the end. Scripts wait for it.
 pub(crate) fn text(

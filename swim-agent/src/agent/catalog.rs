@@ -10,6 +10,7 @@ use std::{io, thread};
 use swim_admin::consul;
 use swim_catalog::Catalog;
 use swim_catalog::dns::{self, Responder};
+use swim_cli::output::failure::Failure;
 use swim_cluster::Node;
 use swim_handlers::ServiceChange;
 use tokio::runtime::{self, Handle};
@@ -18,7 +19,6 @@ use tokio::time::timeout;
 use tracing::error;
 
 use crate::agent::config::settings::Settings;
-use crate::output::failure::Failure;
 
 /// Time limit for killing the commands of checks.
 const STOP_TIMEOUT: Duration = Duration::from_millis(200);

@@ -3,6 +3,7 @@
 //! Log level, metadata, event handlers, services, sealing and its keys apply at once. Flags still
 //! override the file, and changes at run time override both. An invalid file changes nothing.
 
+use swim_cli::signals::Hangups;
 use swim_cluster::Node;
 use swim_handlers::filter::Handler;
 use tokio::sync::watch;
@@ -14,7 +15,6 @@ use crate::agent::config::settings::Settings;
 use crate::agent::logging::LevelHandle;
 use crate::agent::transport::Certificates;
 use crate::agent::{Args, systemd};
-use crate::signals::Hangups;
 
 /// Reads the configuration again at each SIGHUP.
 pub(crate) struct Reload {

@@ -6,10 +6,9 @@ use std::path::Path;
 use std::time::Duration;
 use std::{env, fs};
 
+use swim_cli::output::printable;
 use swim_cluster::Node;
 use tokio::time;
-
-use crate::output::printable;
 
 /// Reports the start, and then feeds the watchdog as long as the protocol task responds.
 ///

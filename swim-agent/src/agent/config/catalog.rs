@@ -7,9 +7,9 @@ use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};
 use swim_catalog::dns::Domain;
 use swim_catalog::{Catalog, Service};
+use swim_cli::client::address;
 
 use crate::agent::config::value;
-use crate::client::address;
 
 /// The flags. The file has keys with the same names.
 #[derive(Debug, Clone, clap::Args)]

@@ -7,6 +7,11 @@ use std::path::PathBuf;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use swim_cli::client::Format;
+use swim_cli::client::address;
+use swim_cli::output;
+use swim_cli::output::failure::{self, Failure};
+use swim_cli::output::secrets;
 use swim_cluster::Seed;
 use swim_cluster::access::Subnet;
 use swim_cluster::internal::home;
@@ -24,11 +29,6 @@ use crate::agent::config::settings::Settings;
 use crate::agent::config::tls::TlsError;
 use crate::agent::config::{serf, validation};
 use crate::agent::transport::Tls;
-use crate::client::Format;
-use crate::client::address;
-use crate::output;
-use crate::output::failure::{self, Failure};
-use crate::output::secrets;
 
 /// Check a configuration file and list all errors with their lines.
 #[derive(Debug, clap::Args)]
@@ -322,7 +322,8 @@ impl<'i> Check<'i> {
             self.report_keys(entries, Some("metadata"), &[], error);
         }
         let keyring = file.keyring_file.as_ref().map(|path| path.parse::<KeyringFile>());
-        let token = file.http_token_file.as_ref().map(|path| crate::client::token_file::read(path));
+        let token =
+            file.http_token_file.as_ref().map(|path| swim_cli::client::token_file::read(path));
         let has_token = token.is_some() || environment.http_token_file.is_some();
         let has_keyring = keyring.is_some() || environment.keyring_file.is_some();
         let sealing =

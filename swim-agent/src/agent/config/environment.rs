@@ -8,11 +8,11 @@ use std::ffi::OsString;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{ArgAction, Command, Parser};
+use swim_cli::output::failure::{self, Failure};
+use swim_cli::output::log_line;
 
 use crate::agent::Args;
 use crate::agent::config::{file, value};
-use crate::output::failure::{self, Failure};
-use crate::output::log_line;
 
 /// The end of `swim agent --help`.
 pub(crate) const HELP: &str = "\

@@ -10,6 +10,8 @@ use clap::ValueEnum;
 use serde::de::{DeserializeSeed, Error, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use swim_admin::address::HttpAddr;
+use swim_cli::output::failure::Failure;
+use swim_cli::output::secrets;
 use swim_cluster::Options;
 use swim_cluster::internal::limited_file;
 use swim_cluster::swim_core::{ConfigError, Mechanisms};
@@ -26,8 +28,6 @@ use crate::agent::config::size;
 use crate::agent::config::tls::{TlsMode, TlsNames, TlsSettings, Transport};
 use crate::agent::config::value::{self, Millis};
 use crate::agent::logging::{LogFormat, LogLevel};
-use crate::output::failure::Failure;
-use crate::output::secrets;
 
 /// Size limit of the file in MiB. That is room for 30,000 seeds or 10,000 handlers.
 const MAX_MEBIBYTES: u64 = 1;

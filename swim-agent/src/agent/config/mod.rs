@@ -14,5 +14,7 @@ mod serf;
 pub(crate) mod settings;
 pub(crate) mod size;
 pub(crate) mod tls;
+#[cfg(feature = "quic")]
+pub(crate) mod tls_check;
 pub(crate) mod validation;
 pub(crate) mod value;

@@ -7,10 +7,9 @@ use std::path::{self, PathBuf};
 use std::str::FromStr;
 
 use swim_admin::Token;
+use swim_cli::client::token_file;
+use swim_cli::output::failure::MissingFile;
 use swim_cluster::internal::home;
-
-use crate::client::token_file;
-use crate::output::failure::MissingFile;
 
 /// The token of an agent, and its file for the commands of event handlers.
 #[derive(Debug, Clone, PartialEq)]

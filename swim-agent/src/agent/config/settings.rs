@@ -8,6 +8,10 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use swim_admin::address::HttpAddr;
+use swim_cli::client::address;
+use swim_cli::output::failure::Failure;
+use swim_cli::output::log_line;
+use swim_cli::output::secrets::shown_path;
 use swim_cluster::Options;
 use swim_cluster::access::{RateLimits, Subnet};
 use swim_cluster::internal::home;
@@ -25,10 +29,6 @@ use crate::agent::config::tls;
 use crate::agent::config::{environment, keyring, secret_file, validation};
 use crate::agent::logging::{LogFormat, LogLevel};
 use crate::agent::transport::Tls;
-use crate::client::address;
-use crate::output::failure::Failure;
-use crate::output::log_line;
-use crate::output::secrets::shown_path;
 
 /// The settings of an agent.
 #[derive(Debug, Clone)]

@@ -10,10 +10,10 @@ use clap::ValueEnum;
 use serde::de::value::{MapDeserializer, StringDeserializer};
 use serde::de::{self, DeserializeOwned, Error, SeqAccess, Unexpected, Visitor};
 use serde::{Deserialize, Deserializer};
+use swim_cli::client::address;
 use swim_cluster::internal::duration;
 
 use crate::agent::config::validation;
-use crate::client::address;
 
 /// A duration of the table `[protocol]`.
 #[derive(Debug, Clone, Copy)]

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
+use swim_cli::output;
 use swim_cluster::NetTransport;
 use swim_cluster::swim_transport::BindError;
 use swim_quic::{Identity, QuicTransport};
@@ -12,7 +13,6 @@ use tokio::time::sleep;
 
 use crate::agent::transport::files::Tls;
 use crate::agent::transport::udp_or_quic::UdpOrQuic;
-use crate::output;
 
 /// Pause between two readings of the certificate files.
 const PERIOD: Duration = Duration::from_secs(30);

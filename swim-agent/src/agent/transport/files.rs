@@ -2,12 +2,12 @@
 
 use std::path::{Path, PathBuf};
 
+use swim_cli::output::secrets::shown_path;
 use swim_cluster::internal::{home, limited_file};
 use swim_cluster::keys::read_private;
 use swim_quic::{Identity, IdentityPart, Mode, NameRule};
 
 use crate::agent::config::tls::{TlsError, TlsMode, TlsNames, TlsSettings};
-use crate::output::secrets::shown_path;
 
 /// Maximum size of a private key file. A longer one means that the path names a wrong file.
 const MAX_KEY: usize = 1 << 16;

@@ -1,0 +1,79 @@
+//! `swim event`: sends a user event.
+
+use std::io::Read as _;
+
+use swim_admin::payload::{MAX_PAYLOAD, PayloadBody};
+use swim_admin::routes::send_event::{EventRequest, SentBody};
+
+use crate::client::{Client, Endpoint};
+use crate::output;
+use crate::output::failure::Failure;
+
+/// Send a user event to all members.
+#[derive(clap::Args)]
+#[command(after_help = "Example: swim event deploy v1.2")]
+pub struct Args {
+    /// Name of the event.
+    name: String,
+    /// Content of the event; `-` reads it from standard input.
+    payload: Option<String>,
+    #[command(flatten)]
+    endpoint: Endpoint,
+}
+
+/// Sends the event and prints a confirmation.
+pub(crate) fn run(args: &Args) -> Result<(), Failure> {
+    let PayloadBody { payload, payload_base64 } = read_payload(args.payload.as_deref())?;
+    let request = EventRequest { name: args.name.clone(), payload, payload_base64 };
+    let body = Client::new(&args.endpoint).post("/v1/event", &request)?;
+    body.print(args.endpoint.format(), |body: &SentBody| {
+        format!("sent {} ({} bytes)", output::printable(&body.name), body.bytes)
+    })
+}
+
+/// Reads the payload that an argument specifies.
+pub(crate) fn read_payload(argument: Option<&str>) -> Result<PayloadBody, Failure> {
+    let bytes = match argument {
+        Some("-") => {
+            let mut bytes = Vec::new();
+            // Reads one byte more than the maximum, to detect a payload that is too long.
+            let mut input = std::io::stdin().take(MAX_PAYLOAD as u64 + 1);
+            input.read_to_end(&mut bytes).map_err(|error| {
+                Failure::Failed(format!("cannot read the payload from standard input: {error}"))
+            })?;
+            bytes
+        }
+        Some(text) => text.as_bytes().to_vec(),
+        None => Vec::new(),
+    };
+    if bytes.len() > MAX_PAYLOAD {
+        let length = bytes.len();
+        let message = format!("a payload of {length} bytes or more is above {MAX_PAYLOAD} bytes");
+        return Err(Failure::Usage(message));
+    }
+    Ok(PayloadBody::new(bytes))
+}
+
+/// Maximum number of characters of a payload in a list.
+const MAX_LENGTH_IN_LIST: usize = 200;
+
+/// Formats a payload for a list. A long payload is shortened and followed by its length.
+pub(crate) fn shortened_payload(payload: &PayloadBody) -> String {
+    let text = payload_text(payload);
+    let Some((end, _)) = text.char_indices().nth(MAX_LENGTH_IN_LIST) else { return text };
+    let bytes = match (&payload.payload, &payload.payload_base64) {
+        (Some(text), _) => text.len(),
+        (None, Some(encoded)) => encoded.len() / 4 * 3,
+        (None, None) => 0,
+    };
+    format!("{}\u{2026} ({bytes} bytes)", &text[..end])
+}
+
+/// Formats a payload.
+pub(crate) fn payload_text(payload: &PayloadBody) -> String {
+    match (&payload.payload, &payload.payload_base64) {
+        (Some(text), _) => output::printable(text).into_owned(),
+        (None, Some(encoded)) => format!("base64:{}", output::printable(encoded)),
+        (None, None) => String::new(),
+    }
+}

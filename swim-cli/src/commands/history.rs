@@ -1,0 +1,121 @@
+//! Incidents of a member as text.
+
+use std::fmt::Write as _;
+use std::time::Duration;
+
+use swim_admin::types::{IncidentBody, ProbeBody};
+use swim_cluster::Reason;
+
+use crate::output;
+
+/// Formats an incident that `agent` recorded. A second line describes the probe, or names the agent
+/// that has the details of the probe.
+pub(crate) fn lines(incident: &IncidentBody, agent: &str) -> String {
+    let style = output::style(&incident.kind);
+    let mut text = format!(
+        "  {time}  {age:>7} ago  {style}{kind:<12}{style:#}  {name}",
+        time = output::printable(&incident.time),
+        age = output::age(Duration::from_millis(incident.age_ms)),
+        kind = output::printable(&incident.kind),
+        name = output::shortened(&incident.name),
+    );
+    // Writing to a string cannot fail.
+    if let Some(by) = &incident.by {
+        // If the agent refutes an accusation against itself, `by` is the accusing member.
+        let is_own_refutation =
+            incident.kind == "refuted" && incident.old_address.is_none() && incident.name == agent;
+        let accused = if is_own_refutation { " accused" } else { "" };
+        let _ = write!(text, "{accused} by {}", output::printable(by));
+    }
+    if let Some(reason) = &incident.reason {
+        let _ = write!(text, " ({})", output::printable(reason));
+    }
+    if incident.kind == "died" {
+        let has_crashed = incident.reason.as_deref() == Some(Reason::Crashed.as_str());
+        text.push_str(if has_crashed { ": its process has ended" } else { ": it went silent" });
+    }
+    if let (Some(old_address), Some(address)) = (&incident.old_address, &incident.address) {
+        let old_address = output::printable(old_address);
+        let address = output::printable(address);
+        let _ = match incident.kind.as_str() {
+            "conflict" | "refuted" => write!(text, ": one at {address}, one at {old_address}"),
+            _ => write!(text, ": moved from {old_address} to {address}"),
+        };
+    }
+    if let Some(probe) = &incident.probe {
+        let _ = write!(text, "\n{INDENT}{}", probe_text(probe));
+    }
+    if let Some(by) = &incident.by
+        && matches!(incident.kind.as_str(), "suspected" | "died")
+        && by != agent
+    {
+        let by = output::printable(by);
+        let _ = write!(text, "\n{INDENT}the agent {by} has the details of the probe");
+    }
+    text + "\n"
+}
+
+const INDENT: &str = "      ";
+
+/// Describes the paths by which a member was probed, and the result of each.
+fn probe_text(probe: &ProbeBody) -> String {
+    let pings: Vec<_> = probe.pings_ms.iter().map(|ms| format!("{ms}")).collect();
+    let mut text = format!("pinged {} ms before, no answer", pings.join(", "));
+    if !probe.relays.is_empty() {
+        let mut relays = Vec::new();
+        for relay in &probe.relays {
+            let name = output::printable(&relay.name);
+            relays.push(match relay.said.as_str() {
+                "nack" => format!("{name} got no answer either"),
+                other => format!("{name} sent {}", output::printable(other)),
+            });
+        }
+        let _ = write!(text, "; relays asked {} ms before: {}", probe.asked_ms, relays.join(", "));
+    }
+    if let Some(stream) = &probe.stream {
+        let why = stream.why.as_deref().unwrap_or(match stream.state.as_str() {
+            "ok" => "accepted, no answer",
+            _ => "not accepted",
+        });
+        let _ = write!(text, "; stream: {}", output::printable(why));
+    }
+    if probe.silence {
+        text.push_str("; nothing was received meanwhile");
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::lines;
+
+    fn plain(json: &str) -> String {
+        anstream::adapter::strip_str(&lines(&serde_json::from_str(json).unwrap(), "n9")).to_string()
+    }
+
+    #[test]
+    fn accusation_names_the_accuser() {
+        let json = r#"{"time":"T","age_ms":61000,"type":"suspected","name":"n\u202e2","by":"n1",
+            "reason":"rumor","state":"suspect","incarnation":"7","address":"127.0.0.1:1",
+            "old_address":null,"probe":null}"#;
+        assert_eq!(
+            plain(json),
+            "  T    1m 1s ago  suspected     n\\u{202e}2 by n1 (rumor)\n      the agent n1 has the \
+                    details of the probe\n"
+        );
+    }
+
+    #[test]
+    fn failed_probe_lists_all_paths() {
+        let json = r#"{"time":"T","age_ms":0,"type":"probe_failed","name":"n2","by":null,"reason":null,
+            "state":null,"incarnation":null,"address":null,"old_address":null,"probe":{
+            "pings_ms":[700,400],"asked_ms":300,"relays":[{"name":"n3","said":"nack"},
+            {"name":"n4","said":"nothing"}],"stream":{"state":"failing","age_ms":1,"why":"refused"},
+            "silence":false}}"#;
+        assert_eq!(
+            plain(json),
+            "  T       0s ago  probe_failed  n2\n      pinged 700, 400 ms before, no answer; relays \
+             asked 300 ms before: n3 got no answer either, n4 sent nothing; stream: refused\n"
+        );
+    }
+}

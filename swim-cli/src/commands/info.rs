@@ -1,0 +1,263 @@
+//! `swim info`: shows the state of the agent or of one member.
+
+use std::fmt::Write as _;
+use std::time::Duration;
+
+use swim_admin::types::{
+    CoordinateBody, InfoBody, IsolatedBody, MemberCounts, MemberDetailBody, MissingBody,
+    StandstillBody, UnansweredBody,
+};
+use swim_cluster::diagnostics::new_name;
+
+use crate::client::address;
+use crate::client::{Client, Endpoint};
+use crate::commands::{history, members};
+use crate::output;
+use crate::output::failure::Failure;
+use crate::output::trouble;
+
+/// Show the problems of the cluster and the state of the agent, or the state of one member.
+#[derive(clap::Args)]
+pub struct Args {
+    /// Name of a member: shows its state, the paths to it, and its history of suspicions and
+    /// probes.
+    #[arg(value_name = "NAME", value_parser = address::member_name)]
+    name: Option<String>,
+    /// Add a description to each value.
+    #[arg(long, conflicts_with = "name")]
+    explain: bool,
+    #[command(flatten)]
+    endpoint: Endpoint,
+}
+
+/// Sends one request and prints the answer.
+pub(crate) fn run(args: &Args) -> Result<(), Failure> {
+    if let Some(name) = &args.name {
+        let body = Client::new(&args.endpoint).get(&path(name), &[])?;
+        return body.print(args.endpoint.format(), member_text);
+    }
+    let query = if args.explain { vec![("explain", "true".to_owned())] } else { Vec::new() };
+    let body = Client::new(&args.endpoint).get("/v1/info", &query)?;
+    body.print(args.endpoint.format(), to_text)
+}
+
+/// Returns the path of a member's details on the admin endpoint.
+pub(crate) fn path(name: &str) -> String {
+    let name = percent_encoding::utf8_percent_encode(name, percent_encoding::NON_ALPHANUMERIC);
+    format!("/v1/members/{name}")
+}
+
+fn member_text(body: &MemberDetailBody) -> String {
+    let mut text = String::new();
+    // Writing to a string cannot fail.
+    if let Some(member) = &body.member {
+        for (label, value) in members::details(member) {
+            let _ = writeln!(text, "{label:<22}{value}");
+        }
+    } else if let Some(address) = &body.missing {
+        let address = output::printable(address);
+        let _ =
+            writeln!(text, "not seen since the agent started; its last known address is {address}");
+    } else {
+        text.push_str("no longer a member\n");
+    }
+    text.push_str("history\n");
+    if body.history.is_empty() {
+        text.push_str("  no events\n");
+    }
+    for incident in &body.history {
+        text.push_str(&history::lines(incident, &body.agent));
+    }
+    text.trim_end().to_owned()
+}
+
+fn coordinate(coordinate: &CoordinateBody) -> String {
+    let [x, y, z] = coordinate.position_ms;
+    let height = coordinate.height_ms;
+    let error = 100.0 * coordinate.error;
+    format!("{x:.2} {y:.2} {z:.2} ms, {height:.2} ms above, error {error:.0} %")
+}
+
+fn standstill(standstill: &StandstillBody) -> String {
+    let duration = Duration::from_millis(standstill.lasted_ms);
+    let age = Duration::from_millis(standstill.age_ms);
+    format!("{:.1} s, until {} ago", duration.as_secs_f64(), output::age(age))
+}
+
+fn certificate(info: &InfoBody) -> String {
+    let Some(certificate) = &info.certificate else { return "none".to_owned() };
+    let text = certificate.problem.clone().unwrap_or_else(|| {
+        format!("expires in {}", output::age(Duration::from_millis(certificate.expires_in_ms)))
+    });
+    output::printable(&format!("{text} ({})", certificate.expires)).into_owned()
+}
+
+/// Describes the catalog in one line.
+#[cfg(feature = "catalog")]
+pub(crate) fn services(summary: swim_catalog::Summary) -> String {
+    let swim_catalog::Summary { services, instances, failing, stale, .. } = summary;
+    let age = if stale { " (old: the agent is isolated)" } else { "" };
+    format!("{services}, with {failing} of {instances} instances failing{age}")
+}
+
+fn missing_members(missing: &MissingBody) -> String {
+    if missing.count == 0 {
+        return "none".to_owned();
+    }
+    let names: Vec<_> = missing.names.iter().map(|name| output::shortened(name)).collect();
+    let more = if missing.count > names.len() { ", ..." } else { "" };
+    format!("{}: {}{more}", missing.count, names.join(", "))
+}
+
+/// Lists the fields of the answer: label, key in JSON, and value.
+fn fields(info: &InfoBody) -> Vec<(&'static str, &'static str, String)> {
+    let MemberCounts { alive, suspect, dead, left } = info.members;
+    let members = format!("{alive} alive, {suspect} suspect, {dead} dead, {left} left");
+    let convergence = &info.convergence;
+    let accusations = match info.accusations.len() {
+        0 => "none".to_owned(),
+        count => format!("the latest {count}:"),
+    };
+    vec![
+        ("name", "name", output::printable(&info.name).into_owned()),
+        ("address", "address", info.address.clone()),
+        ("bound to", "bind_address", info.bind_address.clone()),
+        ("admin", "http_address", info.http_address.clone()),
+        ("cluster", "cluster", output::printable(&info.cluster).into_owned()),
+        ("sealing", "sealing", output::printable(&info.sealing).into_owned()),
+        ("certificate", "certificate", certificate(info)),
+        ("version", "version", info.version.clone()),
+        ("state", "state", info.state.clone()),
+        ("incarnation", "incarnation", info.incarnation.clone()),
+        ("ready", "ready", info.unready.as_deref().unwrap_or("yes").to_owned()),
+        ("unreached", "unreached", info.unreached.as_deref().unwrap_or("no").to_owned()),
+        ("receiving", "isolated", receiving(info)),
+        ("uptime", "uptime_ms", output::age(Duration::from_millis(info.uptime_ms))),
+        ("members", "members", members),
+        #[cfg(feature = "catalog")]
+        ("services", "services", info.services.map_or("none".to_owned(), services)),
+        ("members in table", "members_held", info.members_held.to_string()),
+        ("member limit", "max_members", member_limit(info)),
+        ("allowed networks", "allow", allowed_networks(info)),
+        ("local health", "local_health", format!("{} (0 is healthy)", info.local_health)),
+        ("probe interval", "probe_interval_ms", format!("{} ms", info.probe_interval_ms)),
+        ("suspicion timeout", "suspicion_timeout_ms", format!("{} ms", info.suspicion_timeout_ms)),
+        ("tolerated pause", "tolerate_pause_ms", format!("{} ms", info.tolerate_pause_ms)),
+        (
+            "last pause",
+            "standstill",
+            info.standstill.as_ref().map_or("never".to_owned(), standstill),
+        ),
+        ("updates waiting", "updates_waiting", info.updates_waiting.to_string()),
+        // Agents of older releases send only `notices_waiting`.
+        ("events waiting", "events_waiting", info.notices_waiting.to_string()),
+        ("queries open", "queries_open", info.queries_open.to_string()),
+        ("streams open", "streams_open", info.streams_open.to_string()),
+        ("join attempts", "join_attempts", join_attempts(info)),
+        ("unanswered seeds", "unanswered_seeds", unanswered_seeds(&info.unanswered_seeds)),
+        ("coordinate", "coordinate", info.coordinate.as_ref().map_or("off".to_owned(), coordinate)),
+        ("view hash", "view_hash", info.view_hash.clone()),
+        (
+            "rounds to converge",
+            "convergence.avg_rounds_to_converge",
+            format!("{:.1}", convergence.avg_rounds_to_converge),
+        ),
+        (
+            "messages per update",
+            "convergence.message_overhead",
+            format!("{:.1}", convergence.message_overhead),
+        ),
+        (
+            "false positives",
+            "convergence.false_positive_rate",
+            format!("{:.1} %", 100.0 * convergence.false_positive_rate),
+        ),
+        ("members missing", "members_missing", missing_members(&info.members_missing)),
+        ("accusations", "accusations", accusations),
+    ]
+}
+
+fn receiving(info: &InfoBody) -> String {
+    match &info.isolated {
+        None => "normally".to_owned(),
+        Some(IsolatedBody { since, age_ms }) => {
+            let age = output::age(Duration::from_millis(*age_ms));
+            format!("nothing: isolated since {} ({age})", output::printable(since))
+        }
+    }
+}
+
+fn join_attempts(info: &InfoBody) -> String {
+    match info.join_attempts {
+        Some(count) => format!("{count}, still trying"),
+        None => "none".to_owned(),
+    }
+}
+
+fn unanswered_seeds(seeds: &[UnansweredBody]) -> String {
+    if seeds.is_empty() {
+        return "none".to_owned();
+    }
+    let seeds = seeds.iter().map(|seed| format!("{}: {}", seed.address, seed.why));
+    output::printable(&seeds.collect::<Vec<_>>().join("; ")).into_owned()
+}
+
+fn member_limit(info: &InfoBody) -> String {
+    let live = info.members.alive + info.members.suspect;
+    match info.max_members {
+        0 => "unknown".to_owned(), // An agent of an older release does not report it.
+        max if live >= max => format!("{max}, reached: new members are rejected"),
+        max if info.members_held >= max => format!("{max}, reached: new members replace dead ones"),
+        max => max.to_string(),
+    }
+}
+
+fn allowed_networks(info: &InfoBody) -> String {
+    match info.allow.is_empty() {
+        true => "all".to_owned(),
+        false => output::printable(&info.allow.join(", ")).into_owned(),
+    }
+}
+
+/// The description of the first line. The agent sends none, because the line is not a field of
+/// its answer.
+const PROBLEMS_DESCRIPTION: &str = "Summary of the lines below: dead, suspect or missing members, \
+    failing service checks, and an agent that is isolated or not ready.";
+
+fn problems(info: &InfoBody) -> String {
+    let texts: Vec<_> = trouble::problems(info).into_iter().map(|problem| problem.text).collect();
+    if texts.is_empty() { "none".to_owned() } else { texts.join(", ") }
+}
+
+fn to_text(info: &InfoBody) -> String {
+    let glossary = info.glossary.as_ref();
+    let describe = |key: &str| glossary?.get(key).map(String::as_str);
+    let mut text = String::new();
+    write_field(&mut text, "problems", &problems(info), glossary.map(|_| PROBLEMS_DESCRIPTION));
+    for (label, key, value) in fields(info) {
+        write_field(&mut text, label, &value, describe(key));
+    }
+    for incident in &info.accusations {
+        text.push_str(&history::lines(incident, &info.name));
+    }
+    text.push_str("counters\n");
+    for (name, value) in &info.counters {
+        // Agents of older releases send only the old name.
+        if new_name(name).is_some_and(|new| info.counters.contains_key(&new)) {
+            continue;
+        }
+        write_field(&mut text, &format!("  {name}"), &format!("{value:>12}"), describe(name));
+    }
+    text.trim_end().to_owned()
+}
+
+/// Writes one field, and its description if it was requested.
+fn write_field(text: &mut String, label: &str, value: &str, description: Option<&str>) {
+    // Writing to a string cannot fail.
+    let _ = match description {
+        Some(description) => {
+            writeln!(text, "{label:<33}{value:<34}  {}", output::printable(description))
+        }
+        None => writeln!(text, "{label:<33}{value}"),
+    };
+}

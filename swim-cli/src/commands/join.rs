@@ -1,0 +1,38 @@
+//! `swim join`: makes a running agent join a cluster.
+
+use swim_admin::types::{JoinBody, JoinRequest, UnansweredBody};
+
+use crate::client::address;
+use crate::client::{Client, Endpoint};
+use crate::output;
+use crate::output::failure::Failure;
+
+/// Make the agent join the cluster of these members.
+#[derive(clap::Args)]
+pub struct Args {
+    /// Gossip addresses of members.
+    #[arg(required = true, value_name = "HOST:PORT", value_parser = address::seed)]
+    addresses: Vec<String>,
+    #[command(flatten)]
+    endpoint: Endpoint,
+}
+
+/// Sends one request. The agent answers when the members have answered.
+pub(crate) fn run(args: &Args) -> Result<(), Failure> {
+    let request = JoinRequest { addresses: args.addresses.clone() };
+    let body = Client::new(&args.endpoint).post("/v1/join", &request)?;
+    body.print(args.endpoint.format(), to_text)
+}
+
+fn to_text(body: &JoinBody) -> String {
+    let mut text = "joined".to_owned();
+    for UnansweredBody { address, why } in &body.unanswered {
+        let address = output::printable(address);
+        text.push_str(&format!("\nno answer from {address}: {}", output::printable(why)));
+    }
+    if let Some(why) = &body.not_stored {
+        let why = output::printable(why);
+        text.push_str(&format!("\nnot stored, so a restarted agent does not rejoin: {why}"));
+    }
+    text
+}

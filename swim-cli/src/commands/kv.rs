@@ -1,0 +1,188 @@
+//! `swim kv`: writes the keys of this agent, and reads those of all members.
+
+use std::fs::File;
+use std::io::{self, Read, Write as _};
+use std::path::{Path, PathBuf};
+
+use clap::Subcommand;
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use swim_admin::payload::PayloadBody;
+use swim_admin::routes::kv::{EntriesBody, EntryBody, WriteRequest, WrittenBody};
+use swim_cluster::internal::home;
+use swim_cluster::kv::{MAX_KEY, MAX_VALUE};
+
+use crate::client::{Client, Endpoint, Format};
+use crate::commands::event;
+use crate::output;
+use crate::output::failure::{self, Failure};
+
+/// Set keys of this agent, and read the keys of all members.
+#[derive(clap::Args)]
+#[command(after_help = "Example: swim kv set shard/7 ready; swim kv list --prefix shard/")]
+pub struct Args {
+    #[command(subcommand)]
+    command: KvCommand,
+    #[command(flatten)]
+    endpoint: Endpoint,
+}
+
+#[derive(Subcommand)]
+enum KvCommand {
+    /// Set a key of this agent. It lasts until the agent restarts.
+    Set {
+        /// 1 to 255 bytes.
+        #[arg(value_parser = key)]
+        key: String,
+        /// At most 64 KiB; `-` reads it from standard input.
+        #[arg(required_unless_present = "file", allow_negative_numbers = true)]
+        value: Option<String>,
+        /// Read the value from a file.
+        #[arg(long, value_name = "FILE", conflicts_with = "value")]
+        file: Option<PathBuf>,
+    },
+    /// Remove keys of this agent.
+    Rm {
+        /// A key that does not exist is no error.
+        #[arg(required = true, value_name = "KEY", value_parser = key)]
+        keys: Vec<String>,
+    },
+    /// Print one value and nothing else.
+    Get {
+        /// The member that owns the key.
+        member: String,
+        /// The key.
+        #[arg(value_parser = key)]
+        key: String,
+    },
+    /// List keys with their values.
+    List(Selection),
+    /// Print the keys, and then their changes until Ctrl-C.
+    Watch(Selection),
+}
+
+#[derive(clap::Args)]
+struct Selection {
+    /// Only the keys of this member.
+    #[arg(long, value_name = "NAME")]
+    member: Option<String>,
+    /// Only keys that begin with this text.
+    #[arg(long, value_name = "TEXT")]
+    prefix: Option<String>,
+}
+
+impl Selection {
+    fn query(&self) -> Vec<(&str, String)> {
+        let pairs = [("member", &self.member), ("prefix", &self.prefix)];
+        pairs.into_iter().filter_map(|(name, value)| Some((name, value.clone()?))).collect()
+    }
+}
+
+fn key(text: &str) -> Result<String, String> {
+    match text.len() {
+        1..=MAX_KEY => Ok(text.to_owned()),
+        len => Err(format!("a key of {len} bytes is not within 1 to {MAX_KEY}")),
+    }
+}
+
+pub(crate) fn run(args: &Args) -> Result<(), Failure> {
+    let (client, format) = (Client::new(&args.endpoint), args.endpoint.format());
+    let write = |request: &WriteRequest, done: &str| {
+        let text = |body: &WrittenBody| format!("{done} (version {})", body.version);
+        client.put("/v1/kv", request)?.print(format, text)
+    };
+    match &args.command {
+        KvCommand::Set { key, value, file } => {
+            let value = PayloadBody::new(read_value(value.as_deref(), file.as_deref())?);
+            let entry =
+                |text: Option<String>| text.map(|it| (key.clone(), it)).into_iter().collect();
+            let (set, set_base64) = (entry(value.payload), entry(value.payload_base64));
+            let done = format!("set {}", output::printable(key));
+            write(&WriteRequest { set, set_base64, remove: Vec::new() }, &done)
+        }
+        KvCommand::Rm { keys } => {
+            let done = format!("removed {}", output::printable(&keys.join(", ")));
+            write(&WriteRequest { remove: keys.clone(), ..WriteRequest::default() }, &done)
+        }
+        KvCommand::Get { member, key } => get(&client, (member, key), format),
+        KvCommand::List(selection) => {
+            client.get("/v1/kv", &selection.query())?.print(format, table)
+        }
+        KvCommand::Watch(selection) => watch(&client, selection, format),
+    }
+}
+
+fn read_value(argument: Option<&str>, file: Option<&Path>) -> Result<Vec<u8>, Failure> {
+    let name = file.map_or("standard input".to_owned(), |path| path.display().to_string());
+    let failed = |error: io::Error| Failure::Usage(format!("cannot read {name}: {error}"));
+    let source: Box<dyn Read> = match (argument, file) {
+        (_, Some(path)) => {
+            Box::new(File::open(home::expand(path).map_err(Failure::Usage)?).map_err(failed)?)
+        }
+        (Some("-") | None, None) => Box::new(io::stdin()),
+        (Some(text), None) => Box::new(text.as_bytes()),
+    };
+    let mut value = Vec::new();
+    source.take(MAX_VALUE as u64 + 1).read_to_end(&mut value).map_err(failed)?;
+    if value.len() > MAX_VALUE {
+        return Err(Failure::Usage(format!("the value is above the limit of {MAX_VALUE} bytes")));
+    }
+    Ok(value)
+}
+
+/// Prints the exact bytes of a value, unless a terminal would interpret them.
+fn get(client: &Client, (member, key): (&str, &str), format: Format) -> Result<(), Failure> {
+    let query = [("member", member.into()), ("prefix", key.into()), ("limit", "1".into())];
+    let body: EntriesBody = client.get("/v1/kv", &query)?.parse()?;
+    let Some(entry) = body.entries.into_iter().find(|entry| entry.key == key) else {
+        return Err(Failure::Failed(format!("no member {member:?} with the key {key:?}")));
+    };
+    if format == Format::Json {
+        return output::print_json(&entry);
+    }
+    if io::IsTerminal::is_terminal(&io::stdout()) {
+        let text = match entry.value.as_deref() {
+            Some(text) => text.lines().map(output::printable).collect::<Vec<_>>().join("\n"),
+            None => event::payload_text(&payload(&entry)),
+        };
+        return output::print(&text);
+    }
+    let bytes = payload(&entry).bytes().map_err(Failure::Failed)?;
+    io::stdout().write_all(&bytes)?;
+    Ok(io::stdout().flush()?)
+}
+
+fn payload(entry: &EntryBody) -> PayloadBody {
+    PayloadBody { payload: entry.value.clone(), payload_base64: entry.value_base64.clone() }
+}
+
+fn table(body: &EntriesBody) -> String {
+    let row = |entry: &EntryBody| {
+        let value = event::shortened_payload(&payload(entry));
+        [output::printable(&entry.member).into(), output::printable(&entry.key).into(), value]
+    };
+    output::table(["MEMBER", "KEY", "VALUE"], body.entries.iter().map(row).collect())
+}
+
+fn watch(client: &Client, selection: &Selection, format: Format) -> Result<(), Failure> {
+    let pair = |(name, value): (_, String)| {
+        format!("{name}={}", utf8_percent_encode(&value, NON_ALPHANUMERIC))
+    };
+    let query: Vec<String> = selection.query().into_iter().map(pair).collect();
+    let lines = client.get_lines(&format!("/v1/kv/watch?{}", query.join("&")), None)?;
+    failure::print_stderr(&format!("watching the keys at {}", client.address()));
+    for line in lines {
+        let line = line?;
+        let Some(data) = line.strip_prefix("data:").map(str::trim_start) else { continue };
+        if format == Format::Json {
+            output::print(data)?;
+            continue;
+        }
+        let entry: EntryBody = serde_json::from_str(data)
+            .map_err(|error| Failure::Failed(format!("not a key of a swim agent: {error}")))?;
+        let action = if entry.removed { "removed" } else { "set" };
+        let [member, key] = [&entry.member, &entry.key].map(|text| output::printable(text));
+        let value = event::shortened_payload(&payload(&entry));
+        output::print(format!("{action:<7}  {member}  {key}  {value}").trim_end())?;
+    }
+    Err(client.disconnected(&"it stopped"))
+}

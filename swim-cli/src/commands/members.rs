@@ -1,0 +1,257 @@
+//! `swim members`: lists the members.
+
+use std::io::IsTerminal;
+use std::thread;
+use std::time::Duration;
+
+use clap::ValueEnum;
+use swim_admin::patterns::Budget;
+use swim_admin::types::{ContactBody, MemberBody, MembersBody, PathBody};
+
+use crate::client::{Client, Endpoint, Format, ResponseBody};
+use crate::commands::meta;
+use crate::output;
+use crate::output::failure::Failure;
+use crate::output::trouble::state_rank;
+
+/// List the members that the agent knows, dead and suspect ones first.
+#[derive(clap::Args)]
+#[command(after_help = AFTER_HELP)]
+pub struct Args {
+    /// Only members in this state; can be repeated.
+    #[arg(long, value_enum, value_name = "STATE")]
+    state: Vec<StateFilter>,
+    /// Only members whose metadata matches; can be repeated, and all must match. The pattern can
+    /// match anywhere in the value: anchor it with `^` and `$`.
+    #[arg(long, value_name = "K=REGEX", value_parser = key_regex)]
+    meta: Vec<String>,
+    /// Only members whose name matches; the pattern can match anywhere in it.
+    #[arg(long, value_name = "REGEX", value_parser = regex)]
+    name: Option<String>,
+    /// Add the column INCARNATION to the table. JSON always has the incarnations.
+    #[arg(long)]
+    incarnations: bool,
+    /// Print again after each change, until Ctrl-C.
+    #[arg(long)]
+    watch: bool,
+    #[command(flatten)]
+    endpoint: Endpoint,
+}
+
+/// The values of `--state`.
+#[derive(Clone, Copy, ValueEnum)]
+enum StateFilter {
+    Alive,
+    Suspect,
+    Dead,
+    Left,
+}
+
+/// Checks a regular expression before it is sent, so that a mistake is a usage error.
+fn regex(text: &str) -> Result<String, String> {
+    Budget::default().compile(text).map(|_| text.to_owned())
+}
+
+pub(crate) fn key_regex(text: &str) -> Result<String, String> {
+    let Ok((_, pattern)) = meta::pair(text) else { return Err("expected KEY=REGEX".to_owned()) };
+    regex(&pattern)?;
+    Ok(text.to_owned())
+}
+
+/// Sends one request, or one per second until Ctrl-C.
+pub(crate) fn run(args: &Args) -> Result<(), Failure> {
+    let client = Client::new(&args.endpoint);
+    let query = query(args);
+    let format = args.endpoint.format();
+    if !args.watch {
+        let body = client.get("/v1/members", &query)?;
+        return body.print(format, |body| to_text(body, args.incarnations));
+    }
+    let redraw = std::io::stdout().is_terminal() && format == Format::Table;
+    let mut printed = None;
+    loop {
+        let body = client.get("/v1/members", &query)?;
+        print_changes(args, redraw, &body, &mut printed)?;
+        thread::sleep(Duration::from_secs(1));
+    }
+}
+
+/// Returns the query parameters of the filters.
+fn query(args: &Args) -> Vec<(&'static str, String)> {
+    let mut query = Vec::new();
+    for state in args.state.iter().filter_map(ValueEnum::to_possible_value) {
+        query.push(("state", state.get_name().to_owned()));
+    }
+    if let Some(name) = &args.name {
+        query.push(("name", name.clone()));
+    }
+    for meta in &args.meta {
+        query.push(("meta", meta.clone()));
+    }
+    query
+}
+
+/// Prints the members if they have changed. A terminal is always redrawn, because the ages change.
+fn print_changes(
+    args: &Args,
+    redraw: bool,
+    body: &ResponseBody,
+    printed: &mut Option<MembersBody>,
+) -> Result<(), Failure> {
+    let mut members: MembersBody = body.parse()?;
+    let table = to_text(&members, args.incarnations);
+    // Ages and contact data always differ, so they do not count as a change.
+    for member in &mut members.members {
+        member.age_ms = 0;
+        member.contact = ContactBody::default();
+    }
+    let is_changed = printed.as_ref().is_none_or(|printed| printed.members != members.members);
+    if redraw {
+        output::print(&format!("{CLEAR}{table}"))?;
+    } else if is_changed {
+        body.print(args.endpoint.format(), |_: &MembersBody| format!("{table}\n"))?;
+    }
+    *printed = Some(members);
+    Ok(())
+}
+
+/// Moves to the upper left corner and clears the screen.
+const CLEAR: &str = "\x1b[H\x1b[2J";
+
+const HEADER: [&str; 9] =
+    ["NAME", "ADDRESS", "STATE", "INCARNATION", "AGE", "SEEN", "RTT", "STREAM", "METADATA"];
+
+fn to_text(body: &MembersBody, with_incarnations: bool) -> String {
+    let mut members: Vec<_> = body.members.iter().collect();
+    members.sort_by_key(|&member| (state_rank(&member.state), &member.name));
+    let rows = members.into_iter().map(row);
+    if with_incarnations {
+        output::table(HEADER, rows.collect())
+    } else {
+        output::table(without_incarnation(HEADER), rows.map(without_incarnation).collect())
+    }
+}
+
+fn without_incarnation<T>(columns: [T; 9]) -> [T; 8] {
+    let [name, address, state, _incarnation, age, seen, round_trip, stream, metadata] = columns;
+    [name, address, state, age, seen, round_trip, stream, metadata]
+}
+
+fn row(member: &MemberBody) -> [String; 9] {
+    let none = || "-".to_owned();
+    let contact = &member.contact;
+    let mut seen = contact.last_seen_ms.map(|ago| output::age(Duration::from_millis(ago)));
+    if let Some(since) = &member.unreachable_since {
+        seen = Some(unreachable(since));
+    }
+    let stream = contact.paths.stream.as_ref();
+    [
+        output::shortened(&member.name),
+        output::printable(&member.address).into_owned(),
+        output::printable(&member.state).into_owned(),
+        output::printable(&member.incarnation).into_owned(),
+        output::age(Duration::from_millis(member.age_ms)),
+        seen.unwrap_or_else(none),
+        contact.round_trip_ms.map_or_else(none, |ms| format!("{ms:.1} ms")),
+        stream.map_or_else(none, |stream| output::printable(&stream.state).into_owned()),
+        output::pairs(&member.metadata),
+    ]
+}
+
+fn unreachable(since: &str) -> String {
+    format!("unreachable since {}", output::printable(since))
+}
+
+/// The end of `swim members --help`.
+const AFTER_HELP: &str = "\
+Example: swim members --state alive --name '^web' --meta role=db
+
+The table lists dead members first, then suspect and alive ones, and those that have left last.
+JSON is sorted by name.
+
+Columns, as this agent sees the members:
+  INCARNATION  only with --incarnations. It grows when the member restarts, changes its metadata
+               or refutes a suspicion
+  AGE          time since the agent last changed its record of the member
+  SEEN         time since the agent last received data from the member. In a large cluster, it is
+               often long: compare it with the probe interval times the number of members. An
+               isolated agent shows since when it receives nothing
+  RTT          smoothed round trip of direct probes
+  STREAM       result of the last stream from the agent to the member: ok or failing. If SEEN is
+               short and STREAM is failing, a firewall allows UDP and blocks TCP
+A dash means no value yet. SEEN, RTT and STREAM of the agent itself are always dashes.";
+
+/// Lists the details of one member: label and value.
+pub(crate) fn details(member: &MemberBody) -> Vec<(&'static str, String)> {
+    let contact = &member.contact;
+    let ago = |ms| format!("{} ago", output::age(Duration::from_millis(ms)));
+    let unknown = || "unknown".to_owned();
+    let path = |path: &Option<PathBody>| match path {
+        Some(PathBody { state, age_ms, why: Some(why) }) => {
+            format!("{}: {}, {}", output::printable(state), output::printable(why), ago(*age_ms))
+        }
+        Some(PathBody { state, age_ms, why: None }) => {
+            format!("{}, {}", output::printable(state), ago(*age_ms))
+        }
+        None => unknown(),
+    };
+    let mut seen = contact.last_seen_ms.map_or_else(unknown, ago);
+    if let Some(since) = &member.unreachable_since {
+        seen = format!("{seen}, {}", unreachable(since));
+    }
+    let state = output::printable(&member.state);
+    let incarnation = output::printable(&member.incarnation);
+    vec![
+        ("name", output::printable(&member.name).into_owned()),
+        ("address", output::printable(&member.address).into_owned()),
+        ("state", format!("{state}, incarnation {incarnation}, since {}", ago(member.age_ms))),
+        ("last seen", seen),
+        ("round trip", contact.round_trip_ms.map_or_else(unknown, |ms| format!("{ms:.1} ms"))),
+        ("datagrams", path(&contact.paths.datagram)),
+        ("streams", path(&contact.paths.stream)),
+        ("metadata", output::pairs(&member.metadata)),
+    ]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{key_regex, regex, to_text};
+    use crate::top::fixtures::members;
+    use swim_admin::types::MembersBody;
+
+    #[test]
+    fn table_lists_dead_and_suspect_members_first() {
+        let states =
+            [("a", "left"), ("b", "alive"), ("c", "suspect"), ("d", "dead"), ("e", "dead")];
+        let table = to_text(&members(&states), false);
+        let names: Vec<_> = table.lines().filter_map(|line| line.split(' ').next()).collect();
+        assert_eq!(names, ["NAME", "d", "e", "c", "b", "a"]);
+    }
+
+    #[test]
+    fn invalid_regex_is_rejected_in_one_line() {
+        let error = regex("a(").unwrap_err();
+        assert!(error.contains("unclosed group") && !error.contains('\n'), "{error}");
+        assert!(key_regex("role=a(").is_err() && key_regex("role").is_err());
+    }
+
+    #[test]
+    fn members_are_printed_as_a_table() {
+        let body: MembersBody = serde_json::from_str(
+            r#"{"members":[{"name":"n1","address":"127.0.0.1:1","state":"alive","incarnation":"7",
+            "metadata":{"role":"web","zone":"a"},"last_update":"T","age_ms":61000,"last_seen_ms":1500,"round_trip_ms":0.25,
+            "paths":{"datagram":null,"stream":{"state":"failing","age_ms":3,"why":"refused"}}}]}"#,
+        )
+        .unwrap();
+        assert_eq!(
+            to_text(&body, false),
+            "NAME  ADDRESS      STATE  AGE    SEEN  RTT     STREAM   METADATA\n\
+             n1    127.0.0.1:1  alive  1m 1s  1s    0.2 ms  failing  role=web zone=a"
+        );
+        assert_eq!(
+            to_text(&body, true),
+            "NAME  ADDRESS      STATE  INCARNATION  AGE    SEEN  RTT     STREAM   METADATA\n\
+             n1    127.0.0.1:1  alive  7            1m 1s  1s    0.2 ms  failing  role=web zone=a"
+        );
+    }
+}

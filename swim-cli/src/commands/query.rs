@@ -1,0 +1,179 @@
+//! `swim query`: sends a query and prints the answers as they arrive.
+
+use std::borrow::Cow;
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use swim_admin::payload::PayloadBody;
+use swim_admin::routes::query::{QueryLine, QueryRequest};
+use swim_admin::types::millis;
+use swim_cluster::internal::duration;
+
+use crate::client::{Client, Endpoint, Format};
+use crate::commands::{event, members};
+use crate::output;
+use crate::output::failure::{self, Failure};
+
+/// Send a query to members, and print acknowledgements and answers as they arrive.
+#[derive(clap::Args)]
+#[command(after_help = "Example: swim query uptime --meta role=^db --timeout 2s")]
+pub struct Args {
+    /// Name of the query.
+    name: String,
+    /// Content of the query; `-` reads it from standard input.
+    payload: Option<String>,
+    /// Only this member; can be repeated.
+    #[arg(long, value_name = "NAME")]
+    node: Vec<String>,
+    /// Only members whose metadata matches; can be repeated, and all must match. The pattern can
+    /// match anywhere in the value.
+    #[arg(long, value_name = "K=REGEX", value_parser = members::key_regex)]
+    meta: Vec<String>,
+    /// Time for answers, such as 500ms, 5s or 2m.
+    #[arg(long, default_value = "5s", value_name = "TIME", value_parser = duration::parse_timeout)]
+    timeout: Duration,
+    /// Do not request acknowledgements.
+    #[arg(long)]
+    no_ack: bool,
+    /// Number of members that also relay each answer, at most 8; for networks that lose many
+    /// packets.
+    #[arg(long, default_value_t = 0, value_name = "N", value_parser = clap::value_parser!(u8).range(..=8))]
+    relay: u8,
+    #[command(flatten)]
+    endpoint: Endpoint,
+}
+
+/// Sends the query, and prints replies until all members have answered or the time is over. Missing
+/// answers are not a failure. A query that matches no live member fails.
+pub(crate) fn run(args: &Args) -> Result<(), Failure> {
+    let PayloadBody { payload, payload_base64 } = event::read_payload(args.payload.as_deref())?;
+    let request = QueryRequest {
+        name: args.name.clone(),
+        payload,
+        payload_base64,
+        nodes: args.node.clone(),
+        meta: args.meta.clone(),
+        timeout_ms: Some(millis(args.timeout)),
+        ack: Some(!args.no_ack),
+        relays: args.relay,
+    };
+    let mut queried = BTreeSet::new();
+    send(&args.endpoint, &request, |line, text| {
+        if let QueryLine::Query { expected, .. } = line {
+            queried.clone_from(expected);
+        }
+        match args.endpoint.format() {
+            Format::Json => output::print(text),
+            Format::Table => match to_text(line) {
+                Some(line) => output::print(&line),
+                None => Ok(()),
+            },
+        }
+    })?;
+    report_not_queried(&args.node, &queried)
+}
+
+/// Reports the members named by `--node` that the query was not sent to.
+///
+/// # Errors
+/// The query was sent to no member.
+fn report_not_queried(named: &[String], queried: &BTreeSet<String>) -> Result<(), Failure> {
+    let mut not_queried = Vec::new();
+    for name in named {
+        if !queried.contains(name) {
+            not_queried.push(format!("{name:?}"));
+        }
+    }
+    let names = not_queried.join(", ");
+    if queried.is_empty() {
+        let names = if names.is_empty() { names } else { format!(": {names}") };
+        return Err(Failure::Failed(format!("no live member matches{names}")));
+    }
+    if !names.is_empty() {
+        failure::print_stderr(&format!(
+            "not queried, because no live member of that name matches: {names}"
+        ));
+    }
+    Ok(())
+}
+
+/// Sends the query, and calls `on_line` with every line of the response, parsed and as text.
+pub(crate) fn send(
+    endpoint: &Endpoint,
+    request: &QueryRequest,
+    mut on_line: impl FnMut(&QueryLine, &str) -> Result<(), Failure>,
+) -> Result<(), Failure> {
+    let client = Client::new(endpoint);
+    for text in client.post_lines("/v1/query", request)? {
+        let text = text?;
+        // An empty line is a keep-alive.
+        if text.is_empty() {
+            continue;
+        }
+        let line = serde_json::from_str(&text).map_err(|error| {
+            Failure::Failed(format!("not an answer of a swim agent: {error}: {text}"))
+        })?;
+        on_line(&line, &text)?;
+        if matches!(line, QueryLine::Done { .. }) {
+            return Ok(());
+        }
+    }
+    Err(client.disconnected(&"it stopped"))
+}
+
+fn to_text(line: &QueryLine) -> Option<String> {
+    Some(match line {
+        QueryLine::Query { .. } => return None,
+        QueryLine::Ack { from, after_ms } => {
+            format!("ack       {}  ({after_ms} ms)", output::printable(from))
+        }
+        QueryLine::Answer { from, after_ms, payload } => {
+            let payload = event::payload_text(payload);
+            format!("answer    {}  ({after_ms} ms): {payload}", output::printable(from))
+        }
+        QueryLine::Declined { from, after_ms, reason } => {
+            format!(
+                "declined  {}  ({after_ms} ms): {}",
+                output::printable(from),
+                reason_text(reason)
+            )
+        }
+        QueryLine::Gone { from, after_ms, state } => {
+            let from = output::printable(from);
+            let state = output::printable(state);
+            format!("gone      {from}  ({after_ms} ms): {state}, no answer is expected")
+        }
+        QueryLine::Done { acks, answers, declined, gone, missing, dropped, after_ms } => {
+            let acks_plural = if *acks == 1 { "" } else { "s" };
+            let answers_plural = if *answers == 1 { "" } else { "s" };
+            let mut text = format!(
+                "{acks} ack{acks_plural}, {answers} answer{answers_plural} in {after_ms} ms"
+            );
+            if !declined.is_empty() {
+                text.push_str(&format!("; {} declined", declined.len()));
+            }
+            for (name, state) in gone {
+                let name = output::printable(name);
+                text.push_str(&format!("; {name} is {}", output::printable(state)));
+            }
+            if !missing.is_empty() {
+                let names: Vec<_> = missing.iter().map(|name| output::printable(name)).collect();
+                text.push_str(&format!("; no answer from {}", names.join(", ")));
+            }
+            if *dropped > 0 {
+                text.push_str(&format!("; {dropped} replies were lost: read faster"));
+            }
+            text
+        }
+    })
+}
+
+/// Describes the reason for which a member declined a query.
+fn reason_text(reason: &str) -> Cow<'_, str> {
+    match reason {
+        "none" => "no handler, or no output of the handler".into(),
+        "busy" => "too many queries are waiting".into(),
+        "failed" => "its handler failed".into(),
+        other => output::printable(other),
+    }
+}

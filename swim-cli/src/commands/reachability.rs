@@ -1,0 +1,102 @@
+//! `swim reachability`: lists the members that receive and answer a ping query.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use serde::Serialize;
+use swim_admin::routes::query::{QueryLine, QueryRequest};
+use swim_admin::types::millis;
+use swim_cluster::internal::duration;
+
+use crate::client::{Endpoint, Format};
+use crate::commands::query;
+use crate::output;
+use crate::output::failure::Failure;
+
+/// Ask all live members for an acknowledgement, and list those that do not answer.
+#[derive(clap::Args)]
+pub struct Args {
+    /// Time for answers, such as 500ms, 5s or 2m.
+    #[arg(long, default_value = "5s", value_name = "TIME", value_parser = duration::parse_timeout)]
+    timeout: Duration,
+    #[command(flatten)]
+    endpoint: Endpoint,
+}
+
+/// The output of `--format json`.
+#[derive(Serialize)]
+struct ReachabilityReport {
+    expected: usize,
+    acks: usize,
+    /// Members that died or left after the query was sent, with their state.
+    gone: BTreeMap<String, String>,
+    missing: BTreeSet<String>,
+    after_ms: u64,
+    causes: &'static [&'static str],
+}
+
+/// Possible causes of a missing answer.
+const CAUSES: &[&str] = &[
+    "it has just crashed or left: `swim members` shows it suspect, dead or left soon",
+    "it receives nothing: its gossip port must be open for UDP and TCP from all members",
+    "its answer went to a wrong address: check --advertise of both agents",
+    "it is overloaded or paused: check local_health and late_wakeups in `swim info` there",
+    "the network loses many packets: try again with a longer --timeout",
+];
+
+/// Sends the query. Fails if a member does not answer.
+pub(crate) fn run(args: &Args) -> Result<(), Failure> {
+    let request = QueryRequest {
+        name: swim_cluster::Query::PING.to_owned(),
+        timeout_ms: Some(millis(args.timeout)),
+        ..QueryRequest::default()
+    };
+    let mut expected_count = 0;
+    let mut report = None;
+    query::send(&args.endpoint, &request, |line, _| {
+        match line {
+            QueryLine::Query { expected, .. } => expected_count = expected.len(),
+            QueryLine::Done { acks, gone, missing, after_ms, .. } => {
+                report = Some(ReachabilityReport {
+                    expected: expected_count,
+                    acks: *acks,
+                    gone: gone.clone(),
+                    missing: missing.clone(),
+                    after_ms: *after_ms,
+                    causes: if missing.is_empty() { &[] } else { CAUSES },
+                });
+            }
+            _ => {}
+        }
+        Ok(())
+    })?;
+    let Some(report) = report else { return Ok(()) };
+    print(&report, args.endpoint.format())?;
+    if report.missing.is_empty() {
+        return Ok(());
+    }
+    let names: Vec<_> = report.missing.iter().map(|name| output::printable(name)).collect();
+    Err(Failure::Failed(format!("no answer from {}", names.join(", "))))
+}
+
+fn print(report: &ReachabilityReport, format: Format) -> Result<(), Failure> {
+    if format == Format::Json {
+        return output::print_json(report);
+    }
+    let ReachabilityReport { expected, acks, after_ms, causes, gone, missing } = report;
+    let mut text = format!("{acks} of {expected} live members answered within {after_ms} ms");
+    for (name, state) in gone {
+        let name = output::printable(name);
+        text.push_str(&format!("\n{name} is {} now", output::printable(state)));
+    }
+    for name in missing {
+        text.push_str(&format!("\nno answer from {}", output::printable(name)));
+    }
+    if !causes.is_empty() {
+        text.push_str("\npossible causes:");
+    }
+    for cause in *causes {
+        text.push_str(&format!("\n- {cause}"));
+    }
+    output::print(&text)
+}

@@ -1,0 +1,37 @@
+//! `swim ready`: checks that an agent has joined its cluster, for scripts and health checks.
+
+use std::thread;
+use std::time::{Duration, Instant};
+
+use swim_admin::types::HealthBody;
+use swim_cluster::internal::duration;
+
+use crate::client::{Client, Endpoint};
+use crate::output::failure::Failure;
+
+/// Pause between two requests of `--wait`.
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Exit with 0 if the agent has joined its cluster, or print why it has not.
+#[derive(clap::Args)]
+pub struct Args {
+    /// Wait this long for the agent to start and to join, at most 1h [default: do not wait].
+    #[arg(long, value_name = "TIME", value_parser = duration::parse_timeout)]
+    wait: Option<Duration>,
+    #[command(flatten)]
+    endpoint: Endpoint,
+}
+
+/// Requests `/readyz` until it succeeds or the time is up.
+pub(crate) fn run(args: &Args) -> Result<(), Failure> {
+    let client = Client::new(&args.endpoint);
+    let deadline = Instant::now() + args.wait.unwrap_or_default();
+    let body = loop {
+        match client.get("/readyz", &[]) {
+            Ok(body) => break body,
+            Err(failure) if Instant::now() >= deadline => return Err(failure),
+            Err(_) => thread::sleep(RETRY_INTERVAL),
+        }
+    };
+    body.print(args.endpoint.format(), |body: &HealthBody| body.status.clone())
+}

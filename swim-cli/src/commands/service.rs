@@ -1,0 +1,160 @@
+//! `swim service`: changes the services of this agent.
+
+use std::net::IpAddr;
+use std::time::Duration;
+
+use clap::{ArgGroup, Subcommand, ValueEnum};
+use swim_admin::routes::services::{IdBody, MaintenanceRequest, ReportRequest};
+use swim_catalog::{Check, Service};
+use swim_cluster::internal::duration;
+
+use crate::client::{Client, Endpoint};
+use crate::commands::meta;
+use crate::output;
+use crate::output::failure::Failure;
+
+/// Add and remove the services of this agent.
+#[derive(clap::Args)]
+#[command(after_help = "Example: swim service add web --port 8080 --check-tcp 127.0.0.1:8080")]
+pub struct Args {
+    #[command(subcommand)]
+    command: ServiceCommand,
+    #[command(flatten)]
+    endpoint: Endpoint,
+}
+
+#[derive(Subcommand)]
+enum ServiceCommand {
+    /// Add a service, or replace the one with its ID. A data directory keeps it across restarts.
+    Add(Box<Definition>),
+    /// Remove a service.
+    Rm(Id),
+    /// Take a service out of all answers, or put it back.
+    Maintenance {
+        #[command(flatten)]
+        service: Id,
+        /// `on` takes it out.
+        #[arg(value_enum)]
+        switch: Switch,
+    },
+    /// Renew the TTL check of a service.
+    Pass(Report),
+    /// Let the TTL check of a service fail.
+    Fail(Report),
+}
+
+#[derive(clap::Args)]
+struct Id {
+    /// The ID of the service, which by default is its name.
+    id: String,
+}
+
+#[derive(Clone, Copy, PartialEq, ValueEnum)]
+enum Switch {
+    On,
+    Off,
+}
+
+#[derive(clap::Args)]
+struct Report {
+    #[command(flatten)]
+    service: Id,
+    /// A text for `swim services` on this agent.
+    #[arg(long, value_name = "TEXT")]
+    output: Option<String>,
+}
+
+#[derive(clap::Args)]
+#[command(group = ArgGroup::new("check").multiple(true))]
+struct Definition {
+    /// A DNS label: letters, digits and inner hyphens.
+    name: String,
+    /// Port of the service.
+    #[arg(long, value_parser = clap::value_parser!(u16).range(1..))]
+    port: u16,
+    /// Distinguishes several instances on this agent [default: the name].
+    #[arg(long)]
+    id: Option<String>,
+    /// Address of the service [default: the advertised one of the agent].
+    #[arg(long, value_name = "IP")]
+    address: Option<IpAddr>,
+    /// Tag, as in TAG.NAME.service.swim; may be given several times.
+    #[arg(long)]
+    tag: Vec<String>,
+    /// Metadata of the service; may be given several times.
+    #[arg(long, value_name = "K=V", value_parser = meta::pair)]
+    meta: Vec<(String, String)>,
+    /// Share of the traffic, for load balancers.
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..))]
+    weight: u16,
+    /// Check that a GET of this URL has a status from 200 to 399.
+    #[arg(long, value_name = "URL", group = "check")]
+    check_http: Option<String>,
+    /// Check that this address accepts a connection.
+    #[arg(long, value_name = "HOST:PORT", group = "check")]
+    check_tcp: Option<String>,
+    /// Check that `swim service pass` is called at least this often.
+    #[arg(long, value_name = "TIME", group = "check", value_parser = duration::parse_timeout)]
+    check_ttl: Option<Duration>,
+    /// Time between two checks [default: 10s].
+    #[arg(long, value_name = "TIME", requires = "check", value_parser = duration::parse_timeout)]
+    check_interval: Option<Duration>,
+    /// Time after which a check has failed [default: the interval, at most 5s].
+    #[arg(long, value_name = "TIME", requires = "check", value_parser = duration::parse_timeout)]
+    check_timeout: Option<Duration>,
+    /// Failures in a row after which a check fails [default: 1].
+    #[arg(long, value_name = "N", requires = "check")]
+    check_failures: Option<u8>,
+    /// Successes in a row after which a check passes [default: 1].
+    #[arg(long, value_name = "N", requires = "check")]
+    check_successes: Option<u8>,
+    /// Accept any certificate in an HTTPS check.
+    #[arg(long, requires = "check_http")]
+    check_tls_skip_verify: bool,
+}
+
+impl Definition {
+    fn service(&self) -> Service {
+        let mut service = Service::new(&self.name, self.port);
+        (service.id, service.address) = (self.id.clone(), self.address);
+        (service.tags, service.weight) = (self.tag.clone(), self.weight);
+        service.metadata = self.meta.iter().cloned().collect();
+        let (http, tcp) = (self.check_http.as_ref(), self.check_tcp.as_ref());
+        let checks = [http.map(Check::http), tcp.map(Check::tcp), self.check_ttl.map(Check::ttl)];
+        for mut check in checks.into_iter().flatten() {
+            (check.interval, check.timeout) = (self.check_interval, self.check_timeout);
+            (check.failures, check.successes) = (self.check_failures, self.check_successes);
+            check.tls_skip_verify = self.check_tls_skip_verify && check.http.is_some();
+            service.checks.push(check);
+        }
+        service
+    }
+}
+
+pub(crate) fn run(args: &Args) -> Result<(), Failure> {
+    let client = Client::new(&args.endpoint);
+    let report = |Report { service, output }: &Report, passing| {
+        let (id, output) = (service.id.clone(), output.clone().unwrap_or_default());
+        client.post("/v1/services/report", &ReportRequest { id, passing, output })
+    };
+    let (answer, done) = match &args.command {
+        ServiceCommand::Add(definition) => {
+            let service = definition.service();
+            service.validate().map_err(|error| Failure::Usage(error.to_string()))?;
+            (client.put("/v1/services", &service), "added")
+        }
+        ServiceCommand::Rm(Id { id }) => {
+            (client.post("/v1/services/remove", &IdBody { id: id.clone() }), "removed")
+        }
+        ServiceCommand::Maintenance { service, switch } => {
+            let request = MaintenanceRequest { id: service.id.clone(), on: *switch == Switch::On };
+            let done =
+                if request.on { "began the maintenance of" } else { "ended the maintenance of" };
+            (client.post("/v1/services/maintenance", &request), done)
+        }
+        ServiceCommand::Pass(passed) => (report(passed, true), "reported a success of"),
+        ServiceCommand::Fail(failed) => (report(failed, false), "reported a failure of"),
+    };
+    let text = |body: &IdBody| format!("{done} {}", output::printable(&body.id));
+    answer?.print(args.endpoint.format(), text)
+}

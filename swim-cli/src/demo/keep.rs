@@ -1,0 +1,45 @@
+//! `swim demo --keep`: keeps the cluster running, so that other agents can join it.
+
+use std::net::Ipv4Addr;
+use std::sync::Arc;
+
+use swim_admin::{Admin, EndpointSettings};
+use swim_cluster::Options;
+use tokio::net::TcpListener;
+use tokio::sync::mpsc;
+
+use crate::demo::cluster;
+use crate::demo::runner::Runner;
+use crate::output::failure::Failure;
+
+/// Prints how to use the cluster, and shows the agents until a signal arrives.
+pub(crate) async fn keep_running(runner: &mut Runner) -> Result<(), Failure> {
+    let Some(node) = runner.cluster.running().next().cloned() else { return Ok(()) };
+    let failed = |error| Failure::Failed(format!("cannot bind an admin endpoint: {error}"));
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.map_err(failed)?;
+    let address = listener.local_addr().map_err(failed)?;
+    let name = node.name().to_owned();
+    let seed = node.advertise_addr();
+    // Leave requests have no effect: the agents of the demo leave together, on Ctrl-C.
+    let (sender, _) = mpsc::channel(1);
+    let event_limit = Options::local().event_limit;
+    let settings = EndpointSettings {
+        address: address.to_string(),
+        token: None,
+        any_host: false,
+        event_limit,
+        unready_when_isolated: false,
+    };
+    let admin = Admin::new(node, settings, Some(sender), Arc::default());
+    tokio::spawn(admin.serve(listener, std::future::pending()));
+    runner.print(&format!(
+        "\nThe cluster runs until Ctrl-C. {name} answers commands and accepts new members:\n\
+         \n  swim members --http-addr {address}\
+         \n  swim monitor --http-addr {address}\
+         \n  swim agent --name guest --cluster {cluster} --profile local --bind 127.0.0.1:0 \
+         --http-addr none --join {seed}\n\
+         \nIts web page is at http://{address}/",
+        cluster = cluster::NAME,
+    ))?;
+    runner.wait_for_signal().await
+}

@@ -1,0 +1,74 @@
+//! `swim demo`: runs a cluster in one process and shows how it detects failures.
+
+mod cluster;
+mod keep;
+mod runner;
+mod screen;
+#[cfg(feature = "catalog")]
+mod service;
+mod steps;
+
+use tokio::runtime;
+
+use crate::output;
+use crate::output::failure::Failure;
+use runner::Runner;
+use steps::StepResult;
+
+/// Run a cluster in which agents join, crash, restart and leave.
+#[derive(clap::Args)]
+pub struct Args {
+    /// Number of agents, 3 to 50.
+    #[arg(long, value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u8).range(3..=50))]
+    nodes: u8,
+    /// Keep the cluster running afterwards, until Ctrl-C.
+    #[arg(long)]
+    keep: bool,
+}
+
+/// Runs all steps. Fails if a step does not have the expected effect.
+#[expect(clippy::needless_pass_by_value, reason = "all commands have the same signature")]
+pub(crate) fn run(args: Args) -> Result<(), Failure> {
+    let runtime = runtime::Builder::new_current_thread().enable_all().build();
+    let runtime = runtime.map_err(|error| Failure::Failed(format!("cannot start: {error}")))?;
+    let result = runtime.block_on(run_steps(&args));
+    runtime.shutdown_background();
+    result
+}
+
+async fn run_steps(args: &Args) -> Result<(), Failure> {
+    let mut runner = Runner::new()?;
+    let count = usize::from(args.nodes);
+    runner.print(&format!(
+        "swim demo: {count} agents, each with a UDP and a TCP socket of its own on 127.0.0.1\n"
+    ))?;
+    let results = [
+        steps::start(&mut runner, count).await?,
+        steps::crash(&mut runner).await?,
+        steps::restart(&mut runner).await?,
+        steps::leave(&mut runner).await?,
+        #[cfg(feature = "catalog")]
+        service::fail(&mut runner).await?,
+    ];
+    runner.print_summary(&summary(&results, runner.wrong_suspicions()))?;
+    if args.keep {
+        keep::keep_running(&mut runner).await?;
+    }
+    runner.cluster.leave().await;
+    Ok(())
+}
+
+fn summary(results: &[StepResult], wrong_suspicions: usize) -> String {
+    let mut rows = Vec::new();
+    for StepResult { effect, duration, details } in results {
+        let duration = format!("{:.2} s", duration.as_secs_f64());
+        rows.push([(*effect).to_owned(), duration, details.clone()]);
+    }
+    let table = output::table(["RESULT", "AFTER", ""], rows);
+    let suspicions = match wrong_suspicions {
+        0 => "No running agent was suspected.".to_owned(),
+        1 => "One running agent was suspected for a while.".to_owned(),
+        _ => format!("Running agents were suspected {wrong_suspicions} times."),
+    };
+    format!("{table}\n\n{suspicions}")
+}

@@ -1,0 +1,23 @@
+//! Writes to standard error without waiting for its reader forever.
+
+use std::io::{self, Write};
+use std::sync::mpsc;
+use std::thread;
+use std::time::Duration;
+
+/// Timeout for writing to standard error. The process must end even if nothing reads the pipe.
+const STDERR_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Writes a line to standard error. Errors are ignored.
+pub fn print_stderr(line: &str) {
+    let line = format!("{line}\n");
+    let (sender, written) = mpsc::channel::<()>();
+    let writer = thread::Builder::new().spawn(move || {
+        let _ = io::stderr().write_all(line.as_bytes());
+        drop(sender);
+    });
+    if writer.is_ok() {
+        // The writer drops the sender when it has finished, which ends this wait.
+        let _ = written.recv_timeout(STDERR_TIMEOUT);
+    }
+}

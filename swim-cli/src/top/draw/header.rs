@@ -1,0 +1,123 @@
+//! The lines at the top of the screen: first the state of the cluster, then that of the agent.
+
+use std::time::{Duration, Instant};
+
+use ratatui::style::{Modifier, Style};
+use ratatui::text::{Line, Span};
+use swim_admin::types::InfoBody;
+
+use crate::output::trouble::{self, Severity};
+use crate::output::{self, printable};
+use crate::top::draw::theme::{Theme, bold};
+use crate::top::state::TopState;
+
+pub(super) fn header_lines(state: &TopState, theme: &Theme, now: Instant) -> Vec<Line<'static>> {
+    let mut lines = Vec::new();
+    if let Some((since, why)) = &state.outage {
+        // This replaces the headline: without an answer, the state of the cluster is unknown.
+        let duration = output::age(now.saturating_duration_since(*since));
+        let address = printable(&state.address);
+        let why = printable(why);
+        let text = format!("no answer from {address} for {duration}, trying again: {why}");
+        lines.push(Line::styled(text, theme.error_style()));
+    }
+    let Some(info) = state.info() else { return lines };
+    if state.outage.is_none() {
+        lines.push(headline(info, theme));
+    }
+    // `unreached` is more complete than the reason in `unready`.
+    if let Some(why) = info.unreached.as_ref().or(info.unready.as_ref()) {
+        lines.push(Line::styled(printable(why).into_owned(), theme.style("suspect")));
+    }
+    lines.push(counts_line(info, theme));
+    lines.push(agent_line(info, theme));
+    lines.push(rates_line(state, info));
+    lines
+}
+
+/// Formats the problems of the cluster, or that it has none.
+fn headline(info: &InfoBody, theme: &Theme) -> Line<'static> {
+    let problems = trouble::problems(info);
+    if problems.is_empty() {
+        let text = match info.members.alive {
+            1 => "OK: this agent is the only live member".to_owned(),
+            alive => format!("OK: all {alive} members alive"),
+        };
+        return Line::styled(text, theme.style("alive").add_modifier(Modifier::BOLD));
+    }
+    let mut spans = Vec::new();
+    for problem in problems {
+        let style = match problem.severity {
+            Severity::Failure => theme.error_style(),
+            Severity::Warning => theme.style("suspect").add_modifier(Modifier::BOLD),
+        };
+        let separator = if spans.is_empty() { "TROUBLE: " } else { ", " };
+        spans.push(Span::styled(format!("{separator}{}", problem.text), style));
+    }
+    Line::from(spans)
+}
+
+/// Formats the number of members in each state, and the number of services.
+fn counts_line(info: &InfoBody, theme: &Theme) -> Line<'static> {
+    let members = &info.members;
+    let mut spans = Vec::new();
+    for (count, state) in [
+        (members.alive, "alive"),
+        (members.suspect, "suspect"),
+        (members.dead, "dead"),
+        (members.left, "left"),
+    ] {
+        let style = if count > 0 { theme.style(state) } else { Style::new() };
+        spans.push(Span::styled(format!("{count} {state}"), style));
+        spans.push(Span::raw("  "));
+    }
+    #[cfg(feature = "catalog")]
+    if let Some(summary) = info.services.filter(|summary| summary.services > 0) {
+        let style = if summary.failing > 0 { theme.style("dead") } else { Style::new() };
+        let text = crate::commands::info::services(summary);
+        spans.push(Span::styled(format!("services {text}"), style));
+    }
+    Line::from(spans)
+}
+
+/// Formats the name of the agent and its local health score, which describes only the agent.
+fn agent_line(info: &InfoBody, theme: &Theme) -> Line<'static> {
+    let cluster = output::shortened(&info.cluster);
+    let uptime = output::age(Duration::from_millis(info.uptime_ms));
+    let local_health = match info.local_health {
+        0 => Span::raw("local health normal"),
+        score => {
+            Span::styled(format!("local health degraded ({score} of 8)"), theme.style("suspect"))
+        }
+    };
+    Line::from(vec![
+        Span::raw("agent "),
+        Span::styled(output::shortened(&info.name), bold()),
+        Span::raw(format!("  cluster {cluster}  up {uptime}  ")),
+        local_health,
+    ])
+}
+
+/// Formats the growth of the agent's counters.
+fn rates_line(state: &TopState, info: &InfoBody) -> Line<'static> {
+    let rate = |counter| match state.rate(counter) {
+        Some(rate) => format!("{rate:.1}"),
+        None => "-".to_owned(),
+    };
+    let bytes = |counter| match state.rate(counter) {
+        Some(rate @ 0.0..10_000.0) => format!("{rate:.0} B"),
+        Some(rate @ 10_000.0..10_000_000.0) => format!("{:.0} kB", rate / 1e3),
+        Some(rate) => format!("{:.0} MB", rate / 1e6),
+        None => "-".to_owned(),
+    };
+    Line::raw(format!(
+        "per s: out {} ({})  in {} ({})  probes {} failed {}  waiting {}",
+        rate("datagrams_sent"),
+        bytes("datagram_bytes_sent"),
+        rate("datagrams_received"),
+        bytes("datagram_bytes_received"),
+        rate("probes"),
+        rate("probes_failed"),
+        info.updates_waiting,
+    ))
+}

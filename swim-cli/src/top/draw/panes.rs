@@ -1,0 +1,128 @@
+//! The text of the panes that replace the table: help, events and the details of a member.
+
+use anstream::adapter::strip_str;
+use ratatui::style::Style;
+use ratatui::text::{Line, Span};
+use swim_admin::types::{IncidentBody, MemberBody, PathBody};
+
+use crate::commands::history;
+use crate::output::printable;
+use crate::top::draw::table::{ago, round_trip};
+use crate::top::draw::theme::{Theme, bold};
+use crate::top::keys;
+use crate::top::state::TopState;
+
+pub(super) fn help_pane() -> Vec<Line<'static>> {
+    let mut lines = vec![Line::styled("Keys", bold())];
+    for (key, description) in keys::HELP {
+        lines.push(Line::raw(format!("{key:<20}{description}")));
+    }
+    lines
+}
+
+/// Lists the latest events below a title, at most `max_events`.
+pub(super) fn events_pane(
+    state: &TopState,
+    theme: &Theme,
+    max_events: usize,
+) -> Vec<Line<'static>> {
+    let mut lines = vec![Line::styled("Events, the latest first", bold())];
+    for event in state.events.iter().take(max_events) {
+        lines.push(event_line(event, theme));
+    }
+    if state.events.is_empty() {
+        lines.push(Line::raw("none so far"));
+    }
+    lines
+}
+
+/// Formats an event without the date, and colours its kind.
+fn event_line(event: &str, theme: &Theme) -> Line<'static> {
+    let text = match event.split_once('T') {
+        Some((date, time_and_rest)) if date.len() == 10 => time_and_rest,
+        _ => event,
+    };
+    match text.split_once("  ") {
+        Some((_time, rest)) => {
+            let kind = rest.split(' ').next().unwrap_or_default();
+            colored_line(text, kind, theme)
+        }
+        None => Line::raw(text.to_owned()),
+    }
+}
+
+/// Colours the first occurrence of a state or a kind of event in a line.
+fn colored_line(line: &str, state_or_kind: &str, theme: &Theme) -> Line<'static> {
+    match line.split_once(state_or_kind) {
+        Some((before, after)) => Line::from(vec![
+            Span::raw(before.to_owned()),
+            Span::styled(state_or_kind.to_owned(), theme.style(state_or_kind)),
+            Span::raw(after.to_owned()),
+        ]),
+        None => Line::raw(line.to_owned()),
+    }
+}
+
+/// Lists the details of a member and its history.
+pub(super) fn details_pane(state: &TopState, theme: &Theme, name: &str) -> Vec<Line<'static>> {
+    let mut lines = vec![Line::styled(printable(name).into_owned(), bold())];
+    match state.member(name) {
+        Some(member) => lines.extend(member_lines(member, theme)),
+        None => lines.push(field_line("state", "forgotten".to_owned(), theme.style("forgotten"))),
+    }
+    lines.push(Line::styled("History, the latest first", bold()));
+    match state.details(name) {
+        None => lines.push(Line::raw("  loading")),
+        Some(Err(why)) => {
+            lines.push(Line::styled(format!("  {}", printable(why)), theme.error_style()));
+        }
+        Some(Ok(details)) => {
+            if details.history.is_empty() {
+                lines.push(Line::raw("  no events"));
+            }
+            for incident in &details.history {
+                lines.extend(incident_lines(incident, &details.agent, theme));
+            }
+        }
+    }
+    lines
+}
+
+/// Formats an incident that `agent` recorded, as `swim info NAME` does.
+fn incident_lines(incident: &IncidentBody, agent: &str, theme: &Theme) -> Vec<Line<'static>> {
+    let text = strip_str(&history::lines(incident, agent)).to_string();
+    let kind = printable(&incident.kind);
+    text.lines().map(|line| colored_line(line, &kind, theme)).collect()
+}
+
+fn field_line(title: &str, value: String, style: Style) -> Line<'static> {
+    Line::from(vec![Span::raw(format!("{title:<14}")), Span::styled(value, style)])
+}
+
+fn member_lines(member: &MemberBody, theme: &Theme) -> Vec<Line<'static>> {
+    let contact = &member.contact;
+    let path = |path: &Option<PathBody>| match path {
+        None => "-".to_owned(),
+        Some(PathBody { state, age_ms, why }) => {
+            let why = why.as_deref().map_or(String::new(), |why| format!(": {why}"));
+            printable(&format!("{state}, {} ago{why}", ago(Some(*age_ms)))).into_owned()
+        }
+    };
+    let plain = Style::new();
+    let state = printable(&member.state).into_owned();
+    let mut lines = vec![
+        field_line("state", state, theme.style(&member.state)),
+        field_line("changed", format!("{} ago", ago(Some(member.age_ms))), plain),
+        field_line("address", printable(&member.address).into_owned(), plain),
+        field_line("incarnation", printable(&member.incarnation).into_owned(), plain),
+        field_line("last seen", ago(contact.last_seen_ms), plain),
+        field_line("round trip", round_trip(member), plain),
+        field_line("datagrams", path(&contact.paths.datagram), plain),
+        field_line("streams", path(&contact.paths.stream), plain),
+    ];
+    for (key, value) in &member.metadata {
+        let pair = format!("{}={}", printable(key), printable(value));
+        lines.push(field_line("metadata", pair, plain));
+    }
+    lines
+}

@@ -1,0 +1,258 @@
+//! Tests of whole screens, drawn into a buffer.
+
+use std::time::{Duration, Instant};
+
+use ratatui::Terminal;
+use ratatui::backend::TestBackend;
+use ratatui::buffer::Buffer;
+use ratatui::style::{Color, Modifier};
+use serde_json::{Value, json};
+use swim_admin::types::{InfoBody, MemberCounts, MemberDetailBody};
+
+use super::{Theme, draw_screen};
+use crate::top::fixtures::{four_members, info, members};
+use crate::top::keys::{Action, Movement};
+use crate::top::state::TopState;
+
+const COLOR: Theme = Theme { color: true };
+
+/// Returns the details of a member that was suspected.
+fn details(name: &str) -> MemberDetailBody {
+    let incident = |second: u8, kind: &str, by: Option<&str>, probe: Value| {
+        json!({
+            "time": format!("2026-11-24T12:00:0{second}.123Z"), "age_ms": (3 - u64::from(second)) * 1000,
+            "type": kind, "name": name, "by": by, "reason": by.map(|_| "rumor"), "state": null,
+            "incarnation": null, "address": null, "old_address": null, "probe": probe,
+        })
+    };
+    let probe = json!({"pings_ms": [700, 400], "asked_ms": 300, "relays": [], "stream": null, "silence": false});
+    let history = [
+        incident(1, "suspected", Some("n3"), Value::Null),
+        incident(0, "probe_failed", None, probe),
+    ];
+    let details = json!({"agent": "n1", "member": null, "history": history});
+    serde_json::from_value(details).unwrap()
+}
+
+fn buffer(state: &mut TopState, (width, height): (u16, u16), theme: &Theme) -> Buffer {
+    let mut terminal = Terminal::new(TestBackend::new(width, height)).unwrap();
+    let now = Instant::now();
+    terminal.draw(|frame| draw_screen(frame, state, theme, now)).unwrap();
+    terminal.backend().buffer().clone()
+}
+
+/// Returns the screen as text, without spaces at the ends of lines.
+fn screen(state: &mut TopState, size: (u16, u16)) -> Vec<String> {
+    let buffer = buffer(state, size, &COLOR);
+    let row = |cells: &[ratatui::buffer::Cell]| {
+        cells.iter().map(|cell| cell.symbol()).collect::<String>().trim_end().to_owned()
+    };
+    match size.0 {
+        0 => Vec::new(),
+        width => buffer.content().chunks(width.into()).map(row).collect(),
+    }
+}
+
+#[test]
+fn wide_screen_shows_columns_and_events() {
+    let mut state = four_members();
+    state.on_answer(info(12_000, 50), members(&[("n1", "alive"), ("n2", "suspect")]));
+    state.on_event("2026-11-24T12:00:00.123Z  joined     n1  127.0.0.1:1".to_owned());
+    state.on_event("2026-11-24T12:00:01.123Z  suspected  n2  127.0.0.1:1".to_owned());
+    let shown = screen(&mut state, (120, 20));
+    let expected = [
+        "TROUBLE: 1 member dead, 1 member suspect",
+        "2 alive  1 suspect  1 dead  0 left",
+        "agent n1  cluster swim  up 12s  local health normal",
+        "per s: out 25.0 (2500 B)  in 0.0 (0 B)  probes 0.0 failed 0.0  waiting 0",
+        "NAME                STATE    SEEN      RTT        ADDRESS                CHANGED   STREAM   METADATA",
+        "n2                  suspect  1s        0.2 ms     127.0.0.1:1            1m 1s     failing  role=db",
+        "n1                  alive    0s        0.0 ms     127.0.0.1:1            1m 1s     failing  role=db",
+    ];
+    assert_eq!(shown[..7], expected, "{shown:#?}");
+    let expected = [
+        "Events, the latest first",
+        "12:00:01.123Z  suspected  n2  127.0.0.1:1",
+        "12:00:00.123Z  joined     n1  127.0.0.1:1",
+    ];
+    assert_eq!(shown[13..16], expected, "{shown:#?}");
+    assert_eq!(shown[19], "by state  ? help  q quit  / filter  s sort  e events");
+}
+
+#[test]
+fn small_screen_shows_names_and_states() {
+    let mut state = four_members();
+    let expected = [
+        "TROUBLE: 1 member dead, 1 member suspect",
+        "2 alive  1 suspect  1 dead  0 left",
+        "agent n1  cluster swim  up 10s  local he",
+        "per s: out - (-)  in - (-)  probes - fai",
+        "NAME                   STATE    SEEN",
+        "n3                     dead     2s",
+        "n2                     suspect  1s",
+        "n1                     alive    0s",
+        "web                    alive    3s",
+        "by state  ? help  q quit  / filter  s so",
+    ];
+    assert_eq!(screen(&mut state, (40, 10)), expected);
+}
+
+/// Returns the state of an agent whose cluster has three live members, and one that has left.
+fn untroubled_info() -> InfoBody {
+    let members = MemberCounts { alive: 3, suspect: 0, dead: 0, left: 1 };
+    InfoBody { members, ..info(11_000, 0) }
+}
+
+#[test]
+fn local_health_does_not_change_the_headline() {
+    let mut state = four_members();
+    state.on_answer(InfoBody { local_health: 2, ..untroubled_info() }, members(&[]));
+    let shown = screen(&mut state, (80, 10));
+    assert_eq!(shown[0], "OK: all 3 members alive");
+    assert_eq!(shown[2], "agent n1  cluster swim  up 11s  local health degraded (2 of 8)");
+}
+
+#[test]
+fn headline_has_the_colour_of_its_severity() {
+    let mut state = four_members();
+    for (suspect, dead, color) in [(0, 0, Color::Green), (1, 0, Color::Yellow), (1, 1, Color::Red)]
+    {
+        let counts = MemberCounts { alive: 3, suspect, dead, left: 0 };
+        state.on_answer(InfoBody { members: counts, ..untroubled_info() }, members(&[]));
+        assert_eq!(buffer(&mut state, (80, 10), &COLOR)[(0, 0)].fg, color);
+    }
+}
+
+#[test]
+fn unready_agent_shows_its_reason() {
+    let mut state = four_members();
+    let unready = Some("no seed has answered".to_owned());
+    state.on_answer(InfoBody { unready, ..untroubled_info() }, members(&[]));
+    let expected = ["TROUBLE: this agent is not ready", "no seed has answered"];
+    assert_eq!(screen(&mut state, (80, 10))[..2], expected);
+}
+
+#[test]
+fn lost_agent_is_not_shown_as_ok() {
+    let mut state = four_members();
+    state.on_answer(untroubled_info(), members(&[]));
+    state.on_error("refused".to_owned(), Instant::now());
+    assert!(!screen(&mut state, (80, 10)).concat().contains("OK"));
+}
+
+#[test]
+fn panes_fit_every_screen_size() {
+    let mut state = four_members();
+    state.on_event("2026-11-24T12:00:00.123Z  died  n1  127.0.0.1:1".to_owned());
+    state.on_error("refused".to_owned(), Instant::now());
+    for key in [Action::Filter, Action::Accept, Action::Open, Action::Events, Action::Help] {
+        state.on_action(key);
+        state.on_action(Action::Move(Movement::End));
+        for size in [(0, 0), (1, 1), (1, 50), (50, 1), (7, 3), (40, 10), (500, 200)] {
+            screen(&mut state, size);
+        }
+    }
+}
+
+#[test]
+fn ten_thousand_members_can_be_drawn() {
+    let all: Vec<_> = (0..10_000).map(|n| format!("n{n:05}")).collect();
+    let all: Vec<_> = all.iter().map(|name| (name.as_str(), "alive")).collect();
+    let mut state = TopState::new(String::new());
+    state.on_answer(info(1, 0), members(&all));
+    state.on_action(Action::Move(Movement::End));
+    let shown = screen(&mut state, (40, 10));
+    assert_eq!(shown[8], "n09999                 alive    2h 46m");
+}
+
+#[test]
+fn states_are_readable_without_colours() {
+    let mut state = four_members();
+    let at = (23, 6);
+    let colored = buffer(&mut state, (40, 10), &COLOR);
+    assert_eq!((colored[at].symbol(), colored[at].fg), ("s", Color::Yellow));
+    let plain = buffer(&mut state, (40, 10), &Theme { color: false });
+    assert!(plain.content().iter().all(|cell| cell.fg == Color::Reset));
+    // The selection is visible without colours.
+    assert!(plain[(0, 5)].modifier.contains(Modifier::REVERSED));
+    assert!(!plain[(0, 6)].modifier.contains(Modifier::REVERSED));
+}
+
+#[test]
+fn member_details_include_the_history() {
+    let mut state = four_members();
+    state.on_action(Action::Move(Movement::Down));
+    state.on_action(Action::Open);
+    assert_eq!(state.open_member(), Some("n2"));
+    assert_eq!(screen(&mut state, (60, 21))[15], "  loading");
+    state.on_details("n2".to_owned(), Err("no such path\x07".to_owned()));
+    assert_eq!(screen(&mut state, (60, 21))[15], r"  no such path\u{7}");
+    state.on_details("n2".to_owned(), Ok(Box::new(details("n2"))));
+    // An answer about another member, or a later error, changes nothing.
+    state.on_details("n2".to_owned(), Err("gone".to_owned()));
+    assert!(state.details("n3").is_none());
+    let shown = screen(&mut state, (80, 21));
+    let expected = [
+        "n2",
+        "state         suspect",
+        "changed       1m 1s ago",
+        "address       127.0.0.1:1",
+        "incarnation   7",
+        "last seen     1s",
+        "round trip    0.2 ms",
+        "datagrams     -",
+        "streams       failing, 0s ago: refused",
+        "metadata      role=db",
+        "History, the latest first",
+        "  2026-11-24T12:00:01.123Z       2s ago  suspected     n2 by n3 (rumor)",
+        "      the agent n3 has the details of the probe",
+        "  2026-11-24T12:00:00.123Z       3s ago  probe_failed  n2",
+        "      pinged 700, 400 ms before, no answer",
+        "",
+    ];
+    assert_eq!(shown[4..20], expected, "{shown:#?}");
+    // The agent has removed the member meanwhile.
+    state.on_answer(info(11_000, 0), members(&[]));
+    assert_eq!(screen(&mut state, (60, 21))[5], "state         forgotten");
+}
+
+#[test]
+fn control_characters_are_escaped_in_every_pane() {
+    let mut state = TopState::new("unix:/a\x1b[2J".to_owned());
+    let name = "\u{1b}[2J\u{202e}x\n";
+    state.on_answer(info(1, 0), members(&[(name, "al\rive")]));
+    state.on_error("\u{7}why".to_owned(), Instant::now());
+    for (key, place) in [(Action::Accept, 5), (Action::Open, 4)] {
+        state.on_action(key);
+        let shown = screen(&mut state, (120, 20));
+        assert!(shown.concat().chars().all(|char| !char.is_control() && char != '\u{202e}'));
+        assert!(shown[place].starts_with(r"\u{1b}[2J\u{202e}x"), "{shown:#?}");
+        assert!(shown[0].contains(r"unix:/a\u{1b}[2J") && shown[0].ends_with(r"\u{7}why"));
+    }
+}
+
+#[test]
+fn outage_of_the_agent_is_shown() {
+    let mut state = four_members();
+    let start = Instant::now().checked_sub(Duration::from_secs(75)).unwrap();
+    state.on_error("Connection refused".to_owned(), start);
+    let expected = "no answer from 127.0.0.1:7373 for 1m 15s, trying again: Connection refused";
+    assert_eq!(screen(&mut state, (100, 10))[0], expected);
+    state.on_answer(info(11_000, 0), members(&[]));
+    assert!(!screen(&mut state, (100, 10)).concat().contains("no answer"));
+}
+
+#[test]
+fn filter_is_shown_while_typing_and_after() {
+    let mut state = four_members();
+    state.on_action(Action::Filter);
+    for char in "dead".chars() {
+        state.on_action(Action::Type(char));
+    }
+    let typing = screen(&mut state, (60, 10));
+    assert_eq!(typing[9], "/dead_  Enter applies the filter, Esc clears it");
+    assert!(typing[5].starts_with("n3 ") && typing[6].is_empty(), "{typing:#?}");
+    state.on_action(Action::Accept);
+    let kept = screen(&mut state, (60, 10));
+    assert!(kept[9].starts_with("1 of 4 with dead  by state  "), "{kept:#?}");
+}
