@@ -4,10 +4,19 @@ use axum::Json;
 use axum::extract::rejection::{PathRejection, QueryRejection};
 use axum::http::{HeaderName, StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 use swim_cluster::Stopped;
 
-use crate::types::ErrorBody;
 use crate::with_flags;
+
+/// Body of every error response.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "ApiError")]
+pub struct ErrorBody {
+    /// The reason, for people. Its wording may change.
+    pub error: String,
+}
 
 /// An error response.
 #[derive(Debug)]

@@ -12,7 +12,8 @@ mod connection;
 #[cfg(feature = "catalog")]
 #[doc(hidden)]
 pub mod consul;
-mod error;
+#[doc(hidden)]
+pub mod error;
 mod field_descriptions;
 #[doc(hidden)]
 pub mod flags;
@@ -33,7 +34,7 @@ pub mod routes;
 #[doc(hidden)]
 pub mod server;
 #[doc(hidden)]
-pub mod types;
+pub mod time;
 
 use std::fmt;
 use std::future::Future;

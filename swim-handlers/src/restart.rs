@@ -158,6 +158,5 @@ impl KnownMembers {
 
 /// Returns `None` for a missing or damaged file. The state of the node then serves alone.
 fn read(path: &Path) -> Option<BTreeMap<String, Member>> {
-    serde_json::from_slice(&swim_cluster::internal::limited_file::read(path, MAX_MEBIBYTES).ok()?)
-        .ok()
+    serde_json::from_slice(&swim_cluster::internal::file::read(path, MAX_MEBIBYTES).ok()?).ok()
 }

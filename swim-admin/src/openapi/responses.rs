@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
+use crate::error::ErrorBody;
 use crate::openapi::schemas::{SchemaOf, Schemas, reference};
-use crate::types::ErrorBody;
 
 /// The body of a successful response.
 pub(super) enum Content {

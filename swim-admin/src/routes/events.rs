@@ -1,5 +1,6 @@
 //! `GET /v1/events`: member events and user events as server-sent events.
 
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -10,7 +11,8 @@ use axum::extract::{Query, State};
 use axum::http::{HeaderMap, HeaderValue};
 use axum::response::sse::{self, KeepAlive, Sse};
 use futures_util::stream::{self, Stream};
-use jiff::Timestamp;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 use serde_json::json;
 use swim_cluster::{EventItem, EventStream, MemberEvent, UserEvent};
 use tokio::sync::OwnedSemaphorePermit;
@@ -18,13 +20,98 @@ use tokio::sync::OwnedSemaphorePermit;
 use crate::error::ApiError;
 use crate::openapi::Operation;
 use crate::payload::PayloadBody;
-use crate::types::{EventBody, EventsQuery, MissedBody, StreamBody, UserEventBody};
+use crate::time::rfc3339;
 use crate::{Admin, MAX_STREAMS, Shared};
 
 /// Interval of comments in a silent stream, so that clients and proxies keep it open.
 pub(super) const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(15);
 /// Header in which a client that reconnects names the last event that it has received.
 const LAST_EVENT_ID: &str = "last-event-id";
+
+/// The query of `GET /v1/events`.
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct EventsQuery {
+    /// Number of past events to send first.
+    #[serde(default)]
+    #[schemars(range(max = EventStream::KEPT))]
+    pub backlog: usize,
+}
+
+/// The data of one server-sent event of `GET /v1/events`.
+#[derive(Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(untagged)]
+#[schemars(rename = "Event")]
+pub enum StreamBody {
+    /// An event of a member.
+    Event(Box<EventBody>),
+    /// A user event or a query.
+    User(UserEventBody),
+    /// The reader was too slow and missed events.
+    Missed(MissedBody),
+}
+
+/// An event of a member.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "MemberEvent")]
+pub struct EventBody {
+    /// `joined`, `suspected`, `refuted`, `died`, `left`, `updated`, `forgotten` or `conflict`.
+    #[serde(rename = "type")]
+    pub kind: String,
+    pub name: String,
+    pub address: String,
+    /// Previous address of a member that has moved. In a name conflict, the address of the other
+    /// member.
+    #[serde(default)]
+    pub old_address: Option<String>,
+    /// `null` for a new member.
+    pub old_state: Option<String>,
+    /// `null` for a reaped member.
+    pub state: Option<String>,
+    /// A decimal number. It grows when the member restarts, changes its metadata or refutes a
+    /// suspicion.
+    pub incarnation: String,
+    /// Name of the member that sent the update, if known.
+    pub by: Option<String>,
+    /// How the agent learned of the change, such as `probe_failed` or `rumor`.
+    pub reason: String,
+    /// Changed metadata of an updated member. Removed keys are `null`.
+    #[serde(default)]
+    pub changed: BTreeMap<String, Option<String>>,
+    #[schemars(extend("format" = "date-time"))]
+    pub time: String,
+}
+
+/// A user event or a query.
+#[derive(Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "UserEvent")]
+pub struct UserEventBody {
+    /// `user` or `query`.
+    #[serde(rename = "type")]
+    #[schemars(extend("enum" = ["user", "query"]))]
+    pub kind: String,
+    pub name: String,
+    #[serde(flatten)]
+    pub payload: PayloadBody,
+    /// Name of the member that sent it.
+    pub origin: String,
+    /// Lamport time at the sender, as a decimal number.
+    pub ltime: String,
+    #[schemars(extend("format" = "date-time"))]
+    pub time: String,
+}
+
+/// Events that a slow reader missed.
+#[derive(Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "MissedEvents")]
+pub struct MissedBody {
+    /// `missed`.
+    #[serde(rename = "type")]
+    #[schemars(extend("enum" = ["missed"]))]
+    pub kind: String,
+    /// Number of events.
+    pub missed: u64,
+}
 
 pub(crate) fn describe() -> Operation {
     let resume = "The `id` of the last event that you received. The stream continues after it, \
@@ -142,19 +229,11 @@ fn event_body(event: MemberEvent) -> EventBody {
     }
 }
 
-/// Formats a time as RFC 3339 with milliseconds. A time that is out of range becomes 1970.
-pub(crate) fn rfc3339(time: SystemTime) -> String {
-    let time = Timestamp::try_from(time).unwrap_or(Timestamp::UNIX_EPOCH);
-    format!("{time:.3}")
-}
-
 #[cfg(test)]
 mod tests {
-    use std::time::{Duration, SystemTime};
-
     use axum::http::HeaderValue;
 
-    use super::{position_after, rfc3339};
+    use super::position_after;
 
     #[test]
     fn stream_resumes_after_the_last_event_id() {
@@ -171,11 +250,5 @@ mod tests {
             assert_eq!(position_after(&HeaderValue::from_static(id), run), position, "{id}");
         }
         assert_eq!(position_after(&HeaderValue::from_bytes(b"\xff-1").unwrap(), run), 0);
-    }
-
-    #[test]
-    fn times_are_rfc_3339_with_milliseconds() {
-        let time = SystemTime::UNIX_EPOCH + Duration::from_millis(1_500);
-        assert_eq!(rfc3339(time), "1970-01-01T00:00:01.500Z");
     }
 }

@@ -2,6 +2,8 @@
 
 use axum::Json;
 use axum::extract::State;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 use swim_cluster::ForceLeaveError;
 use swim_cluster::swim_core::RemovalError;
 
@@ -9,7 +11,32 @@ use crate::Shared;
 use crate::body::RequestBody;
 use crate::error::ApiError;
 use crate::openapi::Operation;
-use crate::types::{ForceLeaveBody, ForceLeaveRequest};
+use crate::routes::members::STATES;
+
+/// Body of `POST /v1/force-leave`.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, expecting = "an object with name and, if wanted, prune")]
+pub struct ForceLeaveRequest {
+    /// Name of the member.
+    pub name: String,
+    /// Whether to remove the member from all member lists.
+    #[serde(default)]
+    pub prune: bool,
+}
+
+/// Answer to `POST /v1/force-leave`.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "ForceLeaveResult")]
+pub struct ForceLeaveBody {
+    pub name: String,
+    /// State of the member before.
+    #[schemars(extend("enum" = STATES))]
+    pub old_state: String,
+    pub pruned: bool,
+    /// Why a restarted agent will contact the member again, if the removal cannot be stored.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub not_stored: Option<String>,
+}
 
 pub(crate) fn describe() -> Operation {
     Operation::new("members", "forceLeave", "Mark a failed member as left")

@@ -5,18 +5,31 @@ use std::time::Duration;
 use axum::Json;
 use axum::extract::State;
 use axum::http::HeaderMap;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 use swim_cluster::diagnostics::{Info, UnreachedReason};
 use swim_cluster::swim_transport::CertificateProblem;
 use swim_cluster::{MemberState, Unanswered};
 use tokio::time;
 
 use crate::openapi::Operation;
-use crate::routes::events::rfc3339;
-use crate::types::HealthBody;
+use crate::time::rfc3339;
 use crate::{Admin, ApiError, Shared, with_flags};
 
 /// Time limit for the protocol task. An agent that takes longer is not healthy.
 const TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Answer to `GET /healthz` and `GET /readyz`.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Health")]
+pub struct HealthBody {
+    /// `ok` for `/healthz`, and `ready` for `/readyz`.
+    pub status: String,
+    /// Set by `/readyz` while the agent receives nothing from other members.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("format" = "date-time"))]
+    pub isolated_since: Option<String>,
+}
 
 /// Describes the error after [`TIMEOUT`].
 pub(crate) const NO_RESPONSE: &str = "The protocol did not respond within 2 seconds.";

@@ -2,11 +2,79 @@
 
 use std::time::Duration;
 
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 use swim_cluster::MemberEvent;
 use swim_cluster::diagnostics::{FailedProbe, Incident, RelayReport, StreamContact};
 
-use crate::routes::events::rfc3339;
-use crate::types::{IncidentBody, PathBody, ProbeBody, RelayBody, millis};
+use crate::time::millis;
+use crate::time::rfc3339;
+
+/// An event or a failed probe in the history of a member.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Incident")]
+pub struct IncidentBody {
+    #[schemars(extend("format" = "date-time"))]
+    pub time: String,
+    /// Milliseconds since `time`.
+    pub age_ms: u64,
+    /// The type of an event, or `probe_failed` if a probe by this agent failed.
+    #[serde(rename = "type")]
+    pub kind: String,
+    pub name: String,
+    /// Name of the member that sent the update, if known.
+    pub by: Option<String>,
+    /// The reason of an event. `null` for a failed probe.
+    pub reason: Option<String>,
+    pub state: Option<String>,
+    pub incarnation: Option<String>,
+    pub address: Option<String>,
+    /// Previous address of a member that has moved. In a name conflict, the address of the other
+    /// member.
+    pub old_address: Option<String>,
+    /// Details of a failed probe.
+    pub probe: Option<ProbeBody>,
+}
+
+/// The pings of a failed probe.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "FailedProbe")]
+pub struct ProbeBody {
+    /// For each ping by datagram, the milliseconds until the probe failed. The first ping comes
+    /// first.
+    pub pings_ms: Vec<u64>,
+    /// Milliseconds until the probe failed, since the agent sent the requests to relays and the
+    /// ping by stream.
+    pub asked_ms: u64,
+    pub relays: Vec<RelayBody>,
+    /// State of the ping by stream, or `null` if there was none. `failing` has a reason. `ok` means
+    /// that the ping was delivered but not answered in time. `waiting` means that it was not
+    /// delivered.
+    pub stream: Option<PathBody>,
+    /// Whether the agent received nothing from any member. The fault may then be its own.
+    pub silence: bool,
+}
+
+/// A member that was asked to ping the target.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Relay")]
+pub struct RelayBody {
+    pub name: String,
+    /// `nack` if the relay got no answer, `nothing` if the relay did not respond in time.
+    pub said: String,
+}
+
+/// State of one path.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "NetworkPath")]
+pub struct PathBody {
+    /// `ok` or `failing`. In a failed probe, it can also be `waiting`.
+    pub state: String,
+    /// Milliseconds since the last datagram or stream.
+    pub age_ms: u64,
+    /// Reason of the failure, if known.
+    pub why: Option<String>,
+}
 
 /// Converts incidents to JSON bodies.
 pub(crate) fn bodies(incidents: Vec<Incident>) -> Vec<IncidentBody> {

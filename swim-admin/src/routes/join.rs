@@ -2,13 +2,58 @@
 
 use axum::Json;
 use axum::extract::State;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use swim_cluster::Unanswered;
 use swim_cluster::{JoinError, Seed};
 
 use crate::Shared;
 use crate::body::RequestBody;
 use crate::error::ApiError;
 use crate::openapi::Operation;
-use crate::types::{JoinBody, JoinRequest, MAX_ADDRESSES, UnansweredBody};
+use crate::with_flags;
+
+/// Maximum number of addresses in one request to join.
+pub const MAX_ADDRESSES: usize = 64;
+
+/// Body of `POST /v1/join`.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, expecting = "an object with addresses")]
+pub struct JoinRequest {
+    /// Seeds, each as `HOST:PORT`, `srv:NAME` or `mdns:NAME`. If at least one is valid, the
+    /// response lists the invalid ones in `unanswered`.
+    #[schemars(length(min = 1, max = MAX_ADDRESSES), example = ["127.0.0.1:7947"])]
+    pub addresses: Vec<String>,
+}
+
+/// Answer to `POST /v1/join`.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "JoinResult")]
+pub struct JoinBody {
+    /// Number of addresses that answered.
+    pub joined: usize,
+    /// Addresses that did not answer.
+    #[serde(default)]
+    pub unanswered: Vec<UnansweredBody>,
+    /// Why a restarted agent will not know the new members, if their addresses cannot be stored.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub not_stored: Option<String>,
+}
+
+/// An address that did not answer a join.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "UnansweredSeed")]
+pub struct UnansweredBody {
+    /// The address as it was given.
+    pub address: String,
+    pub why: String,
+}
+
+impl From<Unanswered> for UnansweredBody {
+    fn from(Unanswered { address, why, .. }: Unanswered) -> Self {
+        Self { address, why: with_flags(&why) }
+    }
+}
 
 pub(crate) fn describe() -> Operation {
     Operation::new("agent", "join", "Join a cluster")

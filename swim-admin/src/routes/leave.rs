@@ -2,14 +2,28 @@
 
 use axum::Json;
 use axum::extract::{Request, State};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{mpsc, oneshot};
 
 use crate::body;
 use crate::error::ApiError;
 use crate::openapi::Operation;
-use crate::types::LeaveBody;
 use crate::{LeaveRequest, Shared};
+
+/// Answer to `POST /v1/leave`. The agent ends after it.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "LeaveResult")]
+pub struct LeaveBody {
+    /// Always true.
+    pub left: bool,
+    /// Name of the agent.
+    #[serde(default)]
+    pub name: String,
+    #[serde(default)]
+    pub cluster: String,
+}
 
 pub(crate) fn describe() -> Operation {
     Operation::new("agent", "leave", "Leave the cluster")

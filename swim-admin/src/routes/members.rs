@@ -1,5 +1,6 @@
 //! `GET /v1/members`: lists the members.
 
+use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
 use axum::Json;
@@ -7,6 +8,8 @@ use axum::extract::rejection::{PathRejection, QueryRejection};
 use axum::extract::{Path, Query, State};
 use axum::response::{IntoResponse, Response};
 use regex_automata::meta::Regex;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 use serde_json::json;
 use swim_cluster::MemberState;
 use swim_cluster::diagnostics::Contact;
@@ -17,13 +20,92 @@ use crate::Shared;
 use crate::error::ApiError;
 use crate::openapi::Operation;
 use crate::patterns::Budget;
-use crate::routes::{events, history};
-use crate::types::{
-    ContactBody, MemberBody, MemberDetailBody, MembersBody, PathBody, PathsBody, STATES, millis,
-};
+use crate::routes::history;
+use crate::routes::history::IncidentBody;
+use crate::routes::history::PathBody;
+use crate::time::{millis, rfc3339};
 
 /// Maximum number of parameters. Each may be a regular expression to compile and match.
 const MAX_PARAMETERS: usize = 16;
+
+/// The names of all states of a member.
+pub const STATES: [&str; 4] = ["alive", "suspect", "dead", "left"];
+
+/// Answer to `GET /v1/members`.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "MemberList")]
+pub struct MembersBody {
+    /// Sorted by name.
+    pub members: Vec<MemberBody>,
+}
+
+/// The state of one member.
+#[derive(Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Member")]
+pub struct MemberBody {
+    /// Unique in the cluster.
+    pub name: String,
+    /// Advertised address, as `IP:PORT`.
+    pub address: String,
+    /// `alive`, `suspect`, `dead` or `left`.
+    #[schemars(extend("enum" = STATES))]
+    pub state: String,
+    /// A decimal number. It grows when the member restarts, changes its metadata or refutes a
+    /// suspicion.
+    pub incarnation: String,
+    pub metadata: BTreeMap<String, String>,
+    /// Time of the last change of this record.
+    #[schemars(extend("format" = "date-time"))]
+    pub last_update: String,
+    /// Milliseconds since `last_update`. Correct even if the clocks of two hosts differ.
+    pub age_ms: u64,
+    /// Set while the agent is isolated: the time since which it receives nothing from this member.
+    #[serde(default)]
+    #[schemars(extend("format" = "date-time"))]
+    pub unreachable_since: Option<String>,
+    /// Contact with the member. Empty for the agent itself.
+    #[serde(flatten)]
+    pub contact: ContactBody,
+}
+
+/// Answer to `GET /v1/members/{name}`.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "MemberDetail")]
+pub struct MemberDetailBody {
+    /// Name of the agent that responds.
+    pub agent: String,
+    /// `null` if the member has been reaped, or if `missing` has its address.
+    pub member: Option<MemberBody>,
+    /// Last address of a member that was live before the agent restarted and has not come back.
+    #[serde(default)]
+    pub missing: Option<String>,
+    /// Incidents, the latest first.
+    pub history: Vec<IncidentBody>,
+}
+
+/// Contact with a member. Unknown values are `null`.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct ContactBody {
+    /// Time of the last datagram or answer by TCP from the member, if there was one.
+    #[schemars(extend("format" = "date-time"))]
+    pub last_seen: Option<String>,
+    /// Milliseconds since `last_seen`.
+    pub last_seen_ms: Option<u64>,
+    /// Smoothed round trip of direct probes in milliseconds.
+    pub round_trip_ms: Option<f64>,
+    pub paths: PathsBody,
+}
+
+/// State of the two paths to a member.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "NetworkPaths")]
+pub struct PathsBody {
+    /// `ok` if the member is alive, otherwise `failing`. `null` until its first datagram.
+    pub datagram: Option<PathBody>,
+    /// Result of the last TCP connection that the agent opened to the member, if there was one.
+    pub stream: Option<PathBody>,
+}
 
 pub(crate) fn describe_members() -> Operation {
     let list = |item| json!({ "type": "array", "items": item, "maxItems": MAX_PARAMETERS });
@@ -145,9 +227,9 @@ fn member_body(member: &MemberInfo, contact: Contact, now: SystemTime) -> Member
         state: member.state.to_string(),
         incarnation: member.incarnation.to_string(),
         metadata: member.metadata.clone(),
-        last_update: events::rfc3339(member.last_update),
+        last_update: rfc3339(member.last_update),
         age_ms: millis(member.age()),
-        unreachable_since: contact.unreachable_since.map(events::rfc3339),
+        unreachable_since: contact.unreachable_since.map(rfc3339),
         contact: contact_body(contact, member.state, now),
     }
 }
@@ -165,7 +247,7 @@ fn contact_body(contact: Contact, state: MemberState, now: SystemTime) -> Contac
     let stream = contact.stream;
     let stream = stream.map(|last| path_body(last.ago, last.failure.is_none(), last.failure));
     ContactBody {
-        last_seen: last_seen.and_then(|ago| now.checked_sub(ago)).map(events::rfc3339),
+        last_seen: last_seen.and_then(|ago| now.checked_sub(ago)).map(rfc3339),
         last_seen_ms: last_seen.map(millis),
         round_trip_ms: contact.round_trip.map(|time| time.as_secs_f64() * 1e3),
         paths: PathsBody { datagram, stream },

@@ -25,7 +25,7 @@ use crate::openapi::Operation;
 use crate::patterns::Budget;
 use crate::payload::PayloadBody;
 use crate::routes::send_event::with_broadcast_errors;
-use crate::types::millis;
+use crate::time::millis;
 use crate::{MAX_QUERIES, Shared};
 
 /// Interval of empty lines in a silent stream, so that clients and proxies keep it open.

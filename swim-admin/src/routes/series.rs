@@ -7,6 +7,8 @@ use std::time::{Duration, SystemTime};
 use axum::Json;
 use axum::extract::rejection::QueryRejection;
 use axum::extract::{Query, State};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 use swim_cluster::Node;
 use swim_cluster::diagnostics::{Info, StateCounts};
 use tokio::time::{self, MissedTickBehavior};
@@ -14,11 +16,52 @@ use tokio::time::{self, MissedTickBehavior};
 use crate::Shared;
 use crate::error::ApiError;
 use crate::openapi::Operation;
-use crate::routes::events;
-use crate::types::{MAX_SAMPLES, SampleBody, SeriesBody, SeriesQuery, millis};
+use crate::time::{millis, rfc3339};
 
 /// Time between two samples.
 const INTERVAL: Duration = Duration::from_secs(5);
+
+/// Number of samples that are kept. They cover ten minutes.
+pub const MAX_SAMPLES: usize = 120;
+
+/// The query of `GET /v1/series`.
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct SeriesQuery {
+    /// Maximum number of samples. The default is all.
+    #[serde(default)]
+    #[schemars(range(min = 1, max = MAX_SAMPLES))]
+    pub last: Option<u16>,
+}
+
+/// Answer to `GET /v1/series`.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Series")]
+pub struct SeriesBody {
+    /// Milliseconds between two samples.
+    pub interval_ms: u64,
+    /// The oldest first.
+    pub samples: Vec<SampleBody>,
+}
+
+/// Member counts, and rates per second since the previous sample. Bytes exclude IP headers.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Sample")]
+pub struct SampleBody {
+    #[schemars(extend("format" = "date-time"))]
+    pub time: String,
+    pub alive: usize,
+    pub suspect: usize,
+    pub dead: usize,
+    pub left: usize,
+    pub messages_sent: f32,
+    pub messages_received: f32,
+    pub datagrams_sent: f32,
+    pub datagrams_received: f32,
+    /// Bytes in datagrams and streams together.
+    pub bytes_sent: f32,
+    pub bytes_received: f32,
+}
 
 pub(crate) fn describe() -> Operation {
     Operation::new("agent", "getSeries", "Get member counts and traffic of the last ten minutes")
@@ -132,7 +175,7 @@ fn body(sample: &Sample) -> SampleBody {
         bytes_received,
     ] = sample.rates;
     SampleBody {
-        time: events::rfc3339(sample.time),
+        time: rfc3339(sample.time),
         alive,
         suspect,
         dead,

@@ -11,7 +11,7 @@ use clap::ValueEnum;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use swim_admin::Token;
-use swim_admin::types::ErrorBody;
+use swim_admin::error::ErrorBody;
 use ureq::http::Response;
 use ureq::{RequestBuilder, Timeout};
 

@@ -1,6 +1,6 @@
 //! `swim force-leave`: removes a failed member from the cluster.
 
-use swim_admin::types::{ForceLeaveBody, ForceLeaveRequest};
+use swim_admin::routes::force_leave::{ForceLeaveBody, ForceLeaveRequest};
 
 use crate::client::address;
 use crate::client::{Client, Endpoint};

@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 use std::time::Duration;
 
-use swim_admin::types::{IncidentBody, ProbeBody};
+use swim_admin::routes::history::{IncidentBody, ProbeBody};
 use swim_cluster::Reason;
 
 use crate::output;

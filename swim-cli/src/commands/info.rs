@@ -3,10 +3,11 @@
 use std::fmt::Write as _;
 use std::time::Duration;
 
-use swim_admin::types::{
-    CoordinateBody, InfoBody, IsolatedBody, MemberCounts, MemberDetailBody, MissingBody,
-    StandstillBody, UnansweredBody,
+use swim_admin::routes::info::{
+    CoordinateBody, InfoBody, IsolatedBody, MemberCounts, MissingBody, StandstillBody,
 };
+use swim_admin::routes::join::UnansweredBody;
+use swim_admin::routes::members::MemberDetailBody;
 use swim_cluster::diagnostics::new_name;
 
 use crate::client::address;

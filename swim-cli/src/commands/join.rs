@@ -1,6 +1,6 @@
 //! `swim join`: makes a running agent join a cluster.
 
-use swim_admin::types::{JoinBody, JoinRequest, UnansweredBody};
+use swim_admin::routes::join::{JoinBody, JoinRequest, UnansweredBody};
 
 use crate::client::address;
 use crate::client::{Client, Endpoint};

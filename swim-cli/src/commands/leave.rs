@@ -1,6 +1,6 @@
 //! `swim leave`: makes a running agent leave its cluster and stop.
 
-use swim_admin::types::LeaveBody;
+use swim_admin::routes::leave::LeaveBody;
 
 use crate::client::{Client, Endpoint};
 use crate::output;

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use clap::ValueEnum;
 use swim_admin::patterns::Budget;
-use swim_admin::types::{ContactBody, MemberBody, MembersBody, PathBody};
+use swim_admin::routes::history::PathBody;
+use swim_admin::routes::members::{ContactBody, MemberBody, MembersBody};
 
 use crate::client::{Client, Endpoint, Format, ResponseBody};
 use crate::commands::meta;
@@ -217,7 +218,7 @@ pub(crate) fn details(member: &MemberBody) -> Vec<(&'static str, String)> {
 mod tests {
     use super::{key_regex, regex, to_text};
     use crate::top::fixtures::members;
-    use swim_admin::types::MembersBody;
+    use swim_admin::routes::members::MembersBody;
 
     #[test]
     fn table_lists_dead_and_suspect_members_first() {

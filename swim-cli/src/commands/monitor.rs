@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use swim_admin::types::{EventBody, InfoBody, StreamBody, UserEventBody};
+use swim_admin::routes::events::{EventBody, StreamBody, UserEventBody};
+use swim_admin::routes::info::InfoBody;
 use swim_cluster::EventStream;
 
 use crate::client::{Client, Endpoint, Format};

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use swim_admin::payload::PayloadBody;
 use swim_admin::routes::query::{QueryLine, QueryRequest};
-use swim_admin::types::millis;
+use swim_admin::time::millis;
 use swim_cluster::internal::duration;
 
 use crate::client::{Client, Endpoint, Format};

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 use swim_admin::routes::query::{QueryLine, QueryRequest};
-use swim_admin::types::millis;
+use swim_admin::time::millis;
 use swim_cluster::internal::duration;
 
 use crate::client::{Endpoint, Format};

@@ -3,7 +3,7 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
-use swim_admin::types::HealthBody;
+use swim_admin::routes::health::HealthBody;
 use swim_cluster::internal::duration;
 
 use crate::client::{Client, Endpoint};

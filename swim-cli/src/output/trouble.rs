@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use swim_admin::types::InfoBody;
+use swim_admin::routes::info::InfoBody;
 
 use crate::output;
 
@@ -77,7 +77,7 @@ mod tests {
     use super::Severity::{Failure, Warning};
     use super::{Severity, problems};
     use crate::top::fixtures::info;
-    use swim_admin::types::{InfoBody, IsolatedBody, MemberCounts};
+    use swim_admin::routes::info::{InfoBody, IsolatedBody, MemberCounts};
 
     fn cluster(suspect: usize, dead: usize, left: usize) -> InfoBody {
         InfoBody { members: MemberCounts { alive: 2, suspect, dead, left }, ..info(1, 0) }

@@ -1,7 +1,8 @@
 //! Answers of an agent, for tests.
 
 use serde_json::json;
-use swim_admin::types::{InfoBody, MembersBody};
+use swim_admin::routes::info::InfoBody;
+use swim_admin::routes::members::MembersBody;
 
 use crate::top::state::TopState;
 

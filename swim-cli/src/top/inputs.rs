@@ -11,7 +11,8 @@ use std::time::{Duration, Instant};
 use anstream::adapter::strip_str;
 use ratatui::crossterm::event::{self, Event, KeyEvent};
 use ratatui::crossterm::terminal::disable_raw_mode;
-use swim_admin::types::{InfoBody, MembersBody};
+use swim_admin::routes::info::InfoBody;
+use swim_admin::routes::members::MembersBody;
 
 use crate::client::Client;
 use crate::commands::{info, monitor};

@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use swim_admin::types::MemberBody;
+use swim_admin::routes::members::MemberBody;
 
 use crate::output::trouble::state_rank;
 

@@ -3,7 +3,8 @@
 use std::collections::VecDeque;
 use std::time::Instant;
 
-use swim_admin::types::{InfoBody, MemberBody, MemberDetailBody, MembersBody};
+use swim_admin::routes::info::InfoBody;
+use swim_admin::routes::members::{MemberBody, MemberDetailBody, MembersBody};
 
 use crate::top::keys::{Action, Movement};
 use crate::top::rows::{self, Sort};

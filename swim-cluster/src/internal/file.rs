@@ -1,8 +1,9 @@
-//! Replaces files atomically: readers find the old or the new contents, even after a power failure.
+//! Reads files up to a limit, and replaces them atomically: readers find the old or the new
+//! contents, even after a power failure.
 
 use std::ffi::OsString;
 use std::fs::{self, File};
-use std::io::{self, Write as _};
+use std::io::{self, Read as _, Write as _};
 use std::path::{Path, PathBuf};
 
 /// The users that may read a file on Unix.
@@ -14,6 +15,20 @@ pub enum Readers {
     ByUmask,
     /// All users, whatever the umask is.
     All,
+}
+
+/// Reads a file of at most `mebibytes` MiB. A wrong path may name a disk image or a device.
+///
+/// # Errors
+/// The file cannot be read or is larger.
+pub fn read(path: &Path, mebibytes: u64) -> io::Result<Vec<u8>> {
+    let (limit, mut bytes) = (mebibytes << 20, Vec::new());
+    File::open(path)?.take(limit + 1).read_to_end(&mut bytes)?;
+    if bytes.len() as u64 > limit {
+        let why = format!("the file is larger than the limit of {mebibytes} MiB");
+        return Err(io::Error::new(io::ErrorKind::FileTooLarge, why));
+    }
+    Ok(bytes)
 }
 
 /// Replaces or creates a file, and syncs it and its directory. A symbolic link is itself replaced.

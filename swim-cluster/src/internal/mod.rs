@@ -3,6 +3,5 @@
 pub mod duration;
 pub mod file;
 pub mod home;
-pub mod limited_file;
 #[cfg(feature = "_shell")]
 pub mod shell;

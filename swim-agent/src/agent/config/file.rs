@@ -13,7 +13,7 @@ use swim_admin::address::HttpAddr;
 use swim_cli::output::failure::Failure;
 use swim_cli::output::secrets;
 use swim_cluster::Options;
-use swim_cluster::internal::limited_file;
+use swim_cluster::internal::file as limited_file;
 use swim_cluster::swim_core::{ConfigError, Mechanisms};
 use swim_cluster::utf8_text;
 use swim_handlers::filter::{self, HandlerTable};

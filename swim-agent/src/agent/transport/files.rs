@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use swim_cli::output::secrets::shown_path;
-use swim_cluster::internal::{home, limited_file};
+use swim_cluster::internal::{file as limited_file, home};
 use swim_cluster::keys::read_private;
 use swim_quic::{Identity, IdentityPart, Mode, NameRule};
 

@@ -112,7 +112,7 @@ struct Certificate {
 impl Certificate {
     /// Reads the first certificate in a file.
     fn read(path: &Path) -> Result<Self, Failure> {
-        let text = swim_cluster::internal::limited_file::read(path, 16)
+        let text = swim_cluster::internal::file::read(path, 16)
             .map_err(|error| file_error(path, error))?;
         Self::parse(&text).ok_or_else(|| file_error(path, "expected a certificate in PEM format"))
     }

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use ratatui::style::{Modifier, Style};
 use ratatui::text::{Line, Span};
-use swim_admin::types::InfoBody;
+use swim_admin::routes::info::InfoBody;
 
 use crate::output::trouble::{self, Severity};
 use crate::output::{self, printable};

@@ -3,7 +3,8 @@
 use anstream::adapter::strip_str;
 use ratatui::style::Style;
 use ratatui::text::{Line, Span};
-use swim_admin::types::{IncidentBody, MemberBody, PathBody};
+use swim_admin::routes::history::{IncidentBody, PathBody};
+use swim_admin::routes::members::MemberBody;
 
 use crate::commands::history;
 use crate::output::printable;

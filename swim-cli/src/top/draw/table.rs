@@ -7,7 +7,8 @@ use ratatui::layout::{Constraint, Rect};
 use ratatui::style::{Modifier, Style};
 use ratatui::text::Span;
 use ratatui::widgets::{Row, Table, TableState};
-use swim_admin::types::{MemberBody, PathBody};
+use swim_admin::routes::history::PathBody;
+use swim_admin::routes::members::MemberBody;
 
 use crate::output::{self, printable};
 use crate::top::draw::theme::{Theme, bold};

@@ -7,7 +7,8 @@ use ratatui::backend::TestBackend;
 use ratatui::buffer::Buffer;
 use ratatui::style::{Color, Modifier};
 use serde_json::{Value, json};
-use swim_admin::types::{InfoBody, MemberCounts, MemberDetailBody};
+use swim_admin::routes::info::{InfoBody, MemberCounts};
+use swim_admin::routes::members::MemberDetailBody;
 
 use super::{Theme, draw_screen};
 use crate::top::fixtures::{four_members, info, members};
