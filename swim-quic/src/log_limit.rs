@@ -1,4 +1,6 @@
 //! Limits log lines about peers to one a minute for each address.
+//!
+//! `swim-node` has a limiter too, but a transport must not depend on it.
 
 use std::collections::HashSet;
 use std::net::SocketAddr;
