@@ -4,12 +4,12 @@
 //! is not enough: it has no metadata, and a leave is in it before its handler has run.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use swim_cluster::internal::file::{self, Readers};
 use swim_cluster::{MemberState, Node};
 use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::{sleep, timeout};
@@ -138,10 +138,9 @@ impl KnownMembers {
             if !is_compared {
                 members = read(&path).unwrap_or_default().into_iter().chain(members).collect();
             }
-            let new = path.with_extension("new");
             let text = serde_json::to_vec(&members).unwrap_or_default();
             // The node reports a disk that cannot be written.
-            let _ = fs::write(&new, text).and_then(|()| fs::rename(&new, &path));
+            let _ = file::replace(&path, &text, Readers::ByUmask);
         }));
     }
 
@@ -158,5 +157,5 @@ impl KnownMembers {
 
 /// Returns `None` for a missing or damaged file. The state of the node then serves alone.
 fn read(path: &Path) -> Option<BTreeMap<String, Member>> {
-    serde_json::from_slice(&swim_cluster::internal::file::read(path, MAX_MEBIBYTES).ok()?).ok()
+    serde_json::from_slice(&file::read(path, MAX_MEBIBYTES).ok()?).ok()
 }

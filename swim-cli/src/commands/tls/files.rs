@@ -1,9 +1,9 @@
 //! Writes certificates and their private keys.
 
 use std::fs;
-use std::io;
 use std::path::Path;
 
+use swim_cluster::internal::file::{Readers, replace_target};
 use swim_cluster::keys::write_private;
 
 use super::authority::file_error;
@@ -28,25 +28,6 @@ pub(super) fn write_pair(
 /// Writes a certificate, which all users may read. An existing file is replaced atomically, because
 /// an agent may read it at any time. If `path` is a symbolic link, its target is replaced.
 pub(super) fn write_certificate(path: &Path, certificate: &str) -> Result<(), Failure> {
-    let target = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
-    let new = target.with_extension("pem.new");
-    let written = write_private(&new, certificate.as_bytes())
-        .and_then(|()| make_readable(&new))
-        .and_then(|()| fs::rename(&new, &target));
-    written.map_err(|error| {
-        // The file exists only if a later step failed. The original error is returned.
-        let _ = fs::remove_file(&new);
-        file_error(path, error)
-    })
-}
-
-#[cfg(unix)]
-fn make_readable(path: &Path) -> io::Result<()> {
-    use std::os::unix::fs::PermissionsExt as _;
-    fs::set_permissions(path, fs::Permissions::from_mode(0o644))
-}
-
-#[cfg(not(unix))]
-fn make_readable(_: &Path) -> io::Result<()> {
-    Ok(())
+    replace_target(path, certificate.as_bytes(), Readers::All)
+        .map_err(|error| file_error(path, error))
 }
