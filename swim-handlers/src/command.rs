@@ -92,13 +92,9 @@ async fn execute(
     command.envs(input::environment(node.members().local(), trigger, handler.input));
     command.env("SWIM_HTTP_ADDR", http_addr).env("SWIM_TOKEN_FILE", token_file);
     command.env("PATH", script::search_path());
-    command.stdin(Stdio::piped()).kill_on_drop(true);
+    command.stdin(Stdio::piped());
     command.stdout(if trigger.query().is_some() { Stdio::piped() } else { Stdio::null() });
-    let mut child = command.spawn().map_err(|error| {
-        // The error of the system does not name the program.
-        io::Error::other(format!("cannot run {}: {error}", shell::program().display()))
-    })?;
-    let group = shell::ProcessGroup::of(&child)?;
+    let (mut child, group) = shell::spawn(command)?;
     let input = input::stdin(trigger, handler.input);
     let ended = tokio::select! {
         ended = communicate(&mut child, &input) => Some(ended?),
