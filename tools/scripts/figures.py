@@ -56,8 +56,8 @@ def lo_bytes():
             name, _, rest = line.partition(":")
             if name.strip() == "lo":
                 fields = rest.split()
-                # Received bytes and packets, without the 14-byte header of frames on lo.
-                return int(fields[0]) - 14 * int(fields[1]), int(fields[1])
+                # Received bytes and packets. Linux counts them on lo from the IP header on.
+                return int(fields[0]), int(fields[1])
     raise RuntimeError("no loopback interface")
 
 
