@@ -79,6 +79,24 @@ pub enum Timers {
     Owned,
     /// The caller. It keeps the timers that `ScheduleTimer` names, passes each name to
     /// `handle_timer` when it is due, and calls `tick` every `probe_interval()`.
+    ///
+    /// The caller may fire a timer at any time, so the protocol cannot rely on elapsed time. It
+    /// gossips a suspicion at once, does not check gossiped deaths, and tolerates no pause by
+    /// default. A suspicion starts again if the node has received nothing since it began.
+    ///
+    /// | name, where `<id>` is a member | what happens when the timer fires |
+    /// |---|---|
+    /// | `ping_again_<id>` | The next ping of an open probe is sent. |
+    /// | `probe_timeout_<id>` | The probe asks relays, or fails if it has asked them. |
+    /// | `relay_<seq>` | A relay sends its nack, or stops waiting for the ack. |
+    /// | `verify_<id>` | The node probes a suspect again. |
+    /// | `suspicion_timeout_<id>` | The suspicion expires. |
+    /// | `vouch_<id>` | The node stops ignoring suspicions of a member that answered it. |
+    /// | `cleanup_<id>` | The tombstone is reaped. |
+    /// | `gossip`, `spread` | A gossip round runs, or an extra round for user events. |
+    /// | `fetch`, `held_back` | Missing events are requested, or a delayed one is delivered. |
+    /// | `anti_entropy`, `healing` | A comparison of views starts, or an attempt to reconnect. |
+    /// | `join`, `leave` | The join is repeated, or the leave ends without confirmations. |
     Named,
 }
 

@@ -1,5 +1,4 @@
-//! The interface with named timers: what each call returns. `docs/internals/protocol.md` promises
-//! this behaviour.
+//! The interface with named timers: what each call returns. `Timers::Named` lists the timers.
 
 mod dissemination;
 mod members;
