@@ -1,5 +1,5 @@
 //! Tests of an attacker that has the cluster's key and forges packets of members. Virtual time.
-//! `docs/tasks/encryption.md` describes the packets.
+//! `docs/internals/wire-format.md` describes the packets.
 #![cfg(feature = "seal")]
 
 use std::time::Duration;
@@ -70,7 +70,7 @@ impl Insider {
     }
 }
 
-/// Returns the last packet of a session, in the format of `docs/tasks/encryption.md`.
+/// Returns the last packet of a session, in the format of `docs/internals/wire-format.md`.
 fn last_packet(session: [u8; 17], carrier: u8) -> Vec<u8> {
     let info: [&[u8]; 3] = [b"swim seal 1 session", &[1, carrier], &session[5..]];
     let mut key = [0; 32];

@@ -1,5 +1,4 @@
-//! Members with a valid certificate can still do this, as `docs/tasks/encryption.md` says. Virtual
-//! time.
+//! Members with a valid certificate can still do this, as `docs/security.md` says. Virtual time.
 
 use std::collections::HashMap;
 use std::sync::Arc;

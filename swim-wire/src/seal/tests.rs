@@ -28,7 +28,7 @@ fn hex(bytes: &[u8]) -> String {
 
 /// Members of different releases must decrypt each other's packets, so these bytes never change.
 /// The key is 00 01 .. 1f and the cluster is `swim`. An independent implementation (Python's
-/// `cryptography`) produced the same bytes from the layout in `docs/tasks/encryption.md`.
+/// `cryptography`) produced the same bytes from the layout in `docs/internals/wire-format.md`.
 #[test]
 fn encrypted_packets_keep_their_bytes() {
     let golden = |algorithm| {

@@ -1,4 +1,4 @@
-//! The view hash, computed as `docs/internals/protocol.md` specifies it.
+//! The view hash, computed as `docs/internals/wire-format.md` specifies it.
 
 use swim_core::{GossipProtocol, Options};
 

@@ -1,5 +1,5 @@
 //! Indirect probe before suspicion: no member is suspected before others tried to reach it (SWIM,
-//! section 3.1; docs/internals/protocol.md, Failure detection).
+//! section 3.1; docs/internals/protocol.md, A probe).
 //!
 //! When a failed probe makes a member Suspect, that probe must have asked relays or pinged the
 //! member by stream, and must have waited for them. A node without another Alive member is exempt.

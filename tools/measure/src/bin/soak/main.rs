@@ -14,7 +14,7 @@
 //!
 //! After the churn, all views must become equal. After the last agent has stopped, nothing may
 //! remain of them. A seed decides all actions, but not their exact times.
-//! `docs/internals/testing.md` lists the measurements and the limits that fail a run.
+//! `report.rs` has the measurements and the limits that fail a run.
 #![forbid(unsafe_code)]
 
 mod arguments;
