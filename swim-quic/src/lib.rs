@@ -47,10 +47,14 @@ mod identity;
 mod log_limit;
 mod provider;
 mod refusals;
+#[doc(hidden)]
+pub mod renewal;
 mod settings;
 mod socket;
 mod stream;
 mod transport;
+#[doc(hidden)]
+pub mod udp_or_quic;
 mod verifier;
 
 pub use error::IdentityError;

@@ -6,6 +6,8 @@
 use swim_cli::signals::Hangups;
 use swim_cluster::Node;
 use swim_handlers::filter::Handler;
+#[cfg(feature = "quic")]
+use swim_quic::renewal::IdentityFiles as _;
 use tokio::sync::watch;
 use tokio::task;
 use tracing::{error, info, warn};
@@ -122,8 +124,8 @@ impl Reload {
             handle.reload_keys(*mode).await.map_err(|error| error.to_string())?;
         }
         // Nothing below can fail.
-        if let Some(tls) = settings.tls {
-            certificates.apply(tls);
+        if settings.tls.is_some_and(|tls| !certificates.apply(tls)) {
+            warn!("this change needs a restart: tls_mode");
         }
         handlers.send_replace(settings.handlers);
         self.level.set(settings.log_level);

@@ -134,7 +134,7 @@ fn renewed_certificate_needs_no_restart() {
     for agent in [&a, &b] {
         authority.tls(&["issue", &agent.name, "--renew", "--days", "5"]);
         agent.process.signal(Signal::HUP);
-        until_log(agent, "the certificate expires in 4d 23h");
+        until_log(agent, "the certificate expires in 4 days");
     }
     let c = authority.start("web-3", &["--join", &b.gossip.to_string()]);
     for agent in [&a, &b, &c] {

@@ -48,7 +48,7 @@ impl Certificates {
         NetTransport::bind(address)
     }
 
-    pub(crate) fn apply(&self, tls: Tls) {
+    pub(crate) fn apply(&self, tls: Tls) -> bool {
         match tls {}
     }
 

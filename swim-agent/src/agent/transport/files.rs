@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use swim_cli::output::secrets::shown_path;
 use swim_cluster::internal::{file as limited_file, home};
 use swim_cluster::keys::read_private;
+use swim_quic::renewal::IdentityFiles;
 use swim_quic::{Identity, IdentityPart, Mode, NameRule};
 
 use crate::agent::config::tls::{TlsError, TlsMode, TlsNames, TlsSettings};
@@ -76,19 +77,6 @@ impl Tls {
         self.identity.warnings()
     }
 
-    /// Reads the files again, for the running node with this name.
-    ///
-    /// # Errors
-    /// A file cannot be read or is invalid, or the certificate is for another node. The message
-    /// names the file.
-    pub(crate) fn read_again(&self, name: &str) -> Result<Identity, String> {
-        let identity = self.sources.read().map_err(|error| error.to_string())?;
-        match identity.is_for(name) {
-            true => Ok(identity),
-            false => Err(self.other_name(name, &identity)),
-        }
-    }
-
     /// Returns the error for a member whose name the certificate does not prove.
     pub(crate) fn name_error(&self, name: &str) -> String {
         self.other_name(name, &self.identity)
@@ -104,6 +92,24 @@ impl Tls {
             self.cert().display(),
             names.join(", ")
         )
+    }
+}
+
+impl IdentityFiles for Tls {
+    fn mode(&self) -> Mode {
+        self.mode
+    }
+
+    fn identity(&self) -> &Identity {
+        &self.identity
+    }
+
+    fn read_again(&self, name: &str) -> Result<Identity, String> {
+        let identity = self.sources.read().map_err(|error| error.to_string())?;
+        match identity.is_for(name) {
+            true => Ok(identity),
+            false => Err(self.other_name(name, &identity)),
+        }
     }
 }
 

@@ -1,4 +1,5 @@
-//! One type for both transports, so that the program has the code of a node once.
+//! One type for both transports, so that the program `swim` has the code of a node once. It is not
+//! part of the public API.
 
 use std::io;
 use std::net::SocketAddr;
@@ -6,19 +7,19 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use bytes::BytesMut;
-use swim_cluster::swim_transport::{CertificateProblem, NetStats};
-use swim_cluster::{NetTransport, Transport};
-use swim_quic::QuicTransport;
+use swim_transport::{CertificateProblem, NetStats, NetTransport, Transport};
 use tokio::io::{AsyncRead, AsyncWrite};
 
+use crate::transport::QuicTransport;
+
 #[derive(Debug)]
-pub(crate) enum UdpOrQuic {
+pub enum UdpOrQuic {
     Udp(Box<NetTransport>),
     Quic(Arc<QuicTransport>),
 }
 
 /// Bytes in both directions.
-pub(crate) trait Duplex: AsyncRead + AsyncWrite + Send + Unpin {}
+pub trait Duplex: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Duplex for T {}
 

@@ -1,0 +1,178 @@
+//! Picks up renewed certificates while the program `swim` runs. It is not part of the public API.
+
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::time::Duration;
+
+use swim_transport::{BindError, NetTransport};
+use tokio::task;
+use tokio::time::sleep;
+
+use crate::error::length;
+use crate::identity::Identity;
+use crate::transport::{Mode, QuicTransport};
+use crate::udp_or_quic::UdpOrQuic;
+
+/// Pause between two readings of the certificate files.
+const PERIOD: Duration = Duration::from_secs(30);
+
+/// The settings for QUIC, which name the files of an identity.
+pub trait IdentityFiles: Clone + Send + 'static {
+    fn mode(&self) -> Mode;
+
+    /// Returns the identity that the files had when the settings were read.
+    fn identity(&self) -> &Identity;
+
+    /// Reads the files for the member with this name. An error names the file.
+    fn read_again(&self, name: &str) -> Result<Identity, String>;
+}
+
+/// The QUIC transport of the running node, if it has one, and the settings for it.
+#[derive(Debug, Clone)]
+pub struct Certificates<F>(Arc<Mutex<State<F>>>);
+
+#[derive(Debug)]
+struct State<F> {
+    /// The node owns the transport, and drops it when it stops.
+    transport: Weak<QuicTransport>,
+    /// Settings of the last reload.
+    reloaded: Option<F>,
+}
+
+impl<F> Default for Certificates<F> {
+    fn default() -> Self {
+        Self(Arc::new(Mutex::new(State { transport: Weak::new(), reloaded: None })))
+    }
+}
+
+impl<F: IdentityFiles> Certificates<F> {
+    fn with_state<R>(&self, use_it: impl FnOnce(&mut State<F>) -> R) -> R {
+        use_it(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    /// Binds the transport of the node, and keeps a reference to it if it is QUIC.
+    pub async fn bind(&self, address: SocketAddr, tls: Option<F>) -> Result<UdpOrQuic, BindError> {
+        let Some(tls) = tls else { return Ok(UdpOrQuic::Udp(NetTransport::bind(address)?.into())) };
+        // A node that moves to another address keeps its renewed certificate.
+        let (identity, mode) = match self.with_state(|state| state.transport.upgrade()) {
+            Some(former) => (former.identity(), former.mode()),
+            None => (tls.identity().clone(), tls.mode()),
+        };
+        let transport = Arc::new(QuicTransport::bind(address, identity, mode).await?);
+        self.with_state(|state| state.transport = Arc::downgrade(&transport));
+        Ok(UdpOrQuic::Quic(transport))
+    }
+
+    /// Applies settings that were read again. Returns false if their mode needs a restart.
+    pub fn apply(&self, tls: F) -> bool {
+        let mut has_mode = true;
+        if let Some(transport) = self.with_state(|state| state.transport.upgrade()) {
+            if transport.mode() != tls.mode() {
+                has_mode = transport.set_mode(tls.mode());
+                tracing::info!("TLS mode is {}", transport.mode());
+            }
+            replace(&transport, tls.identity().clone());
+        }
+        self.with_state(|state| state.reloaded = Some(tls));
+        has_mode
+    }
+
+    /// Reads the files regularly, until the node with this name stops.
+    pub async fn renew(self, name: String, start: Option<F>) {
+        let Some(mut tls) = start else { return };
+        let (mut last_error, mut warnings) = (String::new(), tls.identity().warnings().len());
+        loop {
+            sleep(PERIOD).await;
+            if let Some(reloaded) = self.with_state(|state| state.reloaded.take()) {
+                tls = reloaded;
+            }
+            let (settings, name) = (tls.clone(), name.clone());
+            // A disk that hangs must not stop the agent.
+            let read = task::spawn_blocking(move || settings.read_again(&name)).await;
+            let (transport, is_outdated) =
+                self.with_state(|state| (state.transport.upgrade(), state.reloaded.is_some()));
+            let (Ok(read), Some(transport)) = (read, transport) else { return };
+            if is_outdated {
+                continue;
+            }
+            match read {
+                Ok(identity) => {
+                    last_error.clear();
+                    // The age in a warning changes, so their number decides.
+                    let current = identity.warnings();
+                    if std::mem::replace(&mut warnings, current.len()) < current.len() {
+                        current.iter().for_each(|warning| tracing::warn!("{warning}"));
+                    }
+                    replace(&transport, identity);
+                }
+                Err(why) if why != last_error => {
+                    tracing::error!("the certificate stays as it is, and so do revocations: {why}");
+                    last_error = why;
+                }
+                Err(_) => {}
+            }
+        }
+    }
+}
+
+fn replace(transport: &QuicTransport, identity: Identity) {
+    if transport.identity() != identity {
+        let left = length(identity.time_left());
+        transport.set_identity(identity);
+        tracing::info!("certificate files have changed; the certificate expires in {left}");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rcgen::{CertificateParams, KeyPair};
+
+    use super::*;
+
+    /// Files whose contents a test can replace.
+    #[derive(Debug, Clone)]
+    struct Files {
+        first: Identity,
+        current: Arc<Mutex<Result<Identity, String>>>,
+    }
+
+    impl IdentityFiles for Files {
+        fn mode(&self) -> Mode {
+            Mode::Require
+        }
+
+        fn identity(&self) -> &Identity {
+            &self.first
+        }
+
+        fn read_again(&self, _: &str) -> Result<Identity, String> {
+            self.current.lock().unwrap().clone()
+        }
+    }
+
+    /// Returns a certificate that is its own authority.
+    fn identity() -> Identity {
+        let key = KeyPair::generate().unwrap();
+        let params = CertificateParams::new(["a".to_owned()]).unwrap();
+        let pem = params.self_signed(&key).unwrap().pem().into_bytes();
+        Identity::from_files(&pem, &pem, key.serialize_pem().as_bytes(), None).unwrap()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn renewed_files_are_used_within_a_minute() {
+        let (first, second) = (identity(), identity());
+        let current = Arc::new(Mutex::new(Ok(first.clone())));
+        let files = Files { first: first.clone(), current: Arc::clone(&current) };
+        let certificates = Certificates::default();
+        let bound = certificates.bind(([127, 0, 0, 1], 0).into(), Some(files.clone())).await;
+        let Ok(UdpOrQuic::Quic(transport)) = &bound else { panic!("{bound:?}") };
+        tokio::spawn(certificates.renew("a".to_owned(), Some(files)));
+        for (contents, expected) in
+            [(Ok(&first), &first), (Err("damaged".to_owned()), &first), (Ok(&second), &second)]
+        {
+            *current.lock().unwrap() = contents.cloned();
+            sleep(Duration::from_secs(60)).await;
+            assert_eq!(transport.identity(), *expected);
+        }
+    }
+}
