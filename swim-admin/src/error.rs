@@ -8,8 +8,6 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use swim_cluster::Stopped;
 
-use crate::with_flags;
-
 /// Body of every error response.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "ApiError")]
@@ -89,7 +87,7 @@ impl ApiError {
     }
 
     pub(crate) fn new(status: StatusCode, message: impl Into<String>) -> Self {
-        Self { status, message: with_flags(&message.into()), header: None }
+        Self { status, message: message.into(), header: None }
     }
 }
 
@@ -115,7 +113,7 @@ impl From<PathRejection> for ApiError {
 }
 
 impl From<Stopped> for ApiError {
-    fn from(stopped: Stopped) -> Self {
-        Self::unavailable(stopped.to_string())
+    fn from(_: Stopped) -> Self {
+        Self::unavailable("the agent has stopped")
     }
 }

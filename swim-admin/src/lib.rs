@@ -56,7 +56,6 @@ use tokio::task::JoinSet;
 pub use auth::token::Token;
 use connection::Progress;
 use error::ApiError;
-use flags::with_flags;
 use listener::LimitedListener;
 use routes::series::{self, Series};
 
@@ -212,6 +211,11 @@ impl Admin {
     #[cfg(not(feature = "catalog"))]
     fn has_catalog(&self) -> bool {
         false
+    }
+
+    /// Returns false if a service embeds the node. Its developers have no flags.
+    fn has_flags(&self) -> bool {
+        !self.settings.address.is_empty()
     }
 
     /// Counts a request that exceeds a limit, and returns its error.

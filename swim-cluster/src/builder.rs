@@ -38,6 +38,9 @@ pub(crate) const DEFAULT_PORT: u16 = 7946;
 /// # Ok(())
 /// # }
 /// ```
+///
+/// Errors name the methods of this builder in backticks. Log events name them in the field
+/// `setting`.
 #[must_use = "a node starts with `spawn`"]
 pub struct NodeBuilder<T = NetTransport, C = ProtobufCodec> {
     pub(crate) settings: Settings,

@@ -17,7 +17,7 @@ use crate::state::StateError;
 #[non_exhaustive]
 pub enum SpawnError {
     /// The host's name is not a valid member name, and no other name was given.
-    #[error("the host's name cannot be a member's name; give one (NodeBuilder::name)")]
+    #[error("the host's name cannot be a member's name; set `name`")]
     HostName,
     /// An option is out of range, or a name or the metadata does not fit.
     #[error(transparent)]
@@ -29,7 +29,7 @@ pub enum SpawnError {
     #[error(transparent)]
     Bind(#[from] BindError),
     /// A seed has no valid form. [`Seed`](crate::Seed) lists them all.
-    #[error("cannot join through {given:?}: expected {expected} (NodeBuilder::join)")]
+    #[error("cannot join through {given:?}: expected {expected} in `join`")]
     Seed {
         /// Given seed.
         given: String,
@@ -37,9 +37,7 @@ pub enum SpawnError {
         expected: String,
     },
     /// No other host can send to the advertised address.
-    #[error(
-        "cannot advertise {address}: {why}; give one that others reach (NodeBuilder::advertise)"
-    )]
+    #[error("cannot advertise {address}: {why}; set `advertise` to one that others reach")]
     Advertise {
         /// Given address.
         address: SocketAddr,
@@ -47,7 +45,7 @@ pub enum SpawnError {
         why: &'static str,
     },
     /// The advertised name resolves to no usable address.
-    #[error("cannot advertise {given:?}: {why} (NodeBuilder::advertise)")]
+    #[error("cannot advertise {given:?}: {why}; see `advertise`")]
     AdvertiseName {
         /// Given name.
         given: String,
@@ -57,7 +55,7 @@ pub enum SpawnError {
     /// The node is bound to all addresses of the host, and other hosts can reach none of them.
     #[error(
         "bound to {bound}, this host has no {family} address to advertise but loopback and \
-         link-local ones; give one (NodeBuilder::advertise) or bind to one (NodeBuilder::bind)"
+         link-local ones; set `advertise` or `bind` to one"
     )]
     NoAddress {
         /// Bound address.
@@ -76,15 +74,13 @@ pub enum SpawnError {
         outside: String,
     },
     /// The size limit of the member table is 0, which leaves no room for the node itself.
-    #[error(
-        "a limit of {max_members} members leaves no room for the node (NodeBuilder::max_members)"
-    )]
+    #[error("a limit of {max_members} members leaves no room for the node: raise `max_members`")]
     NoRoom {
         /// Given limit.
         max_members: usize,
     },
     /// The name cannot be announced on the local network.
-    #[error("cannot be discovered as {name:?}: {why} (NodeBuilder::discover)")]
+    #[error("cannot be discovered as {name:?}: {why}; see `discover`")]
     Discover {
         /// Given name.
         name: String,
@@ -92,7 +88,7 @@ pub enum SpawnError {
         why: String,
     },
     /// The certificate of the node is for other names, so no member would accept its messages.
-    #[error("the certificate is for {}, not for {name:?} (NodeBuilder::name)", proved.join(", "))]
+    #[error("the certificate is for {}, not for {name:?}: set `name`", proved.join(", "))]
     OtherName {
         /// Name of the node.
         name: String,
@@ -118,6 +114,21 @@ pub enum SpawnError {
 }
 
 impl SpawnError {
+    /// Returns the methods of the builder that can remove the cause, separated by commas.
+    #[doc(hidden)]
+    pub fn setting(&self) -> Option<&'static str> {
+        match self {
+            Self::HostName | Self::OtherName { .. } => Some("name"),
+            Self::Seed { .. } => Some("join"),
+            Self::Advertise { .. } | Self::AdvertiseName { .. } => Some("advertise"),
+            Self::NoAddress { .. } => Some("advertise,bind"),
+            Self::Outside { .. } => Some("allow"),
+            Self::NoRoom { .. } => Some("max_members"),
+            Self::Discover { .. } => Some("discover,discover_interface"),
+            _ => None,
+        }
+    }
+
     pub(crate) fn from_start(error: StartError) -> Self {
         match error {
             StartError::Config(error) => error.into(),

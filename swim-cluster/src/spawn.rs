@@ -228,9 +228,9 @@ async fn restore(
         // A recreated container has its old volume and a new host name.
         let name = std::mem::replace(&mut config.name, kept.clone());
         tracing::warn!(
+            setting = "name",
             "the data directory belongs to {kept:?}, so this agent has that name and not the host \
-             name {name:?}; if the directory is a copy, set another name (NodeBuilder::name) and \
-             use a new directory"
+             name {name:?}; if the directory is a copy, set another name and use a new directory"
         );
     }
     config.stored = Some(state.to_stored());

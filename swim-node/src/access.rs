@@ -97,10 +97,7 @@ impl Allowed {
     /// Describes an address that is not allowed, for error messages.
     pub(crate) fn outside(&self) -> String {
         let all: Vec<_> = self.0.iter().map(Subnet::to_string).collect();
-        format!(
-            "outside of the networks that this agent allows, {} (NodeBuilder::allow)",
-            all.join(", ")
-        )
+        format!("outside of the networks that this agent allows, {}; see `allow`", all.join(", "))
     }
 }
 
@@ -258,7 +255,7 @@ mod tests {
         assert_eq!(
             error,
             "192.0.2.1:7946 is outside of the networks that this agent allows, 10.0.0.0/8, \
-             fd00::/8 (NodeBuilder::allow)"
+             fd00::/8; see `allow`"
         );
         assert_eq!(allowed.of(Vec::new()), Ok(Vec::new()));
         assert_eq!(Allowed::default().of(both.clone()), Ok(both));

@@ -61,7 +61,7 @@ pub(crate) async fn force_leave(
         ForceLeaveError::Refused(RemovalError::Unknown { .. }) => {
             ApiError::not_found(error.to_string())
         }
-        ForceLeaveError::Stopped(_) => ApiError::unavailable(error.to_string()),
+        ForceLeaveError::Stopped(stopped) => stopped.into(),
         _ => ApiError::conflict(error.to_string()),
     })?;
     let (old_state, not_stored) = (old_state.to_string(), admin.save().await);

@@ -14,7 +14,7 @@ use tokio::time;
 
 use crate::openapi::Operation;
 use crate::time::rfc3339;
-use crate::{Admin, ApiError, Shared, with_flags};
+use crate::{Admin, ApiError, Shared};
 
 /// Time limit for the protocol task. An agent that takes longer is not healthy.
 const TIMEOUT: Duration = Duration::from_secs(2);
@@ -99,7 +99,7 @@ pub(crate) fn readyz_error(admin: &Admin, info: &Info) -> Option<String> {
 /// Returns the same as [`readyz_error`], but names the seeds that have not answered, with reasons.
 pub(crate) fn detailed_error(admin: &Admin, info: &Info) -> Option<String> {
     let seeds: Vec<String> = info.unanswered_seeds.iter().map(Unanswered::to_string).collect();
-    let seeds = with_flags(&seeds.join("; "));
+    let seeds = seeds.join("; ");
     error(admin, info, if seeds.is_empty() { SEE_INFO } else { &seeds })
 }
 

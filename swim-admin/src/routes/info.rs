@@ -17,7 +17,7 @@ use crate::routes::join::UnansweredBody;
 use crate::routes::members::STATES;
 use crate::routes::{health, history};
 use crate::time::{millis, rfc3339};
-use crate::{Admin, ApiError, Shared, field_descriptions, with_flags};
+use crate::{Admin, ApiError, Shared, field_descriptions, flags};
 
 /// Maximum number of accusations in the response.
 const MAX_ACCUSATIONS: usize = 8;
@@ -252,7 +252,10 @@ fn body(info: Info, counters: BTreeMap<String, Counter>, admin: &Admin) -> InfoB
         uptime_ms: millis(info.uptime),
         ready: unready.is_none(),
         unready,
-        unreached: info.unreached.map(|unreached| with_flags(&unreached.to_string())),
+        unreached: info.unreached.map(|unreached| {
+            let setting = unreached.setting().filter(|_| admin.has_flags());
+            format!("{unreached}{}", flags::hint(setting))
+        }),
         isolated: info.isolation.map(|isolation| IsolatedBody {
             since: rfc3339(isolation.since),
             age_ms: millis(isolation.lasted),

@@ -11,7 +11,6 @@ use crate::Shared;
 use crate::body::RequestBody;
 use crate::error::ApiError;
 use crate::openapi::Operation;
-use crate::with_flags;
 
 /// Maximum number of addresses in one request to join.
 pub const MAX_ADDRESSES: usize = 64;
@@ -51,7 +50,7 @@ pub struct UnansweredBody {
 
 impl From<Unanswered> for UnansweredBody {
     fn from(Unanswered { address, why, .. }: Unanswered) -> Self {
-        Self { address, why: with_flags(&why) }
+        Self { address, why }
     }
 }
 
@@ -99,8 +98,8 @@ impl From<JoinError> for ApiError {
         let message = error.to_string();
         match error {
             JoinError::NoAddress => Self::bad_request(message),
-            JoinError::Leaving => Self::conflict(message),
-            JoinError::Stopped(_) => Self::unavailable(message),
+            JoinError::Leaving => Self::conflict("the agent is leaving its cluster"),
+            JoinError::Stopped(stopped) => stopped.into(),
             _ => Self::no_answer(message),
         }
     }

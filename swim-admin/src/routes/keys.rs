@@ -9,10 +9,10 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use swim_cluster::keys::{Key, KeyId, KeyReport, KeysError, MemberKeys, Zeroizing};
 
-use crate::Shared;
 use crate::body::SecretBody;
 use crate::error::ApiError;
 use crate::openapi::Operation;
+use crate::{Admin, Shared, flags};
 
 /// An algorithm and 32 bytes in base64. The last digit holds only four bits.
 const KEY_PATTERN: &str = "^(aes-256-gcm|chacha20-poly1305):[A-Za-z0-9+/]{42}[AEIMQUYcgkosw048]=$";
@@ -117,7 +117,7 @@ pub(crate) fn describe_list() -> Operation {
 
 /// Responds with the keys that members have.
 pub(crate) async fn list(State(admin): Shared) -> Result<Json<KeysBody>, ApiError> {
-    let report = admin.node.keys().await?;
+    let report = admin.node.keys().await.map_err(|it| api_error(&admin, it))?;
     let own = report.members.get(admin.node.name());
     let mut keys: Vec<KeyBody> = Vec::new();
     for member in own.into_iter().chain(report.members.values()) {
@@ -154,7 +154,7 @@ pub(crate) async fn install(
     SecretBody(InstallRequest { key }): SecretBody<InstallRequest>,
 ) -> Result<Json<ChangeBody>, ApiError> {
     let key = key.parse::<Key>().map_err(|error| ApiError::bad_request(format!("key: {error}")))?;
-    let report = admin.node.install_key(&key).await?;
+    let report = admin.node.install_key(&key).await.map_err(|it| api_error(&admin, it))?;
     Ok(change_body(key.id(), &report, |keys| keys.holds(key.id())))
 }
 
@@ -170,7 +170,7 @@ pub(crate) async fn use_key(
     SecretBody(request): SecretBody<IdRequest>,
 ) -> Result<Json<ChangeBody>, ApiError> {
     let id = parse_id(&request)?;
-    let report = admin.node.use_key(id, request.force).await?;
+    let report = admin.node.use_key(id, request.force).await.map_err(|it| api_error(&admin, it))?;
     Ok(change_body(id, &report, |keys| keys.uses(id)))
 }
 
@@ -186,7 +186,8 @@ pub(crate) async fn remove(
     SecretBody(request): SecretBody<IdRequest>,
 ) -> Result<Json<ChangeBody>, ApiError> {
     let id = parse_id(&request)?;
-    let report = admin.node.remove_key(id, request.force).await?;
+    let report =
+        admin.node.remove_key(id, request.force).await.map_err(|it| api_error(&admin, it))?;
     Ok(change_body(id, &report, |keys| !keys.holds(id)))
 }
 
@@ -212,12 +213,16 @@ fn change_body(
     })
 }
 
-impl From<KeysError> for ApiError {
-    fn from(error: KeysError) -> Self {
-        match error {
-            KeysError::Stopped(stopped) => stopped.into(),
-            KeysError::Ask(error) => error.into(),
-            _ => Self::conflict(error.to_string()),
+fn api_error(admin: &Admin, error: KeysError) -> ApiError {
+    match error {
+        KeysError::Stopped(stopped) => stopped.into(),
+        KeysError::Ask(error) => error.into(),
+        KeysError::NoKeyring if admin.has_flags() => {
+            ApiError::conflict(format!("this agent has no keyring{}", flags::hint(Some("seal"))))
         }
+        KeysError::Unconfirmed { .. } if admin.has_flags() => {
+            ApiError::conflict(format!("{error}: use --force"))
+        }
+        _ => ApiError::conflict(error.to_string()),
     }
 }

@@ -225,7 +225,8 @@ pub(crate) async fn write(
             }
         }
     });
-    Ok(Json(WrittenBody { version: written.await?, member: admin.node.name().to_owned() }))
+    let version = written.await.map_err(|error| api_error(&error, admin.has_flags()))?;
+    Ok(Json(WrittenBody { version, member: admin.node.name().to_owned() }))
 }
 
 pub(crate) fn describe_watch() -> Operation {
@@ -263,17 +264,13 @@ pub(crate) async fn watch(
     Ok(Sse::new(events).keep_alive(KeepAlive::new().interval(KEEP_ALIVE_INTERVAL)))
 }
 
-impl From<KvError> for ApiError {
-    fn from(error: KvError) -> Self {
-        match error {
-            KvError::Refused(WriteError::MemberLimit { .. }) => {
-                Self::conflict(format!("{error} (kv_member_limit, --kv-member-limit)"))
-            }
-            KvError::Refused(WriteError::TotalLimit { .. }) => {
-                Self::conflict(format!("{error} (kv_total_limit, --kv-total-limit)"))
-            }
-            KvError::Refused(_) => Self::bad_request(error.to_string()),
-            _ => Self::unavailable(error.to_string()),
-        }
-    }
+pub(super) fn api_error(error: &KvError, has_flags: bool) -> ApiError {
+    let flag = match error {
+        KvError::Refused(WriteError::MemberLimit { .. }) => "kv_member_limit, --kv-member-limit",
+        KvError::Refused(WriteError::TotalLimit { .. }) => "kv_total_limit, --kv-total-limit",
+        KvError::Refused(_) => return ApiError::bad_request(error.to_string()),
+        _ => return ApiError::unavailable(error.to_string()),
+    };
+    let setting = if has_flags { flag } else { "NodeBuilder::kv" };
+    ApiError::conflict(format!("{error} ({setting})"))
 }

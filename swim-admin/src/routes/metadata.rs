@@ -87,7 +87,7 @@ impl From<UpdateMetadataError> for ApiError {
         let message = error.to_string();
         match error {
             UpdateMetadataError::Metadata(MetadataError::Left) => Self::conflict(message),
-            UpdateMetadataError::Stopped(_) => Self::unavailable(message),
+            UpdateMetadataError::Stopped(stopped) => stopped.into(),
             _ => Self::bad_request(message),
         }
     }

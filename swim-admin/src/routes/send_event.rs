@@ -84,7 +84,7 @@ impl From<BroadcastError> for ApiError {
                     _ => Self::bad_request(message),
                 }
             }
-            BroadcastError::Stopped(_) => Self::unavailable(message),
+            BroadcastError::Stopped(stopped) => stopped.into(),
             _ => Self::bad_request(message),
         }
     }

@@ -287,7 +287,8 @@ impl From<CatalogError> for ApiError {
             CatalogError::Invalid(why) => Self::bad_request(why),
             CatalogError::Unknown(_) => Self::not_found(error.to_string()),
             CatalogError::Configured(_) => Self::conflict(error.to_string()),
-            CatalogError::Keys(error) => error.into(),
+            // Only the program has a catalog.
+            CatalogError::Keys(error) => super::kv::api_error(&error, true),
             _ => Self::unavailable(error.to_string()),
         }
     }

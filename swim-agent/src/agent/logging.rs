@@ -14,11 +14,14 @@ use std::time::{Duration, Instant};
 use anstream::{AutoStream, ColorChoice};
 use clap::ValueEnum;
 use serde_json::{Map, Value};
-use swim_admin::flags::with_flags;
+use swim_admin::flags;
 use swim_cli::output::log_line::LogLine;
+use swim_cli::output::printable;
+use tracing::field::Field;
 use tracing::{Event, Subscriber};
+use tracing_subscriber::field::MakeExt as _;
 use tracing_subscriber::filter::{LevelFilter, Targets};
-use tracing_subscriber::fmt::format::{JsonFields, Writer};
+use tracing_subscriber::fmt::format::{JsonFields, Writer, debug_fn};
 use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields, FormattedFields};
 use tracing_subscriber::prelude::*;
 use tracing_subscriber::registry::LookupSpan;
@@ -50,6 +53,8 @@ pub(crate) enum LogFormat {
     Json,
 }
 
+/// The field in which an event of the libraries names a setting. The log shows its flag instead.
+const SETTING: &str = "setting";
 /// Maximum number of lines that wait for standard error. Further ones are dropped and counted.
 const QUEUE_SIZE: usize = 1_024;
 /// Time limit for the last lines when the agent ends.
@@ -100,11 +105,21 @@ pub(crate) fn start(level: LogLevel, format: LogFormat) -> io::Result<Log> {
         // The subscriber would write its own errors directly to standard error, which may block.
         .log_internal_errors(false);
     let layer = match format {
-        LogFormat::Text => layer.boxed(),
+        LogFormat::Text => layer.fmt_fields(debug_fn(write_field).delimited(" ")).boxed(),
         LogFormat::Json => layer.event_format(JsonLines).fmt_fields(JsonFields::new()).boxed(),
     };
     tracing_subscriber::registry().with(layer.with_filter(filter)).init();
     Ok(log)
+}
+
+/// Writes a field of a text log. Any field may contain text of other members, so each is escaped.
+fn write_field(writer: &mut Writer<'_>, field: &Field, value: &dyn fmt::Debug) -> fmt::Result {
+    let text = format!("{value:?}");
+    match field.name() {
+        "message" => writer.write_str(&printable(&text)),
+        SETTING => writer.write_str(flags::hint(Some(text.trim_matches('"'))).trim_start()),
+        name => write!(writer, "{name}={}", printable(&text)),
+    }
 }
 
 /// Formats events as JSON. The format of `tracing_subscriber` repeats keys, because a span has a
@@ -150,6 +165,10 @@ fn parse_fields(text: &str) -> Map<String, Value> {
         if let Some(Value::String(name)) = fields.get_mut(key) {
             *name = unescaped(name);
         }
+    }
+    let setting = fields.remove(SETTING);
+    if let Some(Value::String(message)) = fields.get_mut("message") {
+        message.push_str(&flags::hint(setting.as_ref().and_then(Value::as_str)));
     }
     fields
 }
@@ -237,7 +256,7 @@ impl Log {
 /// Expects one line per call, which is how the subscriber writes.
 impl Write for Log {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        self.queue(with_flags(&String::from_utf8_lossy(line)).into_bytes(), QUEUE_SIZE);
+        self.queue(line.to_vec(), QUEUE_SIZE);
         Ok(line.len())
     }
 

@@ -395,6 +395,7 @@ async fn spawn(settings: &Settings, certificates: &Certificates) -> Result<Node,
 ///
 /// An interface may appear later, for example, so a service manager should start the agent again.
 fn spawn_failure(error: SpawnError) -> Failure {
+    let message = format!("{error}{}", swim_admin::flags::hint(error.setting()));
     match error {
         SpawnError::Config(_)
         | SpawnError::Codec(_)
@@ -403,14 +404,14 @@ fn spawn_failure(error: SpawnError) -> Failure {
         | SpawnError::Outside { .. }
         | SpawnError::NoRoom { .. }
         | SpawnError::OtherName { .. }
-        | SpawnError::Advertise { .. } => Failure::Usage(error.to_string()),
+        | SpawnError::Advertise { .. } => Failure::Usage(message),
         SpawnError::Bind(_) => {
             Failure::Failed(format!("{error} (set another address with --bind)"))
         }
         SpawnError::State(_) => {
             Failure::Failed(format!("{error} (set another directory with --data-dir)"))
         }
-        _ => Failure::Failed(error.to_string()),
+        _ => Failure::Failed(message),
     }
 }
 
@@ -460,7 +461,7 @@ fn failed(what: &str, error: &io::Error) -> Failure {
 #[cfg(test)]
 mod tests {
     use clap::Args as _;
-    use swim_admin::flags::with_flags;
+    use swim_admin::flags::hint;
 
     use super::*;
 
@@ -478,12 +479,12 @@ mod tests {
             "max_members",
             "seal",
         ] {
-            let message = with_flags(&format!("set one (NodeBuilder::{setting}) or not"));
-            let (_, flag) = message.strip_suffix(") or not").unwrap().split_once(", --").unwrap();
+            let message = hint(Some(setting));
+            let (_, flag) = message.strip_suffix(')').unwrap().split_once("--").unwrap();
             assert!(flags.get_arguments().any(|known| known.get_long() == Some(flag)), "{message}");
         }
-        assert_eq!(with_flags("NodeBuilder::bind"), "bind, --bind");
-        assert_eq!(with_flags("the node has stopped"), "the agent has stopped");
+        assert_eq!(hint(Some("bind,max_members")), " (--bind; --max-members)");
+        assert!(spawn_failure(SpawnError::HostName).to_string().ends_with("`name` (--name)"));
     }
 
     #[test]

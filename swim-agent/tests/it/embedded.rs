@@ -98,6 +98,13 @@ fn commands_work_with_a_merged_api() {
 }
 
 #[test]
+fn errors_name_the_builder_and_no_flags() {
+    let service = Service::start(|_, node| open_api(node));
+    let output = run(&["keys", "list", "--http-addr", &service.address.to_string()]);
+    assert_eq!(stderr(&output), "error: this agent has no keyring (NodeBuilder::seal)\n");
+}
+
+#[test]
 fn mounted_api_rejects_foreign_requests() {
     let open = Service::start(|app, node| app.nest("/swim", open_api(node)));
     let closed =

@@ -1,6 +1,6 @@
 //! Tests that names with control characters are shown completely and do not control the terminal.
 
-use crate::common::{Agent, file, run, stderr, swim, until};
+use crate::common::{Agent, assert_fails, file, run, stderr, swim, until};
 use serde_json::{Value, json};
 
 #[test]
@@ -94,4 +94,13 @@ fn log_escapes_names_of_other_agents() {
         let line = log.lines().find(|line| line.chars().any(steers));
         assert_eq!(line, None, "{format}");
     }
+}
+
+#[test]
+fn names_of_settings_in_input_stay_unchanged() {
+    let name = "NodeBuilder::name: the node has stopped";
+    let agent = Agent::start(name, &[]);
+    until("its name is logged", || agent.process.stderr().contains(name));
+    assert_fails(&agent.run(&["kv", "get", name, "k"]), 1, name);
+    assert_fails(&agent.run(&["keys", "list"]), 1, "no keyring (keyring_file, --keyring-file)");
 }

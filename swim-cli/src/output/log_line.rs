@@ -8,7 +8,6 @@ use std::sync::OnceLock;
 use jiff::Timestamp;
 use serde::Serialize;
 use serde_json::{Map, Value};
-use swim_admin::flags::with_flags;
 
 use crate::output::stderr::print_stderr;
 use crate::output::{is_unprintable, printable};
@@ -107,7 +106,6 @@ impl<'a> LogLine<'a> {
 
 /// Returns the line of an error in the format of this process.
 pub fn error_line(text: &str) -> String {
-    let text = &with_flags(text);
     if is_json() { LogLine::error(text).to_json() } else { format!("error: {}", printable(text)) }
 }
 

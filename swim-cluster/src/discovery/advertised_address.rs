@@ -266,7 +266,7 @@ mod tests {
             }
         }
         let error = choose_address(addr("0.0.0.0:1"), Some(addr("0.0.0.0:1")), &[]).unwrap_err();
-        assert!(error.to_string().contains("NodeBuilder::advertise"), "{error}");
+        assert!(error.to_string().contains("`advertise`"), "{error}");
     }
 
     #[test]

@@ -55,8 +55,7 @@ impl Segment {
             return Err(match given {
                 Some(name) => format!("this host has no interface {name:?} with an address"),
                 None => format!(
-                    "no interface of this host is on the network of {}: name one \
-                     (NodeBuilder::discover_interface)",
+                    "no interface of this host is on the network of {}: set `discover_interface`",
                     self.own.ip()
                 ),
             });
@@ -203,10 +202,7 @@ mod tests {
         let (found, ip) = segment(Some(name), any, behind).unwrap();
         assert!(found == name && ip.is_loopback(), "{found} {ip}");
         let error = segment(None, any, behind).unwrap_err();
-        assert!(
-            error.contains("NodeBuilder::discover_interface") && error.contains("203.0.113.9"),
-            "{error}"
-        );
+        assert!(error.contains("`discover_interface`") && error.contains("203.0.113.9"), "{error}");
         let error = segment(Some("no such"), own, own).unwrap_err();
         assert!(error.contains("\"no such\""), "{error}");
     }

@@ -114,8 +114,8 @@ impl AddressWatch {
             tracing::warn!("this host has lost the address {ip}: looking for a new one");
         } else {
             tracing::warn!(
-                "this host has lost the bound address {ip} (NodeBuilder::bind; \
-                 NodeBuilder::advertise): this agent sends nothing until it returns"
+                setting = "bind,advertise",
+                "this host has lost the bound address {ip}: this agent sends nothing until it returns"
             );
         }
     }

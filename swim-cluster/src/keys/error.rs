@@ -49,8 +49,9 @@ pub enum KeysError {
         /// Largest size.
         max: usize,
     },
-    /// The keyring file was edited, and this change would undo the edit.
-    #[error("the keyring was edited: reload it first (Node::reload_keys): {}", .path.display())]
+    /// The keyring file was edited, and this change would undo the edit. Call
+    /// [`Node::reload_keys`](crate::Node::reload_keys) first.
+    #[error("the keyring was edited: reload the keys first: {}", .path.display())]
     Edited {
         /// The keyring file.
         path: PathBuf,

@@ -62,12 +62,16 @@ impl Keyholder {
 
     /// Executes the request of a member, and returns the resulting list of keys.
     pub(crate) async fn answer(&self, payload: &[u8], by: &str) -> Vec<u8> {
+        let mut setting = None;
         let done = match Request::parse(payload) {
-            Some(request) => self.execute(request, by).await.map_err(|error| error.to_string()),
+            Some(request) => self.execute(request, by).await.map_err(|error| {
+                setting = matches!(error, KeysError::Edited { .. }).then_some("reload_keys");
+                error.to_string()
+            }),
             None => Err("this version does not support the request".to_owned()),
         };
         if let Err(why) = &done {
-            tracing::warn!(by = %by.escape_debug(), "keys were not changed: {why}");
+            tracing::warn!(by = %by.escape_debug(), setting, "keys were not changed: {why}");
         }
         MemberKeys::new(self.seal.mode(), &self.seal.keyring(), done.err()).to_payload()
     }

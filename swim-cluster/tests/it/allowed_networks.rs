@@ -118,7 +118,7 @@ async fn outside_address_in_configuration_is_an_error() {
     assert_eq!(
         error.to_string(),
         "cannot join through 192.0.2.7:7946: it is outside of the networks that this agent allows, \
-         10.0.0.0/8 (NodeBuilder::allow)"
+         10.0.0.0/8; see `allow`"
     );
     let error = build(1).advertise(outside()).spawn().await.unwrap_err();
     assert!(matches!(error, SpawnError::Outside { what: "advertise", .. }), "{error}");

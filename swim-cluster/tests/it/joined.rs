@@ -110,7 +110,7 @@ async fn invalid_seed_is_rejected_before_binding() {
         let error = join(wrong).await.unwrap_err();
         assert!(matches!(&error, SpawnError::Seed { given, .. } if given == wrong), "{error}");
         let text = error.to_string();
-        assert!(text.contains("expected ") && text.contains("NodeBuilder::join"), "{text}");
+        assert!(text.contains("expected ") && text.contains("`join`"), "{text}");
     }
     for valid in ["localhost:7946", "srv:swim.example.com", "mdns:lab"] {
         join(valid).await.unwrap().abort().await;

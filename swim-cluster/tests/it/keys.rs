@@ -261,7 +261,7 @@ async fn edited_keyring_is_not_overwritten_before_reload() {
         let report = agent.install_key(&new).await.unwrap();
         assert_eq!((report.holding(new.id()), report.holding(by_hand.id())), (0, 0));
         let why = report.members["n1"].refused.clone().unwrap();
-        assert!(why.contains("Node::reload_keys") && why.contains("edited"), "{why}");
+        assert!(why.contains("reload the keys") && why.contains("edited"), "{why}");
         assert_eq!(fs::read(&path).unwrap(), text, "the edited file is unchanged");
     }
     agent.reload_keys(Mode::Require).await.unwrap();

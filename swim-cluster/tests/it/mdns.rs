@@ -129,5 +129,5 @@ async fn invalid_service_name_or_interface_is_an_error() {
     }
     let builder = agent("a", [127, 0, 0, 1]).discover("lab").discover_interface("no such");
     let error = builder.spawn().await.unwrap_err().to_string();
-    assert!(error.contains("\"no such\"") && error.contains("NodeBuilder::discover"), "{error}");
+    assert!(error.contains("\"no such\"") && error.contains("`discover`"), "{error}");
 }

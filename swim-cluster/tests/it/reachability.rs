@@ -172,7 +172,7 @@ async fn wrong_advertised_address_is_reported() {
         assert_eq!((unreached.reason, unreached.member), (UnreachedReason::NoAnswer, addr(1)));
         let text = unreached.to_string();
         assert!(text.contains(&agent.advertise_addr().to_string()), "{text}");
-        assert!(text.contains("NodeBuilder::advertise"), "{text}");
+        assert!(text.contains("`advertise`"), "{text}");
         texts.push(text);
     }
     tokio::time::sleep(Duration::from_secs(200)).await;
@@ -224,10 +224,10 @@ async fn rejected_agent_knows_the_reason() {
     let at_66 = |agent: NodeBuilder<_>| agent.advertise(addr(66));
     let (unreached, error) = rejected(|seed| seed.allow(allow), at_66).await;
     assert_eq!(unreached.reason, UnreachedReason::AddressNotAllowed);
-    assert!(error.contains("NodeBuilder::allow"), "{error}");
+    assert!(error.contains("`allow`"), "{error}");
     let (unreached, error) = rejected(|seed| seed.max_members(1), |agent| agent).await;
     assert_eq!(unreached.reason, UnreachedReason::TableFull);
-    assert!(error.contains("NodeBuilder::max_members"), "{error}");
+    assert!(error.contains("`max_members`"), "{error}");
     let veto = |seed: NodeBuilder<_>| seed.admit(|_| Err("no".to_owned()));
     let (unreached, error) = rejected(veto, |agent| agent).await;
     assert_eq!(unreached.reason, UnreachedReason::Rejected);

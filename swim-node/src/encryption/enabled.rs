@@ -127,8 +127,8 @@ impl KeyLog {
         if self.0.take_line("no keyring", now) {
             log!(
                 WARN,
-                %from,
-                "packet rejected: it is encrypted, and this agent has no keyring (NodeBuilder::seal)"
+                %from, setting = "seal",
+                "packet rejected: it is encrypted, and this agent has no keyring"
             );
         }
     }

@@ -393,15 +393,18 @@ impl Admission {
         match reason {
             Rejection::Outside => {
                 let outside = env.allowed.outside();
-                log!(WARN, %member, address, "member rejected: its address is {outside}");
+                log!(
+                    WARN,
+                    %member, address, setting = "allow",
+                    "member rejected: its address is {outside}"
+                );
             }
             Rejection::Full => {
                 let most = self.max_members;
                 log!(
                     WARN,
-                    %member, address,
-                    "member rejected: the table of {most} members is full \
-                     (NodeBuilder::max_members)"
+                    %member, address, setting = "max_members",
+                    "member rejected: the table of {most} members is full"
                 );
             }
             Rejection::Clock => log!(WARN, %member, address, "{DISTANT_CLOCK}"),
@@ -415,7 +418,8 @@ impl Admission {
     /// Logs a packet from outside of the allowed networks.
     pub(crate) fn log_outside_packet(&mut self, env: &Env, from: SocketAddr) {
         if self.log.take_line((LogKind::Outside, from.ip()), env.now) {
-            log!(WARN, %from, "packet rejected: its source is {}", env.allowed.outside());
+            let outside = env.allowed.outside();
+            log!(WARN, %from, setting = "allow", "packet rejected: its source is {outside}");
         }
     }
 

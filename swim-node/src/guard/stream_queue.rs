@@ -174,7 +174,8 @@ impl<S, T> StreamQueue<S, T> {
     pub fn add(&mut self, stream: S, from: SocketAddr, now: Instant) -> bool {
         if !self.allowed.has(&from) {
             if self.log.take_line(from.ip(), now) {
-                log!(WARN, %from, "join refused: its address is {}", self.allowed.outside());
+                let outside = self.allowed.outside();
+                log!(WARN, %from, setting = "allow", "join refused: its address is {outside}");
             }
             return false;
         }

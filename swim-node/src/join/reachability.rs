@@ -167,7 +167,7 @@ impl ReachabilityQuestion {
         let is_recent = self.last_logged.is_some_and(|at| now.duration_since(at) < LOG_PAUSE);
         if !is_same || !is_recent {
             self.last_logged = Some(now);
-            log!(WARN, "{unreached}");
+            log!(WARN, setting = unreached.setting(), "{unreached}");
         }
         self.unreached = Some((unreached, now));
     }
