@@ -18,16 +18,21 @@ static IS_JSON: OnceLock<bool> = OnceLock::new();
 /// Sets whether errors and panics are written as JSON. The first call decides, because the format
 /// of a log does not change at run time.
 pub fn set_json(is_json: bool) {
-    if IS_JSON.set(is_json).is_ok() && is_json {
-        panic::set_hook(Box::new(|panic| {
-            let backtrace = Backtrace::capture();
-            let text = match backtrace.status() {
-                BacktraceStatus::Captured => format!("{panic}\n{backtrace}"),
-                _ => panic.to_string(),
-            };
-            print_stderr(&LogLine::error(&text).to_json());
-        }));
+    if IS_JSON.set(is_json).is_err() {
+        return;
     }
+    // The message of a panic may quote text of other members, which the default hook prints raw.
+    panic::set_hook(Box::new(move |panic| {
+        let backtrace = Backtrace::capture();
+        let backtrace = match backtrace.status() {
+            BacktraceStatus::Captured => format!("\n{backtrace}"),
+            _ => String::new(),
+        };
+        print_stderr(&match is_json {
+            true => error_line(&format!("{panic}{backtrace}")),
+            false => error_line(&panic.to_string()) + &backtrace,
+        });
+    }));
 }
 
 /// Returns whether errors are written as JSON.
@@ -127,22 +132,21 @@ mod tests {
     }
 
     #[test]
-    fn panic_is_one_line_of_json() {
-        if std::env::var_os("PANICS").is_some() {
-            set_json(true);
+    fn panic_is_one_line() {
+        if let Ok(format) = std::env::var("PANICS") {
+            set_json(format == "json");
             panic!("two\nlines");
         }
-        let mut test = Command::new(std::env::current_exe().unwrap());
-        test.args(["--exact", "output::log_line::tests::panic_is_one_line_of_json", "--nocapture"]);
-        let output = test
-            .env("PANICS", "1")
-            .env_remove("RUST_BACKTRACE")
-            .env_remove("RUST_LIB_BACKTRACE")
-            .output()
-            .unwrap();
-        let errors = String::from_utf8(output.stderr).unwrap();
-        let line: Value = serde_json::from_str(errors.lines().next().unwrap()).unwrap();
+        let first_line = |format| {
+            let mut test = Command::new(std::env::current_exe().unwrap());
+            test.args(["--exact", "output::log_line::tests::panic_is_one_line", "--nocapture"]);
+            test.env_remove("RUST_BACKTRACE").env_remove("RUST_LIB_BACKTRACE");
+            let errors = test.env("PANICS", format).output().unwrap().stderr;
+            String::from_utf8(errors).unwrap().lines().next().unwrap().to_owned()
+        };
+        let line: Value = serde_json::from_str(&first_line("json")).unwrap();
         assert_eq!(line["level"], "ERROR");
         assert!(line["message"].as_str().unwrap().ends_with("two\nlines"), "{line}");
+        assert!(first_line("text").ends_with(r"two\nlines"));
     }
 }
