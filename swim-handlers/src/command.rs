@@ -1,18 +1,20 @@
 //! Runs one command of an event handler.
 
 use std::ffi::OsString;
-use std::io::{self, PipeWriter};
+use std::io;
 use std::path::PathBuf;
 use std::process::{ExitStatus, Stdio};
+use std::sync::Arc;
 
 use swim_cluster::{Decline, Node, RespondError};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::process::{Child, ChildStdout};
-use tokio::sync::watch;
+use tokio::sync::{Semaphore, watch};
 use tokio::time;
 use tracing::{debug, warn};
 
 use crate::filter::Handler;
+use crate::stderr::Stderr;
 use crate::trigger::Trigger;
 use crate::{input, script, shell};
 
@@ -27,8 +29,6 @@ pub struct Surroundings {
     /// The values of `SWIM_HTTP_ADDR` and `SWIM_TOKEN_FILE` that lead to this agent.
     pub http_addr: String,
     pub token_file: OsString,
-    /// Leads to the agent's log. Its own standard error may be closed or full.
-    pub stderr: PipeWriter,
     pub data_dir: Option<PathBuf>,
 }
 
@@ -39,22 +39,25 @@ pub(super) async fn run(
     handler: &Handler,
     trigger: &Trigger,
     terminate: watch::Receiver<bool>,
+    background: Arc<Semaphore>,
 ) {
     let timeout = match trigger.query() {
         Some(query) => handler.timeout.min(query.time_left()),
         None => handler.timeout,
     };
     let command = handler.command.escape_debug();
-    let executed = execute(surroundings, handler, trigger, terminate);
-    let output = match time::timeout(timeout, executed).await {
-        Ok(Ok(output)) => output,
-        Ok(Err(error)) => {
+    let executed = async {
+        let (mut child, group) = spawn(surroundings, handler, trigger)?;
+        let name = script::name(&handler.command);
+        let stderr = Stderr::new(child.stderr.take(), name, trigger.kind());
+        let ended = time::timeout(timeout, wait((child, group), handler, trigger, terminate));
+        let ended = stderr.log_during(ended, background).await;
+        ended.map_err(|_| io::Error::other(format!("killed after {timeout:?}")))?
+    };
+    let output = match executed.await {
+        Ok(output) => output,
+        Err(error) => {
             warn!(event = trigger.kind(), "event handler {command}: {error}");
-            trigger.decline(Decline::Failed);
-            return;
-        }
-        Err(_) => {
-            warn!(event = trigger.kind(), "event handler {command}: killed after {timeout:?}");
             trigger.decline(Decline::Failed);
             return;
         }
@@ -75,26 +78,33 @@ pub(super) async fn run(
     }
 }
 
-/// Runs a command and returns its output, which is empty unless the trigger is a query. Processes
-/// that it leaves in the background continue. They can write to its output until its timeout.
-async fn execute(
+fn spawn(
     surroundings: &Surroundings,
     handler: &Handler,
     trigger: &Trigger,
-    mut terminate: watch::Receiver<bool>,
-) -> io::Result<Vec<u8>> {
-    let Surroundings { node, http_addr, token_file, stderr, .. } = surroundings;
+) -> io::Result<(Child, shell::ProcessGroup)> {
+    let Surroundings { node, http_addr, token_file, .. } = surroundings;
     let mut command = shell::command(&handler.command);
     for variable in SYSTEMD_VARIABLES {
         command.env_remove(variable);
     }
-    command.stderr(stderr.try_clone()?);
     command.envs(input::environment(node.members().local(), trigger, handler.input));
     command.env("SWIM_HTTP_ADDR", http_addr).env("SWIM_TOKEN_FILE", token_file);
     command.env("PATH", script::search_path());
-    command.stdin(Stdio::piped());
+    command.stdin(Stdio::piped()).stderr(Stdio::piped());
     command.stdout(if trigger.query().is_some() { Stdio::piped() } else { Stdio::null() });
-    let (mut child, group) = shell::spawn(command)?;
+    shell::spawn(command)
+}
+
+/// Waits for a command and returns its output, which is empty unless the trigger is a query.
+/// Processes that it leaves in the background continue. They can write to its output until its
+/// timeout.
+async fn wait(
+    (mut child, group): (Child, shell::ProcessGroup),
+    handler: &Handler,
+    trigger: &Trigger,
+    mut terminate: watch::Receiver<bool>,
+) -> io::Result<Vec<u8>> {
     let input = input::stdin(trigger, handler.input);
     let ended = tokio::select! {
         ended = communicate(&mut child, &input) => Some(ended?),

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use swim_cluster::kv::Copies;
 use swim_cluster::{Decline, EventItem, EventStream, MemberState, QueryItem, QueryStream};
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::{interval, timeout};
 use tracing::{info, warn};
@@ -16,6 +16,7 @@ use crate::filter::{Handler, Input};
 use crate::missed::MissedEvents;
 use crate::queue::Queue;
 use crate::restart::KnownMembers;
+use crate::stderr::MAX_BACKGROUND;
 use crate::trigger::{ServiceChange, Trigger};
 
 /// Time after a stop in which waiting member events still start.
@@ -59,6 +60,8 @@ pub(super) struct Dispatcher {
     /// The last number of a runner or an event.
     last_number: u64,
     terminate: watch::Sender<bool>,
+    /// A permit for each pipe that is read for background processes.
+    background: Arc<Semaphore>,
 }
 
 impl Dispatcher {
@@ -76,6 +79,7 @@ impl Dispatcher {
             commands,
             last_number: 0,
             terminate,
+            background: Arc::new(Semaphore::new(MAX_BACKGROUND)),
         }
     }
 
@@ -265,8 +269,9 @@ impl Dispatcher {
                 let (id, handler) = (*id, Arc::clone(handler));
                 let (surroundings, stop) =
                     (Arc::clone(&self.surroundings), self.terminate.subscribe());
+                let background = Arc::clone(&self.background);
                 self.commands.spawn(async move {
-                    command::run(&surroundings, &handler, &trigger, stop).await;
+                    command::run(&surroundings, &handler, &trigger, stop, background).await;
                     (id, trigger.user_event().is_none())
                 });
             }

@@ -23,6 +23,7 @@ pub mod script;
 #[cfg(feature = "catalog")]
 pub mod services;
 mod shell;
+pub mod stderr;
 mod trigger;
 
 use std::path::Path;
@@ -38,7 +39,6 @@ pub use command::Surroundings;
 use dispatcher::{Dispatcher, Sources};
 use filter::Handler;
 use missed::MissedEvents;
-pub use shell::keep_reading;
 pub use trigger::ServiceChange;
 
 /// Time limit for the end of the commands. It is a little longer than the dispatcher takes.
@@ -129,10 +129,6 @@ impl Handlers {
     pub async fn kill(mut self) {
         drop(self.kill);
         let _ = time::timeout(KILL_TIMEOUT, self.ended.changed()).await;
-    }
-
-    pub fn is_empty(&self) -> bool {
-        self.lists.borrow().is_empty()
     }
 
     /// Returns the channel that replaces the list of handlers.

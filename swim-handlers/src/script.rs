@@ -37,26 +37,35 @@ pub fn warning(handler: &Handler) -> Option<String> {
     })
 }
 
-/// Returns the file that a command runs, or why it cannot. `None` if that is unclear.
-fn script(command: &str) -> Option<Result<PathBuf, String>> {
-    if cfg!(windows) {
-        // cmd.exe has other words, and adds extensions to the names of programs.
-        return None;
-    }
+/// Returns a name for a command without its variables and arguments, which may have a secret.
+pub(super) fn name(command: &str) -> &str {
+    program(command).map_or("shell", |(word, _)| word)
+}
+
+/// Returns the first program of a command and true, or the script of an interpreter and false.
+fn program(command: &str) -> Option<(&str, bool)> {
     let is_plain = |word: &&str| {
         word.chars().all(|char| char.is_alphanumeric() || "/._-+~".contains(char))
             && !word.starts_with('-')
     };
     let mut words = command.split_whitespace().skip_while(|word| word.contains('='));
     let program = words.next().filter(is_plain)?;
-    if SHELL_WORDS.split_whitespace().any(|word| word == program) || command.contains("PATH=") {
+    match INTERPRETERS.contains(&program.rsplit('/').next()?) {
+        true => Some((words.next().filter(is_plain)?, false)),
+        false => Some((program, true)),
+    }
+}
+
+/// Returns the file that a command runs, or why it cannot. `None` if that is unclear.
+fn script(command: &str) -> Option<Result<PathBuf, String>> {
+    if cfg!(windows) {
+        // cmd.exe has other words, and adds extensions to the names of programs.
         return None;
     }
-    let is_interpreter = INTERPRETERS.contains(&program.rsplit('/').next()?);
-    let (word, is_run) = match is_interpreter {
-        true => (words.next().filter(is_plain)?, false),
-        false => (program, true),
-    };
+    let (word, is_run) = program(command)?;
+    if SHELL_WORDS.split_whitespace().any(|it| it == word) || command.contains("PATH=") {
+        return None;
+    }
     let path = home::expand(word).ok()?;
     if is_run && !word.contains('/') {
         let directories: Vec<_> = std::env::split_paths(&search_path()).collect();

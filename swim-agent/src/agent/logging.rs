@@ -4,10 +4,10 @@
 //! reads. An agent that waited for it would miss its probes.
 
 use std::fmt;
-use std::io::{self, PipeReader, PipeWriter, Read as _, Write};
+use std::io::{self, Write};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::SeqCst};
-use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::SeqCst};
+use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -17,12 +17,13 @@ use serde_json::{Map, Value};
 use swim_admin::flags;
 use swim_cli::output::log_line::LogLine;
 use swim_cli::output::printable;
+use swim_handlers::stderr::TARGET as HANDLER_OUTPUT;
 use tracing::field::Field;
-use tracing::{Event, Subscriber};
+use tracing::{Event, Metadata, Subscriber};
 use tracing_subscriber::field::MakeExt as _;
 use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::fmt::format::{JsonFields, Writer, debug_fn};
-use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields, FormattedFields};
+use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields, FormattedFields, MakeWriter};
 use tracing_subscriber::prelude::*;
 use tracing_subscriber::registry::LookupSpan;
 use tracing_subscriber::{Registry, reload};
@@ -55,19 +56,28 @@ pub(crate) enum LogFormat {
 
 /// The field in which an event of the libraries names a setting. The log shows its flag instead.
 const SETTING: &str = "setting";
-/// Maximum number of lines that wait for standard error. Further ones are dropped and counted.
-const QUEUE_SIZE: usize = 1_024;
+/// Bytes of lines that may wait for standard error. Further lines are dropped and counted. The
+/// output of handlers has a second quota of this size, so that it displaces no other line.
+const QUOTA: usize = 2 << 20;
+/// Shortest pause between two warnings of lost lines while other lines wait.
+const LOSS_INTERVAL: Duration = Duration::from_secs(10);
 /// Time limit for the last lines when the agent ends.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 /// Interval at which [`Log::finish`] checks whether the last lines have been written.
 const FLUSH_INTERVAL: Duration = Duration::from_millis(2);
 
-/// A writer that queues lines for standard error and never blocks.
+/// Queues lines for standard error, and never blocks.
 #[derive(Clone)]
 pub(crate) struct Log {
-    lines: SyncSender<Vec<u8>>,
+    lines: Sender<(Source, Vec<u8>)>,
     counts: Arc<LineCounts>,
     level: LevelHandle,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Source {
+    Agent,
+    Handler,
 }
 
 /// Changes the log level of a running agent.
@@ -83,8 +93,17 @@ impl LevelHandle {
 
 #[derive(Default)]
 struct LineCounts {
-    waiting: AtomicUsize,
+    /// Bytes that wait, for each [`Source`].
+    waiting: [AtomicUsize; 2],
     lost: AtomicU64,
+    /// Set when the agent ends, and the time suffices only for its own last lines.
+    skips_handlers: AtomicBool,
+}
+
+impl LineCounts {
+    fn is_empty(&self) -> bool {
+        self.waiting.iter().all(|bytes| bytes.load(SeqCst) == 0)
+    }
 }
 
 /// Starts logging to standard error.
@@ -92,14 +111,13 @@ struct LineCounts {
 /// # Errors
 /// The system cannot start another thread.
 pub(crate) fn start(level: LogLevel, format: LogFormat) -> io::Result<Log> {
-    let (lines, queue) = sync_channel(QUEUE_SIZE);
+    let (lines, queue) = channel();
     let counts = Arc::new(LineCounts::default());
     let (filter, level) = reload::Layer::new(Targets::from(level));
     let log = Log { lines, counts: Arc::clone(&counts), level: LevelHandle(level) };
     thread::Builder::new().name("log".to_owned()).spawn(move || write_lines(queue, &counts))?;
-    let writer = log.clone();
     let layer = tracing_subscriber::fmt::layer()
-        .with_writer(move || writer.clone())
+        .with_writer(log.clone())
         // `NO_COLOR` switches the colours off.
         .with_ansi(AutoStream::choice(&io::stderr()) != ColorChoice::Never)
         // The subscriber would write its own errors directly to standard error, which may block.
@@ -197,13 +215,18 @@ fn unescaped(text: &str) -> String {
 }
 
 /// Writes lines, and logs how many were dropped.
-fn write_lines(lines: Receiver<Vec<u8>>, counts: &LineCounts) {
-    for line in lines {
-        // The agent keeps running if nobody reads the log.
-        let _ = io::stderr().write_all(&line);
-        counts.waiting.fetch_sub(1, SeqCst);
-        let lost = counts.lost.swap(0, SeqCst);
-        if lost > 0 {
+fn write_lines(lines: Receiver<(Source, Vec<u8>)>, counts: &LineCounts) {
+    let mut last_warning = Instant::now();
+    for (source, line) in lines {
+        if source == Source::Agent || !counts.skips_handlers.load(SeqCst) {
+            // The agent keeps running if nobody reads the log.
+            let _ = io::stderr().write_all(&line);
+        }
+        counts.waiting[source as usize].fetch_sub(line.len(), SeqCst);
+        // A warning after each line of a flood would use up the agent's quota.
+        let is_due = counts.is_empty() || last_warning.elapsed() >= LOSS_INTERVAL;
+        if is_due && let lost @ 1.. = counts.lost.swap(0, SeqCst) {
+            last_warning = Instant::now();
             tracing::warn!(lost, "log lines were lost: standard error is too slow");
         }
     }
@@ -215,48 +238,41 @@ impl Log {
         self.level.clone()
     }
 
-    /// Returns a pipe that leads to standard error, and is always read. Its bytes may fill half of
-    /// the queue, so that they displace no log lines.
-    ///
-    /// # Errors
-    /// The system cannot start another thread.
-    pub(crate) fn pipe(&self) -> io::Result<(PipeReader, PipeWriter)> {
-        let ((mut reader, writer), log) = (io::pipe()?, self.clone());
-        let second_reader = reader.try_clone()?;
-        thread::Builder::new().name("pipe".to_owned()).spawn(move || {
-            let mut bytes = [0; 4_096];
-            loop {
-                match reader.read(&mut bytes) {
-                    Ok(len @ 1..) => log.queue(bytes[..len].to_vec(), QUEUE_SIZE / 2),
-                    Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-                    _ => return,
-                }
-            }
-        })?;
-        Ok((second_reader, writer))
-    }
-
-    /// Queues a line, unless `limit` lines wait.
-    fn queue(&self, line: Vec<u8>, limit: usize) {
-        if self.counts.waiting.fetch_add(1, SeqCst) >= limit || self.lines.try_send(line).is_err() {
-            self.counts.waiting.fetch_sub(1, SeqCst);
-            self.counts.lost.fetch_add(1, SeqCst);
-        }
-    }
-
     /// Waits for the last lines, with a time limit.
     pub(crate) fn finish(&self) {
         let start = Instant::now();
-        while self.counts.waiting.load(SeqCst) > 0 && start.elapsed() < FLUSH_TIMEOUT {
+        while !self.counts.is_empty() && start.elapsed() < FLUSH_TIMEOUT {
             thread::sleep(FLUSH_INTERVAL);
+            self.counts.skips_handlers.store(start.elapsed() > FLUSH_TIMEOUT / 4, SeqCst);
         }
     }
 }
 
+impl<'a> MakeWriter<'a> for Log {
+    type Writer = LineWriter<'a>;
+
+    fn make_writer(&'a self) -> LineWriter<'a> {
+        LineWriter(self, Source::Agent)
+    }
+
+    fn make_writer_for(&'a self, event: &Metadata<'_>) -> LineWriter<'a> {
+        let is_output = event.target() == HANDLER_OUTPUT;
+        LineWriter(self, if is_output { Source::Handler } else { Source::Agent })
+    }
+}
+
 /// Expects one line per call, which is how the subscriber writes.
-impl Write for Log {
+pub(crate) struct LineWriter<'a>(&'a Log, Source);
+
+impl Write for LineWriter<'_> {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        self.queue(line.to_vec(), QUEUE_SIZE);
+        let Self(Log { lines, counts, .. }, source) = *self;
+        let waiting = &counts.waiting[source as usize];
+        let is_full = waiting.fetch_add(line.len(), SeqCst) >= QUOTA;
+        if is_full || lines.send((source, line.to_vec())).is_err() {
+            waiting.fetch_sub(line.len(), SeqCst);
+            counts.lost.fetch_add(1, SeqCst);
+        }
         Ok(line.len())
     }
 
@@ -266,11 +282,13 @@ impl Write for Log {
 }
 
 impl From<LogLevel> for Targets {
-    /// The DNS resolver describes each packet in many lines, which only `trace` shows.
+    /// The DNS resolver describes each packet in many lines, which only `trace` shows. The output
+    /// of handlers has no known severity, so each level but `off` shows it.
     fn from(level: LogLevel) -> Self {
         let resolver = if level == LogLevel::Debug { LogLevel::Info } else { level };
         let all = Self::new().with_default(LevelFilter::from(level));
-        all.with_target("hickory", LevelFilter::from(resolver))
+        let output = if level == LogLevel::Off { level } else { LogLevel::Info };
+        all.with_target("hickory", resolver).with_target(HANDLER_OUTPUT, output)
     }
 }
 

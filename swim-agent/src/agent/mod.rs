@@ -200,8 +200,7 @@ pub(crate) fn run(args: Args, early_signals: EarlySignals) -> Result<(), Failure
     let runtime = runtime.enable_all().max_blocking_threads(BLOCKING_THREADS).build();
     let runtime = runtime.map_err(cannot_start)?;
     let reload = Reload::new(args, settings.clone(), log.level());
-    let done =
-        runtime.block_on(serve(settings, reload, log.pipe().map_err(cannot_start)?, early_signals));
+    let done = runtime.block_on(serve(settings, reload, early_signals));
     // An open DNS lookup must not delay the exit.
     runtime.shutdown_background();
     log.finish();
@@ -211,7 +210,6 @@ pub(crate) fn run(args: Args, early_signals: EarlySignals) -> Result<(), Failure
 async fn serve(
     settings: Settings,
     reload: Reload,
-    (stderr_reader, stderr): (io::PipeReader, io::PipeWriter),
     early_signals: EarlySignals,
 ) -> Result<(), Failure> {
     let mut signals = Signals::new().map_err(|error| failed("cannot handle signals", &error))?;
@@ -237,7 +235,6 @@ async fn serve(
             .as_ref()
             .map(|it| it.path.clone().into())
             .unwrap_or_default(),
-        stderr,
         data_dir: settings.data_dir.clone(),
     };
     // No member has joined yet, so handlers receive every event.
@@ -306,9 +303,6 @@ async fn serve(
             false => Err(Failure::Failed(format!("{signal} again: stopped before the leave message was sent"))),
         },
     };
-    if !handlers.is_empty() {
-        swim_handlers::keep_reading(stderr_reader);
-    }
     handlers.kill().await;
     #[cfg(feature = "catalog")]
     services.stop().await;

@@ -22,6 +22,7 @@ mod flood;
 mod force_leave;
 mod handler_file;
 mod handler_order;
+mod handler_output;
 mod handlers;
 mod hanging_disk;
 mod history;

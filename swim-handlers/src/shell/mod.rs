@@ -5,12 +5,8 @@ mod unix;
 #[cfg(windows)]
 mod windows;
 
-pub(crate) use swim_cluster::internal::shell::{command, program, spawn};
+pub(crate) use swim_cluster::internal::shell::{ProcessGroup, command, program, spawn};
 #[cfg(unix)]
-pub use unix::keep_reading;
-#[cfg(unix)]
-pub(crate) use unix::{is_barred, read_rest};
+pub(crate) use unix::{is_barred, keep_reading, read_rest};
 #[cfg(windows)]
-pub use windows::keep_reading;
-#[cfg(windows)]
-pub(crate) use windows::{is_barred, read_rest};
+pub(crate) use windows::{is_barred, keep_reading, read_rest};

@@ -1,10 +1,9 @@
 //! The variables and the output of commands on Unix.
 
-use std::io;
 use std::process::Stdio;
 
-use swim_cluster::internal::shell::program;
-use tokio::process::ChildStdout;
+use swim_cluster::internal::shell::command;
+use tokio::process::{ChildStderr, ChildStdout};
 
 /// Returns whether a character must not be in the value of a variable.
 pub(crate) fn is_barred(char: char) -> bool {
@@ -23,11 +22,11 @@ pub(crate) async fn read_rest(pipe: &mut ChildStdout, output: &mut Vec<u8>, limi
     }
 }
 
-/// Leaves a process behind that reads the standard error of commands. Their background processes
-/// would otherwise get SIGPIPE once the agent has ended. It ends with the last of them.
-pub fn keep_reading(stderr: io::PipeReader) {
-    let mut reader = std::process::Command::new(program());
-    reader.args(["-c", "cat >&2 || exec cat >/dev/null"]).stdin(stderr);
-    // Without it, only those processes are worse off.
-    let _ = reader.stdout(Stdio::null()).spawn();
+/// Leaves a process behind that discards the standard error of a command. Its background processes
+/// would otherwise get SIGPIPE. The process ends with the last of them.
+pub(crate) fn keep_reading(pipe: ChildStderr) {
+    // After an error, only those processes are worse off.
+    if let Ok(pipe) = pipe.into_owned_fd() {
+        let _ = command("exec cat").stdin(pipe).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
+    }
 }

@@ -1,10 +1,9 @@
 //! The variables and the output of commands on Windows.
 
-use std::io;
 use std::time::Duration;
 
 use tokio::io::AsyncReadExt as _;
-use tokio::process::ChildStdout;
+use tokio::process::{ChildStderr, ChildStdout};
 use tokio::time;
 
 /// Time limit for the rest of the output, which a background process can keep open.
@@ -27,4 +26,4 @@ pub(crate) async fn read_rest(pipe: &mut ChildStdout, output: &mut Vec<u8>, limi
 }
 
 /// Does nothing, because a closed pipe ends no process on Windows.
-pub fn keep_reading(_stderr: io::PipeReader) {}
+pub(crate) fn keep_reading(_pipe: ChildStderr) {}
