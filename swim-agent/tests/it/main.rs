@@ -21,6 +21,7 @@ mod environment;
 mod flood;
 mod force_leave;
 mod handler_file;
+mod handler_json;
 mod handler_order;
 mod handler_output;
 mod handlers;
