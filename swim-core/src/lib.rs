@@ -96,6 +96,7 @@ mod error;
 mod event_envelope;
 mod formulas;
 mod hash;
+mod kind;
 mod member;
 mod message;
 mod message_ref;
@@ -115,6 +116,9 @@ pub use engine::{
 };
 pub use error::{ConfigError, EventError, MetadataError, RemovalError};
 pub use event_envelope::{Body, Notice, Recent, Said, Stamp};
+/// Used by `swim-node`, which sends and answers most of these kinds.
+#[doc(hidden)]
+pub use kind::{Kind, Seq};
 pub use member::{Incarnation, Member, MemberId, MemberState};
 pub use message::{
     Accusation, Digest, GossipMessage, MemberUpdate, Reachability, Signature, Signed,

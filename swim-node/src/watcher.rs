@@ -8,10 +8,9 @@
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use swim_core::{Incarnation, MessageRef, has_restarted};
+use swim_core::{Incarnation, Kind, Seq, has_restarted};
 
 use crate::env::Env;
-use crate::guard::challenge::cookie::COOKIE;
 use crate::outbox::Outbox;
 use crate::outbox::streams::Purpose;
 use crate::transport::StreamId;
@@ -21,11 +20,6 @@ use crate::view::members::Members;
 /// Number of following members that a node knows to accept streams. In a longer run of crashed
 /// members, the others are found as silent ones.
 pub(crate) const NEIGHBOURS: usize = 16;
-/// Sequence numbers of the ping to a neighbour, of the ping that asks for a watch, and of the ack
-/// that grants it. An older agent repeats the number of the ping, and closes the stream.
-const CHECK_SEQ: u64 = COOKIE + 1;
-pub(crate) const WATCH_SEQ: u64 = COOKIE + 2;
-pub(crate) const GRANT_SEQ: u64 = COOKIE + 3;
 /// Age at which a watch is replaced. Load balancers and NATs drop idle connections without notice,
 /// the strictest common ones after four minutes.
 const RENEWAL: Duration = Duration::from_secs(180);
@@ -38,11 +32,6 @@ const SETTLING: [Duration; 2] = [Duration::from_millis(200), Duration::from_secs
 const CHECKS: (usize, Duration) = (4, Duration::from_millis(250));
 /// First and longest pause after a failed attempt. Each is four times the one before.
 const PAUSES: [Duration; 2] = [Duration::from_millis(500), Duration::from_secs(1_800)];
-
-/// Returns true for the sequence numbers of this module.
-pub(crate) fn is_own_seq(seq: u64) -> bool {
-    (CHECK_SEQ..=GRANT_SEQ).contains(&seq)
-}
 
 /// One run of a following member.
 struct Neighbour {
@@ -119,7 +108,7 @@ impl Watcher {
         let is_due = |it: &&mut Neighbour| it.needs_check() && it.retry_at <= now;
         let others = self.neighbours.iter_mut().filter(|it| Some(it.address) != watched);
         for neighbour in others.filter(is_due).take(CHECKS.0) {
-            let ping = MessageRef::Ping { seq: CHECK_SEQ, from: env.own_name() };
+            let ping = Kind::Ping(Seq::StreamCheck, env.own_name()).write();
             neighbour.is_asked =
                 outbox.ping_by_stream(neighbour.address, ping, Purpose::Check).is_some();
         }
@@ -166,7 +155,7 @@ impl Watcher {
             outbox.streams.end(former.stream, now);
         }
         let Some(&Neighbour { address, .. }) = nearest else { return };
-        let ping = MessageRef::Ping { seq: WATCH_SEQ, from: env.own_name() };
+        let ping = Kind::Ping(Seq::Watch, env.own_name()).write();
         let stream = outbox.ping_by_stream(address, ping, Purpose::Watch);
         self.watch = stream.map(|stream| Watch { stream, address, since: now, is_granted: false });
     }
@@ -183,12 +172,12 @@ impl Watcher {
     }
 
     /// Handles the ack of a ping of this module.
-    pub(crate) fn handle_ack(&mut self, from: SocketAddr, seq: u64) {
+    pub(crate) fn handle_ack(&mut self, from: SocketAddr, seq: Seq) {
         if let Some(neighbour) = self.neighbours.iter_mut().find(|it| it.address == from) {
             neighbour.has_answered = true;
         }
         if let Some(watch) = &mut self.watch {
-            watch.is_granted |= watch.address == from && seq == GRANT_SEQ;
+            watch.is_granted |= watch.address == from && seq == Seq::Grant;
         }
     }
 

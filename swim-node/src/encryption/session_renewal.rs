@@ -5,11 +5,10 @@
 
 use std::time::{Duration, Instant};
 
-use swim_core::{EventKind, MemberEvent as ProtocolEvent, MessageRef, ProbeReport};
+use swim_core::{EventKind, Kind, MemberEvent as ProtocolEvent, MessageRef, ProbeReport};
 use swim_wire::Messages;
 
 use crate::env::Env;
-use crate::guard::challenge::cookie::COOKIE;
 use crate::outbox::origin::Origin;
 
 /// Shortest lifetime of a session. Other members remember the IDs of all sessions to detect
@@ -61,11 +60,10 @@ impl SessionRenewal {
     /// Starts a new session if a probe was answered by stream, because its datagrams were lost or
     /// dropped. Challenges and the pings of the watcher go by stream for other reasons.
     pub(crate) fn after_stream_answer(&mut self, env: &Env, messages: &Messages<'_>) {
-        let shows_loss = |message: MessageRef<'_>| match message {
-            MessageRef::Ack { seq, .. } | MessageRef::LocatedAck { seq, .. } => seq < COOKIE,
-            _ => false,
+        let shows_loss = |kind| {
+            matches!(kind, Kind::Plain(MessageRef::Ack { .. } | MessageRef::LocatedAck { .. }))
         };
-        if messages.iter().any(shows_loss) {
+        if messages.iter().map(Kind::read).any(shows_loss) {
             self.renew(env, MIN_LIFETIME_UNSURE);
         }
     }

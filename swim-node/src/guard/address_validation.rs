@@ -9,15 +9,14 @@
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 
-use swim_core::{MemberId, MessageRef};
+use swim_core::{Kind, MemberId, MessageRef, Seq};
 
 use crate::guard::amplification::MAX_AMPLIFICATION;
 use crate::guard::challenge::address::{
     HoldResult, PendingAddress, PendingUpdate, RETRY_PAUSE, Reporter, ValidationStage,
     ValidationStep,
 };
-use crate::guard::challenge::cookie::{self, COOKIE};
-use crate::guard::challenge::{Challenge, Challenges, Quota, State, Target};
+use crate::guard::challenge::{Challenge, Challenges, Quota, State, Target, cookie};
 use crate::guard::rate_limit::{Rate, SourceLimits};
 use crate::random::Secret;
 
@@ -41,8 +40,8 @@ pub(crate) struct PingSizes {
 impl PingSizes {
     /// Measures both. `datagram_len` returns the bytes of a datagram with one message.
     pub(crate) fn measure(datagram_len: impl Fn(MessageRef<'_>) -> usize) -> Self {
-        let ack = MessageRef::Ack { seq: COOKIE, from: "?" };
-        Self { ping: datagram_len(cookie::ping(COOKIE, 0)), ack: datagram_len(ack) }
+        let ack = Kind::Ack(Seq::Cookie(u64::MAX), "?").write();
+        Self { ping: datagram_len(cookie::ping(u64::MAX, 0)), ack: datagram_len(ack) }
     }
 
     /// Returns the bytes of a ping to this member. The member may not know this node, and its ack

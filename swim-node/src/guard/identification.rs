@@ -7,13 +7,12 @@
 use std::net::SocketAddr;
 use std::time::Instant;
 
-use swim_core::{GossipMessage, MemberId, MessageRef};
+use swim_core::{GossipMessage, Kind, MemberId, MessageRef};
 use swim_wire::Messages;
 
 use crate::env::{Env, has_name};
-use crate::guard::challenge::cookie::{self, COOKIE};
 use crate::guard::challenge::question::{OpenQuestion, PAUSE, Question};
-use crate::guard::challenge::{Challenge, Challenges, Quota, State, Target};
+use crate::guard::challenge::{Challenge, Challenges, Quota, State, Target, cookie};
 use crate::guard::former_members::FormerMembers;
 use crate::guard::member_sources::MemberSources;
 use crate::guard::packet::{Packet, Via};
@@ -81,7 +80,10 @@ impl Identification<'_> {
             return true;
         }
         let own_record = all_updates(messages).find(|it| it.address == Some(from));
-        let answer = messages.iter().find_map(cookie::parse_ack).map(|(_, name)| name);
+        let answer = messages.iter().find_map(|it| match Kind::read(it) {
+            Kind::Ack(_, name) => Some(name),
+            _ => None,
+        });
         let name = messages.iter().find_map(sender).or(answer).or(own_record.map(|it| it.id));
         match names {
             // A proved name can be a pattern.
@@ -109,7 +111,7 @@ impl Identification<'_> {
         if packet.via != Via::Datagram {
             return None;
         }
-        let mut named = messages.iter().filter(|message| !cookie::is_ping(*message));
+        let mut named = messages.iter().filter(|it| !matches!(Kind::read(*it), Kind::Ping(..)));
         let needs_sender = messages.iter().any(|it| rule(it).sources == Sources::Known)
             || self.sources.has_waiting(from);
         match named.find_map(sender) {
@@ -140,12 +142,11 @@ impl Identification<'_> {
         budget: &mut usize,
     ) {
         let own_name = self.env.own_name();
-        let message = |seq| match question {
-            Question::Name => cookie::ping_to(&name, seq),
-            // An older agent pings this node before it answers. It does so only if it knows it.
-            Question::Membership => MessageRef::PingReq { seq, from: own_name, target: own_name },
+        let message = |cookie| match question {
+            Question::Name => cookie::ping_to(&name, cookie),
+            Question::Membership => Kind::MembershipQuestion(cookie, own_name).write(),
         };
-        let len = self.outbox.datagram_len(message(COOKIE));
+        let len = self.outbox.datagram_len(message(u64::MAX));
         let target = (Target::Sender(to, question), Quota::Senders);
         if len <= *budget
             && let Some(cookie) = ask(self.challenges, target, (name.clone(), 0), self.env.now)

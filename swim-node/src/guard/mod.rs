@@ -31,7 +31,7 @@ mod unreached_members;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use swim_core::{GossipMessage, MemberId, MessageRef};
+use swim_core::{GossipMessage, Kind, MemberId, MessageRef};
 use swim_wire::Messages;
 
 use crate::access::RateLimits;
@@ -44,7 +44,6 @@ use crate::random::Secret;
 use address_validation::PingSizes;
 use admission::{Admission, Sender};
 use challenge::address::PendingUpdate;
-use challenge::cookie::COOKIE;
 use challenge::{Challenge, Challenges, State, Target};
 use contacts::Contacts;
 use decoder::{Decoder, PacketError};
@@ -352,9 +351,9 @@ impl Guard {
 /// Returns true if a packet from the address of a live member comes from an agent that this node
 /// does not know. The member is gone, and the agent may belong to another cluster.
 pub(crate) fn acks_unknown_member(env: &Env, messages: &Messages<'_>) -> bool {
-    messages.iter().any(|message| match message {
-        MessageRef::Ack { seq, from } | MessageRef::LocatedAck { seq, from, .. } => {
-            seq & COOKIE == 0 && env.protocol.held_named(from).is_none()
+    messages.iter().any(|message| match Kind::read(message) {
+        Kind::Plain(MessageRef::Ack { from, .. } | MessageRef::LocatedAck { from, .. }) => {
+            env.protocol.held_named(from).is_none()
         }
         _ => false,
     })

@@ -9,13 +9,12 @@ use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use swim_core::{
-    GossipMessage, MemberId, MemberState, MemberUpdate, MessageRef, Reachability, UnreachedReason,
-    UpdateRef, has_restarted,
+    GossipMessage, Kind, MemberId, MemberState, MemberUpdate, MessageRef, Reachability, Seq,
+    UnreachedReason, UpdateRef, has_restarted,
 };
 use swim_wire::Messages;
 
 use crate::env::Env;
-use crate::guard::challenge::cookie::{self, COOKIE};
 use crate::guard::packet::{Packet, Via};
 use crate::guard::rules::all_updates;
 use crate::outbox::Outbox;
@@ -34,8 +33,6 @@ const CLONE_RETENTION: Duration = Duration::from_secs(120);
 const ANSWER_VALIDITY: Duration = Duration::from_secs(5);
 /// Maximum number of checks. Further newcomers wait.
 const MAX_CHECKS: usize = 1_024;
-/// Sequence number of the ping that goes with the question. No other ping has it.
-pub(crate) const PING_SEQ: u64 = COOKIE + 4;
 
 /// Whether a member is at its address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -239,8 +236,8 @@ impl Namesakes {
     /// Handles a packet on a stream to `from`, which may answer a check.
     pub(crate) fn handle_answer(&mut self, env: &mut Env, from: SocketAddr, answer: &Messages<'_>) {
         let Some(check) = self.checks.get_mut(&from) else { return };
-        let mut acks = answer.iter().filter_map(cookie::parse_ack);
-        let Some((_, sender)) = acks.find(|(seq, _)| *seq == PING_SEQ) else { return };
+        let is_ack = |kind: &_| matches!(kind, Kind::Ack(Seq::Namesake, _));
+        let Some(Kind::Ack(_, sender)) = answer.iter().map(Kind::read).find(is_ack) else { return };
         let name = check.name.as_str();
         let is_own_record = |it: UpdateRef<'_>| {
             it.id == name && it.address == Some(from) && it.state == MemberState::Alive
@@ -279,7 +276,7 @@ fn ask(outbox: &mut Outbox, name: &str, address: SocketAddr) -> bool {
     let (id, state) = (name.into(), MemberState::Alive);
     let outdated = MemberUpdate { id, state, incarnation: 0, address: None, metadata: None };
     let delta = GossipMessage::Delta { updates: vec![outdated], wanted: Vec::new() };
-    let messages = [cookie::ping(PING_SEQ, 0), (&delta).into()];
-    outbox.send(address, cookie::ping(PING_SEQ, 0));
-    outbox.ask_by_stream(address, &messages, Purpose::Validate).is_some()
+    let ping = Kind::Ping(Seq::Namesake, "?").write();
+    outbox.send(address, ping);
+    outbox.ask_by_stream(address, &[ping, (&delta).into()], Purpose::Validate).is_some()
 }

@@ -6,11 +6,10 @@
 
 use std::net::SocketAddr;
 
-use swim_core::MessageRef;
+use swim_core::{Kind, MessageRef};
 use swim_wire::Messages;
 
 use crate::env::{Env, has_name};
-use crate::guard::challenge::cookie;
 use crate::guard::rules::{Name, rule};
 use crate::log_limit::LogLimit;
 
@@ -33,7 +32,8 @@ impl SenderNames {
         messages.retain(|message| {
             let (Name::Sender(name) | Name::Author(name)) = rule(message).name else { return true };
             // The sender's name in the ping of a challenge stands for no member.
-            let is_challenge = cookie::is_ping(message) && name.bytes().all(|byte| byte == b'?');
+            let is_challenge = matches!(Kind::read(message), Kind::Ping(..))
+                && name.bytes().all(|byte| byte == b'?');
             if is_challenge || has_name(&*env.transport, &names, name) {
                 return true;
             }

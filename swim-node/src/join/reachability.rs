@@ -8,11 +8,10 @@
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use swim_core::{GossipProtocol, MessageRef, Reachability, UnreachedReason};
+use swim_core::{GossipProtocol, Kind, MessageRef, Reachability, Seq, UnreachedReason};
 
 use crate::diagnostics::unreached::Unreached;
 use crate::env::Env;
-use crate::guard::challenge::cookie::COOKIE;
 use crate::join::has_live_member;
 use crate::outbox::Outbox;
 
@@ -28,8 +27,6 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 /// Time after which a "no" is forgotten if this node no longer asks, because its only join was
 /// rejected. After the same time, the ack of an older member completes the join in spite of it.
 const ANSWER_LIFETIME: Duration = Duration::from_secs(300);
-/// Sequence number of the ping that goes with the question. No other ping has it.
-pub(crate) const PING_SEQ: u64 = COOKIE;
 /// Shortest time between two log lines with the same reason.
 const LOG_PAUSE: Duration = Duration::from_secs(60);
 
@@ -216,7 +213,7 @@ impl ReachabilityQuestion {
         let Some(member) = self.start_question(env.now) else { return };
         // The answer comes before the ack, because messages are handled in their order.
         outbox.send_by_stream(member, question(&env.protocol));
-        outbox.send_by_stream(member, MessageRef::Ping { seq: PING_SEQ, from: "?" });
+        outbox.send_by_stream(member, Kind::Ping(Seq::Reachability, "?").write());
     }
 
     /// Asks another member if the question to this one was not answered.

@@ -1,22 +1,18 @@
 //! The one pipeline of received packets: datagrams, requests on streams, and answers on streams.
 
-use swim_core::{GossipMessage, MessageRef, Updates};
+use swim_core::{GossipMessage, Kind, MessageRef, Seq, Updates};
 use swim_wire::Messages;
 
 use crate::encryption::{Carrier, Plaintext};
 use crate::guard::challenge::address::PendingUpdate;
-use crate::guard::challenge::cookie;
 use crate::guard::decoder::PacketError;
 use crate::guard::identification::Identified;
-use crate::guard::namesakes;
 use crate::guard::packet::{Packet, Via};
 use crate::guard::{self, Response};
-use crate::join::reachability::PING_SEQ;
 use crate::join::view_check;
 use crate::node::NodeCore;
 use crate::outbox::origin::Origin;
 use crate::transport::FailureKind;
-use crate::watcher::{self, GRANT_SEQ, WATCH_SEQ};
 
 impl NodeCore {
     /// Reads a packet, and handles its messages and frames.
@@ -48,7 +44,7 @@ impl NodeCore {
         let Self { env, guard, joiner, outbox, renewal, .. } = self;
         if packet.via == (Via::Answer { is_challenge: true }) {
             guard.namesakes.handle_answer(env, packet.from, messages);
-            messages.retain(|message| cookie::parse_ack(message).is_some());
+            messages.retain(|message| matches!(Kind::read(message), Kind::Ack(..)));
         }
         guard.sender_names.remove_false(env, packet.source, messages);
         guard.signatures.remove_unsigned((env, outbox), packet, messages);
@@ -113,29 +109,29 @@ impl NodeCore {
         if !guard.check_message(env, packet, message) {
             return;
         }
-        match (cookie::parse_ack(message), message) {
-            (Some((PING_SEQ, _)), _) => joiner.reachability.handle_ack(env, packet.from),
-            (Some((namesakes::PING_SEQ, name)), _) => guard.namesakes.handle_ack(packet.from, name),
-            (Some((seq, _)), _) if watcher::is_own_seq(seq) => {
+        match Kind::read(message) {
+            Kind::Ack(Seq::Reachability, _) => joiner.reachability.handle_ack(env, packet.from),
+            Kind::Ack(Seq::Namesake, name) => guard.namesakes.handle_ack(packet.from, name),
+            Kind::Ack(seq @ (Seq::StreamCheck | Seq::Watch | Seq::Grant), _) => {
                 if let (Some(watcher), Via::Answer { .. }) = (watcher, packet.via) {
                     watcher.handle_ack(packet.from, seq);
                 }
             }
-            (_, MessageRef::Ping { seq: WATCH_SEQ, .. })
+            Kind::Ping(Seq::Watch, _)
                 if packet.via == Via::Request
                     && watcher.is_some()
                     && env.is_member_stream(packet.from) =>
             {
                 packet.is_watch = true;
-                let grant = MessageRef::Ack { seq: GRANT_SEQ, from: env.own_name() };
+                let grant = Kind::Ack(Seq::Grant, env.own_name()).write();
                 outbox.reply(packet.from, grant, &mut packet.origin);
             }
-            (Some((cookie, name)), _) => {
+            Kind::Ack(Seq::Cookie(cookie), name) => {
                 if let Some(response) = guard.handle_response((env, joiner, outbox), cookie, name) {
                     self.handle_response(response);
                 }
             }
-            (_, MessageRef::Reachability { node, address, incarnation, answer }) => {
+            Kind::Plain(MessageRef::Reachability { node, address, incarnation, answer }) => {
                 match (answer, packet.via) {
                     (None, Via::Request) => {
                         let answer =
@@ -148,9 +144,10 @@ impl NodeCore {
                     _ => {}
                 }
             }
-            (_, MessageRef::PingReq { seq, from, target }) if from == target => {
-                self.identification().answer_membership_question(seq, from);
+            Kind::MembershipQuestion(seq, name) => {
+                self.identification().answer_membership_question(seq, name);
             }
+            // The protocol answers each ping, whatever its kind.
             _ if guard::check_relay(env, outbox, packet, message) => {
                 self.pass_to_protocol(packet, message);
             }

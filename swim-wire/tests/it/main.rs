@@ -10,6 +10,7 @@ mod golden;
 mod hostile;
 #[cfg(feature = "seal")]
 mod keyring;
+mod kinds;
 mod round_trip;
 #[cfg(feature = "seal")]
 mod seal;

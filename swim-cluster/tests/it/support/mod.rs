@@ -17,7 +17,7 @@ use std::time::Duration;
 use bytes::BytesMut;
 use swim_cluster::access::Subnet;
 use swim_cluster::{EventItem, EventStream, MemberEvent, Members, Node, NodeBuilder};
-use swim_core::{EventKind, GossipMessage, Member, MemberState, MemberUpdate, Options};
+use swim_core::{EventKind, GossipMessage, Kind, Member, MemberState, MemberUpdate, Options};
 use swim_transport::{MemoryStream, MemoryTransport, Network, Transport};
 use swim_wire::{Codec, ProtobufCodec, encode_frame_header};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -145,9 +145,9 @@ pub(crate) struct Raw {
 
 /// Removes the questions that identify an unknown sender.
 pub(crate) fn without_validation(mut messages: Vec<GossipMessage>) -> Vec<GossipMessage> {
-    messages.retain(|message| match message {
-        GossipMessage::Ping { from, .. } => !from.as_str().starts_with('?'),
-        GossipMessage::PingReq { from, target, .. } => from != target,
+    messages.retain(|message| match Kind::read(message.into()) {
+        Kind::Ping(_, from) => !from.starts_with('?'),
+        Kind::MembershipQuestion(..) => false,
         _ => true,
     });
     messages

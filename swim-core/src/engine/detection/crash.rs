@@ -14,12 +14,6 @@ use crate::engine::output::{Output, Profile};
 use crate::member::MemberState;
 use crate::time::Time;
 
-/// Bit in the sequence number of a `PingReq`: the relay is to ping by stream too. Relays repeat the
-/// number, so older ones need not know the bit. Own numbers stay far below it.
-pub(super) const TRY_STREAM: u64 = 1 << 62;
-/// Bit in the sequence number of a `Nack`: the relay's connection was refused.
-pub(super) const REFUSED: u64 = 1 << 61;
-
 /// The result of a stream to a member, as evidence about the member's process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[non_exhaustive]

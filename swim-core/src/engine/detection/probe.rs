@@ -4,8 +4,7 @@
 use std::time::Duration;
 
 use super::Prober;
-use super::crash::{REFUSED, TRY_STREAM};
-use super::open_probes::{DIRECT_PINGS, PINGS, Probe, ProbeStage, SEQS};
+use super::open_probes::{DIRECT_PINGS, PINGS, Probe, ProbeStage};
 use super::reprobe::ProbeFailure;
 use crate::config::MAX_RELAYS;
 use crate::coordinate::Coordinate;
@@ -17,6 +16,7 @@ use crate::engine::message::{Accusers, Dest, MemberIdx, Message, Source};
 use crate::engine::output::{FailedProbe, Output, Profile};
 use crate::engine::timers::{Timer, TimerKey};
 use crate::formulas;
+use crate::kind::Seq;
 use crate::member::MemberState;
 use crate::time::Time;
 
@@ -53,16 +53,14 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
     /// Completes the start of a probe, after the datagram of its ping was filled.
     #[inline]
     pub(crate) fn finish_ping(&mut self, ping: SentPing) {
-        let Probe { member, seq, ends, .. } = self.detection.probes[ping.place];
+        let Probe { member, ends, .. } = self.detection.probes[ping.place];
         if ping.is_repeated {
             self.out.timer_set(&self.cx.table.profiles, Timer::Probe(member), ends);
         } else if self.needs_both_paths(member) {
-            self.detection.probes[ping.place].by_stream = true;
-            self.cx.send_by_stream(
-                Dest::Member(member),
-                Message::Ping { seq: seq + SEQS - 1 },
-                self.out,
-            );
+            let probe = &mut self.detection.probes[ping.place];
+            probe.by_stream = true;
+            let ping = Message::Ping { seq: probe.stream_seq() };
+            self.cx.send_by_stream(Dest::Member(member), ping, self.out);
         }
     }
 
@@ -185,20 +183,20 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
     /// connection starts this stage at once, or again, and the relays then connect too.
     pub(super) fn probe_indirectly(&mut self, now: Time, place: usize, room: Room) {
         let probe = &mut self.detection.probes[place];
-        let (member, seq) = (probe.member, probe.seq);
+        let (member, seq, stream_seq) = (probe.member, probe.seq, probe.stream_seq());
         for timer in [Some(probe.timer), probe.ping_timer.take()].into_iter().flatten() {
             self.cx.deadlines.cancel(timer);
         }
         let shows_crash = probe.refused && self.detection.listeners.is_expected(now, member);
-        let request = if shows_crash { seq | TRY_STREAM } else { seq };
+        let request = if shows_crash { Seq::TryStream(seq) } else { Seq::Probe(seq) };
         let relays = self.pick_relays(now, member, shows_crash);
         for &relay in relays.iter() {
-            let request = Message::PingReq { seq: request, target: Some(member) };
+            let request = Message::PingReq { seq: request.write(), target: Some(member) };
             self.cx.transmit(Dest::Member(relay), request, self.out);
         }
         let by_stream = self.cx.config.mechanisms.stream_ping;
         if by_stream {
-            self.ping_by_stream(member, seq, room);
+            self.ping_by_stream(member, stream_seq, room);
         }
         let probe = &mut self.detection.probes[place];
         probe.stage = ProbeStage::Indirect;
@@ -374,7 +372,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         coordinate: Option<Coordinate>,
     ) {
         let Some(member) = member else { return };
-        let seq = seq & !TRY_STREAM;
+        let (Seq::Probe(seq) | Seq::TryStream(seq)) = Seq::read(seq) else { return };
         let Some(place) = self.detection.probes.by_seq(seq) else {
             if !self.suspector().handle_late_ack(now, source, member, seq) {
                 self.relay_ack(now, source, seq, member, coordinate);
@@ -438,9 +436,9 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         relay: Option<MemberIdx>,
     ) {
         let Some(relay) = relay else { return };
-        let Some(place) = self.detection.probes.by_seq(seq & !(TRY_STREAM | REFUSED)) else {
-            return;
-        };
+        let nack = Seq::read(seq);
+        let (Seq::Probe(seq) | Seq::TryStream(seq) | Seq::Refused(seq)) = nack else { return };
+        let Some(place) = self.detection.probes.by_seq(seq) else { return };
         let time_to_try = formulas::nack_delay(self.indirect_timeout()) / 2;
         let probe = &mut self.detection.probes[place];
         let Some(bit) = probe.relay_bit(relay) else { return };
@@ -448,7 +446,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         let had_time = now.since(probe.asked_at) >= time_to_try;
         if had_time && self.cx.table.lives_at(relay, source.address) {
             probe.tried |= bit;
-            probe.relay_refused |= seq & REFUSED != 0;
+            probe.relay_refused |= nack == Seq::Refused(seq);
         }
         self.detection.contacts.record_sender(now, relay);
         self.detection.stream_fallback.record_answer(false);

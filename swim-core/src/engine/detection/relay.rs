@@ -2,12 +2,12 @@
 //! arrives in time, the relay sends a nack (Lifeguard, section 4.1).
 
 use super::Prober;
-use super::crash::{REFUSED, TRY_STREAM};
 use crate::coordinate::Coordinate;
 use crate::engine::message::{Dest, MemberIdx, Message, Removal, Source};
 use crate::engine::output::{Output, Profile};
 use crate::engine::timers::{Deadlines, Timer, TimerKey};
 use crate::formulas;
+use crate::kind::Seq;
 use crate::member::MemberState;
 use crate::time::Time;
 
@@ -24,6 +24,11 @@ pub(crate) struct Relay<A> {
     pub(crate) nacked: bool,
     pub(crate) refused: bool,
     timer: TimerKey,
+}
+
+/// Returns true if the request with this sequence number asks for a ping by stream too.
+fn is_for_stream(seq: u64) -> bool {
+    matches!(Seq::read(seq), Seq::TryStream(_))
 }
 
 /// The open pings for other members, oldest first.
@@ -55,7 +60,7 @@ impl<A> Relays<A> {
     /// Records a refused connection in the answers to the members that asked for one.
     pub(crate) fn record_refusal(&mut self, target: MemberIdx) {
         for relay in &mut self.open {
-            relay.refused |= relay.target == target && relay.asker_seq & TRY_STREAM != 0;
+            relay.refused |= relay.target == target && is_for_stream(relay.asker_seq);
         }
     }
 
@@ -108,7 +113,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
             }
         }
         let own_seq = self.detection.probes.next_seq();
-        let tries_stream = seq & TRY_STREAM != 0
+        let tries_stream = is_for_stream(seq)
             && self.cx.config.mechanisms.stream_ping
             && self.cx.table.state(target) != Some(MemberState::Left)
             && self.cx.budget.take_relay_stream();
@@ -165,7 +170,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         self.detection.contacts.record_sender(now, member);
         self.detection.contacts.record_relayed_ack(now, self.cx.config.probe_interval);
         // An ack by stream has waited for a handshake.
-        if relay.asker_seq & TRY_STREAM == 0 {
+        if !is_for_stream(relay.asker_seq) {
             self.measure(source, member, now.since(relay.sent), coordinate);
         }
         // The requesting member measures the way through this node, so the target's coordinate
@@ -189,7 +194,10 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         let relay = &mut self.detection.relays.open[place];
         relay.nacked = true;
         relay.timer = timer;
-        let asker_seq = if relay.refused { relay.asker_seq | REFUSED } else { relay.asker_seq };
+        let asker_seq = match Seq::read(relay.asker_seq) {
+            Seq::TryStream(number) if relay.refused => Seq::Refused(number).write(),
+            _ => relay.asker_seq,
+        };
         let asker = relay.asker;
         self.send_nack(asker_seq, Dest::Address(asker));
     }

@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use super::Prober;
-use super::open_probes::{Probe, SEQS};
+use super::open_probes::Probe;
 use crate::config::Config;
 use crate::engine::anti_entropy::view_hash::buckets_for;
 use crate::engine::context::Context;
@@ -149,7 +149,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
     /// stream also carries the updates that fit into `room`, and starts a comparison of views.
     pub(crate) fn ping_by_stream(&mut self, member: MemberIdx, seq: u64, room: Room) {
         let to = Dest::Member(member);
-        self.cx.send_by_stream(to, Message::Ping { seq: seq + SEQS - 1 }, self.out);
+        self.cx.send_by_stream(to, Message::Ping { seq }, self.out);
         if !self.only_streams_reach(member) {
             return;
         }

@@ -1,14 +1,10 @@
 //! Evidence of a crash: refused connections at a member that has accepted one.
 
 use swim_core::Connection::{Accepted, Closed, Refused};
-use swim_core::{EventKind, GossipMessage, MemberState, MemberUpdate, Options, Reason};
+use swim_core::{EventKind, GossipMessage, MemberState, MemberUpdate, Options, Reason, Seq};
 
 use crate::support::id;
 use crate::support::lone::{Lone, alive};
-
-/// Bits of sequence numbers, as `swim.proto` defines them.
-const TRY_STREAM: u64 = 1 << 62;
-const REFUSED: u64 = 1 << 61;
 
 /// Returns a node with `others` members, which has had a stream to member 1 until now.
 fn watching(others: usize) -> Lone {
@@ -17,20 +13,22 @@ fn watching(others: usize) -> Lone {
     lone
 }
 
-/// Lets the host of member 1 refuse a connection. Each relay answers with these bits added.
-fn refuse(lone: &mut Lone, relay_bits: u64) {
-    refuse_without(lone, relay_bits, None);
+/// Lets the host of member 1 refuse a connection. Each relay answers with this kind of nack.
+fn refuse(lone: &mut Lone, nack: fn(u64) -> Seq) {
+    refuse_without(lone, nack, None);
 }
 
-fn refuse_without(lone: &mut Lone, relay_bits: u64, silent_relay: Option<usize>) {
+fn refuse_without(lone: &mut Lone, nack: fn(u64) -> Seq, silent_relay: Option<usize>) {
     let before = lone.sent.len();
     lone.connection(1, Refused);
     let sent = lone.sent[before..].to_vec();
     for (_, relay, message) in sent {
         if let GossipMessage::PingReq { seq, .. } = message
+            && let Seq::Probe(number) | Seq::TryStream(number) = Seq::read(seq)
             && Some(relay) != silent_relay
         {
-            lone.script(200, relay, GossipMessage::Nack { seq: seq | relay_bits, from: id(relay) });
+            let seq = nack(number).write();
+            lone.script(200, relay, GossipMessage::Nack { seq, from: id(relay) });
         }
     }
 }
@@ -46,7 +44,7 @@ fn confirmed_refusal_is_a_crash_within_300_ms() {
         let mut lone = watching(others);
         lone.silence(1);
         lone.connection(1, Closed);
-        refuse(&mut lone, REFUSED);
+        refuse(&mut lone, Seq::Refused);
         lone.run(0.3);
         let expected =
             [(EventKind::Suspected, Reason::ProbeFailed), (EventKind::Died, Reason::Crashed)];
@@ -67,7 +65,7 @@ fn closed_connection_only_starts_a_probe() {
 fn older_relays_confirm_nothing() {
     let mut lone = watching(8);
     lone.silence(1);
-    refuse(&mut lone, 0);
+    refuse(&mut lone, Seq::TryStream);
     lone.run(4.9);
     assert_eq!(lone.state(1), Some(MemberState::Suspect));
 }
@@ -81,7 +79,7 @@ fn refusal_needs_an_accepted_stream_of_this_run() {
     };
     let answered_behind_a_firewall = |lone: &mut Lone| {
         lone.connection(1, Accepted);
-        refuse(lone, REFUSED);
+        refuse(lone, Seq::Refused);
         lone.run(1.0);
     };
     for prepare in [never_accepted, restarted, answered_behind_a_firewall] {
@@ -89,7 +87,7 @@ fn refusal_needs_an_accepted_stream_of_this_run() {
         prepare(&mut lone);
         lone.silence(1);
         lone.run_to_ping_of(1);
-        refuse(&mut lone, REFUSED);
+        refuse(&mut lone, Seq::Refused);
         lone.run(4.9);
         assert_eq!(lone.state(1), Some(MemberState::Suspect));
     }
@@ -104,7 +102,7 @@ fn old_acceptance_counts_only_beside_another_crash() {
             lone.connection(2, Closed);
         }
         lone.silence(1);
-        refuse(&mut lone, REFUSED);
+        refuse(&mut lone, Seq::Refused);
         lone.run(2.0);
         assert_eq!(lone.state(1), Some(expected));
     }
@@ -129,7 +127,7 @@ fn silent_relay_delays_the_verdict() {
     lone.nacks(3..=8);
     let mut probes = 0;
     while lone.state(1) != Some(MemberState::Dead) {
-        refuse_without(&mut lone, REFUSED, Some(2));
+        refuse_without(&mut lone, Seq::Refused, Some(2));
         lone.run(0.3);
         probes += 1;
         assert!(probes <= 4);
@@ -141,7 +139,7 @@ fn silent_relay_delays_the_verdict() {
 fn relayed_answer_outweighs_refusals() {
     let mut lone = watching(8);
     lone.silence(1);
-    refuse(&mut lone, REFUSED);
+    refuse(&mut lone, Seq::Refused);
     let Some((_, relay, GossipMessage::PingReq { seq, .. })) = lone.sent.last().cloned() else {
         panic!("{:?}", lone.sent)
     };
@@ -152,7 +150,9 @@ fn relayed_answer_outweighs_refusals() {
 
 #[test]
 fn relay_connects_only_on_request() {
-    for (seq, streams, answer) in [(7, 0, 7), (7 | TRY_STREAM, 1, 7 | TRY_STREAM | REFUSED)] {
+    let cases = [(Seq::Probe(7), 0, Seq::Probe(7)), (Seq::TryStream(7), 1, Seq::Refused(7))];
+    for (request, streams, answer) in cases {
+        let (seq, answer) = (request.write(), answer.write());
         let mut lone = Lone::settled(8, Options::lan());
         lone.silence(1);
         lone.receive(2, GossipMessage::PingReq { seq, from: id(2), target: id(1) });
@@ -168,11 +168,9 @@ fn relay_connects_only_on_request() {
 #[test]
 fn relay_opens_32_streams_in_a_period() {
     let mut lone = Lone::settled(8, Options::lan());
-    for seq in 0..100 {
-        lone.receive(
-            2,
-            GossipMessage::PingReq { seq: seq | TRY_STREAM, from: id(2), target: id(1) },
-        );
+    for number in 0..100 {
+        let seq = Seq::TryStream(number).write();
+        lone.receive(2, GossipMessage::PingReq { seq, from: id(2), target: id(1) });
     }
     assert_eq!(lone.streamed.len(), 32);
 }

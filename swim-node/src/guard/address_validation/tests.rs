@@ -186,9 +186,7 @@ fn address_without_stream_is_rejected_at_once() {
     let now = Instant::now();
     report(&mut validation, [(1, from_member("a", 1))], PING_LEN, now);
     let (_, cookie) = steps(&mut validation, now);
-    let ack = |seq| MessageRef::Ack { seq, from: "a" };
-    assert_eq!(cookie::parse_ack(ack(cookie)), Some((cookie, "a")));
-    assert_eq!(cookie::parse_ack(ack(cookie ^ COOKIE)), None);
+    assert_eq!(Seq::read(cookie), Seq::Cookie(cookie));
     let later = now + PING_TIMEOUT;
     assert_eq!(steps(&mut validation, later).0, ["stream"]);
     validation.challenges.reschedule(cookie, Some(later));

@@ -20,11 +20,10 @@ use std::collections::{BTreeMap, HashMap};
 use std::net::SocketAddr;
 use std::time::Instant;
 
-use swim_core::MemberId;
+use swim_core::{MemberId, Seq};
 
 use crate::random::Secret;
 use address::PendingAddress;
-use cookie::COOKIE;
 use joining_node::Check;
 use question::{OpenQuestion, Question};
 
@@ -127,7 +126,7 @@ impl Challenges {
         state: State,
         due: Instant,
     ) -> (u64, Option<Challenge>) {
-        let cookie = self.secret.hash(self.next_number) | COOKIE;
+        let cookie = Seq::Cookie(self.secret.hash(self.next_number)).write();
         (cookie, self.insert(Challenge { target, cookie, quota, state, number: 0, due }))
     }
 

@@ -3,12 +3,9 @@
 use std::hash::{Hash, Hasher};
 use std::time::Duration;
 
-use swim_core::{MemberIdx, MemberState, Reason, Time};
+use swim_core::{MemberIdx, MemberState, Reason, Seq, Time};
 use swim_sim::node::Io;
 use swim_sim::nodes::swim::{Item, SwimPacket};
-
-/// The bits of a sequence number that are no flags.
-const COUNTER: u64 = u64::MAX >> 3;
 
 /// For each member, the time and the sequence number of its first unanswered ping. A gossiped
 /// suspicion counts as such a ping.
@@ -30,11 +27,11 @@ impl Silences {
         is_alive: impl Fn(MemberIdx) -> bool,
     ) {
         for item in &packet.items {
-            if let Item::Ack { seq, member: Some(member) } = *item {
-                let ends_silence = |&mut (_, first): &mut _| seq & COUNTER >= first;
-                if is_alive(member) {
-                    self.since[member.0 as usize].take_if(ends_silence);
-                }
+            if let Item::Ack { seq, member: Some(member) } = *item
+                && let Seq::Probe(number) | Seq::TryStream(number) = Seq::read(seq)
+                && is_alive(member)
+            {
+                self.since[member.0 as usize].take_if(|&mut (_, first)| number >= first);
             }
         }
     }

@@ -1,0 +1,110 @@
+//! The kinds of messages that travel as a `Ping`, `Ack`, `PingReq` or `Nack`.
+//!
+//! Older agents know only those four, and repeat a sequence number without reading it. So the
+//! sequence number carries the kind, and no other module gives it a meaning. `docs/protocol.md`
+//! and `swim.proto` list the same numbers.
+
+use crate::message_ref::MessageRef;
+
+/// The meaning of a sequence number. An answer repeats that of its request, except for
+/// [`Refused`](Self::Refused) and [`Grant`](Self::Grant).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Seq {
+    /// The number of a ping in a probe. A node counts from below 2^20, and never reaches 2^61.
+    Probe(u64),
+    /// That number in a `PingReq`: the relay is to ping by stream too.
+    TryStream(u64),
+    /// That number in a `Nack`: the relay's connection was refused.
+    Refused(u64),
+    /// Goes with the question whether a member reaches a joining node.
+    Reachability,
+    /// Checks that a neighbour accepts streams.
+    StreamCheck,
+    /// Asks to leave the stream open. An older agent repeats this, and closes the stream.
+    Watch,
+    /// Answers a `Watch`: the stream stays open.
+    Grant,
+    /// Goes with the question whether a member is still at its address.
+    Namesake,
+    /// The random number of a challenge. Its highest bit is set when it is written.
+    Cookie(u64),
+}
+
+/// Bits of a sequence number below the three that tell its kind.
+const NUMBER_BITS: u32 = 61;
+
+impl Seq {
+    /// Reads the field `seq` of a message.
+    #[inline]
+    pub fn read(seq: u64) -> Self {
+        match (seq >> NUMBER_BITS, seq % (1 << NUMBER_BITS)) {
+            (0b000, number) => Self::Probe(number),
+            (0b010, number) => Self::TryStream(number),
+            (0b011 | 0b001, number) => Self::Refused(number),
+            (0b100, 0) => Self::Reachability,
+            (0b100, 1) => Self::StreamCheck,
+            (0b100, 2) => Self::Watch,
+            (0b100, 3) => Self::Grant,
+            (0b100, 4) => Self::Namesake,
+            _ => Self::Cookie(seq),
+        }
+    }
+
+    /// Returns the field `seq` of a message.
+    #[inline]
+    pub fn write(self) -> u64 {
+        let (kind, number) = match self {
+            Self::Probe(number) => (0b000, number),
+            Self::TryStream(number) => (0b010, number),
+            Self::Refused(number) => (0b011, number),
+            Self::Reachability => (0b100, 0),
+            Self::StreamCheck => (0b100, 1),
+            Self::Watch => (0b100, 2),
+            Self::Grant => (0b100, 3),
+            Self::Namesake => (0b100, 4),
+            Self::Cookie(random) => (0b100, random),
+        };
+        kind << NUMBER_BITS | number
+    }
+}
+
+/// The kind of a message. The names are those of the senders.
+#[derive(Debug, Clone, Copy)]
+pub enum Kind<'a> {
+    /// A ping that belongs to no probe.
+    Ping(Seq, &'a str),
+    /// The answer to such a ping, or to the question below.
+    Ack(Seq, &'a str),
+    /// Asks whether the receiver knows the sender as a member. It travels as a `PingReq` to
+    /// oneself, which an older agent answers only in that case. The ack repeats the number.
+    MembershipQuestion(u64, &'a str),
+    /// A message that means what its variant says.
+    Plain(MessageRef<'a>),
+}
+
+impl<'a> Kind<'a> {
+    /// Returns the kind of a received message.
+    #[inline]
+    pub fn read(message: MessageRef<'a>) -> Self {
+        use MessageRef::{Ack, LocatedAck, Ping, PingReq};
+        let is_probe = |seq| seq >> NUMBER_BITS < 0b100;
+        match message {
+            Ping { seq, from } if !is_probe(seq) => Self::Ping(Seq::read(seq), from),
+            Ack { seq, from } | LocatedAck { seq, from, .. } if !is_probe(seq) => {
+                Self::Ack(Seq::read(seq), from)
+            }
+            PingReq { seq, from, target } if from == target => Self::MembershipQuestion(seq, from),
+            _ => Self::Plain(message),
+        }
+    }
+
+    /// Returns the message to send.
+    pub fn write(self) -> MessageRef<'a> {
+        match self {
+            Self::Ping(seq, from) => MessageRef::Ping { seq: seq.write(), from },
+            Self::Ack(seq, from) => MessageRef::Ack { seq: seq.write(), from },
+            Self::MembershipQuestion(seq, from) => MessageRef::PingReq { seq, from, target: from },
+            Self::Plain(message) => message,
+        }
+    }
+}
