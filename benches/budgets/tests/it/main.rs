@@ -4,4 +4,5 @@
 mod agent_allocations;
 mod allocations;
 mod memory;
+mod profiles;
 mod seal_allocations;
