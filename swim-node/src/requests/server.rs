@@ -70,9 +70,11 @@ impl Server {
             || self.running_bytes + bytes > MAX_RUNNING_BYTES
             || self.results.len() >= MAX_RESULTS
             || self.result_bytes > MAX_RESULT_BYTES;
+        // `seen` forgets IDs, also those that are still in use.
+        let is_in_use = self.running.contains_key(&key) || self.results.contains_key(&key);
         if self.results.len() >= 2 * MAX_RESULTS {
             // Even the rejections wait for streams. The member asks again.
-        } else if !self.seen.entry(key.0.clone()).or_default().insert(key.1) {
+        } else if !self.seen.entry(key.0.clone()).or_default().insert(key.1) || is_in_use {
             self.handle_repetition(cx, &key, by_stream);
         } else if is_full {
             self.finish(cx, &key, Err(Decline::Busy), (request.deadline, by_stream));
@@ -111,6 +113,8 @@ impl Server {
         let running = self.running.remove(key)?;
         self.running_bytes -= running.bytes;
         self.running_ends.remove(&(running.deadline, key.clone()));
+        debug_assert_eq!(self.running_ends.len(), self.running.len());
+        debug_assert!(!self.running.is_empty() || self.running_bytes == 0);
         Some(running)
     }
 
@@ -130,9 +134,7 @@ impl Server {
         self.result_bytes += frame.len();
         self.result_ends.insert((deadline, key.clone()));
         let stored = Stored { frame, next_stream: cx.now(), waits_for_stream: false };
-        if let Some(former) = self.results.insert(key.clone(), stored) {
-            self.result_bytes -= former.frame.len();
-        }
+        self.results.insert(key.clone(), stored);
         cx.wake_at(deadline);
         self.send_result(cx, key, by_stream);
     }
@@ -151,6 +153,8 @@ impl Server {
     fn drop_result(&mut self, entry: &(Instant, Key)) {
         self.result_ends.remove(entry);
         self.result_bytes -= self.results.remove(&entry.1).map_or(0, |it| it.frame.len());
+        debug_assert_eq!(self.result_ends.len(), self.results.len());
+        debug_assert_eq!(self.results.is_empty(), self.result_bytes == 0);
     }
 
     fn send_result(&mut self, cx: &mut Context<'_>, key: &Key, by_stream: bool) {

@@ -5,4 +5,5 @@
 mod extensions;
 mod guard;
 mod joiner;
+mod requests;
 mod support;
