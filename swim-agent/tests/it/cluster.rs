@@ -6,6 +6,7 @@ use std::time::Instant;
 
 use rustix::process::Signal;
 use serde_json::Value;
+use swim_cluster::swim_core::has_restarted;
 
 use crate::common::{
     Agent, KILLED_IS_SILENT, Process, TIMEOUT, assert_fails, eventually, file, free_port,
@@ -56,9 +57,8 @@ fn restart_on_another_port_is_accepted() {
             let known = text(&member["address"]) == again.gossip.to_string();
             (known && text(&member["state"]) == "alive").then_some(member)
         });
-        // Both are equal only if both runs began within one second, the resolution of the boot
-        // epoch.
-        assert!(text(&after["incarnation"]).parse::<u64>().unwrap() >= before);
+        let after = text(&after["incarnation"]).parse::<u64>().unwrap();
+        assert!(has_restarted(before, after), "{before}, then {after}");
     }
     again.until_states("a:alive b:alive c:alive");
 }

@@ -8,7 +8,7 @@ use swim_cluster::{EventItem, JoinError, Node, UpdateMetadataError};
 use swim_core::{
     EventKind, GossipMessage, MemberState, MemberUpdate, MetadataError, Options, Reason,
 };
-use swim_transport::{Faulty, Network, Transport as _};
+use swim_transport::{BindError, Faulty, Network, Transport as _};
 use tokio::time::{Instant, sleep};
 
 use crate::support::{
@@ -280,7 +280,7 @@ async fn agent_stops_with_its_last_handle() {
     let first = spawn(&network, 1).await;
     let (watch, mut events) = (first.watch(), first.events());
     drop(first.clone());
-    assert!(network.bind(addr(1)).is_err());
+    assert!(matches!(network.bind(addr(1)), Err(BindError::InUse { .. })));
     drop(first);
     while events.next().await.is_some() {}
     sleep(Duration::from_millis(10)).await;

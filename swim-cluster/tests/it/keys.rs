@@ -139,7 +139,8 @@ async fn rotation_in_a_larger_cluster_loses_no_member() {
     let (first, second) = (old.id(), new.id());
     let agents = encrypted_cluster(&network, &Keyring::new(old), 8).await;
     let mut streams: Vec<_> = agents.iter().map(Node::events).collect();
-    assert!(agents[0].use_key(second, true).await.is_err(), "it is not installed here");
+    let error = agents[0].use_key(second, true).await.unwrap_err();
+    assert_eq!(error.to_string(), format!("key {second} is not installed"));
     for _ in 0..2 {
         let report = agents[3].install_key(&new).await.unwrap();
         assert_eq!((report.holding(second), report.total()), (8, 8), "{report:?}");

@@ -6,7 +6,7 @@ use std::task::{Context, Poll, Wake, Waker};
 use std::thread::{self, Thread};
 use std::time::{Duration, Instant};
 
-use swim_cluster::{MemberState, Node, Query, SpawnError};
+use swim_cluster::{MemberState, Node, Query, SpawnError, Stopped};
 use swim_transport::Network;
 
 use crate::support::{addr, builder};
@@ -61,7 +61,7 @@ fn calls_work_without_tokio() {
         second.leave().await.unwrap();
         wait_until("the watch ends", || members.has_changed().is_err());
         assert_eq!(members.borrow().local().state, MemberState::Left);
-        assert!(second.join(vec![addr(1).to_string()]).await.is_err());
+        assert_eq!(second.join(vec![addr(1).to_string()]).await, Err(Stopped.into()));
     });
 }
 

@@ -17,6 +17,8 @@ use swim_cluster::{Node, NodeBuilder, SpawnError};
 use swim_core::{MemberState, Options};
 use swim_transport::{Faulty, NetTransport, Transport};
 
+use crate::support::skip::{has_ipv6, skipped};
+
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 fn agent(name: &str) -> NodeBuilder {
@@ -110,9 +112,12 @@ async fn address_in_use_is_named_in_the_error() {
 #[tokio::test]
 async fn wildcard_address_is_bound_but_not_advertised() {
     for bind in ["0.0.0.0:0", "[::]:0"] {
-        let Ok(wild) = agent("a").bind(bind.parse().unwrap()).spawn().await else {
-            // The machine has no IPv6.
+        if bind.starts_with('[') && !has_ipv6() {
             continue;
+        }
+        let wild = match agent("a").bind(bind.parse().unwrap()).spawn().await {
+            Err(error @ SpawnError::NoAddress { .. }) => return skipped(&error.to_string()),
+            spawned => spawned.unwrap(),
         };
         let advertised = wild.advertise_addr();
         assert!(!advertised.ip().is_unspecified(), "{advertised}");
@@ -153,10 +158,10 @@ async fn join_error_names_refused_and_unresolved_addresses() {
 
 #[tokio::test]
 async fn link_local_seed_without_interface_is_explained() {
-    let Ok(agent) = agent("a").bind("[::1]:0".parse().unwrap()).spawn().await else {
-        // The machine has no IPv6.
+    if !has_ipv6() {
         return;
-    };
+    }
+    let agent = agent("a").bind("[::1]:0".parse().unwrap()).spawn().await.unwrap();
     let error = agent.join(vec!["[fe80::1]:9".to_owned()]).await.unwrap_err().to_string();
     assert!(error.contains("its interface is missing: [fe80::1%INTERFACE]:9"), "{error}");
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use swim_transport::{Faulty, MemoryTransport, NetTransport, Network, conformance};
 
-use crate::skipped;
+use crate::has_ipv6;
 
 const V4: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
 const V6: SocketAddr = SocketAddr::new(std::net::IpAddr::V6(Ipv6Addr::LOCALHOST), 0);
@@ -25,8 +25,7 @@ async fn udp_and_tcp_conform_over_ipv4() {
 
 #[tokio::test]
 async fn udp_and_tcp_conform_over_ipv6() {
-    if let Err(error) = NetTransport::bind(V6) {
-        skipped(&format!("this machine has no IPv6 loopback ({error})"));
+    if !has_ipv6() {
         return;
     }
     conformance::run_all(async || net(V6)).await;

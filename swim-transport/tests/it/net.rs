@@ -9,7 +9,7 @@ use bytes::BytesMut;
 use swim_transport::{BindError, NetTransport, Protocol, Transport};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use crate::{has_loopback_hosts, skipped};
+use crate::{has_ipv6, has_loopback_hosts};
 
 /// Timeout of every wait. It is long enough for slow shared machines.
 const PATIENCE: Duration = Duration::from_secs(20);
@@ -214,10 +214,10 @@ async fn receive_buffer_is_reused() {
 
 #[tokio::test]
 async fn wildcard_ipv6_transport_supports_ipv4() {
-    let Ok(both) = NetTransport::bind(addr("[::]:0")) else {
-        skipped("this machine has no IPv6");
+    if !has_ipv6() {
         return;
-    };
+    }
+    let both = bind("[::]:0");
     let v4 = bind("127.0.0.1:0");
     let both_by_v4 = SocketAddr::new(addr("127.0.0.1:0").ip(), both.local_addr().port());
     let mut buf = BytesMut::new();

@@ -23,3 +23,10 @@ pub(crate) fn has_loopback_hosts() -> bool {
     }
     has_hosts
 }
+
+/// Returns whether the machine has IPv6. Otherwise the test is reported as skipped.
+pub(crate) fn has_ipv6() -> bool {
+    std::net::UdpSocket::bind("[::1]:0")
+        .inspect_err(|error| skipped(&format!("this machine has no IPv6 loopback ({error})")))
+        .is_ok()
+}

@@ -322,7 +322,8 @@ fn closed_queries_do_not_count_as_open() {
     lone.protocol.close_query(open[7]);
     lone.protocol.close_query(open[7]);
     assert!(start(&mut lone).is_ok());
-    assert!(start(&mut lone).is_err(), "a query may free its place once");
+    let is_busy = matches!(start(&mut lone), Err(EventError::Busy { waiting: 64 }));
+    assert!(is_busy, "a query may free its place once");
     let answer = |query| GossipMessage::QueryAnswer {
         query,
         from: id(1),
