@@ -96,6 +96,7 @@ impl Snapshot {
 
     /// Returns the map after changes that are sorted by key. O(keys).
     pub(crate) fn apply(&self, changes: &[ChangeRef<'_>], version: u64) -> Self {
+        debug_assert!(changes.is_sorted_by(|(key, _), (next, _)| key < next));
         let mut entries = Vec::with_capacity(self.len() + changes.len());
         let mut rest = &self.entries[..];
         for (key, value) in changes {

@@ -167,6 +167,7 @@ impl Store {
             }
             _ => (member.into(), Replica::new(stamp, snapshot)),
         };
+        debug_assert_eq!(replica.stamp, stamp, "`take` subtracts the hash of this stamp");
         self.over_limit.remove(member);
         self.hash = self.hash.wrapping_add(hash_version(stamp));
         self.stats.bytes += replica.snapshot.size();
@@ -175,6 +176,10 @@ impl Store {
         self.by_size.insert((replica.snapshot.size(), Arc::clone(&name)));
         self.copies.0.insert_mut(Arc::clone(&name), replica.snapshot.clone());
         self.replicas.insert(name, replica);
+        debug_assert_eq!([self.by_size.len(), self.copies.0.size()], [self.replicas.len(); 2]);
+        // A member can copy the number of another one's history.
+        debug_assert!(self.by_history.len() <= self.replicas.len());
+        debug_assert!(self.stats.bytes <= self.limits.total, "`find_room` comes first");
         self.has_changed = true;
     }
 
@@ -192,6 +197,9 @@ impl Store {
         self.stats.keys -= replica.snapshot.len();
         self.by_history.remove(&replica.stamp.history);
         self.by_size.remove(&(replica.snapshot.size(), Arc::clone(&name)));
+        debug_assert!(
+            !self.is_empty() || (self.hash, self.stats.bytes, self.stats.keys) == (0, 0, 0)
+        );
         Some((name, replica))
     }
 

@@ -168,6 +168,8 @@ impl Directory {
                 self.free(name, at);
             }
         }
+        debug_assert_eq!(self.by_name.len() + self.vacant.len(), self.next as usize);
+        debug_assert_eq!(self.by_name.len(), self.by_address.len(), "a member has one address");
     }
 
     fn free(&mut self, name: &str, at: u32) {

@@ -40,6 +40,7 @@ impl Hosts {
             return;
         }
         let mut counts = self.lock();
+        debug_assert!(from.is_none_or(|ip| counts.contains_key(&ip)), "the member was counted");
         if let Some(ip) = to {
             *counts.entry(ip).or_default() += 1;
         }

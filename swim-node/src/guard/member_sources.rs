@@ -107,7 +107,9 @@ impl MemberSources {
             self.by_address.remove(&oldest);
         }
         addresses.push_back(from);
+        debug_assert!(addresses.len() <= MAX_PER_MEMBER);
         self.by_address.insert(from, name.clone());
+        debug_assert!(self.by_address.len() <= MAX_PER_MEMBER * self.by_member.len());
     }
 
     /// Removes an address from which the member no longer sends.

@@ -166,6 +166,7 @@ impl OutboundStreams {
             && let Some(WaitingPacket { to, packet, until }) = self.waiting.pop_front()
         {
             self.waiting_bytes -= packet.len();
+            debug_assert!(!self.waiting.is_empty() || self.waiting_bytes == 0);
             if until <= now {
                 self.withheld += 1;
             } else {
@@ -191,6 +192,7 @@ impl OutboundStreams {
     }
 
     fn open(&mut self, to: SocketAddr, packet: BytesMut, purpose: Purpose) {
+        debug_assert!(self.has_slot(purpose));
         let id = StreamId(self.next_id);
         self.next_id += 1;
         self.used[purpose.slots().0] += 1;
@@ -217,6 +219,7 @@ impl OutboundStreams {
     pub(crate) fn end(&mut self, id: StreamId, now: Instant) -> Option<OpenStream> {
         let stream = self.open.remove(&id)?;
         self.used[stream.purpose.slots().0] -= 1;
+        debug_assert_eq!(self.used.iter().sum::<usize>(), self.open.len());
         self.send_waiting(now);
         Some(stream)
     }

@@ -200,6 +200,8 @@ impl Client {
         if let Some(result) = result {
             cx.publish(Event::Response(RequestId(id), result));
         }
+        debug_assert_eq!(self.timers.len(), self.open.len());
+        debug_assert!(!self.open.is_empty() || self.bytes == 0);
         self.send_waiting(cx, &to);
     }
 

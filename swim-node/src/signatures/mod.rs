@@ -83,6 +83,7 @@ impl Signatures {
         {
             self.bytes -= self.by_subject.remove(&oldest).map_or(0, |it| it.len());
         }
+        debug_assert_eq!(self.events.len() + self.answers.len(), self.by_subject.len());
     }
 
     /// Returns true if this node made or checked a signature under `subject`.

@@ -39,6 +39,7 @@ impl FailedMembers {
         self.remove(&member.name, members);
         self.by_time.insert((died, member.name.clone()));
         members.put_failed(member);
+        debug_assert_eq!(self.by_time.len(), members.failed_count());
         if self.by_time.len() > MAX_FAILED {
             self.remove_oldest(members);
         }

@@ -15,6 +15,9 @@ impl<P: Profile> Engine<P> {
         source: &Source<P::Address>,
         out: &mut O,
     ) {
+        // The answer takes O(n) anyway.
+        #[cfg(debug_assertions)]
+        self.cx.table.assert_consistent();
         let back = Dest::Address(source.address);
         self.send_event_clock(back, out);
         let all: Vec<Rumor> =

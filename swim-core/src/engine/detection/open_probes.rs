@@ -174,6 +174,7 @@ impl Probes {
             self.members.insert_unique(hash(member), (member, seq), |(listed, _)| hash(*listed));
         }
         self.open.push_back(probe);
+        debug_assert_eq!(self.members.len() + 1, self.open.len(), "the newest is not listed");
         self.open.len() - 1
     }
 

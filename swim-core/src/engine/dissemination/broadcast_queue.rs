@@ -243,6 +243,7 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
     }
 
     pub(crate) fn dequeue(&mut self, member: MemberIdx) {
+        debug_assert!(self.queued_update(member).is_none_or(|(_, entry)| entry.member == member));
         let Some(record) = self.cx.table.get_mut(member) else { return };
         self.dissemination.queue.remove(std::mem::replace(&mut record.queued, NOT_QUEUED));
     }
@@ -275,7 +276,9 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
 
     pub(crate) fn requeue(&mut self, priority: Priority, entry: UpdateEntry) {
         let handle = self.dissemination.queue.heap.push(priority, entry);
+        debug_assert!(self.dissemination.queue.len() <= self.cx.config.queue_size);
         if let Some(record) = self.cx.table.get_mut(entry.member) {
+            debug_assert_eq!(record.queued, NOT_QUEUED, "a member has one queued update");
             // At most `queue_size` entries, which is below 2^16 - 1.
             record.queued = handle.slot() as u16;
         }

@@ -174,6 +174,7 @@ impl<P: Profile> Table<P> {
     /// Adds a new member as Alive. Moves the profile out of `profile`, which saves a copy.
     #[inline]
     pub(crate) fn insert(&mut self, member: MemberIdx, profile: &mut P, incarnation: Incarnation) {
+        debug_assert!(self.get(member).is_none(), "the member is new");
         let at = member.0 as usize;
         if at >= self.records.len() {
             self.reserve(at + 1);
@@ -189,6 +190,7 @@ impl<P: Profile> Table<P> {
 
     /// Changes state and incarnation of a known member.
     pub(crate) fn set(&mut self, member: MemberIdx, state: MemberState, incarnation: Incarnation) {
+        debug_assert!(self.get(member).is_some(), "the member is known");
         self.write(member, Some(state), incarnation);
     }
 
@@ -219,6 +221,7 @@ impl<P: Profile> Table<P> {
     }
 
     pub(crate) fn remove(&mut self, member: MemberIdx) {
+        debug_assert_eq!(self.get(member).map(|record| record.queued), Some(NOT_QUEUED));
         self.write(member, None, 0);
         let at = member.0 as usize;
         self.records[at] = Record::VACANT;
@@ -250,6 +253,21 @@ impl<P: Profile> Table<P> {
         if member != self.me && live != old.is_live() {
             self.move_in_probe_order(member, live);
         }
+        debug_assert_eq!(self.others() + usize::from(self.is_live(self.me)), self.n());
+    }
+
+    /// Checks the counts, the probe order and the view hash against the records. O(n).
+    #[cfg(debug_assertions)]
+    pub(crate) fn assert_consistent(&self) {
+        let (mut alive, mut live, mut hash) = (0, 0, 0u64);
+        for (member, record) in self.known().filter(|(_, record)| record.is_live()) {
+            let listed = self.ring.members().get(record.place as usize);
+            assert_eq!(listed, (member != self.me).then_some(&member), "the probe order");
+            alive += usize::from(record.state() == MemberState::Alive);
+            live += 1;
+            hash = hash.wrapping_add(self.version(member));
+        }
+        assert_eq!((alive, live, hash), (self.alive, self.n(), self.view.whole()));
     }
 
     /// The hash of a member in a digest: of its identity, its profile and its incarnation. It is
@@ -281,6 +299,7 @@ impl<P: Profile> Table<P> {
         if live {
             ring.insert(member, moved);
         } else {
+            debug_assert_eq!(ring.members()[place as usize], member);
             ring.remove(place, moved);
             records[member.0 as usize].place = NONE;
             if let Some(neighbours) = &mut self.neighbours {

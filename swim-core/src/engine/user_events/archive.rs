@@ -104,6 +104,7 @@ impl<B: Body> Archive<B> {
         self.arrivals.push_back((now, stamp));
         self.entries
             .insert(stamp, ArchivedEvent { notice: Some(notice), queued: None, missing: 0 });
+        debug_assert!(self.entries.len() <= MAX_IDS && self.arrivals.len() <= self.entries.len());
     }
 
     /// Returns the next event to remove before one with `len` bytes is added. The flag says whether

@@ -145,6 +145,8 @@ impl Challenges {
         self.schedule.insert((due, quota, challenge.number), cookie);
         self.by_target.insert(challenge.target.clone(), cookie);
         self.by_cookie.insert(cookie, challenge);
+        debug_assert_eq!([self.by_target.len(), self.schedule.len()], [self.by_cookie.len(); 2]);
+        debug_assert_eq!(self.by_age.iter().map(BTreeMap::len).sum::<usize>(), self.schedule.len());
         displaced
     }
 

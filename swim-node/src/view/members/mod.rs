@@ -276,6 +276,7 @@ impl Members {
             self.counts[index(listed.state)] -= 1;
         }
         self.by_name.insert_mut(ByName(member));
+        debug_assert_eq!(self.counts.iter().sum::<usize>(), self.len());
     }
 
     /// Removes another member. Returns whether it was in the snapshot.
