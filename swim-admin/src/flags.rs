@@ -1,4 +1,4 @@
-//! Names the flags of the program for the settings that errors and log events of the libraries name.
+//! Names the program's flags for the settings in errors and log events of the libraries.
 
 /// Returns the end of a message for operators, such as ` (--advertise; --max-members)`. The methods
 /// of the builder in `setting` are separated by commas. Most have the name of their key.

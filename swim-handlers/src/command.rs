@@ -50,7 +50,9 @@ pub(super) async fn run(
         let (mut child, group) = spawn(surroundings, handler, trigger)?;
         let name = script::name(&handler.command);
         let stderr = Stderr::new(child.stderr.take(), name, trigger.kind());
-        let ended = time::timeout(timeout, wait((child, group), handler, trigger, terminate));
+        let waited = wait((child, group), handler, trigger, terminate);
+        // The block drops `waited` at the timeout, which kills the command before the last reads.
+        let ended = async { time::timeout(timeout, waited).await };
         let ended = stderr.log_during(ended, background).await;
         ended.map_err(|_| io::Error::other(format!("killed after {timeout:?}")))?
     };

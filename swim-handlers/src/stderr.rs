@@ -1,7 +1,7 @@
 //! Turns each line of a command's standard error into one log entry.
 //!
-//! A command may print the payload of an event, so its output is text of other members. Each command
-//! has its own pipe. A shared one would mix the lines of commands that run side by side.
+//! A command may print the payload of an event, so its output is text of other members. Each
+//! command has its own pipe. A shared one would mix the lines of commands that run side by side.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,7 +17,7 @@ use crate::shell;
 
 /// The target of the log entries with output.
 pub const TARGET: &str = module_path!();
-/// Maximum number of pipes that are still read for background processes of commands that have ended.
+/// Maximum number of pipes that are read for background processes of commands that have ended.
 pub(crate) const MAX_BACKGROUND: usize = 32;
 /// Bytes of a line that are logged.
 const MAX_LINE: usize = 8_192;
@@ -50,8 +50,8 @@ impl Stderr {
         Self { pipe, handler, event, line: Vec::new(), is_cut: false, period_start, lines: 0 }
     }
 
-    /// Logs the output until `command` is done. The output of background processes follows later, if
-    /// `background` has a permit.
+    /// Logs the output until `command` is done. The output of background processes follows later,
+    /// if `background` has a permit.
     pub(crate) async fn log_during<T>(
         mut self,
         command: impl Future<Output = T>,

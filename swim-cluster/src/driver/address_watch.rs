@@ -115,7 +115,8 @@ impl AddressWatch {
         } else {
             tracing::warn!(
                 setting = "bind,advertise",
-                "this host has lost the bound address {ip}: this agent sends nothing until it returns"
+                "this host has lost the bound address {ip}: this agent sends nothing until it \
+                 returns"
             );
         }
     }
