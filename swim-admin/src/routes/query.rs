@@ -31,6 +31,9 @@ use crate::{MAX_QUERIES, Shared};
 /// Interval of empty lines in a silent stream, so that clients and proxies keep it open.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(15);
 
+/// Time in which the agent can answer its own query, if the join has used up the timeout.
+const LOCAL_ANSWER_TIME: Duration = Duration::from_millis(250);
+
 /// Body of `POST /v1/query`.
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, expecting = "an object with name")]
@@ -153,6 +156,7 @@ pub(crate) async fn query(
     let permit = permit.map_err(|_| admin.drop_request("too many queries are open"))?;
     let query = parse(request)?;
     let name = query.name.clone();
+    let (arrived, timeout) = (time::Instant::now(), query.timeout);
     let answers = admin.node.query(query).await?;
     let members = admin.node.members();
     let (expected, absent) = answers
@@ -163,6 +167,7 @@ pub(crate) async fn query(
         answers,
         absent,
         sent: Instant::now(),
+        deadline: arrived + timeout + LOCAL_ANSWER_TIME,
         first_line: Some(QueryLine::Query { name, expected }),
         is_done: false,
         _permit: permit,
@@ -205,6 +210,8 @@ struct AnswerReader {
     /// among the expected ones, and get no line for them.
     absent: BTreeSet<String>,
     sent: Instant,
+    /// End of the response. A query that has waited for the join would otherwise last too long.
+    deadline: time::Instant,
     /// The first line, until it is sent.
     first_line: Option<QueryLine>,
     /// Whether the last line has been sent.
@@ -231,7 +238,7 @@ impl AnswerReader {
     /// Waits for the next reply that clients see. Cancel safe.
     async fn next_reply(&mut self) -> Option<Reply> {
         loop {
-            match self.answers.next().await {
+            match time::timeout_at(self.deadline, self.answers.next()).await.ok()? {
                 Some(Reply::Gone { from, .. }) if self.absent.contains(&from) => {}
                 reply => return reply,
             }

@@ -46,6 +46,7 @@ mod round_trip;
 mod services;
 mod start;
 mod systemd;
+mod time_limits;
 mod tls;
 mod tls_issuers;
 mod top;

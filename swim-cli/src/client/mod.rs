@@ -1,22 +1,27 @@
 //! The HTTP client that commands use to reach a running agent.
 
 pub mod address;
+mod exchange;
+#[cfg(unix)]
 mod socket;
 pub mod token_file;
 
-use std::io::{BufRead, BufReader};
+use std::io::{BufRead, BufReader, Read as _};
 use std::time::Duration;
 
 use clap::ValueEnum;
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use swim_admin::Token;
+use swim_admin::address::UNIX_PREFIX;
 use swim_admin::error::ErrorBody;
-use ureq::http::Response;
-use ureq::{RequestBuilder, Timeout};
+use ureq::http::request::Builder;
+use ureq::http::{Method, Request};
 
 use crate::output;
 use crate::output::failure::Failure;
+use exchange::{Exchange, Limit};
 
 /// The agent to contact, and the output format.
 #[derive(clap::Args)]
@@ -55,52 +60,42 @@ pub enum Format {
     Json,
 }
 
-/// Timeout for the start of a response. Leaving or joining a cluster takes an agent less time.
-const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
-/// Timeout for the start of a response to `Client::get`.
-const GET_TIMEOUT: Duration = Duration::from_secs(10);
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// Timeout between two lines of an event stream. The agent sends keep-alives more often.
-const READ_TIMEOUT: Duration = Duration::from_secs(60);
+/// Time limit of a request that changes something. Leaving or joining takes an agent less time.
+pub(crate) const CHANGE_TIMEOUT: Duration = Duration::from_secs(30);
+/// Time limit of a request that only reads.
+pub(crate) const GET_TIMEOUT: Duration = Duration::from_secs(10);
+/// Time that each byte of a response adds to these limits, so that a large response can arrive at
+/// 100 kB/s.
+const TIME_PER_BYTE: Duration = Duration::from_micros(10);
 /// Maximum total length of the query parameters in bytes. Percent-encoding can triple the length,
-/// and the client library panics above 64 KiB.
+/// and a URL has at most 64 KiB.
 const MAX_QUERY_LENGTH: usize = 16 * 1024;
 /// Maximum size of a response in bytes. A cluster of 10,000 members needs far less.
 const MAX_RESPONSE_SIZE: u64 = 256 * 1024 * 1024;
 
 /// The client of one agent.
+#[derive(Clone)]
 pub(crate) struct Client {
     address: String,
-    /// The start of each URL.
-    base: String,
     token: Option<String>,
-    agent: ureq::Agent,
+    /// Replaces the usual time limit of each request.
+    time_limit: Option<Duration>,
 }
 
 impl Client {
     /// Creates a client for `endpoint`. It does not connect yet.
     pub(crate) fn new(endpoint: &Endpoint) -> Self {
-        let config = ureq::Agent::config_builder()
-            .http_status_as_error(false)
-            .max_redirects(0)
-            // The agent must be contacted directly, not through a proxy.
-            .proxy(None)
-            .timeout_connect(Some(CONNECT_TIMEOUT))
-            .timeout_recv_response(Some(RESPONSE_TIMEOUT))
-            .timeout_per_read(Some(READ_TIMEOUT))
-            .user_agent(concat!("swim/", env!("CARGO_PKG_VERSION")))
-            .build();
-        let address = endpoint.http_addr.clone();
-        let (base, agent) = match address.strip_prefix(swim_admin::address::UNIX_PREFIX) {
-            // The host name is not resolved, but the agent checks the `Host` header.
-            Some(path) => ("http://localhost".to_owned(), socket::http_client(config, path)),
-            None => (format!("http://{address}"), config.new_agent()),
-        };
         let token = endpoint.token_file.as_ref().map(Token::bearer);
-        Self { address, base, token, agent }
+        Self { address: endpoint.http_addr.clone(), token, time_limit: None }
     }
 
-    /// Returns the address of the endpoint, as it was given.
+    /// Returns a client whose requests wait at most `time` in total, from resolving the host name
+    /// to the last byte of the response.
+    pub(crate) fn within(&self, time: Duration) -> Self {
+        Self { time_limit: Some(time), ..self.clone() }
+    }
+
+    /// Returns the address of the agent, as it was given.
     pub(crate) fn address(&self) -> &str {
         &self.address
     }
@@ -111,36 +106,18 @@ impl Client {
         path: &str,
         query: &[(&str, String)],
     ) -> Result<ResponseBody, Failure> {
-        let mut total_length = 0;
-        let mut longest_key = "query";
-        let mut longest_length = 0;
-        for (key, value) in query {
-            total_length += value.len();
-            if value.len() > longest_length {
-                longest_key = key;
-                longest_length = value.len();
-            }
-        }
-        if total_length > MAX_QUERY_LENGTH {
-            let message = format!("{longest_key} of {longest_length} bytes is too long");
-            return Err(Failure::Usage(message));
-        }
-        let pairs = query.iter().map(|(key, value)| (*key, value.as_str()));
-        let request = self.with_token(self.agent.get(self.url(path))).query_pairs(pairs);
-        let request = request.config().timeout_recv_response(Some(GET_TIMEOUT)).build();
-        self.read_body(request.call())
+        let request = self.request(Method::GET, &with_query(path, query)?);
+        self.read_body(self.send(request, String::new(), GET_TIMEOUT)?)
     }
 
     /// Posts `body` to `path`.
     pub(crate) fn post(&self, path: &str, body: &impl Serialize) -> Result<ResponseBody, Failure> {
-        let request = self.with_token(self.agent.post(self.url(path))).content_type(JSON);
-        self.read_body(request.send(to_json(body)?))
+        self.read_body(self.send_json(Method::POST, path, body)?)
     }
 
     /// Puts `body` to `path`.
     pub(crate) fn put(&self, path: &str, body: &impl Serialize) -> Result<ResponseBody, Failure> {
-        let request = self.with_token(self.agent.put(self.url(path))).content_type(JSON);
-        self.read_body(request.send(to_json(body)?))
+        self.read_body(self.send_json(Method::PUT, path, body)?)
     }
 
     /// Returns the lines of an endless response. If `last_event_id` is given, the stream starts
@@ -148,13 +125,16 @@ impl Client {
     pub(crate) fn get_lines(
         &self,
         path: &str,
+        query: &[(&str, String)],
         last_event_id: Option<&str>,
-    ) -> Result<impl Iterator<Item = Result<String, Failure>> + '_, Failure> {
-        let mut request = self.with_token(self.agent.get(self.url(path)));
+    ) -> Result<impl Lines + use<'_>, Failure> {
+        let mut request = self.request(Method::GET, &with_query(path, query)?);
         if let Some(id) = last_event_id {
             request = request.header("last-event-id", id);
         }
-        self.read_lines(request.call())
+        let mut exchange = self.send(request, String::new(), GET_TIMEOUT)?;
+        exchange.limit.time = Duration::MAX;
+        Ok(self.read_lines(exchange))
     }
 
     /// Posts `body` to `path`, and returns the lines of the response as they arrive.
@@ -162,95 +142,113 @@ impl Client {
         &self,
         path: &str,
         body: &impl Serialize,
-    ) -> Result<impl Iterator<Item = Result<String, Failure>> + '_, Failure> {
-        let request = self.with_token(self.agent.post(self.url(path))).content_type(JSON);
-        self.read_lines(request.send(to_json(body)?))
+    ) -> Result<impl Lines, Failure> {
+        Ok(self.read_lines(self.send_json(Method::POST, path, body)?))
     }
 
-    fn read_lines(
+    /// Prints the server-sent events of `lines`: unchanged as JSON, or formatted by `to_text`.
+    ///
+    /// # Errors
+    /// Always, because the stream ends only when the agent stops.
+    pub(crate) fn print_events(
         &self,
-        result: Result<Response<ureq::Body>, ureq::Error>,
-    ) -> Result<impl Iterator<Item = Result<String, Failure>> + '_, Failure> {
-        let response = self.check_response(result)?;
-        let reader = response.into_body().into_with_config().limit(u64::MAX).reader();
-        let lines = BufReader::new(reader).lines();
-        Ok(lines.map(|line| line.map_err(|error| self.disconnected(&error))))
-    }
-
-    /// Returns the failure of an agent that cannot be reached, or that accepts a connection and
-    /// does not answer.
-    fn no_response(&self, error: &ureq::Error) -> Failure {
-        let address = self.address.clone();
-        match error {
-            ureq::Error::Timeout(Timeout::RecvResponse) => Failure::NoResponse { address },
-            error => Failure::Unreachable { address, why: error_text(error) },
+        lines: impl Lines,
+        format: Format,
+        to_text: impl Fn(&str) -> Result<String, Failure>,
+    ) -> Result<(), Failure> {
+        for line in lines {
+            let line = line?;
+            // Other lines are comments, keep-alives or the end of an event.
+            let Some(data) = line.strip_prefix("data:").map(str::trim_start) else { continue };
+            match format {
+                Format::Json => output::print(data)?,
+                Format::Table => output::print(&to_text(data)?)?,
+            }
         }
+        Err(self.disconnected(&"it stopped"))
     }
 
     /// Returns the failure of an agent that stopped while it answered.
     pub(crate) fn disconnected(&self, why: &impl ToString) -> Failure {
-        Failure::Disconnected { address: self.address.clone(), why: error_text(why) }
+        Failure::Disconnected { address: self.address.clone(), why: why.to_string() }
     }
 
-    fn url(&self, path: &str) -> String {
-        format!("{}{path}", self.base)
-    }
-
-    /// Adds the token to a request, if there is one.
-    fn with_token<B>(&self, request: RequestBuilder<B>) -> RequestBuilder<B> {
+    fn request(&self, method: Method, path: &str) -> Builder {
+        // A Unix socket has no host, but the agent checks the `Host` header.
+        let host = if self.address.starts_with(UNIX_PREFIX) { "127.0.0.1" } else { &self.address };
+        let request = Request::builder().method(method).uri(format!("http://{host}{path}"));
         match &self.token {
             Some(token) => request.header("authorization", token),
             None => request,
         }
     }
 
-    fn read_body(
+    fn send_json(
         &self,
-        result: Result<Response<ureq::Body>, ureq::Error>,
-    ) -> Result<ResponseBody, Failure> {
-        let mut response = self.check_response(result)?;
-        let text = response.body_mut().with_config().limit(MAX_RESPONSE_SIZE).read_to_string();
-        let text = text.map_err(|error| self.disconnected(&error))?;
-        Ok(ResponseBody { text, address: self.address.clone() })
+        method: Method,
+        path: &str,
+        body: &impl Serialize,
+    ) -> Result<Exchange, Failure> {
+        let request = self.request(method, path).header("content-type", "application/json");
+        self.send(request, output::to_json(body)?, CHANGE_TIMEOUT)
     }
 
-    /// Returns a successful response.
-    ///
-    /// # Errors
-    /// There is no response, or the endpoint rejected the request.
-    fn check_response(
-        &self,
-        result: Result<Response<ureq::Body>, ureq::Error>,
-    ) -> Result<Response<ureq::Body>, Failure> {
-        let mut response = result.map_err(|error| self.no_response(&error))?;
-        let status = response.status();
+    /// Sends a request, and waits for the start of a successful response.
+    fn send(&self, request: Builder, body: String, usual: Duration) -> Result<Exchange, Failure> {
+        let request = request.body(body).map_err(|error| Failure::Unreachable {
+            address: self.address.clone(),
+            why: error.to_string(),
+        })?;
+        let limit = match self.time_limit {
+            Some(time) => Limit { time, per_byte: Duration::ZERO },
+            None => Limit { time: usual, per_byte: TIME_PER_BYTE },
+        };
+        let (status, exchange) = Exchange::start(&self.address, request, limit)?;
         if status.is_success() {
-            return Ok(response);
+            return Ok(exchange);
         }
-        let text = response.body_mut().read_to_string().unwrap_or_default();
-        let error = match serde_json::from_str::<ErrorBody>(&text) {
+        let error = match self.read_body(exchange).and_then(|body| body.parse::<ErrorBody>()) {
             Ok(body) => body.error,
             Err(_) => format!("{} answered {status}: is that a swim agent?", self.address),
         };
         Err(Failure::Failed(output::printable(&error).into_owned()))
     }
-}
 
-/// Removes the terms of the client library from an error message.
-fn error_text(why: &impl ToString) -> String {
-    let why = why.to_string();
-    match why.strip_prefix("io: ").unwrap_or(&why) {
-        "Peer disconnected" => "it closed the connection, or was killed".to_owned(),
-        // The agent sends keep-alives, so this timeout means that it has stopped sending.
-        "timeout: per read" => "it stopped sending: frozen or overloaded?".to_owned(),
-        other => other.to_owned(),
+    fn read_lines(&self, exchange: Exchange) -> impl Lines {
+        let lines = BufReader::new(exchange).lines();
+        lines.map(|line| line.map_err(|error| self.disconnected(&error)))
+    }
+
+    fn read_body(&self, exchange: Exchange) -> Result<ResponseBody, Failure> {
+        let (mut text, address) = (String::new(), self.address.clone());
+        let length = exchange.take(MAX_RESPONSE_SIZE + 1).read_to_string(&mut text);
+        if length.map_err(|error| self.disconnected(&error))? as u64 > MAX_RESPONSE_SIZE {
+            let why = format!("the answer of {address} is above {MAX_RESPONSE_SIZE} bytes");
+            return Err(Failure::Failed(why));
+        }
+        Ok(ResponseBody { text, address })
     }
 }
 
-const JSON: &str = "application/json";
+/// The lines of a response.
+pub(crate) trait Lines: Iterator<Item = Result<String, Failure>> {}
 
-fn to_json(body: &impl Serialize) -> Result<String, Failure> {
-    serde_json::to_string(body).map_err(|error| Failure::Failed(error.to_string()))
+impl<T: Iterator<Item = Result<String, Failure>>> Lines for T {}
+
+/// Appends query parameters to a path.
+fn with_query(path: &str, query: &[(&str, String)]) -> Result<String, Failure> {
+    let length: usize = query.iter().map(|(_, value)| value.len()).sum();
+    if length > MAX_QUERY_LENGTH
+        && let Some((key, value)) = query.iter().max_by_key(|(_, value)| value.len())
+    {
+        return Err(Failure::Usage(format!("{key} of {} bytes is too long", value.len())));
+    }
+    let mut path = path.to_owned();
+    for (index, (key, value)) in query.iter().enumerate() {
+        path.extend([if index == 0 { "?" } else { "&" }, key, "="]);
+        path.extend(utf8_percent_encode(value, NON_ALPHANUMERIC));
+    }
+    Ok(path)
 }
 
 /// The body of a successful response.

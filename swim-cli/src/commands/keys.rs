@@ -8,7 +8,7 @@ use clap::Subcommand;
 use swim_admin::routes::keys::{ChangeBody, IdRequest, InstallRequest, KeysBody};
 use swim_cluster::keys::{KeyId, Keys, Zeroizing};
 
-use crate::client::{Client, Endpoint, Format};
+use crate::client::{CHANGE_TIMEOUT, Client, Endpoint, Format};
 use crate::output;
 use crate::output::failure::{Failure, print_stderr};
 
@@ -68,7 +68,8 @@ impl FromStr for KeyFile {
 
 /// Sends one request. The agent answers when the members have answered.
 pub(crate) fn run(args: &Args) -> Result<(), Failure> {
-    let client = Client::new(&args.endpoint);
+    // Even for the list, the agent waits 10 s for members that do not answer.
+    let client = Client::new(&args.endpoint).within(CHANGE_TIMEOUT);
     let format = args.endpoint.format();
     match &args.command {
         KeysCommand::List => client.get("/v1/keys", &[])?.print(format, to_text),

@@ -5,7 +5,6 @@ use std::io::{self, Read, Write as _};
 use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
-use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use swim_admin::payload::PayloadBody;
 use swim_admin::routes::kv::{EntriesBody, EntryBody, WriteRequest, WrittenBody};
 use swim_cluster::internal::home;
@@ -164,25 +163,14 @@ fn table(body: &EntriesBody) -> String {
 }
 
 fn watch(client: &Client, selection: &Selection, format: Format) -> Result<(), Failure> {
-    let pair = |(name, value): (_, String)| {
-        format!("{name}={}", utf8_percent_encode(&value, NON_ALPHANUMERIC))
-    };
-    let query: Vec<String> = selection.query().into_iter().map(pair).collect();
-    let lines = client.get_lines(&format!("/v1/kv/watch?{}", query.join("&")), None)?;
+    let lines = client.get_lines("/v1/kv/watch", &selection.query(), None)?;
     failure::print_stderr(&format!("watching the keys at {}", client.address()));
-    for line in lines {
-        let line = line?;
-        let Some(data) = line.strip_prefix("data:").map(str::trim_start) else { continue };
-        if format == Format::Json {
-            output::print(data)?;
-            continue;
-        }
+    client.print_events(lines, format, |data| {
         let entry: EntryBody = serde_json::from_str(data)
             .map_err(|error| Failure::Failed(format!("not a key of a swim agent: {error}")))?;
         let action = if entry.removed { "removed" } else { "set" };
         let [member, key] = [&entry.member, &entry.key].map(|text| output::printable(text));
         let value = event::shortened_payload(&payload(&entry));
-        output::print(format!("{action:<7}  {member}  {key}  {value}").trim_end())?;
-    }
-    Err(client.disconnected(&"it stopped"))
+        Ok(format!("{action:<7}  {member}  {key}  {value}").trim_end().to_owned())
+    })
 }

@@ -6,7 +6,7 @@ use swim_admin::routes::events::{EventBody, StreamBody, UserEventBody};
 use swim_admin::routes::info::InfoBody;
 use swim_cluster::EventStream;
 
-use crate::client::{Client, Endpoint, Format};
+use crate::client::{Client, Endpoint};
 use crate::commands::event;
 use crate::output;
 use crate::output::failure::{self, Failure};
@@ -25,22 +25,12 @@ pub struct Args {
 pub(crate) fn run(args: &Args) -> Result<(), Failure> {
     let client = Client::new(&args.endpoint);
     let info: InfoBody = client.get("/v1/info", &[])?.parse()?;
-    let lines = client.get_lines(&format!("/v1/events?backlog={}", args.backlog), None)?;
+    let lines = client.get_lines("/v1/events", &[("backlog", args.backlog.to_string())], None)?;
     // The stream is open, so no later event is missed. The message goes to standard error, because
     // standard output is only for events.
     let name = output::printable(&info.name);
     failure::print_stderr(&format!("watching {name} at {}", client.address()));
-    for line in lines {
-        let line = line?;
-        // Other lines are comments, keep-alives or the end of an event. The data of an event is one
-        // line.
-        let Some(data) = line.strip_prefix("data:").map(str::trim_start) else { continue };
-        match args.endpoint.format() {
-            Format::Json => output::print(data)?,
-            Format::Table => output::print(&to_text(data)?)?,
-        }
-    }
-    Err(client.disconnected(&"it stopped"))
+    client.print_events(lines, args.endpoint.format(), to_text)
 }
 
 /// Formats an event as one coloured line.

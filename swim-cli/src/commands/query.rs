@@ -14,6 +14,9 @@ use crate::commands::{event, members};
 use crate::output;
 use crate::output::failure::{self, Failure};
 
+/// Time after the timeout of a query in which the agent must finish its response.
+const SUMMARY_TIME: Duration = Duration::from_secs(1);
+
 /// Send a query to members, and print acknowledgements and answers as they arrive.
 #[derive(clap::Args)]
 #[command(after_help = "Example: swim query uptime --meta role=^db --timeout 2s")]
@@ -103,7 +106,8 @@ pub(crate) fn send(
     request: &QueryRequest,
     mut on_line: impl FnMut(&QueryLine, &str) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
-    let client = Client::new(endpoint);
+    let timeout = Duration::from_millis(request.timeout_ms.unwrap_or_default());
+    let client = Client::new(endpoint).within(timeout + SUMMARY_TIME);
     for text in client.post_lines("/v1/query", request)? {
         let text = text?;
         // An empty line is a keep-alive.

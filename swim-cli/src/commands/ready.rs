@@ -6,11 +6,13 @@ use std::time::{Duration, Instant};
 use swim_admin::routes::health::HealthBody;
 use swim_cluster::internal::duration;
 
-use crate::client::{Client, Endpoint};
+use crate::client::{Client, Endpoint, GET_TIMEOUT};
 use crate::output::failure::Failure;
 
 /// Pause between two requests of `--wait`.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+/// Least time for one request, so that the last one still gets the answer of a working agent.
+const MIN_REQUEST_TIME: Duration = Duration::from_millis(500);
 
 /// Exit with 0 if the agent has joined its cluster, or print why it has not.
 #[derive(clap::Args)]
@@ -27,7 +29,11 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
     let client = Client::new(&args.endpoint);
     let deadline = Instant::now() + args.wait.unwrap_or_default();
     let body = loop {
-        match client.get("/readyz", &[]) {
+        let time_left = match args.wait {
+            Some(_) => deadline.saturating_duration_since(Instant::now()),
+            None => GET_TIMEOUT,
+        };
+        match client.within(time_left.clamp(MIN_REQUEST_TIME, GET_TIMEOUT)).get("/readyz", &[]) {
             Ok(body) => break body,
             Err(failure) if Instant::now() >= deadline => return Err(failure),
             Err(_) => thread::sleep(RETRY_INTERVAL),

@@ -27,8 +27,11 @@ pub fn print(text: &str) -> Result<(), Failure> {
 
 /// Prints one line of JSON.
 pub fn print_json(value: &impl Serialize) -> Result<(), Failure> {
-    let text = serde_json::to_string(value).map_err(|error| Failure::Failed(error.to_string()))?;
-    print(&text)
+    print(&to_json(value)?)
+}
+
+pub(crate) fn to_json(value: &impl Serialize) -> Result<String, Failure> {
+    serde_json::to_string(value).map_err(|error| Failure::Failed(error.to_string()))
 }
 
 /// Escapes text from another machine, so that it cannot control this terminal or mislead the

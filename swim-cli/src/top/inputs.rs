@@ -1,7 +1,6 @@
 //! Reads the inputs of `swim top`: answers, events, keys and signals. Each source has a thread, and
 //! all share one bounded queue. The threads end with the process.
 
-use std::sync::Arc;
 use std::sync::mpsc::{
     Receiver, RecvTimeoutError, SendError, Sender, SyncSender, channel, sync_channel,
 };
@@ -61,13 +60,12 @@ pub(crate) struct Inputs {
 pub(crate) fn start(client: Client) -> Result<Inputs, Failure> {
     let (sender, queue) = sync_channel(QUEUE_SIZE);
     let (open_member, open_members) = channel();
-    let client = Arc::new(client);
 
-    let state_client = Arc::clone(&client);
+    let state_client = client.clone();
     let inputs = sender.clone();
     spawn("state", move || while inputs.send(poll_state(&state_client)).is_ok() {})?;
 
-    let details_client = Arc::clone(&client);
+    let details_client = client.clone();
     let inputs = sender.clone();
     spawn("details", move || poll_details(&details_client, &open_members, &inputs))?;
 
@@ -149,7 +147,7 @@ fn forward_events(
     last_id: &mut Option<String>,
     inputs: &SyncSender<Input>,
 ) -> Result<(), SendError<Input>> {
-    let Ok(lines) = client.get_lines(EVENTS_PATH, last_id.as_deref()) else { return Ok(()) };
+    let Ok(lines) = client.get_lines(EVENTS_PATH, &[], last_id.as_deref()) else { return Ok(()) };
     let mut data = None;
     let mut id = None;
     for line in lines.map_while(Result::ok) {
