@@ -10,11 +10,11 @@ use serde::Deserialize;
 /// Prefix of the path of a Unix socket.
 pub const UNIX_PREFIX: &str = "unix:";
 
-/// Address of the admin endpoint.
+/// Address of the HTTP API.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "String")]
 pub enum HttpAddr {
-    /// The agent has no admin endpoint.
+    /// The agent has no HTTP API.
     None,
     /// A TCP port.
     Tcp(SocketAddr),

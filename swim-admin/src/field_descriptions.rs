@@ -6,10 +6,10 @@ use crate::metrics::Counter;
 
 /// Name and description of each field. `counters` describes the counters.
 const FIELDS: [(&str, &str); 37] = [
-    ("name", "Node name, unique in the cluster."),
+    ("name", "Name of this member, unique in the cluster."),
     ("address", "Advertised address, which other members send to."),
     ("bind_address", "Address that the gossip sockets are bound to."),
-    ("http_address", "Address of the admin endpoint."),
+    ("http_address", "Address of the HTTP API."),
     ("cluster", "Cluster name. Packets of other clusters are dropped."),
     (
         "sealing",
@@ -68,7 +68,7 @@ const FIELDS: [(&str, &str); 37] = [
         "Queued user events and queries. When the queue is full, new ones are rejected.",
     ),
     ("queries_open", "Open queries that this agent sent."),
-    ("streams_open", "Open event streams of the admin endpoint, at most 64."),
+    ("streams_open", "Open event streams of the HTTP API, at most 64."),
     (
         "standstill",
         "Last time that the agent did not run for a second or more: paused, suspended or \

@@ -1,4 +1,4 @@
-//! Limits the number of connections to the admin endpoint, so that gossip keeps enough file
+//! Limits the number of connections to the HTTP API, so that gossip keeps enough file
 //! descriptors. Further clients wait in the system's queue until a connection closes. If that queue
 //! is full too, Linux ignores their handshakes, and they connect by retransmission or time out.
 //!

@@ -86,13 +86,13 @@ fn own_counters(admin: &Admin) -> [Metric; 4] {
         counter(
             "http_connections_dropped",
             &admin.connections_dropped,
-            "Connections to the admin endpoint that were closed before their response: too slow, \
+            "Connections to the HTTP API that were closed before their response: too slow, \
              or silent while all connections were in use.",
         ),
         counter(
             "http_requests_dropped",
             &admin.requests_dropped,
-            "Requests to the admin endpoint that were rejected, because too many event streams, \
+            "Requests to the HTTP API that were rejected, because too many event streams, \
              queries or large bodies were open.",
         ),
     ]

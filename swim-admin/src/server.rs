@@ -1,4 +1,4 @@
-//! Binds the admin endpoint to its address or Unix socket and runs its task.
+//! Binds the HTTP API to its address or Unix socket and runs its task.
 
 use std::fs;
 use std::future::Future;
@@ -150,7 +150,7 @@ fn remove_stale_socket(path: &Path) -> io::Result<()> {
     }
 }
 
-/// The task that serves the admin endpoint.
+/// The task that serves the HTTP API.
 pub struct Server {
     task: JoinHandle<io::Result<()>>,
     stop: oneshot::Sender<()>,

@@ -116,8 +116,8 @@ function memberFacts(member) {
   const lastSeen = member.unreachable_since
     ? `${seen}, unreachable since ${format.clock(member.unreachable_since)}` : seen;
   return el('dl', {},
-    ...fact('State', chip(member.state), ` for ${format.age(member.age_ms)}`),
     ...fact('Address', member.address),
+    ...fact('State', chip(member.state), ` for ${format.age(member.age_ms)}`),
     ...fact('Last seen', lastSeen),
     ...fact('Round trip', member.round_trip_ms === null ? 'not measured' : format.roundTrip(member.round_trip_ms)),
     ...fact('Datagrams', pathState(member.paths.datagram)),

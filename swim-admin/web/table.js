@@ -25,14 +25,14 @@ const byNumber = (getNumber) => (a, b) => (getNumber(a) ?? Infinity) - (getNumbe
 
 const streamRank = (member) => ({ failing: 0, ok: 1 })[member.paths.stream?.state];
 
-/** The columns. The key is the CSS class of the cells. */
+/** The columns, with the titles and order of `swim members`. The key is the CSS class of the cells. */
 const COLUMNS = [
   { key: 'name', title: 'Name', compare: byName },
-  { key: 'state', title: 'State', compare: (a, b) => STATE_RANK[a.state] - STATE_RANK[b.state] },
   { key: 'address', title: 'Address', compare: (a, b) => collator.compare(a.address, b.address) },
-  { key: 'last-seen', title: 'Last seen', compare: byNumber((member) => member.last_seen_ms) },
-  { key: 'round-trip', title: 'Round trip', compare: byNumber((member) => member.round_trip_ms) },
-  { key: 'stream', title: 'Streams', compare: byNumber(streamRank) },
+  { key: 'state', title: 'State', compare: (a, b) => STATE_RANK[a.state] - STATE_RANK[b.state] },
+  { key: 'last-seen', title: 'Seen', compare: byNumber((member) => member.last_seen_ms) },
+  { key: 'round-trip', title: 'RTT', compare: byNumber((member) => member.round_trip_ms) },
+  { key: 'stream', title: 'Stream', compare: byNumber(streamRank) },
   { key: 'metadata', title: 'Metadata', compare: (a, b) => collator.compare(a.pairs.join(), b.pairs.join()) },
 ];
 
@@ -228,7 +228,7 @@ function createRow(member) {
 }
 
 function updateRow(row, member, isThisAgent) {
-  const [name, state, address, lastSeen, roundTrip, stream, metadata] = row.cells;
+  const [name, address, state, lastSeen, roundTrip, stream, metadata] = row.cells;
   setAttribute(row, 'data-state', member.state);
   // The agent's own name may arrive after the members.
   name.lastChild.hidden = !isThisAgent;

@@ -1,4 +1,4 @@
-//! Authentication of the admin endpoint: rejects requests of foreign web pages and requests
+//! Authentication of the HTTP API: rejects requests of foreign web pages and requests
 //! without the token.
 //!
 //! Without a token the endpoint trusts every client that can reach it. One such client is a browser

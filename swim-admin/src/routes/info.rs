@@ -62,7 +62,7 @@ pub struct InfoBody {
     /// suspicion.
     pub incarnation: String,
     pub uptime_ms: u64,
-    /// Start time of the admin endpoint. It identifies this run of the agent.
+    /// Start time of the HTTP API. It identifies this run of the agent.
     #[serde(default)]
     #[schemars(extend("format" = "date-time"))]
     pub started: String,

@@ -53,7 +53,7 @@ pub struct QueryRequest {
     #[schemars(length(max = UserQuery::MAX_FILTERS))]
     #[schemars(inner(length(min = 1, max = MemberId::MAX_LEN)))]
     pub nodes: Vec<String>,
-    /// Conditions for metadata in the form `KEY=REGEX`. A member must match all of them. A node
+    /// Conditions for metadata in the form `KEY=REGEX`. A member must match all of them. An agent
     /// that is embedded in a service compares for equality, unless it has `NodeBuilder::patterns`.
     #[serde(default)]
     #[schemars(length(max = UserQuery::MAX_FILTERS), inner(pattern("=")))]

@@ -123,7 +123,7 @@ fn catalog(admin: &Admin) -> Result<&Catalog, ApiError> {
     admin
         .catalog
         .as_ref()
-        .ok_or_else(|| ApiError::not_found("this node has no catalog of services"))
+        .ok_or_else(|| ApiError::not_found("this agent has no catalog of services"))
 }
 
 fn instances(catalog: &Catalog, service: Option<&str>) -> Vec<Arc<Instance>> {

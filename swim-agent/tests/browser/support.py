@@ -212,7 +212,7 @@ class PageTest(unittest.TestCase):
     def rows(self):
         """Returns the names and states of the rows on the screen, in their order."""
         return self.js("""return [...document.querySelectorAll('#rows tr')].map((row) =>
-            `${row.querySelector('bdi').textContent}:${row.cells[1].textContent}`)""")
+            `${row.querySelector('bdi').textContent}:${row.querySelector('.state').textContent}`)""")
 
     def until_rows(self, *rows):
         until(f"the rows are {rows}", lambda: self.rows() == list(rows))

@@ -4,7 +4,7 @@ use crate::common::{Process, eventually, run, stderr, stdout, swim, until};
 
 #[test]
 fn demo_passes_all_its_checks() {
-    let output = run(&["demo", "--nodes", "4"]);
+    let output = run(&["demo", "--members", "4"]);
     let text = stdout(&output);
     assert!(output.status.success(), "{}\n{text}", stderr(&output));
     for expected in [

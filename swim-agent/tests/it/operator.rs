@@ -168,7 +168,7 @@ fn join_names_seeds_that_did_not_answer() {
 #[test]
 fn joining_an_admin_endpoint_names_the_mistake() {
     let (a, b) = (Agent::start("a", &[]), Agent::start("b", &[]));
-    let mistake = "such as the admin endpoint of an agent: join port 7946";
+    let mistake = "such as the HTTP API of an agent: join port 7946";
     assert_fails(&a.run(&["join", &b.http.to_string()]), 1, mistake);
     let c = Agent::start("c", &["--join", &b.http.to_string()]);
     until("the log names it too", || c.process.stderr().contains(mistake));

@@ -152,7 +152,7 @@ fn unmatched_query_fails_and_names_unknown_members() {
     assert_fails(&agent.run(&["query", "q", "--meta", "nokey=."]), 1, "no live member matches");
     assert_fails(&agent.run(&["query", "q", "--node", "nobody"]), 1, "matches: \"nobody\"");
     let partly =
-        agent.run(&["query", "q", "--node", "n1", "--node", "no\u{1b}body", "--timeout", "60s"]);
+        agent.run(&["query", "q", "--member", "n1", "--node", "no\u{1b}body", "--timeout", "60s"]);
     assert!(partly.status.success() && stdout(&partly).contains("1 ack, 1 answer in"));
     let said = stderr(&partly);
     assert!(said.contains("not queried") && said.contains(r"no\u{1b}body"), "{said}");

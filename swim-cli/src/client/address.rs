@@ -53,10 +53,10 @@ pub fn dns_server(text: &str) -> Result<SocketAddr, String> {
     }
 }
 
-/// Checks the address of an admin endpoint: `HOST:PORT`, `http://HOST:PORT` or `unix:/PATH`.
+/// Checks the address of an HTTP API: `HOST:PORT`, `http://HOST:PORT` or `unix:/PATH`.
 pub fn admin(text: &str) -> Result<String, String> {
     if text == "none" {
-        return Err("the agent has no admin endpoint (its http_addr is none)".to_owned());
+        return Err("the agent has no HTTP API (its http_addr is none)".to_owned());
     }
     if text.starts_with(UNIX_PREFIX) {
         return text.parse::<HttpAddr>().map(|_| text.to_owned());

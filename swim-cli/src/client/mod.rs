@@ -26,7 +26,7 @@ use exchange::{Exchange, Limit};
 /// The agent to contact, and the output format.
 #[derive(clap::Args)]
 pub(crate) struct Endpoint {
-    /// Admin endpoint of the agent: HOST:PORT or unix:/PATH.
+    /// HTTP API of the agent: HOST:PORT or unix:/PATH.
     #[arg(
         long,
         global = true,
@@ -56,7 +56,7 @@ impl Endpoint {
 pub enum Format {
     /// Text for people.
     Table,
-    /// The JSON of the admin endpoint, unchanged.
+    /// The JSON of the HTTP API, unchanged.
     Json,
 }
 

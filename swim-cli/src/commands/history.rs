@@ -1,7 +1,6 @@
 //! Incidents of a member as text.
 
 use std::fmt::Write as _;
-use std::time::Duration;
 
 use swim_admin::routes::history::{IncidentBody, ProbeBody};
 use swim_cluster::Reason;
@@ -15,7 +14,7 @@ pub(crate) fn lines(incident: &IncidentBody, agent: &str) -> String {
     let mut text = format!(
         "  {time}  {age:>7} ago  {style}{kind:<12}{style:#}  {name}",
         time = output::printable(&incident.time),
-        age = output::age(Duration::from_millis(incident.age_ms)),
+        age = output::age_of_ms(incident.age_ms),
         kind = output::printable(&incident.kind),
         name = output::shortened(&incident.name),
     );

@@ -12,7 +12,7 @@ use swim_cluster::diagnostics::new_name;
 
 use crate::client::address;
 use crate::client::{Client, Endpoint};
-use crate::commands::{history, members};
+use crate::commands::history;
 use crate::output;
 use crate::output::failure::Failure;
 use crate::output::trouble;
@@ -42,7 +42,7 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
     body.print(args.endpoint.format(), to_text)
 }
 
-/// Returns the path of a member's details on the admin endpoint.
+/// Returns the path of a member's details on the HTTP API.
 pub(crate) fn path(name: &str) -> String {
     let name = percent_encoding::utf8_percent_encode(name, percent_encoding::NON_ALPHANUMERIC);
     format!("/v1/members/{name}")
@@ -52,7 +52,9 @@ fn member_text(body: &MemberDetailBody) -> String {
     let mut text = String::new();
     // Writing to a string cannot fail.
     if let Some(member) = &body.member {
-        for (label, value) in members::details(member) {
+        let name = [("name", output::printable(&member.name).into_owned())];
+        let metadata = [("metadata", output::pairs(&member.metadata))];
+        for (label, value) in [&name[..], &output::member::details(member), &metadata].concat() {
             let _ = writeln!(text, "{label:<22}{value}");
         }
     } else if let Some(address) = &body.missing {
@@ -81,15 +83,15 @@ fn coordinate(coordinate: &CoordinateBody) -> String {
 
 fn standstill(standstill: &StandstillBody) -> String {
     let duration = Duration::from_millis(standstill.lasted_ms);
-    let age = Duration::from_millis(standstill.age_ms);
-    format!("{:.1} s, until {} ago", duration.as_secs_f64(), output::age(age))
+    format!("{:.1} s, until {} ago", duration.as_secs_f64(), output::age_of_ms(standstill.age_ms))
 }
 
 fn certificate(info: &InfoBody) -> String {
     let Some(certificate) = &info.certificate else { return "none".to_owned() };
-    let text = certificate.problem.clone().unwrap_or_else(|| {
-        format!("expires in {}", output::age(Duration::from_millis(certificate.expires_in_ms)))
-    });
+    let text = certificate
+        .problem
+        .clone()
+        .unwrap_or_else(|| format!("expires in {}", output::age_of_ms(certificate.expires_in_ms)));
     output::printable(&format!("{text} ({})", certificate.expires)).into_owned()
 }
 
@@ -123,7 +125,7 @@ fn fields(info: &InfoBody) -> Vec<(&'static str, &'static str, String)> {
         ("name", "name", output::printable(&info.name).into_owned()),
         ("address", "address", info.address.clone()),
         ("bound to", "bind_address", info.bind_address.clone()),
-        ("admin", "http_address", info.http_address.clone()),
+        ("HTTP API", "http_address", info.http_address.clone()),
         ("cluster", "cluster", output::printable(&info.cluster).into_owned()),
         ("sealing", "sealing", output::printable(&info.sealing).into_owned()),
         ("certificate", "certificate", certificate(info)),
@@ -133,7 +135,7 @@ fn fields(info: &InfoBody) -> Vec<(&'static str, &'static str, String)> {
         ("ready", "ready", info.unready.as_deref().unwrap_or("yes").to_owned()),
         ("unreached", "unreached", info.unreached.as_deref().unwrap_or("no").to_owned()),
         ("receiving", "isolated", receiving(info)),
-        ("uptime", "uptime_ms", output::age(Duration::from_millis(info.uptime_ms))),
+        ("uptime", "uptime_ms", output::age_of_ms(info.uptime_ms)),
         ("members", "members", members),
         #[cfg(feature = "catalog")]
         ("services", "services", info.services.map_or("none".to_owned(), services)),
@@ -182,7 +184,7 @@ fn receiving(info: &InfoBody) -> String {
     match &info.isolated {
         None => "normally".to_owned(),
         Some(IsolatedBody { since, age_ms }) => {
-            let age = output::age(Duration::from_millis(*age_ms));
+            let age = output::age_of_ms(*age_ms);
             format!("nothing: isolated since {} ({age})", output::printable(since))
         }
     }

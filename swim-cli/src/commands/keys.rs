@@ -111,11 +111,10 @@ fn check_confirmed(body: &ChangeBody, result: &str) -> Result<(), Failure> {
 
 fn print_change(body: &ChangeBody, result: &str, format: Format) -> Result<(), Failure> {
     if !body.left.is_empty() {
-        let names: Vec<_> = body.left.iter().map(|name| output::printable(name)).collect();
         print_stderr(&format!(
             "warning: these members left in the last hour and miss this change: {}; copy a current \
              keyring file to each before it returns",
-            names.join(", ")
+            output::names(&body.left)
         ));
     }
     if format == Format::Json {

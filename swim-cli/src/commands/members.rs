@@ -6,14 +6,13 @@ use std::time::Duration;
 
 use clap::ValueEnum;
 use swim_admin::patterns::Budget;
-use swim_admin::routes::history::PathBody;
-use swim_admin::routes::members::{ContactBody, MemberBody, MembersBody};
+use swim_admin::routes::members::{ContactBody, MembersBody};
 
 use crate::client::{Client, Endpoint, Format, ResponseBody};
 use crate::commands::meta;
-use crate::output;
 use crate::output::failure::Failure;
 use crate::output::trouble::state_rank;
+use crate::output::{self, member};
 
 /// List the members that the agent knows, dead and suspect ones first.
 #[derive(clap::Args)]
@@ -119,48 +118,24 @@ fn print_changes(
 /// Moves to the upper left corner and clears the screen.
 const CLEAR: &str = "\x1b[H\x1b[2J";
 
-const HEADER: [&str; 9] =
-    ["NAME", "ADDRESS", "STATE", "INCARNATION", "AGE", "SEEN", "RTT", "STREAM", "METADATA"];
-
 fn to_text(body: &MembersBody, with_incarnations: bool) -> String {
     let mut members: Vec<_> = body.members.iter().collect();
     members.sort_by_key(|&member| (state_rank(&member.state), &member.name));
-    let rows = members.into_iter().map(row);
+    let mut header = Vec::from(member::HEADER);
+    let mut rows = Vec::new();
+    for member in members {
+        let [name, address, state, age, seen, round_trip, stream, metadata] = member::row(member);
+        let seen = member::unreachable(member).unwrap_or(seen);
+        let mut row = vec![name, address, state, age, seen, round_trip, stream, metadata];
+        if with_incarnations {
+            row.insert(3, output::printable(&member.incarnation).into_owned());
+        }
+        rows.push(row);
+    }
     if with_incarnations {
-        output::table(HEADER, rows.collect())
-    } else {
-        output::table(without_incarnation(HEADER), rows.map(without_incarnation).collect())
+        header.insert(3, "INCARNATION");
     }
-}
-
-fn without_incarnation<T>(columns: [T; 9]) -> [T; 8] {
-    let [name, address, state, _incarnation, age, seen, round_trip, stream, metadata] = columns;
-    [name, address, state, age, seen, round_trip, stream, metadata]
-}
-
-fn row(member: &MemberBody) -> [String; 9] {
-    let none = || "-".to_owned();
-    let contact = &member.contact;
-    let mut seen = contact.last_seen_ms.map(|ago| output::age(Duration::from_millis(ago)));
-    if let Some(since) = &member.unreachable_since {
-        seen = Some(unreachable(since));
-    }
-    let stream = contact.paths.stream.as_ref();
-    [
-        output::shortened(&member.name),
-        output::printable(&member.address).into_owned(),
-        output::printable(&member.state).into_owned(),
-        output::printable(&member.incarnation).into_owned(),
-        output::age(Duration::from_millis(member.age_ms)),
-        seen.unwrap_or_else(none),
-        contact.round_trip_ms.map_or_else(none, |ms| format!("{ms:.1} ms")),
-        stream.map_or_else(none, |stream| output::printable(&stream.state).into_owned()),
-        output::pairs(&member.metadata),
-    ]
-}
-
-fn unreachable(since: &str) -> String {
-    format!("unreachable since {}", output::printable(since))
+    output::table(header, rows)
 }
 
 /// The end of `swim members --help`.
@@ -181,38 +156,6 @@ Columns, as this agent sees the members:
   STREAM       result of the last stream from the agent to the member: ok or failing. If SEEN is
                short and STREAM is failing, a firewall allows UDP and blocks TCP
 A dash means no value yet. SEEN, RTT and STREAM of the agent itself are always dashes.";
-
-/// Lists the details of one member: label and value.
-pub(crate) fn details(member: &MemberBody) -> Vec<(&'static str, String)> {
-    let contact = &member.contact;
-    let ago = |ms| format!("{} ago", output::age(Duration::from_millis(ms)));
-    let unknown = || "unknown".to_owned();
-    let path = |path: &Option<PathBody>| match path {
-        Some(PathBody { state, age_ms, why: Some(why) }) => {
-            format!("{}: {}, {}", output::printable(state), output::printable(why), ago(*age_ms))
-        }
-        Some(PathBody { state, age_ms, why: None }) => {
-            format!("{}, {}", output::printable(state), ago(*age_ms))
-        }
-        None => unknown(),
-    };
-    let mut seen = contact.last_seen_ms.map_or_else(unknown, ago);
-    if let Some(since) = &member.unreachable_since {
-        seen = format!("{seen}, {}", unreachable(since));
-    }
-    let state = output::printable(&member.state);
-    let incarnation = output::printable(&member.incarnation);
-    vec![
-        ("name", output::printable(&member.name).into_owned()),
-        ("address", output::printable(&member.address).into_owned()),
-        ("state", format!("{state}, incarnation {incarnation}, since {}", ago(member.age_ms))),
-        ("last seen", seen),
-        ("round trip", contact.round_trip_ms.map_or_else(unknown, |ms| format!("{ms:.1} ms"))),
-        ("datagrams", path(&contact.paths.datagram)),
-        ("streams", path(&contact.paths.stream)),
-        ("metadata", output::pairs(&member.metadata)),
-    ]
-}
 
 #[cfg(test)]
 mod tests {

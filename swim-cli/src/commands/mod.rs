@@ -63,7 +63,7 @@ pub enum Command {
 /// Runs a command. `program` describes all commands, for completions and man pages.
 pub fn run(command: Command, program: fn() -> clap::Command) -> Result<(), Failure> {
     match command {
-        Command::Demo(args) => demo::run(args),
+        Command::Demo(args) => demo::run(&args),
         Command::Members(args) => members::run(&args),
         Command::Join(args) => join::run(&args),
         Command::Leave(args) => leave::run(&args),

@@ -26,8 +26,8 @@ pub struct Args {
     /// Content of the query; `-` reads it from standard input.
     payload: Option<String>,
     /// Only this member; can be repeated.
-    #[arg(long, value_name = "NAME")]
-    node: Vec<String>,
+    #[arg(long, visible_alias = "node", value_name = "NAME")]
+    member: Vec<String>,
     /// Only members whose metadata matches; can be repeated, and all must match. The pattern can
     /// match anywhere in the value.
     #[arg(long, value_name = "K=REGEX", value_parser = members::key_regex)]
@@ -54,7 +54,7 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
         name: args.name.clone(),
         payload,
         payload_base64,
-        nodes: args.node.clone(),
+        nodes: args.member.clone(),
         meta: args.meta.clone(),
         timeout_ms: Some(millis(args.timeout)),
         ack: Some(!args.no_ack),
@@ -73,10 +73,10 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
             },
         }
     })?;
-    report_not_queried(&args.node, &queried)
+    report_not_queried(&args.member, &queried)
 }
 
-/// Reports the members named by `--node` that the query was not sent to.
+/// Reports the members named by `--member` that the query was not sent to.
 ///
 /// # Errors
 /// The query was sent to no member.
@@ -161,8 +161,7 @@ fn to_text(line: &QueryLine) -> Option<String> {
                 text.push_str(&format!("; {name} is {}", output::printable(state)));
             }
             if !missing.is_empty() {
-                let names: Vec<_> = missing.iter().map(|name| output::printable(name)).collect();
-                text.push_str(&format!("; no answer from {}", names.join(", ")));
+                text.push_str(&format!("; no answer from {}", output::names(missing)));
             }
             if *dropped > 0 {
                 text.push_str(&format!("; {dropped} replies were lost: read faster"));

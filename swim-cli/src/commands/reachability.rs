@@ -75,8 +75,7 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
     if report.missing.is_empty() {
         return Ok(());
     }
-    let names: Vec<_> = report.missing.iter().map(|name| output::printable(name)).collect();
-    Err(Failure::Failed(format!("no answer from {}", names.join(", "))))
+    Err(Failure::Failed(format!("no answer from {}", output::names(&report.missing))))
 }
 
 fn print(report: &ReachabilityReport, format: Format) -> Result<(), Failure> {

@@ -15,7 +15,7 @@ use crate::output::failure::Failure;
 /// Prints how to use the cluster, and shows the agents until a signal arrives.
 pub(crate) async fn keep_running(runner: &mut Runner) -> Result<(), Failure> {
     let Some(node) = runner.cluster.running().next().cloned() else { return Ok(()) };
-    let failed = |error| Failure::Failed(format!("cannot bind an admin endpoint: {error}"));
+    let failed = |error| Failure::Failed(format!("cannot bind the HTTP API: {error}"));
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.map_err(failed)?;
     let address = listener.local_addr().map_err(failed)?;
     let name = node.name().to_owned();

@@ -18,27 +18,26 @@ use steps::StepResult;
 /// Run a cluster in which agents join, crash, restart and leave.
 #[derive(clap::Args)]
 pub struct Args {
-    /// Number of agents, 3 to 50.
-    #[arg(long, value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u8).range(3..=50))]
-    nodes: u8,
+    /// Number of members, 3 to 50.
+    #[arg(long, visible_alias = "nodes", value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u8).range(3..=50))]
+    members: u8,
     /// Keep the cluster running afterwards, until Ctrl-C.
     #[arg(long)]
     keep: bool,
 }
 
 /// Runs all steps. Fails if a step does not have the expected effect.
-#[expect(clippy::needless_pass_by_value, reason = "all commands have the same signature")]
-pub(crate) fn run(args: Args) -> Result<(), Failure> {
+pub(crate) fn run(args: &Args) -> Result<(), Failure> {
     let runtime = runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| Failure::Failed(format!("cannot start: {error}")))?;
-    let result = runtime.block_on(run_steps(&args));
+    let result = runtime.block_on(run_steps(args));
     runtime.shutdown_background();
     result
 }
 
 async fn run_steps(args: &Args) -> Result<(), Failure> {
     let mut runner = Runner::new()?;
-    let count = usize::from(args.nodes);
+    let count = usize::from(args.members);
     runner.print(&format!(
         "swim demo: {count} agents, each with a UDP and a TCP socket of its own on 127.0.0.1\n"
     ))?;

@@ -27,7 +27,7 @@ pub enum Failure {
         "no agent at {address}: {why} (is it running? --http-addr or SWIM_HTTP_ADDR selects another)"
     )]
     Unreachable {
-        /// The admin endpoint that was tried.
+        /// The HTTP API that was tried.
         address: String,
         /// The error of the connection.
         why: String,
@@ -37,13 +37,13 @@ pub enum Failure {
         "the agent at {address} accepts connections but does not answer: frozen or overloaded?"
     )]
     NoResponse {
-        /// The admin endpoint that was tried.
+        /// The HTTP API that was tried.
         address: String,
     },
     /// An agent stopped while it answered.
     #[error("the agent at {address} is gone: {why}")]
     Disconnected {
-        /// The admin endpoint of the agent.
+        /// The HTTP API of the agent.
         address: String,
         /// The error of the connection.
         why: String,

@@ -2,6 +2,7 @@
 
 pub mod failure;
 pub mod log_line;
+pub(crate) mod member;
 pub mod secrets;
 mod serf_flags;
 mod stderr;
@@ -13,7 +14,7 @@ use std::io::Write as _;
 use std::time::Duration;
 
 use anstyle::{AnsiColor, Style};
-use comfy_table::{Table, presets};
+use comfy_table::{Row, Table, presets};
 use serde::Serialize;
 
 use crate::output::failure::Failure;
@@ -76,7 +77,7 @@ fn is_unprintable(char: char) -> bool {
 }
 
 /// Formats a table without lines. Columns are two spaces apart, and the header is in capitals.
-pub(crate) fn table<const N: usize>(header: [&str; N], rows: Vec<[String; N]>) -> String {
+pub(crate) fn table(header: impl Into<Row>, rows: Vec<impl Into<Row>>) -> String {
     let mut table = Table::new();
     table.load_style(presets::NOTHING).set_header(header);
     table.add_rows(rows);
@@ -96,6 +97,16 @@ pub fn age(age: Duration) -> String {
         3_600..86_400 => format!("{hours}h {minutes}m"),
         _ => format!("{days}d {hours}h"),
     }
+}
+
+/// Formats a number of milliseconds as [`age`] does.
+pub(crate) fn age_of_ms(millis: u64) -> String {
+    age(Duration::from_millis(millis))
+}
+
+/// Escapes names, and separates them by commas.
+pub(crate) fn names<'a>(names: impl IntoIterator<Item = &'a String>) -> String {
+    names.into_iter().map(|name| printable(name)).collect::<Vec<_>>().join(", ")
 }
 
 /// Formats metadata as `key=value` pairs.

@@ -2,8 +2,6 @@
 //!
 //! The web page has the same rules in `web/headline.js` and `web/table.js`.
 
-use std::time::Duration;
-
 use swim_admin::routes::info::InfoBody;
 
 use crate::output;
@@ -33,7 +31,7 @@ pub(crate) fn problems(info: &InfoBody) -> Vec<Problem> {
     let mut problems = Vec::new();
     // Isolation comes first, because it makes everything else that the agent reports outdated.
     if let Some(isolated) = &info.isolated {
-        let age = output::age(Duration::from_millis(isolated.age_ms));
+        let age = output::age_of_ms(isolated.age_ms);
         problems.push(failure(format!("this agent has been isolated for {age}")));
     }
     if info.members.dead > 0 {

@@ -17,7 +17,7 @@ pub(crate) enum Sort {
     /// The slowest member comes first.
     RoundTrip,
     /// The latest change comes first.
-    Changed,
+    Age,
 }
 
 impl Sort {
@@ -26,8 +26,8 @@ impl Sort {
             Self::Name => Self::State,
             Self::State => Self::Seen,
             Self::Seen => Self::RoundTrip,
-            Self::RoundTrip => Self::Changed,
-            Self::Changed => Self::Name,
+            Self::RoundTrip => Self::Age,
+            Self::Age => Self::Name,
         }
     }
 
@@ -36,8 +36,8 @@ impl Sort {
             Self::Name => "name",
             Self::State => "state",
             Self::Seen => "seen",
-            Self::RoundTrip => "round trip",
-            Self::Changed => "changed",
+            Self::RoundTrip => "RTT",
+            Self::Age => "age",
         }
     }
 }
@@ -60,7 +60,7 @@ pub(crate) fn select(members: &[MemberBody], filter: &str, sort: Sort) -> Vec<us
                 |row: usize| members[row].contact.round_trip_ms.map(|ms| (ms * 1000.0) as u64);
             rows.sort_by_key(|&row| Reverse(micros(row)));
         }
-        Sort::Changed => rows.sort_by_key(|&row| members[row].age_ms),
+        Sort::Age => rows.sort_by_key(|&row| members[row].age_ms),
     }
     rows
 }

@@ -340,7 +340,7 @@ mod tests {
         for (sort, order) in [
             (Sort::Seen, "web n3 n2 n1"),
             (Sort::RoundTrip, "web n3 n2 n1"),
-            (Sort::Changed, "n1 n2 n3 web"),
+            (Sort::Age, "n1 n2 n3 web"),
             (Sort::Name, "n1 n2 n3 web"),
             (Sort::State, "n3 n2 n1 web"),
         ] {

@@ -83,7 +83,7 @@ fn counts_line(info: &InfoBody, theme: &Theme) -> Line<'static> {
 /// Formats the name of the agent and its local health score, which describes only the agent.
 fn agent_line(info: &InfoBody, theme: &Theme) -> Line<'static> {
     let cluster = output::shortened(&info.cluster);
-    let uptime = output::age(Duration::from_millis(info.uptime_ms));
+    let uptime = output::age_of_ms(info.uptime_ms);
     let local_health = match info.local_health {
         0 => Span::raw("local health normal"),
         score => {

@@ -3,12 +3,11 @@
 use anstream::adapter::strip_str;
 use ratatui::style::Style;
 use ratatui::text::{Line, Span};
-use swim_admin::routes::history::{IncidentBody, PathBody};
+use swim_admin::routes::history::IncidentBody;
 use swim_admin::routes::members::MemberBody;
 
 use crate::commands::history;
-use crate::output::printable;
-use crate::top::draw::table::{ago, round_trip};
+use crate::output::{member, printable};
 use crate::top::draw::theme::{Theme, bold};
 use crate::top::keys;
 use crate::top::state::TopState;
@@ -101,26 +100,12 @@ fn field_line(title: &str, value: String, style: Style) -> Line<'static> {
 }
 
 fn member_lines(member: &MemberBody, theme: &Theme) -> Vec<Line<'static>> {
-    let contact = &member.contact;
-    let path = |path: &Option<PathBody>| match path {
-        None => "-".to_owned(),
-        Some(PathBody { state, age_ms, why }) => {
-            let why = why.as_deref().map_or(String::new(), |why| format!(": {why}"));
-            printable(&format!("{state}, {} ago{why}", ago(Some(*age_ms)))).into_owned()
-        }
-    };
     let plain = Style::new();
-    let state = printable(&member.state).into_owned();
-    let mut lines = vec![
-        field_line("state", state, theme.style(&member.state)),
-        field_line("changed", format!("{} ago", ago(Some(member.age_ms))), plain),
-        field_line("address", printable(&member.address).into_owned(), plain),
-        field_line("incarnation", printable(&member.incarnation).into_owned(), plain),
-        field_line("last seen", ago(contact.last_seen_ms), plain),
-        field_line("round trip", round_trip(member), plain),
-        field_line("datagrams", path(&contact.paths.datagram), plain),
-        field_line("streams", path(&contact.paths.stream), plain),
-    ];
+    let mut lines = Vec::new();
+    for (label, value) in member::details(member) {
+        let style = if label == "state" { theme.style(&member.state) } else { plain };
+        lines.push(field_line(label, value, style));
+    }
     for (key, value) in &member.metadata {
         let pair = format!("{}={}", printable(key), printable(value));
         lines.push(field_line("metadata", pair, plain));

@@ -66,9 +66,9 @@ fn wide_screen_shows_columns_and_events() {
         "2 alive  1 suspect  1 dead  0 left",
         "agent n1  cluster swim  up 12s  local health normal",
         "per s: out 25.0 (2500 B)  in 0.0 (0 B)  probes 0.0 failed 0.0  waiting 0",
-        "NAME                STATE    SEEN      RTT        ADDRESS                CHANGED   STREAM   METADATA",
-        "n2                  suspect  1s        0.2 ms     127.0.0.1:1            1m 1s     failing  role=db",
-        "n1                  alive    0s        0.0 ms     127.0.0.1:1            1m 1s     failing  role=db",
+        "NAME                ADDRESS                STATE    AGE       SEEN      RTT        STREAM   METADATA",
+        "n2                  127.0.0.1:1            suspect  1m 1s     1s        0.2 ms     failing  role=db",
+        "n1                  127.0.0.1:1            alive    1m 1s     0s        0.0 ms     failing  role=db",
     ];
     assert_eq!(shown[..7], expected, "{shown:#?}");
     let expected = [
@@ -185,9 +185,9 @@ fn member_details_include_the_history() {
     state.on_action(Action::Move(Movement::Down));
     state.on_action(Action::Open);
     assert_eq!(state.open_member(), Some("n2"));
-    assert_eq!(screen(&mut state, (60, 21))[15], "  loading");
+    assert_eq!(screen(&mut state, (60, 21))[13], "  loading");
     state.on_details("n2".to_owned(), Err("no such path\x07".to_owned()));
-    assert_eq!(screen(&mut state, (60, 21))[15], r"  no such path\u{7}");
+    assert_eq!(screen(&mut state, (60, 21))[13], r"  no such path\u{7}");
     state.on_details("n2".to_owned(), Ok(Box::new(details("n2"))));
     // An answer about another member, or a later error, changes nothing.
     state.on_details("n2".to_owned(), Err("gone".to_owned()));
@@ -195,14 +195,12 @@ fn member_details_include_the_history() {
     let shown = screen(&mut state, (80, 21));
     let expected = [
         "n2",
-        "state         suspect",
-        "changed       1m 1s ago",
         "address       127.0.0.1:1",
-        "incarnation   7",
-        "last seen     1s",
+        "state         suspect, incarnation 7, since 1m 1s ago",
+        "last seen     1s ago",
         "round trip    0.2 ms",
-        "datagrams     -",
-        "streams       failing, 0s ago: refused",
+        "datagrams     unknown",
+        "streams       failing: refused, 0s ago",
         "metadata      role=db",
         "History, the latest first",
         "  2026-11-24T12:00:01.123Z       2s ago  suspected     n2 by n3 (rumor)",
@@ -211,7 +209,7 @@ fn member_details_include_the_history() {
         "      pinged 700, 400 ms before, no answer",
         "",
     ];
-    assert_eq!(shown[4..20], expected, "{shown:#?}");
+    assert_eq!(shown[4..18], expected, "{shown:#?}");
     // The agent has removed the member meanwhile.
     state.on_answer(info(11_000, 0), members(&[]));
     assert_eq!(screen(&mut state, (60, 21))[5], "state         forgotten");

@@ -6,7 +6,7 @@ use swim_wire::FRAME_HEADER_LEN;
 /// A server that does not speak the protocol of this node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum OtherProtocol {
-    #[error("this is an HTTP server, such as the admin endpoint of an agent: join port 7946")]
+    #[error("this is an HTTP server, such as the HTTP API of an agent: join port 7946")]
     Http,
     #[error("this is a TLS server, not an agent: check the port")]
     Tls,
