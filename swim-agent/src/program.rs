@@ -16,6 +16,7 @@ use crate::early_signals::EarlySignals;
 /// SWIM cluster membership: lists the members of a cluster and detects failures.
 #[derive(Parser)]
 #[command(name = "swim", version, arg_required_else_help = true, after_help = EXIT_CODES)]
+#[command(help_template = commands::help::template::<Command>())]
 struct Cli {
     #[command(subcommand)]
     command: Command,
@@ -54,7 +55,7 @@ pub fn run() -> ExitCode {
     }
     let cli = match environment::parse_command_line::<Cli>() {
         Ok(cli) => cli,
-        Err(error) => return failure::usage_exit(&error),
+        Err(error) => return failure::usage_exit(&commands::tips::improve(error, Cli::command())),
     };
     let result = match cli.command {
         Command::Agent(args) => agent::run(*args, early_signals),

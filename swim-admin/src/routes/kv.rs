@@ -1,6 +1,6 @@
 //! `/v1/kv`: the keys and values of all members.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 
 use axum::Json;
@@ -93,6 +93,9 @@ pub struct WrittenBody {
     pub member: String,
     /// The version of its keys that has all of the changes.
     pub version: u64,
+    /// The keys of `remove` that did not exist.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub absent: BTreeSet<String>,
 }
 
 /// Selects keys.
@@ -216,7 +219,10 @@ pub(crate) async fn write(
             "key {key:?}: {RESERVED} begins the keys of swim itself"
         )));
     }
-    let kv = admin.node.kv();
+    let (kv, member) = (admin.node.kv(), admin.node.name().to_owned());
+    let before = kv.of(&member).unwrap_or_default();
+    let absent = changes.iter().filter(|(key, value)| value.is_none() && before.get(key).is_none());
+    let absent = absent.map(|(key, _)| key.clone()).collect();
     let written = kv.update(|batch| {
         for (key, value) in changes {
             match value {
@@ -226,7 +232,7 @@ pub(crate) async fn write(
         }
     });
     let version = written.await.map_err(|error| api_error(&error, admin.has_flags()))?;
-    Ok(Json(WrittenBody { version, member: admin.node.name().to_owned() }))
+    Ok(Json(WrittenBody { version, member, absent }))
 }
 
 pub(crate) fn describe_watch() -> Operation {

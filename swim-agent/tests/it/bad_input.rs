@@ -20,21 +20,23 @@ fn commands() -> Vec<Vec<String>> {
         let mut args: Vec<_> = path.iter().map(String::as_str).collect();
         args.push("--help");
         let help = stdout(&run(&args));
-        let Some((_, listed)) = help.split_once("Commands:\n") else { return Vec::new() };
-        let listed = listed.lines().take_while(|line| line.starts_with("  "));
-        let names = listed.filter(|line| !line.starts_with("   "));
+        // The commands stand between the usage and the options, under one heading or several.
+        let sections = help.split("\n\n").skip_while(|part| !part.starts_with("Usage:")).skip(1);
+        let listed = sections.take_while(|part| !part.starts_with("Options:"));
+        let listed = listed.take_while(|part| !part.starts_with("Arguments:")).flat_map(str::lines);
+        let names = listed.filter(|line| line.starts_with("  ") && !line.starts_with("   "));
         names.filter_map(|line| line.split_whitespace().next().map(str::to_owned)).collect()
     };
     let mut commands = Vec::new();
     for name in below(&[]).into_iter().filter(|name| name != "help") {
         let path = vec![name];
         let inner: Vec<_> = below(&path).into_iter().filter(|name| name != "help").collect();
-        match inner.is_empty() {
-            true => commands.push(path),
-            false => commands.extend(inner.into_iter().map(|name| vec![path[0].clone(), name])),
+        if inner.is_empty() || path == ["members"] {
+            commands.push(path.clone());
         }
+        commands.extend(inner.into_iter().map(|name| vec![path[0].clone(), name]));
     }
-    assert!(commands.len() >= 14, "{commands:?}");
+    assert!(commands.len() >= 40, "{commands:?}");
     commands
 }
 
@@ -55,7 +57,7 @@ fn agent_commands() -> Vec<Vec<String>> {
             ["service", "maintenance"] => &["x", "on"],
             ["kv", "set" | "get"] => &["x", "y"],
             ["keys", "install"] => &["--key-file", key_file()],
-            ["keys", "use" | "remove"] => &["1f2e3d4c"],
+            ["keys", "use" | "rm"] => &["1f2e3d4c"],
             _ if help.lines().any(|line| line.starts_with("Usage:") && line.contains('<')) => {
                 &["x"]
             }
@@ -197,7 +199,8 @@ fn invalid_value_prevents_the_whole_change() {
         assert!(line.contains(culprit), "{args:?}: {culprit:?} is not in {line}");
     }
     for args in [&["event", "e", "-"][..], &["query", "q", "-"]] {
-        assert_fails(&run_with_input(agent, args, &vec![0xff; 10_000_000]), 2, "1048576");
+        assert_fails(&run_with_input(agent, args, &vec![0xff; 10_000_000]), 2, "65536");
+        assert_fails(&run_with_input(agent, args, &vec![b'x'; 600_000]), 1, "65536");
         assert_fails(&run_with_input(agent, args, &vec![b'x'; 70_000]), 1, "65536");
     }
     unchanged(&watched);

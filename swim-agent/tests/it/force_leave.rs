@@ -32,7 +32,8 @@ fn dead_member_is_removed_and_pruned() {
         (&last["type"], &last["reason"], &last["by"]),
         (&json!("left"), &json!("removed"), &json!("a"))
     );
-    let body = agents[1].json(&["force-leave", "--prune", "c"]);
+    assert!(agents[1].ok(&["force-leave", "c"]).starts_with("c has left already"));
+    let body = agents[1].json(&["members", "rm", "c"]);
     assert_eq!(body, json!({"name": "c", "old_state": "left", "pruned": true}));
     agents[..2].iter().for_each(|agent| agent.until_states("a:alive b:alive"));
     let detail = agents[0].json(&["info", "c"]);

@@ -70,7 +70,9 @@ fn key_rotation_reports_member_counts() {
     assert_eq!(b.ok(&["keys", "install", "--key-file", &new]), format!("{id} installed [3/3]\n"));
     assert_eq!(c.ok(&["keys", "use", &id]), format!("{id} in use [3/3]\n"));
     assert_fails(&a.run(&["keys", "remove", &id]), 1, &format!("key {id} is in use"));
-    let body = a.json(&["keys", "remove", &old]);
+    let printed = a.ok(&["keys", "rm", "00000000", "--force"]);
+    assert!(printed.starts_with("00000000 not installed ["), "{printed}");
+    let body = a.json(&["keys", "rm", &old]);
     assert_eq!(body, json!({"id": old, "confirmed": 3, "members": 3, "unconfirmed": {}}));
     let body = b.json(&["keys", "list"]);
     let only = json!([{"id": id, "algorithm": "aes-256-gcm", "held": 3, "primary": 3}]);

@@ -47,9 +47,12 @@ mod services;
 mod start;
 mod systemd;
 mod time_limits;
+mod tips;
 mod tls;
 mod tls_issuers;
 mod top;
 mod usage;
 mod user_events;
+#[cfg(feature = "catalog")]
+mod verbs;
 mod verdicts;

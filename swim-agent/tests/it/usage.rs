@@ -13,6 +13,21 @@ fn version_and_help_go_to_standard_output() {
 }
 
 #[test]
+fn help_lists_each_command_once_under_a_heading() {
+    let help = stdout(&run(&["--help"]));
+    let script = stdout(&run(&["completions", "bash"]));
+    let words = script.split("opts=\"-h").nth(1).and_then(|rest| rest.split('"').next()).unwrap();
+    for command in words.split_whitespace().filter(|word| !word.starts_with('-')) {
+        assert_eq!(help.matches(&format!("\n  {command} ")).count(), 1, "{command}: {help}");
+    }
+    assert!(help.contains("\n\nRun an agent:\n  agent "), "{help}");
+    // A new command must get a group.
+    let other = help.split("\n\n").find(|section| section.starts_with("Other:")).unwrap();
+    let other: Vec<_> = other.lines().filter_map(|line| line.split_whitespace().next()).collect();
+    assert_eq!(other, ["Other:", "completions", "man-pages", "version", "help"]);
+}
+
+#[test]
 fn columns_of_members_are_explained() {
     let help = stdout(&run(&["members", "--help"]));
     for column in ["INCARNATION", "AGE", "SEEN", "RTT", "STREAM"] {

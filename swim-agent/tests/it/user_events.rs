@@ -228,7 +228,7 @@ fn invalid_input_is_rejected_in_one_line() {
     let oversize = run_with_input(&agent, &["event", "e", "-"], &vec![b'x'; 100_000]);
     assert_fails(&oversize, 1, "65536");
     assert!(stderr(&oversize).contains("100015"), "{}", stderr(&oversize));
-    assert_fails(&run_with_input(&agent, &["event", "e", "-"], &vec![0; 10_000_000]), 2, "1048576");
+    assert_fails(&run_with_input(&agent, &["event", "e", "-"], &vec![0; 10_000_000]), 2, "65536");
     for args in [&["event", "e"][..], &["query", "q"], &["reachability"]] {
         let mut command = swim(args);
         command.env("SWIM_HTTP_ADDR", format!("127.0.0.1:{}", crate::common::free_port()));

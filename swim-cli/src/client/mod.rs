@@ -55,6 +55,7 @@ impl Endpoint {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Format {
     /// Text for people.
+    #[value(alias = "text")]
     Table,
     /// The JSON of the HTTP API, unchanged.
     Json,

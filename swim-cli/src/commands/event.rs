@@ -25,7 +25,8 @@ pub struct Args {
 pub(crate) fn run(args: &Args) -> Result<(), Failure> {
     let PayloadBody { payload, payload_base64 } = read_payload(args.payload.as_deref())?;
     let request = EventRequest { name: args.name.clone(), payload, payload_base64 };
-    let body = Client::new(&args.endpoint).post("/v1/event", &request)?;
+    let body =
+        Client::new(&args.endpoint).post("/v1/event", &request).map_err(with_payload_limit)?;
     body.print(args.endpoint.format(), |body: &SentBody| {
         format!("sent {} ({} bytes)", output::printable(&body.name), body.bytes)
     })
@@ -47,11 +48,24 @@ pub(crate) fn read_payload(argument: Option<&str>) -> Result<PayloadBody, Failur
         None => Vec::new(),
     };
     if bytes.len() > MAX_PAYLOAD {
-        let length = bytes.len();
-        let message = format!("a payload of {length} bytes or more is above {MAX_PAYLOAD} bytes");
-        return Err(Failure::Usage(message));
+        return Err(Failure::Usage(too_large()));
     }
     Ok(PayloadBody::new(bytes))
+}
+
+/// Names the limit of a payload. Only a program that embeds a node can raise it, up to
+/// [`MAX_PAYLOAD`].
+fn too_large() -> String {
+    let limit = swim_cluster::Options::default().event_limit;
+    format!("the payload is above the limit of an agent, {limit} bytes")
+}
+
+/// Replaces the limit of a request body, which is far above that of the payload in it.
+pub(crate) fn with_payload_limit(failure: Failure) -> Failure {
+    match failure {
+        Failure::Failed(why) if why.starts_with("a body of ") => Failure::Failed(too_large()),
+        other => other,
+    }
 }
 
 /// Maximum number of characters of a payload in a list.

@@ -7,7 +7,7 @@ use crate::client::{Client, Endpoint};
 use crate::output;
 use crate::output::failure::Failure;
 
-/// Remove a failed member from the cluster permanently. If the member is still running, it rejoins.
+/// Mark a failed member as left. If the member is still running, it rejoins.
 #[derive(clap::Args)]
 pub struct Args {
     /// Name of the member.
@@ -20,11 +20,13 @@ pub struct Args {
     endpoint: Endpoint,
 }
 
-/// Sends one request. The agent answers immediately.
 pub(crate) fn run(args: &Args) -> Result<(), Failure> {
-    let request = ForceLeaveRequest { name: args.name.clone(), prune: args.prune };
-    let body = Client::new(&args.endpoint).post("/v1/force-leave", &request)?;
-    body.print(args.endpoint.format(), to_text)
+    send(&args.endpoint, &ForceLeaveRequest { name: args.name.clone(), prune: args.prune })
+}
+
+/// Sends one request. The agent answers immediately.
+pub(crate) fn send(endpoint: &Endpoint, request: &ForceLeaveRequest) -> Result<(), Failure> {
+    Client::new(endpoint).post("/v1/force-leave", request)?.print(endpoint.format(), to_text)
 }
 
 fn to_text(body: &ForceLeaveBody) -> String {
@@ -35,7 +37,11 @@ fn to_text(body: &ForceLeaveBody) -> String {
         "alive" | "suspect" => "; if it is still running, it rejoins",
         _ => "",
     };
-    let mut text = format!("{result} {name}, which was {old_state}{hint}");
+    let mut text = if old_state == "left" && !body.pruned {
+        format!("{name} has left already; --prune removes it from the member lists")
+    } else {
+        format!("{result} {name}, which was {old_state}{hint}")
+    };
     if let Some(why) = &body.not_stored {
         let why = output::printable(why);
         text.push_str(&format!("\nnot stored, so a restarted agent contacts it again: {why}"));

@@ -24,6 +24,7 @@ pub struct Args {
 #[derive(Subcommand)]
 enum KeysCommand {
     /// List the keys. [n/m] means that n of m members have the key; m includes dead members.
+    #[command(alias = "ls")]
     List,
     /// Install a key on all members, which can then decrypt with it. Do not use this command after
     /// a theft of the current key: the thief can decrypt the new key.
@@ -37,6 +38,11 @@ enum KeysCommand {
     Use(KeyArgs),
     /// Remove a key from all members. Rejected while a member has not confirmed that it encrypts
     /// with another key.
+    #[command(aliases = ["delete", "del"])]
+    Rm(KeyArgs),
+    /// The same as `rm`.
+    // Completions would lack the flags of an alias.
+    #[command(hide = true)]
     Remove(KeyArgs),
 }
 
@@ -80,8 +86,18 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
             check_confirmed(&body, "installed")
         }
         KeysCommand::Use(key) => change_key(&client, "/v1/keys/use", key, "in use", format),
-        KeysCommand::Remove(key) => change_key(&client, "/v1/keys/remove", key, "removed", format),
+        KeysCommand::Rm(key) | KeysCommand::Remove(key) => {
+            // Without `--force`, the agent rejects an unknown key.
+            let is_unknown = key.force && !is_installed(&client, key.id)?;
+            let result = if is_unknown { "not installed" } else { "removed" };
+            change_key(&client, "/v1/keys/remove", key, result, format)
+        }
     }
+}
+
+fn is_installed(client: &Client, id: KeyId) -> Result<bool, Failure> {
+    let body: KeysBody = client.get("/v1/keys", &[])?.parse()?;
+    Ok(body.keys.iter().any(|key| key.id == id.to_string()))
 }
 
 /// Requests the change of an installed key. `result` describes the key after the change.

@@ -40,6 +40,7 @@ enum KvCommand {
         file: Option<PathBuf>,
     },
     /// Remove keys of this agent.
+    #[command(aliases = ["remove", "delete", "del"])]
     Rm {
         /// A key that does not exist is no error.
         #[arg(required = true, value_name = "KEY", value_parser = key)]
@@ -54,6 +55,7 @@ enum KvCommand {
         key: String,
     },
     /// List keys with their values.
+    #[command(alias = "ls")]
     List(Selection),
     /// Print the keys, and then their changes until Ctrl-C.
     Watch(Selection),
@@ -85,29 +87,39 @@ fn key(text: &str) -> Result<String, String> {
 
 pub(crate) fn run(args: &Args) -> Result<(), Failure> {
     let (client, format) = (Client::new(&args.endpoint), args.endpoint.format());
-    let write = |request: &WriteRequest, done: &str| {
-        let text = |body: &WrittenBody| format!("{done} (version {})", body.version);
-        client.put("/v1/kv", request)?.print(format, text)
-    };
     match &args.command {
         KvCommand::Set { key, value, file } => {
             let value = PayloadBody::new(read_value(value.as_deref(), file.as_deref())?);
             let entry =
                 |text: Option<String>| text.map(|it| (key.clone(), it)).into_iter().collect();
             let (set, set_base64) = (entry(value.payload), entry(value.payload_base64));
-            let done = format!("set {}", output::printable(key));
-            write(&WriteRequest { set, set_base64, remove: Vec::new() }, &done)
+            let request = WriteRequest { set, set_base64, remove: Vec::new() };
+            client.put("/v1/kv", &request)?.print(format, |body: &WrittenBody| {
+                format!("set {} (version {})", output::printable(key), body.version)
+            })
         }
-        KvCommand::Rm { keys } => {
-            let done = format!("removed {}", output::printable(&keys.join(", ")));
-            write(&WriteRequest { remove: keys.clone(), ..WriteRequest::default() }, &done)
-        }
+        KvCommand::Rm { keys } => remove(&client, keys, format),
         KvCommand::Get { member, key } => get(&client, (member, key), format),
         KvCommand::List(selection) => {
             client.get("/v1/kv", &selection.query())?.print(format, table)
         }
         KvCommand::Watch(selection) => watch(&client, selection, format),
     }
+}
+
+fn remove(client: &Client, keys: &[String], format: Format) -> Result<(), Failure> {
+    let request = WriteRequest { remove: keys.to_vec(), ..WriteRequest::default() };
+    let response = client.put("/v1/kv", &request)?;
+    response.print(format, |body: &WrittenBody| {
+        match output::names(keys.iter().filter(|key| !body.absent.contains(*key))).as_str() {
+            "" => "nothing to remove".to_owned(),
+            removed => format!("removed {removed} (version {})", body.version),
+        }
+    })?;
+    for key in response.parse::<WrittenBody>()?.absent {
+        failure::print_stderr(&format!("this agent has no key {key:?}"));
+    }
+    Ok(())
 }
 
 fn read_value(argument: Option<&str>, file: Option<&Path>) -> Result<Vec<u8>, Failure> {
@@ -133,7 +145,11 @@ fn get(client: &Client, (member, key): (&str, &str), format: Format) -> Result<(
     let query = [("member", member.into()), ("prefix", key.into()), ("limit", "1".into())];
     let body: EntriesBody = client.get("/v1/kv", &query)?.parse()?;
     let Some(entry) = body.entries.into_iter().find(|entry| entry.key == key) else {
-        return Err(Failure::Failed(format!("no member {member:?} with the key {key:?}")));
+        // The error of this route says whether the member or the key is unknown.
+        let error = client.get("/v1/kv/value", &[("member", member.into()), ("key", key.into())]);
+        return Err(error
+            .err()
+            .unwrap_or(Failure::Failed(format!("{member:?} had no key {key:?}"))));
     };
     if format == Format::Json {
         return output::print_json(&entry);

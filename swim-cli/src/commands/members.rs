@@ -4,12 +4,13 @@ use std::io::IsTerminal;
 use std::thread;
 use std::time::Duration;
 
-use clap::ValueEnum;
+use clap::{Subcommand, ValueEnum};
 use swim_admin::patterns::Budget;
+use swim_admin::routes::force_leave::ForceLeaveRequest;
 use swim_admin::routes::members::{ContactBody, MembersBody};
 
-use crate::client::{Client, Endpoint, Format, ResponseBody};
-use crate::commands::meta;
+use crate::client::{Client, Endpoint, Format, ResponseBody, address};
+use crate::commands::{force_leave, meta};
 use crate::output::failure::Failure;
 use crate::output::trouble::state_rank;
 use crate::output::{self, member};
@@ -18,8 +19,32 @@ use crate::output::{self, member};
 #[derive(clap::Args)]
 #[command(after_help = AFTER_HELP)]
 pub struct Args {
+    #[command(subcommand)]
+    command: Option<MembersCommand>,
+    #[command(flatten)]
+    list: ListArgs,
+    #[command(flatten)]
+    endpoint: Endpoint,
+}
+
+#[derive(Subcommand)]
+enum MembersCommand {
+    /// List the members, as `swim members` does.
+    #[command(alias = "ls")]
+    List(ListArgs),
+    /// Remove a failed member from the member lists, as `swim force-leave --prune` does.
+    #[command(aliases = ["remove", "delete", "del"])]
+    Rm {
+        /// Name of the member.
+        #[arg(value_parser = address::member_name)]
+        name: String,
+    },
+}
+
+#[derive(clap::Args, Default, PartialEq)]
+struct ListArgs {
     /// Only members in this state; can be repeated.
-    #[arg(long, value_enum, value_name = "STATE")]
+    #[arg(long, value_enum, value_name = "STATE", value_delimiter = ',')]
     state: Vec<StateFilter>,
     /// Only members whose metadata matches; can be repeated, and all must match. The pattern can
     /// match anywhere in the value: anchor it with `^` and `$`.
@@ -34,15 +59,15 @@ pub struct Args {
     /// Print again after each change, until Ctrl-C.
     #[arg(long)]
     watch: bool,
-    #[command(flatten)]
-    endpoint: Endpoint,
 }
 
 /// The values of `--state`.
-#[derive(Clone, Copy, ValueEnum)]
+#[derive(Clone, Copy, PartialEq, ValueEnum)]
 enum StateFilter {
     Alive,
     Suspect,
+    // Serf and Consul call this state failed.
+    #[value(alias = "failed")]
     Dead,
     Left,
 }
@@ -58,26 +83,35 @@ pub(crate) fn key_regex(text: &str) -> Result<String, String> {
     Ok(text.to_owned())
 }
 
+pub(crate) fn run(Args { command, list: options, endpoint }: &Args) -> Result<(), Failure> {
+    match command {
+        None => list(options, endpoint),
+        Some(_) if *options != ListArgs::default() => {
+            Err(Failure::Usage("the options of the list follow `swim members list`".to_owned()))
+        }
+        Some(MembersCommand::List(options)) => list(options, endpoint),
+        Some(MembersCommand::Rm { name }) => {
+            force_leave::send(endpoint, &ForceLeaveRequest { name: name.clone(), prune: true })
+        }
+    }
+}
+
 /// Sends one request, or one per second until Ctrl-C.
-pub(crate) fn run(args: &Args) -> Result<(), Failure> {
-    let client = Client::new(&args.endpoint);
-    let query = query(args);
-    let format = args.endpoint.format();
+fn list(args: &ListArgs, endpoint: &Endpoint) -> Result<(), Failure> {
+    let (client, query, format) = (Client::new(endpoint), query(args), endpoint.format());
     if !args.watch {
         let body = client.get("/v1/members", &query)?;
         return body.print(format, |body| to_text(body, args.incarnations));
     }
-    let redraw = std::io::stdout().is_terminal() && format == Format::Table;
     let mut printed = None;
     loop {
-        let body = client.get("/v1/members", &query)?;
-        print_changes(args, redraw, &body, &mut printed)?;
+        print_changes(args, format, &client.get("/v1/members", &query)?, &mut printed)?;
         thread::sleep(Duration::from_secs(1));
     }
 }
 
 /// Returns the query parameters of the filters.
-fn query(args: &Args) -> Vec<(&'static str, String)> {
+fn query(args: &ListArgs) -> Vec<(&'static str, String)> {
     let mut query = Vec::new();
     for state in args.state.iter().filter_map(ValueEnum::to_possible_value) {
         query.push(("state", state.get_name().to_owned()));
@@ -93,8 +127,8 @@ fn query(args: &Args) -> Vec<(&'static str, String)> {
 
 /// Prints the members if they have changed. A terminal is always redrawn, because the ages change.
 fn print_changes(
-    args: &Args,
-    redraw: bool,
+    args: &ListArgs,
+    format: Format,
     body: &ResponseBody,
     printed: &mut Option<MembersBody>,
 ) -> Result<(), Failure> {
@@ -106,10 +140,10 @@ fn print_changes(
         member.contact = ContactBody::default();
     }
     let is_changed = printed.as_ref().is_none_or(|printed| printed.members != members.members);
-    if redraw {
+    if std::io::stdout().is_terminal() && format == Format::Table {
         output::print(&format!("{CLEAR}{table}"))?;
     } else if is_changed {
-        body.print(args.endpoint.format(), |_: &MembersBody| format!("{table}\n"))?;
+        body.print(format, |_: &MembersBody| format!("{table}\n"))?;
     }
     *printed = Some(members);
     Ok(())

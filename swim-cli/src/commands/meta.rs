@@ -1,26 +1,32 @@
-//! `swim meta`: changes a running agent's metadata.
+//! `swim meta`: shows and changes a running agent's metadata.
 
 use std::collections::BTreeMap;
 
 use clap::Subcommand;
+use swim_admin::routes::info::InfoBody;
+use swim_admin::routes::members::MemberDetailBody;
 use swim_admin::routes::metadata::{MetadataBody, MetadataRequest};
 
-use crate::client::{Client, Endpoint};
+use crate::client::{Client, Endpoint, Format};
+use crate::commands::info;
 use crate::output;
 use crate::output::failure::{self, Failure};
 
-/// Change the metadata of the agent, which all members receive.
+/// List or change the metadata of the agent, which all members receive.
 #[derive(clap::Args)]
 #[command(after_help = "Example: swim meta set role=db zone=eu")]
 pub struct Args {
     #[command(subcommand)]
-    change: Change,
+    command: MetaCommand,
     #[command(flatten)]
     endpoint: Endpoint,
 }
 
 #[derive(Subcommand)]
-enum Change {
+enum MetaCommand {
+    /// List the pairs. `swim members` shows those of all members.
+    #[command(alias = "ls")]
+    List,
     /// Add pairs or replace their values.
     Set {
         /// The pairs to set.
@@ -28,6 +34,7 @@ enum Change {
         pairs: Vec<(String, String)>,
     },
     /// Remove pairs.
+    #[command(aliases = ["remove", "delete", "del"])]
     Rm {
         /// The keys to remove.
         #[arg(required = true, value_name = "K")]
@@ -43,22 +50,34 @@ pub fn pair(text: &str) -> Result<(String, String), String> {
     }
 }
 
-/// Sends one request and prints the new metadata. Standard error names keys that come back later,
-/// and says if the change is not stored.
+/// Prints the metadata after the change. Standard error names keys that are absent or come back
+/// later, and says if the change is not stored.
 pub(crate) fn run(args: &Args) -> Result<(), Failure> {
-    let request = match &args.change {
-        Change::Set { pairs } => {
-            let set: BTreeMap<_, _> = pairs.iter().cloned().collect();
-            MetadataRequest { set, remove: Vec::new() }
+    let (client, format) = (Client::new(&args.endpoint), args.endpoint.format());
+    let mut request = MetadataRequest::default();
+    let mut absent = Vec::new();
+    match &args.command {
+        MetaCommand::List => {
+            let metadata = current(&client)?;
+            let body = MetadataBody { metadata, not_stored: None, returns: BTreeMap::new() };
+            return match format {
+                Format::Json => output::print_json(&body),
+                Format::Table => output::print(&to_text(&body)),
+            };
         }
-        Change::Rm { keys } => MetadataRequest { set: BTreeMap::new(), remove: keys.clone() },
-    };
-    let response = Client::new(&args.endpoint).put("/v1/metadata", &request)?;
-    response.print(args.endpoint.format(), |body: &MetadataBody| match body.metadata.len() {
-        0 => "no metadata".to_owned(),
-        _ => output::pairs(&body.metadata),
-    })?;
+        MetaCommand::Set { pairs } => request.set.extend(pairs.iter().cloned()),
+        MetaCommand::Rm { keys } => {
+            let metadata = current(&client)?;
+            absent.extend(keys.iter().filter(|key| !metadata.contains_key(*key)));
+            request.remove.clone_from(keys);
+        }
+    }
+    let response = client.put("/v1/metadata", &request)?;
+    response.print(format, to_text)?;
     let body: MetadataBody = response.parse()?;
+    for key in absent {
+        failure::print_stderr(&format!("this agent has no metadata key {key:?}"));
+    }
     for (key, event) in &body.returns {
         let event = match event.as_str() {
             "restart" => "when the agent restarts",
@@ -75,6 +94,17 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
         ));
     }
     Ok(())
+}
+
+/// Requests the metadata of the agent.
+fn current(client: &Client) -> Result<BTreeMap<String, String>, Failure> {
+    let agent: InfoBody = client.get("/v1/info", &[])?.parse()?;
+    let details: MemberDetailBody = client.get(&info::path(&agent.name), &[])?.parse()?;
+    Ok(details.member.map(|member| member.metadata).unwrap_or_default())
+}
+
+fn to_text(body: &MetadataBody) -> String {
+    if body.metadata.is_empty() { "no metadata".to_owned() } else { output::pairs(&body.metadata) }
 }
 
 #[cfg(test)]

@@ -1,8 +1,11 @@
 //! The commands: one file per command.
+//!
+//! A new command needs a variant of [`Command`], an arm in [`run`], and a group in `help.rs`.
 
 mod completions;
 mod event;
 mod force_leave;
+pub mod help;
 pub(crate) mod history;
 pub(crate) mod info;
 mod join;
@@ -22,6 +25,7 @@ mod rtt;
 mod service;
 #[cfg(feature = "catalog")]
 mod services;
+pub mod tips;
 #[cfg(feature = "tls")]
 pub mod tls;
 mod version;

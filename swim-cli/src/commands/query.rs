@@ -108,7 +108,7 @@ pub(crate) fn send(
 ) -> Result<(), Failure> {
     let timeout = Duration::from_millis(request.timeout_ms.unwrap_or_default());
     let client = Client::new(endpoint).within(timeout + SUMMARY_TIME);
-    for text in client.post_lines("/v1/query", request)? {
+    for text in client.post_lines("/v1/query", request).map_err(event::with_payload_limit)? {
         let text = text?;
         // An empty line is a keep-alive.
         if text.is_empty() {

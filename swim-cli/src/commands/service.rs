@@ -9,11 +9,11 @@ use swim_catalog::{Check, Service};
 use swim_cluster::internal::duration;
 
 use crate::client::{Client, Endpoint};
-use crate::commands::meta;
+use crate::commands::{meta, services};
 use crate::output;
 use crate::output::failure::Failure;
 
-/// Add and remove the services of this agent.
+/// Add, remove and list services. Changes apply to this agent.
 #[derive(clap::Args)]
 #[command(after_help = "Example: swim service add web --port 8080 --check-tcp 127.0.0.1:8080")]
 pub struct Args {
@@ -28,7 +28,11 @@ enum ServiceCommand {
     /// Add a service, or replace the one with its ID. A data directory keeps it across restarts.
     Add(Box<Definition>),
     /// Remove a service.
+    #[command(aliases = ["remove", "delete", "del"])]
     Rm(Id),
+    /// List the instances on all members, as `swim services` does.
+    #[command(alias = "ls")]
+    List(services::Selection),
     /// Take a service out of all answers, or put it back.
     Maintenance {
         #[command(flatten)]
@@ -143,9 +147,8 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
             service.validate().map_err(|error| Failure::Usage(error.to_string()))?;
             (client.put("/v1/services", &service), "added")
         }
-        ServiceCommand::Rm(Id { id }) => {
-            (client.post("/v1/services/remove", &IdBody { id: id.clone() }), "removed")
-        }
+        ServiceCommand::Rm(Id { id }) => return remove(id, &args.endpoint),
+        ServiceCommand::List(selection) => return services::list(selection, &args.endpoint),
         ServiceCommand::Maintenance { service, switch } => {
             let request = MaintenanceRequest { id: service.id.clone(), on: *switch == Switch::On };
             let done =
@@ -157,4 +160,12 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
     };
     let text = |body: &IdBody| format!("{done} {}", output::printable(&body.id));
     answer?.print(args.endpoint.format(), text)
+}
+
+pub(crate) fn remove(id: &str, endpoint: &Endpoint) -> Result<(), Failure> {
+    let answer =
+        Client::new(endpoint).post("/v1/services/remove", &IdBody { id: id.to_owned() })?;
+    answer.print(endpoint.format(), |body: &IdBody| {
+        format!("removed {}", output::printable(&body.id))
+    })
 }

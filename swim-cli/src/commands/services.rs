@@ -4,26 +4,76 @@ use swim_admin::routes::services::{InstanceBody, ServicesBody};
 use swim_catalog::Status;
 
 use crate::client::{Client, Endpoint};
+use crate::commands::service;
 use crate::output::failure::{self, Failure};
 use crate::output::{self, printable};
 
 /// List the instances of services on all members, with their health.
 #[derive(clap::Args)]
+#[command(
+    after_help = "`swim services list [NAME]` and `swim services rm ID` work as in `swim service`."
+)]
 pub struct Args {
+    #[command(flatten)]
+    selection: Selection,
+    /// The argument of a verb. Verbs are no subcommands, because a service may have their name.
+    #[arg(hide = true)]
+    object: Option<String>,
+    #[command(flatten)]
+    endpoint: Endpoint,
+}
+
+#[derive(clap::Args)]
+pub(crate) struct Selection {
     /// Only the instances of this service.
     name: Option<String>,
     /// Only healthy instances, as in the answers of DNS.
     #[arg(long)]
     healthy: bool,
-    #[command(flatten)]
-    endpoint: Endpoint,
 }
 
-pub(crate) fn run(args: &Args) -> Result<(), Failure> {
-    let name = args.name.clone().map(|name| ("name", name));
-    let healthy = args.healthy.then(|| ("healthy", "true".to_owned()));
-    let query: Vec<_> = name.into_iter().chain(healthy).collect();
-    Client::new(&args.endpoint).get("/v1/services", &query)?.print(args.endpoint.format(), to_text)
+pub(crate) fn run(Args { selection, object, endpoint }: &Args) -> Result<(), Failure> {
+    let all = Selection { name: object.clone(), healthy: selection.healthy };
+    match (selection.name.as_deref(), object) {
+        (Some(verb @ ("list" | "ls")), None) if exists(verb, endpoint)? => {
+            failure::print_stderr(&format!("{verb} is a service here; `swim services` lists all"));
+            list(selection, endpoint)
+        }
+        (Some("list" | "ls"), _) => list(&all, endpoint),
+        (Some("rm" | "remove" | "delete" | "del"), Some(id)) => service::remove(id, endpoint),
+        (_, Some(word)) => Err(Failure::Usage(format!(
+            "unexpected argument '{}' found; tip: {TO_CHANGE}",
+            printable(word)
+        ))),
+        (_, None) => list(selection, endpoint),
+    }
+}
+
+const TO_CHANGE: &str = "`swim service add` and `swim service rm` change services";
+
+fn exists(name: &str, endpoint: &Endpoint) -> Result<bool, Failure> {
+    let answer = Client::new(endpoint).get("/v1/services", &[("name", name.to_owned())])?;
+    Ok(!answer.parse::<ServicesBody>()?.instances.is_empty())
+}
+
+pub(crate) fn list(
+    Selection { name, healthy }: &Selection,
+    endpoint: &Endpoint,
+) -> Result<(), Failure> {
+    let mut query = Vec::from_iter(name.clone().map(|name| ("name", name)));
+    query.extend(healthy.then(|| ("healthy", "true".to_owned())));
+    Client::new(endpoint).get("/v1/services", &query)?.print(
+        endpoint.format(),
+        |body: &ServicesBody| {
+            // Consul's `services register` would otherwise look like a success.
+            if let Some(name) = name
+                && body.services.iter().all(|service| !service.name.eq_ignore_ascii_case(name))
+            {
+                failure::print_stderr(&format!("no service is named {name:?}; {TO_CHANGE}"));
+            }
+            to_text(body)
+        },
+    )
 }
 
 fn to_text(body: &ServicesBody) -> String {

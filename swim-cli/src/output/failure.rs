@@ -7,8 +7,8 @@ use std::process::ExitCode;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 
 use crate::output::log_line::error_line;
+use crate::output::secrets;
 pub use crate::output::stderr::print_stderr;
-use crate::output::{secrets, serf_flags};
 
 /// The failure of a command. Its exit code is not 0.
 #[derive(Debug, thiserror::Error)]
@@ -110,14 +110,6 @@ pub fn usage_text(error: &clap::Error) -> String {
         // Clap does not report which argument is invalid.
         let wrong = std::env::args_os().find(|argument| argument.to_str().is_none());
         return format!("an argument is not UTF-8: {:?}", wrong.unwrap_or_default());
-    }
-    if error.kind() == ErrorKind::UnknownArgument
-        && let Some(ContextValue::String(invalid)) = error.get(ContextKind::InvalidArg)
-    {
-        let line: Vec<_> = std::env::args_os().filter_map(|word| word.into_string().ok()).collect();
-        if let Some((flag, instead)) = serf_flags::replacement(invalid, &line) {
-            return format!("unexpected argument '{flag}' found; tip: {instead}; see '--help'");
-        }
     }
     let mut text = error.to_string();
     if let Some(ContextValue::String(flag)) = error.get(ContextKind::InvalidArg)

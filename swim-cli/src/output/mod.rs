@@ -4,7 +4,6 @@ pub mod failure;
 pub mod log_line;
 pub(crate) mod member;
 pub mod secrets;
-mod serf_flags;
 mod stderr;
 pub(crate) mod trouble;
 

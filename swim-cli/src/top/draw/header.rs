@@ -1,6 +1,6 @@
 //! The lines at the top of the screen: first the state of the cluster, then that of the agent.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use ratatui::style::{Modifier, Style};
 use ratatui::text::{Line, Span};

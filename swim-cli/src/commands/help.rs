@@ -1,0 +1,47 @@
+//! Groups the commands in `swim --help`.
+
+use std::fmt::Write as _;
+
+use clap::Command;
+
+/// The headings, each with its commands. A command that is in no group comes last, under [`OTHER`].
+const GROUPS: [(&str, &[&str]); 5] = [
+    ("Run an agent", &["agent", "check-config", "ready", "reload", "leave", "demo"]),
+    ("Inspect the cluster", &["members", "info", "top", "monitor", "reachability", "rtt"]),
+    ("Change the members", &["join", "force-leave"]),
+    ("Share data", &["meta", "kv", "service", "services", "event", "query"]),
+    ("Encrypt", &["keygen", "keys", "tls"]),
+];
+const OTHER: &str = "Other";
+
+/// Returns the template of the help of a program with the subcommands `C`.
+pub fn template<C: clap::Subcommand>() -> String {
+    let help = Command::new("help").about("Print this message, or the help of a command");
+    let program = C::augment_subcommands(Command::new("swim")).subcommand(help);
+    let mut commands: Vec<_> = program.get_subcommands().map(|it| (place(it), it)).collect();
+    commands.sort_by_key(|(place, _)| *place);
+    let width = commands.iter().map(|(_, it)| it.get_name().len()).max().unwrap_or_default();
+    let (header, literal) = (program.get_styles().get_header(), program.get_styles().get_literal());
+
+    let mut text = "{about-with-newline}\n{usage-heading} {usage}\n".to_owned();
+    for group in commands.chunk_by(|(a, _), (b, _)| a.0 == b.0) {
+        let ((index, _), _) = group[0];
+        let heading = GROUPS.get(index).map_or(OTHER, |(heading, _)| heading);
+        // Writing to a string cannot fail.
+        let _ = writeln!(text, "\n{header}{heading}:{header:#}");
+        for (_, command) in group {
+            let (name, about) = (command.get_name(), command.get_about().cloned());
+            let about = about.unwrap_or_default();
+            let _ = writeln!(text, "  {literal}{name:<width$}{literal:#}  {about}");
+        }
+    }
+    format!("{text}\n{header}Options:{header:#}\n{{options}}{{after-help}}")
+}
+
+/// Returns the index of the group of a command, and its index in that group.
+fn place(command: &Command) -> (usize, usize) {
+    let found = GROUPS.iter().enumerate().find_map(|(group, (_, names))| {
+        Some((group, names.iter().position(|name| *name == command.get_name())?))
+    });
+    found.unwrap_or((GROUPS.len(), 0))
+}
