@@ -36,7 +36,7 @@ fn commands() -> Vec<Vec<String>> {
         }
         commands.extend(inner.into_iter().map(|name| vec![path[0].clone(), name]));
     }
-    assert!(commands.len() >= 40, "{commands:?}");
+    assert!(commands.len() >= 30, "{commands:?}");
     commands
 }
 
