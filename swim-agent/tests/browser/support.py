@@ -19,7 +19,7 @@ from selenium.webdriver.common.by import By
 # Timeout of every wait in seconds, far longer than anything takes on an idle machine.
 TIMEOUT = 60
 SWIM = os.environ["SWIM"]
-WEB = Path(__file__).resolve().parents[2] / "web"
+WEB = Path(__file__).resolve().parents[3] / "swim-admin" / "web"
 
 
 def until(what, is_so):
