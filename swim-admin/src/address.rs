@@ -1,18 +1,47 @@
-//! The address at which an agent serves the API.
+//! Addresses as operators write them: that of the HTTP API, and those of seeds.
 
 use std::fmt;
-use std::net::SocketAddr;
+use std::net::{Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 use std::str::FromStr;
 
-use serde::Deserialize;
+use swim_cluster::Seed;
 
+/// Default port of the HTTP API.
+pub const HTTP_PORT: u16 = 7373;
+/// Default port of a seed.
+const GOSSIP_PORT: u16 = 7946;
 /// Prefix of the path of a Unix socket.
 pub const UNIX_PREFIX: &str = "unix:";
 
+/// Adds a port to a host or an IP address that has none. Other texts stay as they are.
+pub fn with_port(text: &str, port: u16) -> String {
+    let ip = text.split('%').next().unwrap_or(text);
+    // Resolvers read a number such as `7946` or `10.0.1` as a short form of an IP address.
+    let is_number = text.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.')
+        && text.parse::<std::net::Ipv4Addr>().is_err();
+    if ip.parse::<Ipv6Addr>().is_ok() && !text[ip.len()..].contains(':') {
+        format!("[{text}]:{port}")
+    } else if (text.contains(':') && !text.ends_with(']')) || is_number {
+        text.to_owned()
+    } else {
+        format!("{text}:{port}")
+    }
+}
+
+/// Checks a seed without resolving it, and adds the default port. SRV records have their own.
+pub fn seed(text: &str) -> Result<String, String> {
+    match text.parse::<Seed>() {
+        Ok(_) => Ok(text.to_owned()),
+        Err(why) => {
+            let completed = with_port(text, GOSSIP_PORT);
+            completed.parse::<Seed>().map(|_| completed).map_err(|_| why)
+        }
+    }
+}
+
 /// Address of the HTTP API.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
-#[serde(try_from = "String")]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum HttpAddr {
     /// The agent has no HTTP API.
     None,
@@ -46,7 +75,7 @@ impl FromStr for HttpAddr {
             Some(_) if cfg!(not(unix)) => Err("this system has no Unix sockets".to_owned()),
             Some(path) if path.starts_with('/') => Ok(Self::Unix(path.into())),
             Some(_) => Err("expected unix: and an absolute path".to_owned()),
-            None => match text.parse() {
+            None => match with_port(text, HTTP_PORT).parse() {
                 Ok(address) => Ok(Self::Tcp(address)),
                 Err(_) => Err("expected IP:PORT, unix:/PATH or none".to_owned()),
             },
@@ -64,10 +93,38 @@ impl fmt::Display for HttpAddr {
     }
 }
 
-impl TryFrom<String> for HttpAddr {
-    type Error = String;
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-    fn try_from(text: String) -> Result<Self, String> {
-        text.parse().map_err(|error| format!("{error}, not {text:?}"))
+    #[test]
+    fn seed_without_a_port_gets_the_default() {
+        for (text, expected) in [
+            ("node-1", "node-1:7946"),
+            ("10.0.0.1", "10.0.0.1:7946"),
+            ("fd00::1", "[fd00::1]:7946"),
+            ("[fd00::1]", "[fd00::1]:7946"),
+            ("fe80::1%eth0", "[fe80::1%eth0]:7946"),
+        ] {
+            assert_eq!(seed(text).unwrap(), expected);
+        }
+        for text in ["node-1:80", "[::1]:1", "_swim._udp.example", "srv:example", "mdns:lab"] {
+            assert_eq!(seed(text).unwrap(), text);
+        }
+        for wrong in ["", "7946", "10.0.1", ":7946", "node-1:", "node-1:0", "a b", "srv:"] {
+            assert!(seed(wrong).is_err(), "{wrong}");
+        }
+    }
+
+    #[test]
+    fn api_has_a_port_a_socket_or_nothing() {
+        let socket = cfg!(unix).then_some(("unix:/run/swim.sock", "unix:/run/swim.sock"));
+        let others = [("none", "none"), ("127.0.0.1:0", "127.0.0.1:0"), ("::1", "[::1]:7373")];
+        for (text, expected) in others.into_iter().chain(socket) {
+            assert_eq!(text.parse::<HttpAddr>().unwrap().to_string(), expected);
+        }
+        for wrong in ["localhost:1", "7373", "unix:", "unix:socket", "/socket"] {
+            assert!(wrong.parse::<HttpAddr>().is_err(), "{wrong}");
+        }
     }
 }

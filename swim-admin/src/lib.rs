@@ -57,6 +57,7 @@ pub use auth::token::Token;
 use connection::Progress;
 use error::ApiError;
 use listener::LimitedListener;
+use routes::reload::ReloadRequest;
 use routes::series::{self, Series};
 
 /// Maximum number of open connections, event streams and queries included.
@@ -145,6 +146,8 @@ pub struct Admin {
     settings: EndpointSettings,
     /// Where the agent receives requests to leave. Without an agent, only the node leaves.
     leave: Option<mpsc::Sender<LeaveRequest>>,
+    /// Where the agent receives requests to reload. A service has no configuration file.
+    reload: Option<mpsc::Sender<ReloadRequest>>,
     streams: Arc<Semaphore>,
     queries: Arc<Semaphore>,
     /// A permit for each body above the usual size.
@@ -183,6 +186,7 @@ impl Admin {
             node,
             settings,
             leave,
+            reload: None,
             streams: Arc::new(Semaphore::new(MAX_STREAMS)),
             queries: Arc::new(Semaphore::new(MAX_QUERIES)),
             large_bodies: Semaphore::new(body::MAX_LARGE_BODIES),
@@ -196,6 +200,10 @@ impl Admin {
             #[cfg(feature = "catalog")]
             catalog: None,
         }
+    }
+
+    pub fn with_reload(self, requests: mpsc::Sender<ReloadRequest>) -> Self {
+        Self { reload: Some(requests), ..self }
     }
 
     #[cfg(feature = "catalog")]

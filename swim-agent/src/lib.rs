@@ -32,16 +32,22 @@ pub mod admin;
 mod agent;
 mod aliases;
 #[cfg(feature = "cli")]
+mod check_config;
+#[cfg(feature = "cli")]
 mod early_signals;
 #[cfg(feature = "cli")]
 mod program;
+#[cfg(feature = "cli")]
+mod settings;
+#[cfg(feature = "quic")]
+mod tls_check;
 
-/// Parses a configuration file as the program does; for fuzzers.
-#[cfg(feature = "fuzz")]
-#[doc(hidden)]
-pub use agent::config::fuzz::config_file;
 pub use aliases::*;
 /// Runs the program `swim`. This function is public only for `main.rs`.
 #[cfg(feature = "cli")]
 #[doc(hidden)]
 pub use program::run as command;
+/// Parses a configuration file as the program does; for fuzzers.
+#[cfg(feature = "fuzz")]
+#[doc(hidden)]
+pub use settings::fuzz::config_file;

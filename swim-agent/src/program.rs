@@ -4,14 +4,14 @@ use std::env;
 use std::process::ExitCode;
 
 use clap::{CommandFactory as _, Parser, Subcommand};
-use swim_cli::commands;
 use swim_cli::output::failure;
+use swim_cli::{command_line, commands};
 
-use crate::agent;
-#[cfg(feature = "quic")]
-use crate::agent::config::tls_check;
-use crate::agent::config::{check, environment};
 use crate::early_signals::EarlySignals;
+use crate::settings::Flags;
+#[cfg(feature = "quic")]
+use crate::tls_check;
+use crate::{agent, check_config};
 
 /// SWIM cluster membership: lists the members of a cluster and detects failures.
 #[derive(Parser)]
@@ -26,8 +26,8 @@ const EXIT_CODES: &str = "Exit codes: 0 done, 1 failed, 2 wrong usage, 3 no agen
 
 #[derive(Subcommand)]
 enum Command {
-    Agent(Box<agent::Args>),
-    CheckConfig(check::Args),
+    Agent(agent::Args),
+    CheckConfig(check_config::Args),
     /// Create or check certificates for `swim agent --transport quic`.
     #[cfg(feature = "quic")]
     #[command(subcommand)]
@@ -47,23 +47,29 @@ enum TlsCommand {
 
 /// Parses the command line, runs the command, and returns the exit code.
 pub fn run() -> ExitCode {
-    let early_signals = EarlySignals::default();
-    // The command is the first argument, because there are no global options. Parsing the others
-    // reads files.
-    if env::args_os().nth(1).is_some_and(|command| command == "agent") {
+    let (line, early_signals) = (Vec::from_iter(env::args_os()), EarlySignals::default());
+    // The command is the first argument, because there are no global options.
+    let is_agent = line.get(1).is_some_and(|command| command == "agent");
+    if is_agent {
         early_signals.handle();
     }
-    let cli = match environment::parse_command_line::<Cli>() {
+    let cli = match command_line::parse::<Cli>(&line) {
         Ok(cli) => cli,
-        Err(error) => return failure::usage_exit(&commands::tips::improve(error, Cli::command())),
+        Err(error) => {
+            if is_agent && error.use_stderr() {
+                // This only sets the format of the error.
+                let _ = agent::load(&Flags::for_log_format(&line));
+            }
+            return failure::usage_exit(&commands::tips::improve(error, Cli::command()));
+        }
     };
     let result = match cli.command {
-        Command::Agent(args) => agent::run(*args, early_signals),
-        Command::CheckConfig(args) => check::run(&args),
+        Command::Agent(args) => agent::run(args, early_signals),
+        Command::CheckConfig(args) => check_config::run(args),
         #[cfg(feature = "quic")]
         Command::Tls(TlsCommand::Create(command)) => commands::tls::run(&command),
         #[cfg(feature = "quic")]
-        Command::Tls(TlsCommand::Check(args)) => tls_check::run(&args),
+        Command::Tls(TlsCommand::Check(args)) => tls_check::run(args),
         Command::Other(command) => commands::run(command, Cli::command),
     };
     match result {

@@ -8,6 +8,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use swim_cluster::Node;
 use swim_cluster::diagnostics::Metric;
+use swim_cluster::kv::Limits;
 use tokio::runtime::Handle;
 use tokio::sync::{Mutex, watch};
 use tokio::task::{JoinSet, spawn_blocking};
@@ -16,7 +17,7 @@ use tokio::time::timeout;
 use crate::error::CatalogError;
 use crate::follower;
 use crate::index::Index;
-use crate::instance::Instance;
+use crate::instance::{Instance, KEY_PREFIX, encode};
 use crate::registry::{CheckState, Registry};
 use crate::service::Service;
 use crate::status::Status;
@@ -71,6 +72,13 @@ pub struct Summary {
     pub stale: bool,
 }
 
+fn check_count(services: usize) -> Result<(), CatalogError> {
+    match services {
+        ..=MAX_SERVICES => Ok(()),
+        _ => Err(CatalogError::Invalid(format!("an agent has at most {MAX_SERVICES} services"))),
+    }
+}
+
 impl Catalog {
     /// Starts the catalog of a node on the current runtime. Registrations are kept in `data_dir`,
     /// which must exist. A disk that hangs delays the start for three seconds.
@@ -103,11 +111,7 @@ impl Catalog {
     /// # Errors
     /// A service is invalid, two have the same ID, or there are too many.
     pub fn validate(services: &[Service]) -> Result<(), CatalogError> {
-        if services.len() > MAX_SERVICES {
-            return Err(CatalogError::Invalid(format!(
-                "an agent has at most {MAX_SERVICES} services"
-            )));
-        }
+        check_count(services.len())?;
         services.iter().try_for_each(Service::validate)?;
         let mut ids = BTreeSet::new();
         match services.iter().map(Service::id).find(|id| !ids.insert(*id)) {
@@ -116,6 +120,15 @@ impl Catalog {
             }
             None => Ok(()),
         }
+    }
+
+    /// Checks that the number and the size of these services are within the limits.
+    #[doc(hidden)]
+    pub fn check_size(services: &[Service], limits: Limits) -> Result<(), CatalogError> {
+        check_count(services.len())?;
+        let entry =
+            |it: &Service| (format!("{KEY_PREFIX}{}", it.id()), encode(it, Status::Passing));
+        limits.check(services.iter().map(entry)).map_err(|it| CatalogError::Invalid(it.to_string()))
     }
 
     /// Replaces the services from the configuration. They are not stored, and may run commands.
@@ -152,12 +165,7 @@ impl Catalog {
                 // That of a service which is no longer configured.
                 sources.stored.maintenance.remove(&id);
             }
-            match sources.stored.services.len() {
-                ..=MAX_SERVICES => Ok(()),
-                _ => Err(CatalogError::Invalid(format!(
-                    "an agent has at most {MAX_SERVICES} services"
-                ))),
-            }
+            check_count(sources.stored.services.len())
         })
         .await
     }

@@ -6,6 +6,7 @@
 #![forbid(unsafe_code)]
 
 pub mod client;
+pub mod command_line;
 pub mod commands;
 mod demo;
 pub mod output;

@@ -42,6 +42,16 @@ impl<T: Transport, C: Codec> NodeBuilder<T, C> {
             Box::new(|cluster| Ok(Box::new(codec(cluster)?)));
         start_boxed(settings, make_transport, make_codec).await
     }
+
+    /// Returns the error of [`spawn`](Self::spawn), as far as it needs no socket and no file.
+    #[doc(hidden)]
+    pub fn check(self) -> Result<(), SpawnError> {
+        let Self { mut settings, codec, .. } = self;
+        configure(&mut settings, Box::new(|cluster| Ok(Box::new(codec(cluster)?))))?;
+        #[cfg(feature = "kv")]
+        crate::kv::install(&mut settings.core, settings.kv);
+        settings.core.check().map_err(SpawnError::from_start)
+    }
 }
 
 /// Boxes the future of [`start`], or each program that awaits it would compile it again.
@@ -54,24 +64,16 @@ fn start_boxed(
 }
 
 async fn start(
-    settings: Settings,
+    mut settings: Settings,
     make_transport: MakeTransport<BoundTransport>,
     make_codec: MakeCodec<Box<dyn Codec>>,
 ) -> Result<Node, SpawnError> {
     let runtime = tokio::runtime::Handle::try_current().map_err(|_| SpawnError::NoRuntime)?;
     // A runtime without timers or I/O panics when they are used, and has no other way to ask.
     catch(|| drop(sleep(Duration::ZERO))).ok_or(SpawnError::NoRuntime)?;
-    let Settings { core: mut config, resolver, .. } = settings;
     let has_default_name = settings.name.is_none();
-    config.name = settings.name.or_else(host_name).ok_or(SpawnError::HostName)?;
-    config.codec = Some(make_codec(&config.cluster)?.into());
-    config.started = SystemTime::now();
-    check_seeds(&config.seeds, missing_feature)?;
-    settings.discovery.check()?;
-    for seed in config.seeds.iter().filter_map(|seed| seed.parse().ok()) {
-        check_allowed(&config, "join through", seed)?;
-    }
-    let keys = keyholder(&mut config, settings.keys)?;
+    let keys = configure(&mut settings, make_codec)?;
+    let Settings { core: mut config, resolver, .. } = settings;
     #[cfg(feature = "kv")]
     let copies = crate::kv::install(&mut config, settings.kv);
     // The settings are checked before any resource is taken. The address is not known yet.
@@ -155,6 +157,24 @@ async fn start(
         request_handlers: started.request_handlers,
         ready: started.ready,
     })
+}
+
+/// Checks the names and the seeds, and completes the configuration of the core with them. Returns
+/// the keys, if there are any.
+fn configure(
+    settings: &mut Settings,
+    make_codec: MakeCodec<Box<dyn Codec>>,
+) -> Result<Option<Arc<Keyholder>>, SpawnError> {
+    let config = &mut settings.core;
+    config.name = settings.name.take().or_else(host_name).ok_or(SpawnError::HostName)?;
+    config.codec = Some(make_codec(&config.cluster)?.into());
+    config.started = SystemTime::now();
+    check_seeds(&config.seeds, missing_feature)?;
+    settings.discovery.check()?;
+    for seed in config.seeds.iter().filter_map(|seed| seed.parse().ok()) {
+        check_allowed(config, "join through", seed)?;
+    }
+    keyholder(config, settings.keys.take())
 }
 
 /// Checks that the transport proves the name of the node, if it proves names at all.

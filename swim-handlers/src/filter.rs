@@ -2,13 +2,10 @@
 
 use std::time::Duration;
 
-use serde::Deserialize;
-use swim_cluster::internal::duration;
-
 use crate::trigger::Trigger;
 
-/// Default time limit of a command.
-pub const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
+/// Time limit of a command until the settings give it theirs.
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A command and the events that trigger it. A reload keeps handlers that are equal.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -24,56 +21,21 @@ pub struct Handler {
 }
 
 /// The form in which a command gets its event.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum Input {
+    #[default]
     Plain,
     Json,
     /// The variables and columns of Serf.
     Serf,
 }
 
-/// The end of the error for a handler that is no table, as in Serf's list of strings.
-pub const TABLE: &str = "a table with filter and command";
-
-/// A table `[[event_handlers]]` of the configuration file.
-#[derive(Debug, Clone, Default, Deserialize)]
-#[serde(deny_unknown_fields, expecting = "a table with filter and command")]
-pub struct HandlerTable {
-    filter: Option<String>,
-    command: Option<String>,
-    timeout: Option<String>,
-}
-
-impl HandlerTable {
-    /// Converts the table to a handler with a default time limit.
-    ///
-    /// # Errors
-    /// A value is invalid. The error contains its key and the reason.
-    pub fn handler(&self, default_timeout: Duration) -> Result<Handler, (&'static str, String)> {
-        let command = self.command.as_deref().unwrap_or_default();
-        let filters = self.filter.as_deref().unwrap_or("*");
-        let mut handler = Handler::new(filters, command).map_err(|(key, why)| match key {
-            "command" => (key, "expected a command for /bin/sh -c".to_owned()),
-            _ => (key, why),
-        })?;
-        handler.timeout = match &self.timeout {
-            Some(timeout) => duration::parse_timeout(timeout).map_err(|why| ("timeout", why))?,
-            None => default_timeout,
-        };
-        Ok(handler)
-    }
-
-    /// Returns all invalid keys, each with the reason.
-    pub fn problems(&self) -> Vec<(&'static str, String)> {
-        let valid = Self { command: Some("true".to_owned()), ..Self::default() };
-        // Each table tests one key, because `handler` returns only the first error.
-        let tables = [
-            Self { filter: self.filter.clone(), ..valid.clone() },
-            Self { command: self.command.clone(), ..Self::default() },
-            Self { timeout: self.timeout.clone(), ..valid },
-        ];
-        tables.iter().filter_map(|table| table.handler(DEFAULT_TIMEOUT).err()).collect()
-    }
+/// The text before a command: the events that trigger it, and words for how it runs.
+#[derive(Debug, Clone, Default)]
+pub struct Filters {
+    events: Vec<EventFilter>,
+    input: Input,
+    is_parallel: bool,
 }
 
 /// A condition for events, such as `user:deploy`.
@@ -104,32 +66,33 @@ const KINDS: [&str; 13] = [
 /// Kinds that a script for Serf gets only if its filter names them.
 const UNKNOWN_TO_SERF: [&str; 3] = ["member-suspect", "member-refute", "member-conflict"];
 
-impl Handler {
-    /// Parses comma-separated filters. An error contains the invalid key.
-    fn new(filters: &str, command: &str) -> Result<Self, (&'static str, String)> {
-        let command = command.trim();
-        if command.is_empty() || command.contains('\0') {
-            return Err(("command", "expected [FILTER=]COMMAND".to_owned()));
-        }
-        let mut handler = Self {
-            filters: Vec::new(),
-            input: Input::Plain,
-            is_parallel: false,
-            command: command.to_owned(),
-            timeout: DEFAULT_TIMEOUT,
-        };
-        for filter in filters.split(',').map(str::trim) {
-            match (filter, handler.input) {
+impl Filters {
+    /// Parses words with commas between them.
+    pub fn parse(text: &str) -> Result<Self, String> {
+        let mut filters = Self::default();
+        for word in text.split(',').map(str::trim) {
+            match (word, filters.input) {
                 ("json", Input::Serf) | ("serf", Input::Json) => {
-                    return Err(("filter", "expected json or serf, not both".to_owned()));
+                    return Err("expected json or serf, not both".to_owned());
                 }
-                ("json", _) => handler.input = Input::Json,
-                ("serf", _) => handler.input = Input::Serf,
-                ("parallel", _) => handler.is_parallel = true,
-                _ => handler.filters.push(parse_filter(filter).map_err(|why| ("filter", why))?),
+                ("json", _) => filters.input = Input::Json,
+                ("serf", _) => filters.input = Input::Serf,
+                ("parallel", _) => filters.is_parallel = true,
+                _ => filters.events.push(parse_filter(word)?),
             }
         }
-        Ok(handler)
+        Ok(filters)
+    }
+}
+
+impl Handler {
+    /// Returns `None` if the text is no command.
+    pub fn new(Filters { events, input, is_parallel }: Filters, command: &str) -> Option<Self> {
+        let command = command.trim().to_owned();
+        if command.is_empty() || command.contains('\0') {
+            return None;
+        }
+        Some(Self { filters: events, input, is_parallel, command, timeout: DEFAULT_TIMEOUT })
     }
 
     /// Returns true if a filter names this kind.
@@ -169,7 +132,8 @@ pub fn handler(text: &str) -> Result<Handler, String> {
         Some((filters, command)) if is_filter_list(filters) => (filters, command),
         _ => ("*", text),
     };
-    Handler::new(filters, command).map_err(|(_, why)| why)
+    let handler = Handler::new(Filters::parse(filters)?, command);
+    handler.ok_or_else(|| "expected [FILTER=]COMMAND".to_owned())
 }
 
 fn is_filter_list(text: &str) -> bool {

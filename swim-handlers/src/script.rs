@@ -18,22 +18,30 @@ const SHELL_WORDS: &str = ". : alias case cd command echo eval exec exit export 
 /// Bytes of a script in which Serf's variables are looked for.
 const SEARCHED_BYTES: u64 = 64 * 1024;
 
-/// Returns a warning if the script is missing, or was written for Serf and does not get its input.
+/// Returns a warning if the script cannot run, or was written for Serf and does not get its input.
 pub fn warning(handler: &Handler) -> Option<String> {
     // The command is not shown, because it may have a secret.
     let path = match script(&handler.command) {
-        Some(Err(why)) => return Some(format!("event handler: {why}")),
+        Some(Err(why)) => return Some(why),
         found => found.and_then(Result::ok),
     };
     let mut text = handler.command.clone().into_bytes();
-    if let Some(file) = path.as_ref().and_then(|path| File::open(path).ok()) {
+    if let Some((file, path)) = path.as_ref().and_then(|it| File::open(it).ok().zip(Some(it))) {
+        let start = text.len();
         // An unreadable script gets no warning.
         let _ = file.take(SEARCHED_BYTES).read_to_end(&mut text);
+        let first_line = text[start..].split(|byte| *byte == b'\n').next().unwrap_or_default();
+        if first_line.starts_with(b"#!") && first_line.ends_with(b"\r") {
+            return Some(format!(
+                "{} has the line ends of Windows: save it with LF",
+                path.display()
+            ));
+        }
     }
     let is_for_serf = text.windows(5).any(|word| word == b"SERF_") && !text.contains(&0);
     (is_for_serf && handler.input != Input::Serf).then(|| {
         let name = path.map_or("a command".to_owned(), |path| path.display().to_string());
-        format!("event handler: {name} reads Serf's variables: add `serf` to its filter")
+        format!("{name} reads Serf's variables: add `serf` to its filter")
     })
 }
 
@@ -118,5 +126,16 @@ mod tests {
             assert_eq!(warning.is_some(), expected.is_some(), "{text}: {warning:?}");
             assert!(warning.unwrap_or_default().contains(expected.unwrap_or_default()), "{text}");
         }
+    }
+
+    #[test]
+    fn script_saved_on_windows_gets_a_warning() {
+        let path = std::env::temp_dir().join(format!("swim-line-ends-{}", std::process::id()));
+        let handler = handler(&format!("sh {}", path.display())).unwrap();
+        for (text, is_wrong) in [("#!/bin/sh\r\ntrue\r\n", true), ("#!/bin/sh\ntrue\n", false)] {
+            std::fs::write(&path, text).unwrap();
+            assert_eq!(warning(&handler).is_some_and(|it| it.contains("line ends")), is_wrong);
+        }
+        std::fs::remove_file(path).unwrap();
     }
 }

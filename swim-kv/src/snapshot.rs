@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-use crate::limits::{MAX_KEY, MAX_VALUE, WriteError};
+use crate::limits::{Limits, MAX_KEY, MAX_VALUE, WriteError};
 
 /// Least bytes that an entry counts. It takes that much memory besides its key and value.
 const MIN_SIZE: usize = 32;
@@ -212,6 +212,25 @@ pub(crate) fn check((key, value): ChangeRef<'_>) -> Result<(), WriteError> {
         (len, _) if len == 0 || len > MAX_KEY => Err(WriteError::Key { len }),
         (_, len) if len > MAX_VALUE => Err(WriteError::Value { len }),
         _ => Ok(()),
+    }
+}
+
+impl Limits {
+    /// Returns the error of a member that writes these entries, in a cluster without other keys.
+    #[doc(hidden)]
+    pub fn check(self, entries: impl Iterator<Item = (String, Vec<u8>)>) -> Result<(), WriteError> {
+        let mut size = 0;
+        for (key, value) in entries {
+            check((&key, Some(&value)))?;
+            size += Entry::new(&key, &value).size();
+        }
+        if size > self.member {
+            return Err(WriteError::MemberLimit { size, limit: self.member });
+        }
+        if size > self.total {
+            return Err(WriteError::TotalLimit { size, limit: self.total });
+        }
+        Ok(())
     }
 }
 

@@ -4,10 +4,11 @@ use axum::Json;
 use axum::extract::State;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use swim_cluster::JoinError;
 use swim_cluster::Unanswered;
-use swim_cluster::{JoinError, Seed};
 
 use crate::Shared;
+use crate::address::seed;
 use crate::body::RequestBody;
 use crate::error::ApiError;
 use crate::openapi::Operation;
@@ -19,7 +20,7 @@ pub const MAX_ADDRESSES: usize = 64;
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, expecting = "an object with addresses")]
 pub struct JoinRequest {
-    /// Seeds, each as `HOST:PORT`, `srv:NAME` or `mdns:NAME`. If at least one is valid, the
+    /// Seeds, each as `HOST[:PORT]`, `srv:NAME` or `mdns:NAME`. If at least one is valid, the
     /// response lists the invalid ones in `unanswered`.
     #[schemars(length(min = 1, max = MAX_ADDRESSES), example = ["127.0.0.1:7947"])]
     pub addresses: Vec<String>,
@@ -67,7 +68,7 @@ pub(crate) fn describe() -> Operation {
 /// Responds when each address has answered, failed or timed out.
 pub(crate) async fn join(
     State(admin): Shared,
-    RequestBody(JoinRequest { addresses }): RequestBody<JoinRequest>,
+    RequestBody(JoinRequest { mut addresses }): RequestBody<JoinRequest>,
 ) -> Result<Json<JoinBody>, ApiError> {
     if addresses.is_empty() {
         return Err(ApiError::bad_request("addresses: expected at least one"));
@@ -79,9 +80,10 @@ pub(crate) async fn join(
     }
     // One valid address is enough. The response lists the invalid addresses with their errors.
     let mut wrong = Vec::new();
-    for address in &addresses {
-        if let Err(why) = address.parse::<Seed>() {
-            wrong.push(format!("addresses: {address:?}: {why}"));
+    for address in &mut addresses {
+        match seed(address) {
+            Ok(with_port) => *address = with_port,
+            Err(why) => wrong.push(format!("addresses: {address:?}: {why}")),
         }
     }
     if wrong.len() == addresses.len() {

@@ -23,6 +23,7 @@ pub mod metadata;
 mod openapi;
 pub(crate) mod page;
 pub mod query;
+pub mod reload;
 pub mod rtt;
 pub mod send_event;
 pub mod series;
@@ -63,6 +64,7 @@ fn node_routes() -> Vec<Route> {
         get("/v1/rtt", rtt::rtt, rtt::describe),
         post("/v1/join", join::join, join::describe),
         post("/v1/leave", leave::leave, leave::describe),
+        post("/v1/reload", reload::reload, reload::describe),
         post("/v1/force-leave", force_leave::force_leave, force_leave::describe),
         put("/v1/metadata", metadata::change, metadata::describe),
         get("/v1/events", events::events, events::describe),

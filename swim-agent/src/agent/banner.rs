@@ -9,7 +9,7 @@ use swim_cli::output::printable;
 use swim_cluster::Node;
 use tokio::task;
 
-use crate::agent::config::choices::Profile;
+use crate::settings::Profile;
 
 /// Returns the banner: one `key: value` per line, and `up` at the end. Scripts wait for it.
 pub(crate) fn text(

@@ -18,7 +18,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 use tracing::error;
 
-use crate::agent::config::settings::Settings;
+use crate::settings::Settings;
 
 /// Time limit for killing the commands of checks.
 const STOP_TIMEOUT: Duration = Duration::from_millis(200);
@@ -45,8 +45,8 @@ impl Ports {
             })
         }
         Ok(Self {
-            dns: bind(("--dns-listen", settings.listeners.dns_listen), dns::Server::bind)?,
-            consul: bind(("--consul-listen", settings.listeners.consul_listen), consul::bind)?,
+            dns: bind(("--dns-listen", settings.dns_listen), dns::Server::bind)?,
+            consul: bind(("--consul-listen", settings.consul_listen), consul::bind)?,
         })
     }
 
@@ -124,12 +124,12 @@ fn serve(catalog: &Catalog, settings: &Settings, ports: Ports) -> io::Result<Opt
         }
     };
     if let Some(server) = ports.dns {
-        let domain = settings.listeners.dns_domain.clone().unwrap_or_default();
+        let domain = settings.dns_domain.clone();
         let serving = server.serve(Responder::new(catalog.clone(), domain));
         runtime.spawn(async move { log("DNS", serving.await) });
     }
     if let Some(listener) = ports.consul {
-        let token = settings.http_token.as_ref().map(|file| file.token.clone());
+        let token = settings.http_token_file.as_ref().map(|file| file.token.clone());
         let serving = consul::serve(listener, catalog.clone(), token);
         runtime.spawn(async move { log("Consul's clients", serving.await) });
     }

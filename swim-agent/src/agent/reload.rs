@@ -1,137 +1,168 @@
-//! SIGHUP: applies a changed configuration file without a restart.
+//! Applies a changed configuration without a restart, on SIGHUP or `swim reload`.
 //!
-//! Log level, metadata, event handlers, services, sealing and its keys apply at once. Flags still
-//! override the file, and changes at run time override both. An invalid file changes nothing.
+//! Flags still override the file, and changes at run time override both. An invalid file changes
+//! nothing.
 
+use std::sync::Arc;
+use std::time::Duration;
+
+use swim_admin::routes::reload::{ReloadBody, ReloadRequest};
+use swim_cli::output::printable;
 use swim_cli::signals::Hangups;
 use swim_cluster::Node;
 use swim_handlers::filter::Handler;
-#[cfg(feature = "quic")]
-use swim_quic::renewal::IdentityFiles as _;
-use tokio::sync::watch;
-use tokio::task;
+use tokio::sync::{mpsc, watch};
+use tokio::task::{self, JoinHandle};
+use tokio::time::timeout;
 use tracing::{error, info, warn};
 
-use crate::agent::config::keyring;
-use crate::agent::config::settings::Settings;
 use crate::agent::logging::LevelHandle;
-use crate::agent::transport::Certificates;
-use crate::agent::{Args, systemd};
+use crate::agent::systemd;
+use crate::settings::{self, Certificates, Flags, Loaded, Rejected, Scope, Settings};
 
-/// Reads the configuration again at each SIGHUP.
-pub(crate) struct Reload {
-    /// The flags.
-    args: Args,
-    /// Settings at the start, to find changes that need a restart.
-    start: Settings,
-    level: LevelHandle,
+/// Time limit for reading the files. It is shorter than commands wait for an answer.
+const READ_TIMEOUT: Duration = Duration::from_secs(20);
+/// Number of errors that a rejected reload lists.
+const MAX_ERRORS: usize = 10;
+
+/// The parts of a running agent that a reload changes.
+pub(crate) struct Targets {
+    pub(crate) node: Node,
+    pub(crate) handlers: watch::Sender<Vec<Handler>>,
+    pub(crate) certificates: Certificates,
+    pub(crate) log_level: LevelHandle,
     #[cfg(feature = "catalog")]
-    catalog: Option<swim_catalog::Catalog>,
+    pub(crate) catalog: swim_catalog::Catalog,
+}
+
+pub(crate) struct Reload {
+    flags: Flags,
+    start: Arc<Settings>,
+    /// The settings of the last reload, or else those of the start.
+    applied: Settings,
+    targets: Targets,
+    /// A reading that has timed out. Each further one would block another thread.
+    stuck: Option<JoinHandle<Result<Loaded, Rejected>>>,
 }
 
 impl Reload {
-    pub(crate) fn new(args: Args, start: Settings, level: LevelHandle) -> Self {
-        Self {
-            args,
-            start,
-            level,
-            #[cfg(feature = "catalog")]
-            catalog: None,
-        }
+    pub(crate) fn new(flags: Flags, start: &Settings, targets: Targets) -> Self {
+        Self { flags, start: Arc::new(start.clone()), applied: start.clone(), targets, stuck: None }
     }
 
-    #[cfg(feature = "catalog")]
-    pub(crate) fn with_catalog(self, catalog: swim_catalog::Catalog) -> Self {
-        Self { catalog: Some(catalog), ..self }
-    }
-
-    /// Reloads the configuration at each signal. Never returns.
+    /// Reloads the configuration at each signal and request. Never returns.
     pub(crate) async fn run(
-        self,
-        handle: Node,
-        handlers: watch::Sender<Vec<Handler>>,
-        certificates: Certificates,
+        mut self,
         mut hangups: Hangups,
+        mut requests: mpsc::Receiver<ReloadRequest>,
     ) {
         loop {
-            hangups.next().await;
-            let keyring = keyring::path(self.start.sealing.as_ref());
-            let certificate = self.start.tls.as_ref().map(|tls| tls.cert());
-            let file = self.args.config.as_deref().or(keyring.as_deref()).or(certificate);
-            let Some(file) = file else {
-                warn!("SIGHUP: no configuration file to reload (set one with --config)");
-                continue;
+            let (cause, request) = tokio::select! {
+                () = hangups.next() => ("SIGHUP", None),
+                Some(request) = requests.recv() => ("swim reload", Some(request)),
             };
-            let file = file.display();
-            match self.reload(&handle, &handlers, &certificates).await {
-                Ok(for_restart) => {
-                    let sealing = if handle.sealing().is_some() { ", sealing" } else { "" };
-                    let tls = if self.start.tls.is_some() { ", certificates" } else { "" };
-                    let services = if cfg!(feature = "catalog") { ", services" } else { "" };
-                    let rest = format!("{sealing}{tls}{services}");
-                    info!("SIGHUP: reloaded {file}: log level, metadata, event handlers{rest}");
-                    systemd::report_reload(Ok(&for_restart));
-                }
-                Err(why) => {
-                    error!("SIGHUP: nothing was changed: {why}");
-                    systemd::report_reload(Err(&why));
-                }
+            let result = self.reload().await;
+            match &result {
+                Ok(body) => log_success(cause, body),
+                Err(why) => error!("{cause}: nothing was changed: {}", printable(why)),
             }
+            systemd::report_reload(result.as_ref().map(|body| &body.needs_restart[..]));
+            // The client may have gone.
+            let _ = request.map(|request| request.send(result));
         }
     }
 
-    /// Replaces the services of the file, and returns the former ones.
-    #[cfg(feature = "catalog")]
-    async fn configure_services(
-        &self,
-        services: Vec<swim_catalog::Service>,
-    ) -> Result<Vec<swim_catalog::Service>, String> {
-        let Some(catalog) = &self.catalog else { return Ok(Vec::new()) };
-        catalog.configure(services).await.map_err(|error| format!("services: {error}"))
-    }
-
-    /// Applies all changes, and returns the names of those that need a restart. An error means that
-    /// nothing has changed.
-    async fn reload(
-        &self,
-        handle: &Node,
-        handlers: &watch::Sender<Vec<Handler>>,
-        certificates: &Certificates,
-    ) -> Result<String, String> {
-        let (args, name) = (self.args.clone(), handle.name().to_owned());
-        // A disk that hangs must not stop the agent.
-        let read = task::spawn_blocking(move || {
-            let settings = Settings::new(args).map_err(|why| why.to_string())?;
-            keyring::validate_file(settings.sealing.as_ref())?;
-            if let Some(tls) = &settings.tls {
-                tls.read_again(&name)?;
-            }
-            Ok::<_, String>(settings)
-        });
-        let settings = read.await.map_err(|error| error.to_string())??;
-        let for_restart = settings.changes_for_restart(&self.start).join(", ");
-        settings.log_warnings();
-        // Both can be too large, together with what was set at run time.
-        #[cfg(feature = "catalog")]
-        let former = self.configure_services(settings.services).await?;
-        if let Err(error) = handle.configure_metadata(settings.metadata).await {
-            #[cfg(feature = "catalog")]
-            self.configure_services(former).await?;
-            return Err(error.to_string());
+    /// Applies all changes. An error means that nothing has changed.
+    async fn reload(&mut self) -> Result<ReloadBody, String> {
+        let start = &self.start;
+        let keyring = start.keyring_file.as_ref().and_then(|keyring| keyring.0.file());
+        let file = start.config.as_deref().or(keyring).or(start.tls_cert.as_deref());
+        let file =
+            file.ok_or("there is no configuration file to reload (set one with --config)")?;
+        let file = file.display().to_string();
+        let Loaded { settings, tls, warnings } = self.read().await?;
+        if let Some(tls) = &tls {
+            tls.check_name(self.targets.node.name())?;
         }
-        if let (Some((_, mode)), Some(_)) = (&settings.sealing, handle.sealing()) {
-            // The file was valid a moment ago, so this fails only if it has changed since.
-            handle.reload_keys(*mode).await.map_err(|error| error.to_string())?;
-        }
+        self.configure_node(&settings).await?;
         // Nothing below can fail.
-        if settings.tls.is_some_and(|tls| !certificates.apply(tls)) {
-            warn!("this change needs a restart: tls_mode");
+        let mut applied = settings.changes_to_apply(&self.applied);
+        let mut needs_restart = settings.changes_for_restart(&self.start);
+        if tls.is_some_and(|tls| !self.targets.certificates.apply(tls)) {
+            applied.retain(|key| key != "tls_mode");
+            needs_restart.push("tls_mode".to_owned());
         }
-        handlers.send_replace(settings.handlers);
-        self.level.set(settings.log_level);
-        if !for_restart.is_empty() {
-            warn!("these changes need a restart: {for_restart}");
+        // These have no effect before the restart that turns their encryption on.
+        let is_sealed = self.start.keyring_file.is_some() && settings.keyring_file.is_some();
+        let has_tls = self.start.tls_cert.is_some() && settings.tls_cert.is_some();
+        applied
+            .retain(|key| (is_sealed || key != "sealing") && (has_tls || !key.starts_with("tls_")));
+        self.targets.handlers.send_replace(settings.handlers());
+        self.targets.log_level.set(settings.log_level);
+        self.applied = settings;
+        Ok(ReloadBody { file, applied, needs_restart, warnings })
+    }
+
+    /// Reads the settings on another thread, because a disk that hangs must not stop the agent.
+    async fn read(&mut self) -> Result<Loaded, String> {
+        let no_response = "the files do not respond: is their disk stuck?";
+        if self.stuck.as_ref().is_some_and(|reading| !reading.is_finished()) {
+            return Err(no_response.to_owned());
         }
-        Ok(for_restart)
+        let (flags, start) = (self.flags.clone(), Arc::clone(&self.start));
+        let mut reading =
+            task::spawn_blocking(move || settings::load(&flags, Scope::Reload(&start)));
+        let Ok(read) = timeout(READ_TIMEOUT, &mut reading).await else {
+            self.stuck = Some(reading);
+            return Err(no_response.to_owned());
+        };
+        read.map_err(|error| error.to_string())?.map_err(|Rejected { report, .. }| {
+            let mut lines = report.lines(report.errors().iter().take(MAX_ERRORS));
+            if report.error_count() > MAX_ERRORS {
+                lines.push("`swim check-config` lists further errors".to_owned());
+            }
+            lines.join("; ")
+        })
+    }
+
+    /// Applies the settings that can be refused, because they may be too large together with what
+    /// was set at run time. After an error, the former ones hold again.
+    async fn configure_node(&self, settings: &Settings) -> Result<(), String> {
+        let node = &self.targets.node;
+        let configured = async {
+            self.configure_data(settings).await?;
+            if settings.keyring_file.is_some() && node.sealing().is_some() {
+                node.reload_keys(settings.sealing.into()).await.map_err(|it| it.to_string())?;
+            }
+            Ok(())
+        };
+        let result = configured.await;
+        if result.is_err() {
+            // These settings did fit a moment ago. The first error is the one to report.
+            let _ = self.configure_data(&self.applied).await;
+        }
+        result
+    }
+
+    async fn configure_data(&self, settings: &Settings) -> Result<(), String> {
+        #[cfg(feature = "catalog")]
+        if let Err(error) = self.targets.catalog.configure(settings.services.clone()).await {
+            return Err(format!("services: {error}"));
+        }
+        let configured = self.targets.node.configure_metadata(settings.metadata.clone()).await;
+        configured.map(drop).map_err(|error| error.to_string())
+    }
+}
+
+fn log_success(cause: &str, ReloadBody { file, applied, needs_restart, warnings }: &ReloadBody) {
+    for warning in warnings {
+        warn!("{}", printable(warning));
+    }
+    if !needs_restart.is_empty() {
+        warn!("these changes need a restart: {}", needs_restart.join(", "));
+    }
+    match &applied[..] {
+        [] => info!("{cause}: reloaded {}", printable(file)),
+        keys => info!("{cause}: reloaded {}: applied {}", printable(file), keys.join(", ")),
     }
 }

@@ -35,10 +35,12 @@ pub(crate) async fn supervise(node: Node) {
 ///
 /// systemd has no notification for a rejected reload. So the unit's `ExecReload` waits for a line
 /// in the file `reload` of its `RuntimeDirectory`, and fails unless that line is `ok`.
-pub(crate) fn report_reload(result: Result<&str, &str>) {
+pub(crate) fn report_reload(result: Result<&[String], &String>) {
     let status = match result {
-        Ok("") => "reloaded the configuration".to_owned(),
-        Ok(names) => format!("reloaded the configuration; these changes need a restart: {names}"),
+        Ok([]) => "reloaded the configuration".to_owned(),
+        Ok(keys) => {
+            format!("reloaded the configuration; these changes need a restart: {}", keys.join(", "))
+        }
         Err(why) => format!("rejected the new configuration: {why}"),
     };
     set_status(&status);

@@ -2,7 +2,7 @@
 #![cfg(unix)]
 
 use crate::common::skip::has_loopback_hosts;
-use crate::common::{Agent, assert_fails, file, run, stderr, text, until};
+use crate::common::{Agent, assert_fails, file, run, text, until};
 use rustix::process::Signal;
 use serde_json::json;
 
@@ -68,8 +68,7 @@ fn invalid_admission_setting_is_named() {
     }
     let path = file("admission.toml", "allow = [\"nowhere\"]\n");
     let output = run(&[&QUIET[..], &["--config", &path]].concat());
-    assert_fails(&output, 2, "allow: expected NETWORK/BITS");
-    assert!(stderr(&output).contains("not \"nowhere\""), "{}", stderr(&output));
+    assert_fails(&output, 2, ":1: allow = \"nowhere\": expected NETWORK/BITS");
 }
 
 #[test]

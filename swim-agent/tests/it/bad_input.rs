@@ -98,8 +98,8 @@ fn invalid_format_address_or_token_file_is_named() {
     for command in agent_commands() {
         let output = run(&[&words(&command)[..], &["--format", "xml"]].concat());
         assert_fails(&output, 2, "'xml'");
-        let output = run(&[&words(&command)[..], &["--http-addr", "nowhere"]].concat());
-        assert_fails(&output, 2, "'nowhere'");
+        let output = run(&[&words(&command)[..], &["--http-addr", "nowhere:"]].concat());
+        assert_fails(&output, 2, "'nowhere:'");
         let output = run(&[&words(&command)[..], &["--token-file", "/no/such"]].concat());
         assert_fails(&output, 2, "/no/such");
     }
@@ -164,7 +164,7 @@ fn invalid_value_prevents_the_whole_change() {
         (&["meta", "set", "ok=1", "swim.x=y"], 1, "swim.x"),
         (&["meta", "rm", "role", "swim.x"], 1, "swim.x"),
         (&["join", &nobody], 1, &nobody),
-        (&["join", &nobody, "nowhere"], 2, "'nowhere'"),
+        (&["join", &nobody, "nowhere:"], 2, "'nowhere:'"),
         (&["join", "no such:1"], 2, "'no such:1'"),
         (&["join", "127.0.0.1:0"], 2, "'127.0.0.1:0'"),
         (&["join", "127.0.0.1:65536"], 2, "'127.0.0.1:65536'"),

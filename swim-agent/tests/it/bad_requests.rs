@@ -87,7 +87,7 @@ fn every_endpoint_rejects_invalid_requests_without_changes() {
     let refused = std::io::Error::from(rustix::io::Errno::CONNREFUSED);
     let unanswered = format!(
         "no answer to the join: 127.0.0.1:1 ({refused}: does an agent run there, and with the \
-         same transport?); no (invalid address: expected HOST:PORT, \
+         same transport?); no: (invalid address: expected HOST:PORT, \
          such as node-1:7946, srv:NAME or mdns:NAME)"
     );
     for (request, body, refused, why) in [
@@ -142,12 +142,12 @@ fn every_endpoint_rejects_invalid_requests_without_changes() {
         ),
         (
             "POST /v1/join",
-            r#"{"addresses":["no","nor this"]}"#,
+            r#"{"addresses":["no:","nor this"]}"#,
             400,
-            r#"addresses: "no": expected HOST:PORT, such as node-1:7946, srv:NAME or mdns:NAME; addresses: "nor this": expected HOST:PORT, such as node-1:7946, srv:NAME or mdns:NAME"#,
+            r#"addresses: "no:": expected HOST:PORT, such as node-1:7946, srv:NAME or mdns:NAME; addresses: "nor this": expected HOST:PORT, such as node-1:7946, srv:NAME or mdns:NAME"#,
         ),
         // One valid address is enough to try. The answer names both.
-        ("POST /v1/join", r#"{"addresses":["127.0.0.1:1","no"]}"#, 504, &unanswered),
+        ("POST /v1/join", r#"{"addresses":["127.0.0.1:1","no:"]}"#, 504, &unanswered),
         (
             "POST /v1/join",
             r#"{"addresses":"127.0.0.1:1"}"#,

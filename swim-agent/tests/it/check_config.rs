@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 const WRONG: &str = r#"name = ""
 bnd = "x"
 bind = "localhost:1"
-join = ["a:1", "node-1", "node-2"]
+join = ["a:1", "node 1", "node:0"]
 http_addr = "0.0.0.0:1"
 profile = 3
 
@@ -31,17 +31,17 @@ fn check_config_reports_all_errors_at_once() {
     let expected = [
         (1, "name = \"\": a name of 0 bytes"),
         (2, "bnd: unknown field `bnd`"),
-        (3, "bind = \"localhost:1\": expected IP:PORT, such as"),
-        (4, "join = [\"a:1\", \"node-1\", \"node-2\"]: expected HOST:PORT"),
-        (4, "not \"node-2\""),
+        (3, "bind = \"localhost:1\": expected IP or IP:PORT, such as"),
+        (4, "join = \"node 1\": expected HOST:PORT"),
+        (4, "join = \"node:0\": "),
         (5, "http_addr = \"0.0.0.0:1\": 0.0.0.0:1 is open to other machines"),
         (6, "profile = 3: "),
         (9, "metadata.role = 3: "),
         (10, "metadata.swim.x = \"y\": the metadata key \"swim.x\" is reserved"),
-        (13, "protocol.probe_interval = 0: probe_interval of 0 is not within 2 ms to 7 days"),
+        (13, "protocol.probe_interval = 0: expected 2 ms to 7 days"),
         (14, "protocol.fan_out: unknown field `fan_out`"),
         (15, "protocol.fanout = -1: "),
-        (16, "protocol.indirect_probes = 99: indirect_probes of 99 is not within 0 to 8"),
+        (16, "protocol.indirect_probes = 99: expected 0 to 8"),
     ];
     assert_eq!(errors.lines().count(), expected.len(), "{errors}");
     for (line, (number, text)) in errors.lines().zip(expected) {
@@ -95,7 +95,7 @@ fn address_outside_allowed_networks_is_reported() {
     let expected = [
         "192.0.2.1 is not in the allowed networks (allow)",
         "192.0.2.9 is not in the allowed networks (allow)",
-        "it has bits set after the first 8: write 10.0.0.0/8, not \"10.0.0.1/8\"",
+        "\"10.0.0.1/8\": it has bits set after the first 8: write 10.0.0.0/8",
         "max_members = 0: expected at least 1",
     ];
     assert_eq!(errors.lines().count(), expected.len(), "{errors}");
@@ -108,7 +108,7 @@ fn address_outside_allowed_networks_is_reported() {
 fn bind_address_outside_allowed_networks_is_reported() {
     let outside = "bind = \"127.0.0.1:7946\"\nallow = [\"10.0.0.0/8\"]\n";
     let path = file("bind-check.toml", outside);
-    let expected = ":1: bind = \"127.0.0.1:7946\": 127.0.0.1 is not in the allowed networks";
+    let expected = ":1: bind = \"127.0.0.1:7946\": cannot advertise 127.0.0.1:7946: 127.0.0.1 is not in the allowed networks";
     assert_fails(&run(&["check-config", &path]), 2, expected);
     let agent = run(&["agent", "--http-addr", "none", "--config", &path]);
     assert_fails(&agent, 2, "cannot advertise 127.0.0.1:7946");
@@ -123,20 +123,21 @@ fn bind_address_outside_allowed_networks_is_reported() {
 #[test]
 fn value_above_its_limit_is_named_with_file() {
     let path = file("room.toml", "max_members = 99999999999\n");
-    let expected = "expected at most 16,777,216";
+    let expected = "expected at most 16777216";
     assert_fails(
         &run(&["check-config", &path]),
         2,
         &format!("{path}:1: max_members = 99999999999: {expected}"),
     );
     let agent = run(&["agent", "--http-addr", "none", "--config", &path]);
-    assert_fails(&agent, 2, &format!("{path}: max_members: {expected}"));
+    assert_fails(&agent, 2, &format!("{path}:1: max_members = 99999999999: {expected}"));
     let agent = run(&["agent", "--http-addr", "none", "--max-members", "16777217"]);
     assert_fails(&agent, 2, expected);
     let large = "v".repeat(600);
     let path = file("large-metadata.toml", &format!("[metadata]\nk = \"{large}\"\n"));
     let agent = run(&["agent", "--http-addr", "none", "--config", &path]);
-    assert_fails(&agent, 2, &format!("{path}: metadata of 609 bytes"));
+    assert_fails(&agent, 2, &format!("{path}:2: metadata.k = "));
+    assert_fails(&agent, 2, "metadata of 609 bytes");
     let path = file("small-metadata.toml", "[metadata]\nk = \"v\"\n");
     let flag = format!("m={large}");
     let agent = run(&["agent", "--http-addr", "none", "--config", &path, "--meta", &flag]);
@@ -169,7 +170,7 @@ fn conflicting_settings_are_reported_with_their_lines() {
         ),
         (
             "[protocol]\nprobe_interval = 0\nprobe_timeout = 2000\n",
-            ":2: protocol.probe_interval = 0: probe_interval of 0 is not",
+            ":2: protocol.probe_interval = 0: expected 2 ms",
         ),
     ] {
         let path = file("default-clash.toml", text);
@@ -192,43 +193,83 @@ fn conflicting_settings_are_reported_with_their_lines() {
     assert_fails(&run(&["check-config", &path]), 2, "above the limit of 512 bytes");
     // Only the cause is reported, not what follows from it.
     let path = file("cause.toml", "[protocol]\nprobe_interval = 0\n");
-    assert_fails(&run(&["check-config", &path]), 2, "probe_interval of 0");
+    assert_fails(&run(&["check-config", &path]), 2, "probe_interval = 0");
     let agent = run(&["agent", "--bind", "127.0.0.1:0", "--config", &path]);
-    assert_fails(&agent, 2, "probe_interval of 0 is not within 2 ms to 7 days");
+    assert_fails(&agent, 2, "probe_interval = 0: expected 2 ms to 7 days");
+}
+
+/// Returns the errors of a file. `check-config` and the start must print the same ones.
+fn errors_of_both(name: &str, text: &str) -> String {
+    let path = file(name, text);
+    let flags = ["--bind", "127.0.0.1:0", "--http-addr", "none"];
+    let checked = run(&[&["check-config", &path], &flags[..]].concat());
+    let started = run(&[&["agent", "--config", &path], &flags[..]].concat());
+    assert_eq!((checked.status.code(), started.status.code()), (Some(2), Some(2)), "{text}");
+    assert_eq!(stderr(&checked), stderr(&started));
+    stderr(&checked)
 }
 
 #[test]
 fn agent_reports_the_expected_value_like_check_config() {
     for (text, expected) in [
-        ("bind = \"localhost\"", "bind: expected IP:PORT, such as 127.0.0.1:7946"),
-        ("dns_server = \"dns\"", "dns_server: expected IP:PORT"),
+        ("bind = \"localhost\"", "expected IP or IP:PORT, such as 127.0.0.1:7946"),
+        ("dns_server = \"dns\"", "expected IP or IP:PORT, such as 127.0.0.1:53"),
         (
-            "[protocol]\nprobe_interval = \"soon\"",
+            "protocol.probe_interval = \"soon\"",
             "expected milliseconds, a whole number such as 1000",
         ),
-        ("[protocol]\nfanout = -1", "fanout: invalid value: integer `-1`, expected a whole number"),
-        ("[protocol]\nconfirmations = 5_000_000_000", "confirmations: invalid value"),
-        ("[protocol]\nmechanisms = \"none\"", "one of \"all\", \"lifeguard\", \"plain\""),
-        ("join = 1", "join: invalid type: integer `1`, expected a list of strings"),
-        ("join = \"node-1\"", "join: expected HOST:PORT"),
-        ("join = [1]", "join: invalid type: integer `1`, expected a string"),
-        ("http_socket_mode = 600", "one of \"600\", \"660\""),
-        ("log_level = \"loud\"", "one of \"off\", \"error\""),
-        ("stranger_streams = \"20\"", "stranger_streams: invalid type: string"),
-        ("member_datagrams = -1", "member_datagrams: invalid value: integer `-1`"),
-        ("name = \"\"", "name: a name of 0 bytes is not within 1 to 255 bytes"),
-        ("cluster = \"\"", "cluster: cluster name of 0 bytes"),
-        ("bnd = 1", "unknown field `bnd`"),
+        ("protocol.fanout = -1", "expected a whole number"),
+        ("protocol.confirmations = 5_000_000_000", "expected a smaller number"),
+        ("protocol.mechanisms = \"none\"", "expected one of \"all\", \"lifeguard\", \"plain\""),
+        ("join = 1", "expected a list of strings"),
+        ("join = \"node:0\"", "expected HOST:PORT"),
+        ("http_socket_mode = 600", "expected one of \"600\", \"660\""),
+        ("log_level = \"loud\"", "expected one of \"off\", \"error\""),
+        ("stranger_streams = \"20\"", "expected a whole number without quotes"),
+        ("member_datagrams = -1", "expected a whole number"),
+        ("name = \"\"", "a name of 0 bytes is not within 1 to 255 bytes"),
+        ("cluster = \"\"", "cluster name of 0 bytes"),
     ] {
-        let path = file("expected.toml", text);
-        let agent =
-            run(&["agent", "--bind", "127.0.0.1:0", "--http-addr", "none", "--config", &path]);
-        assert_fails(&agent, 2, expected);
-        let hint = format!("(swim check-config {path} lists all errors)");
-        assert_fails(&agent, 2, &hint);
-        let said = expected.split_once(": ").map_or(expected, |(_, said)| said);
-        assert_fails(&run(&["check-config", &path]), 2, said);
+        let errors = errors_of_both("expected.toml", text);
+        assert!(errors.contains(&format!(":1: {text}: {expected}")), "{errors}");
+        assert_eq!(errors.lines().count(), 1, "{errors}");
     }
+    assert_eq!(errors_of_both("expected.toml", "join = [1]\nbnd = 1").lines().count(), 2);
+}
+
+#[test]
+#[cfg(feature = "catalog")]
+fn checked_services_fit_when_the_agent_starts() {
+    let services = |count| -> String {
+        (0..count).map(|it| format!("[[services]]\nname = \"s{it:03}\"\nport = 1\n")).collect()
+    };
+    let errors = errors_of_both("too-large.toml", &format!("kv_member_limit = 1\n{}", services(9)));
+    let words = errors.split(" bytes of keys").next().unwrap();
+    let size: usize = words.rsplit(' ').next().unwrap().parse().unwrap();
+    for limit in ["kv_member_limit", "kv_total_limit"] {
+        let text = |size| format!("{limit} = {size}\n{}", services(9));
+        assert!(errors_of_both("too-large.toml", &text(size - 1)).contains(limit));
+        let path = file("just-fits.toml", &text(size));
+        assert!(run(&["check-config", &path]).status.success());
+        Agent::start("a", &["--config", &path]);
+    }
+    assert!(errors_of_both("too-large.toml", &services(4_097)).contains("at most 4096 services"));
+}
+
+#[test]
+fn file_in_place_of_the_data_directory_is_reported() {
+    let path = file("no-directory.toml", "");
+    file("no-directory.toml", &format!("data_dir = '{path}'"));
+    assert_fails(&run(&["check-config", &path]), 2, "is a file, not a directory");
+}
+
+#[test]
+fn default_that_a_flag_can_replace_is_a_warning() {
+    let path = file("needs-flag.toml", "allow = [\"10.0.0.0/8\"]");
+    let output = run(&["check-config", &path]);
+    assert!(output.status.success() && stderr(&output).contains("cannot advertise 127.0.0.1"));
+    assert_fails(&run(&["agent", "--config", &path]), 2, "cannot advertise 127.0.0.1");
+    assert_eq!(stderr(&run(&["check-config", &path, "--bind", "10.0.0.1"])), "");
 }
 
 #[test]
@@ -253,7 +294,7 @@ fn old_and_new_name_of_a_setting_conflict() {
         assert_fails(&output, 2, &format!("{path}:3: {prefix}{old} = 7: {why}"));
         assert_eq!(stderr(&output).lines().count(), 1, "{}", stderr(&output));
         let agent = run(&["agent", "--http-addr", "none", "--config", &path]);
-        assert_fails(&agent, 2, &format!("{path}: {prefix}{old}: {why}"));
+        assert_fails(&agent, 2, &format!("{path}:3: {prefix}{old} = 7: {why}"));
     }
     let flags = ["--stranger-streams", "1", "--unknown-peer-streams", "1"];
     let agent = run(&[&["agent", "--http-addr", "none"], &flags[..]].concat());
@@ -264,9 +305,9 @@ fn old_and_new_name_of_a_setting_conflict() {
 fn errors_name_the_key_as_written() {
     for key in ["healing_interval", "reconnect_interval", "dead_retention", "tombstone_retention"] {
         let path = file("written.toml", &format!("[protocol]\n{key} = 0\n"));
-        let expected = format!("{key} of 0 is not within 1 ms to 7 days");
+        let expected = format!("protocol.{key} = 0: expected 1 ms to 7 days");
         let output = run(&["check-config", &path]);
-        assert_fails(&output, 2, &format!("{path}:2: protocol.{key} = 0: {expected}"));
+        assert_fails(&output, 2, &format!("{path}:2: {expected}"));
         let agent = run(&["agent", "--http-addr", "none", "--config", &path]);
         assert_fails(&agent, 2, &expected);
     }
@@ -284,7 +325,7 @@ fn setting_in_the_wrong_table_is_rejected() {
         ("[metadata]\nfanout = 5", "fanout", "a setting of [protocol]"),
         ("[protocol]\nfanout = 5\njoin = [\"a:1\"]", "join", above),
         ("[[event_handlers]]\ncommand = \"x\"\nlog_level = \"off\"", "log_level", above),
-        ("fanout = 5", "fanout", "outside of [protocol]"),
+        ("fanout = 5", "fanout", "a setting of [protocol]"),
     ] {
         let path = file("wrong-table.toml", &format!("{text}\n"));
         let line = text.lines().count();
@@ -304,7 +345,7 @@ fn common_metadata_key_gets_a_warning() {
     let path = file("common-key.toml", "[metadata]\nname = \"shop\"\nprotocol = \"http\"\n");
     let output = run(&["check-config", &path]);
     assert!(output.status.success(), "{}", stderr(&output));
-    let warning = format!("warning: {path}: metadata.name is not the agent's name");
+    let warning = format!("warning: {path}:2: metadata.name: this counts as metadata");
     assert!(stderr(&output).starts_with(&warning), "{}", stderr(&output));
     assert_eq!(stderr(&output).lines().count(), 1, "{}", stderr(&output));
     let agent = Agent::start("a", &["--config", &path]);
@@ -339,12 +380,12 @@ fn every_event_handler_is_checked() {
             2,
             "event_handlers[0].filter = \"member-jion\": unknown filter \"member-jion\", expected one of *,",
         ),
-        (5, "event_handlers[1].command = 3: "),
+        (5, "event_handlers[1].command: expected a command"),
         (6, "event_handlers[1].comand: unknown field `comand`"),
-        (7, "event_handlers[2].command: expected a command for /bin/sh -c"),
-        (10, "event_handlers[3].command = \" \": expected a command"),
+        (7, "event_handlers[2].command: expected a command for the shell"),
+        (10, "event_handlers[3].command: expected a command"),
         (11, "event_handlers[3].timeout = \"soon\": expected a time"),
-        (14, "event_handlers[4].timeout = \"0s\": a timeout is 1ms to 1h"),
+        (14, "event_handlers[4].timeout = \"0s\": expected a time from 1ms to 1h"),
     ];
     assert_eq!(errors.lines().count(), expected.len(), "{errors}");
     for (line, (number, text)) in errors.lines().zip(expected) {
@@ -352,7 +393,7 @@ fn every_event_handler_is_checked() {
     }
     for (text, culprit) in [
         ("event_handlers = \"x\"\n", ":1: event_handlers: expected tables"),
-        ("event_handlers = [3]\n", ":1: event_handlers: expected a table"),
+        ("event_handlers = [3]\n", ":1: event_handlers[0]: expected a table"),
     ] {
         let path = file("handlers-shape.toml", text);
         assert_fails(&run(&["check-config", &path]), 2, culprit);

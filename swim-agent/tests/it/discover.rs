@@ -123,6 +123,6 @@ fn invalid_discovery_setting_is_rejected_in_one_line() {
     let output = run(&[&quiet[..], &["--discover-interface", "no such"]].concat());
     assert_fails(&output, 1, "no interface \"no such\"");
     let config = file("discover-wrong.toml", "name = \"a\"\ndiscover = \"a b\"\n");
-    assert_fails(&run(&["agent", "--config", &config]), 2, "not \"a b\"");
+    assert_fails(&run(&["agent", "--config", &config]), 2, ":2: discover = \"a b\"");
     assert_fails(&run(&["check-config", &config]), 2, ":2: discover = \"a b\": expected 1 to 63");
 }

@@ -44,14 +44,15 @@ fn variables_override_file_and_flags_override_variables() {
 
 #[test]
 fn invalid_variable_is_named() {
-    for (name, value) in [("SWIM_BIND", "localhost"), ("SWIM_JOIN", "a:1,b"), ("SWIM_ALLOW", ",")] {
+    for (name, value) in [("SWIM_BIND", "localhost"), ("SWIM_JOIN", "a:1,b:"), ("SWIM_ALLOW", ",")]
+    {
         assert_fails(&run_with(&[(name, value)], &["agent"]), 2, &format!("'{name}'"));
         let config = file("named-variable.toml", "");
         assert_fails(&run_with(&[(name, value)], &["check-config", &config]), 2, name);
         let help = run_with(&[(name, value)], &["agent", "--help"]);
         assert!(help.status.success(), "{}", stderr(&help));
     }
-    assert_fails(&run_with(&[("SWIM_HTTP_ADDR", "x")], &["info"]), 2, "'SWIM_HTTP_ADDR'");
+    assert_fails(&run_with(&[("SWIM_HTTP_ADDR", "x:")], &["info"]), 2, "'SWIM_HTTP_ADDR'");
 }
 
 #[test]

@@ -131,8 +131,8 @@ fn invalid_file_changes_nothing_on_reload() {
         |handler: &str| format!("[metadata]\nrole = \"db\"\n[[event_handlers]]\n{handler}");
     for (bad, why) in [
         (with_role("command = \"x\"\nfilter = \"member-jion\"\n"), "member-jion"),
-        (with_role("filter = \"user\"\n"), "event_handlers.command: expected a command"),
-        (with_role("command = \"x\"\ntimeout = \"soon\"\n"), "event_handlers.timeout"),
+        (with_role("filter = \"user\"\n"), "event_handlers[1].command: expected a command"),
+        (with_role("command = \"x\"\ntimeout = \"soon\"\n"), "event_handlers[1].timeout"),
         (with_role("command = \"x\"\nwhen = \"user\"\n"), "`when`"),
         (with_role("command = \"x"), "bad-handlers.toml:8"),
         (format!("[metadata]\nrole = \"{}\"\n", "v".repeat(600)), "512"),
@@ -171,6 +171,6 @@ fn invalid_handler_in_file_prevents_the_start() {
     assert_fails(
         &run(&args),
         2,
-        "wrong-handler.toml: event_handlers.filter: unknown filter \"usr\"",
+        "wrong-handler.toml:2: event_handlers[0].filter = \"usr\": unknown filter \"usr\"",
     );
 }

@@ -152,7 +152,7 @@ fn invalid_join_or_query_is_rejected_with_reason() {
         (post, "/v1/join", r#"{"addresses":[]}"#, 400, "addresses"),
         (post, "/v1/join", r#"{"addresses":["a:1"],"force":true}"#, 422, "force"),
         (post, "/v1/join", r#"{"addresses":["nowhere.invalid:1"]}"#, 504, "nowhere.invalid:1"),
-        (post, "/v1/join", r#"{"addresses":["127.0.0.1"]}"#, 400, "127.0.0.1"),
+        (post, "/v1/join", r#"{"addresses":["127.0.0.1:"]}"#, 400, "127.0.0.1:"),
         (post, "/v1/join", r#"{"addresses":["srv:a b"]}"#, 400, "srv:a b"),
         (post, "/v1/join", &huge, 413, "a body of 100018 bytes is above the limit of 65536 bytes"),
     ];

@@ -164,7 +164,7 @@ fn invalid_keyring_file_is_rejected_without_leaking_keys() {
     assert_fails(
         &run(&["agent", "--config", &alone]),
         2,
-        "sealing.toml: sealing: this needs a keyring file",
+        "sealing.toml:1: sealing = \"send\": this needs a keyring file",
     );
     assert_fails(&run(&["check-config", &alone]), 2, "sealing.toml:1: sealing");
     assert_fails(&run(&["agent", "--sealing", "loud", "--keyring-file", &ring]), 2, "loud");
@@ -190,7 +190,7 @@ fn sighup_reloads_sealing_and_keys_or_changes_nothing() {
     hangup();
     let list = agent.ok(&["keys", "list"]);
     assert!(list.contains("sealing: send [1/1]") && list.contains(&old), "{list}");
-    assert!(agent.process.stderr().contains("event handlers, sealing"));
+    assert!(agent.process.stderr().contains("applied sealing"));
     // A damaged keyring file leaves the current keys in place.
     let held = fs::read(&ring).unwrap();
     fs::write(&ring, "aes-256-gcm:AAAA\n").unwrap();

@@ -8,7 +8,11 @@ const SECRET: &str = "c2VjcmV0LXNlY3JldC1zZWNyZXQtc2VjcmV0LXNlY3I=";
 #[test]
 fn patterns_of_a_query_share_one_budget() {
     let agent = Agent::start("a", &["--meta", "host=web-1"]);
-    assert!(agent.ok(&["query", "q", "--meta", r"host=^[\w-]{1,63}$"]).contains("1 ack"));
+    assert!(
+        agent
+            .ok(&["query", "q", "--timeout=60s", "--meta", r"host=^[\w-]{1,63}$"])
+            .contains("1 ack")
+    );
     let many = [&["query", "q"][..], &[r"--meta=id=\w{20}"; 80]].concat();
     assert_fails(&agent.run(&many), 1, "size limit of 16 MiB");
 }
@@ -43,7 +47,8 @@ fn serf_keys_are_answered_with_ours() {
     {
         assert!(errors.contains(part) && !errors.contains(SECRET), "{errors}");
     }
-    assert_fails(&run(&["agent", "--config", &json]), 2, "JSON");
+    let started = run(&["agent", "--config", &json]);
+    assert_eq!((started.status.code(), stderr(&started)), (Some(2), errors));
     let toml = file("serf.toml", "start_join = [\"a\"]");
     assert_fails(&run(&["check-config", &toml]), 2, "key of Serf: use join");
 }

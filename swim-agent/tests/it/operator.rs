@@ -203,7 +203,7 @@ fn debug_log_shows_each_step_of_a_join() {
 #[test]
 fn invalid_join_address_is_a_usage_error() {
     let a = Agent::start("a", &[]);
-    for wrong in ["node-1", "node-1:", ":1", "node-1:0", "node-1:99999", "", "a b\u{202e}"] {
+    for wrong in ["7946", "node-1:", ":1", "node-1:0", "node-1:99999", "", "a b\u{202e}"] {
         assert_fails(&a.run(&["join", wrong]), 2, "HOST:PORT");
     }
     assert_eq!(a.states(), "a:alive");

@@ -2,7 +2,11 @@
 
 use std::fs;
 
-use crate::common::{Agent, assert_fails, directory, free_port, run, stdout, swim, until};
+use serde_json::json;
+
+use crate::common::{
+    Agent, assert_fails, directory, file, free_port, run, stderr, stdout, swim, until,
+};
 
 #[test]
 fn data_directory_survives_a_restart() {
@@ -17,6 +21,31 @@ fn data_directory_survives_a_restart() {
     let second = Agent::start("a", &flags);
     assert_eq!(second.members()["a"]["metadata"]["role"], "db");
     assert!(!place.join("state.damaged").exists());
+}
+
+#[test]
+fn reload_reports_what_it_has_done() {
+    let config = file("reload-command.toml", "[metadata]\nrole = \"web\"\n");
+    let agent = Agent::start("a", &["--config", &config]);
+    assert_eq!(agent.ok(&["reload"]), format!("reloaded {config}\n"));
+    fs::write(&config, "max_members = 9\n[metadata]\nrole = \"db\"\nname = \"x\"\n").unwrap();
+    let output = agent.run(&["reload"]);
+    let expected = format!("reloaded {config}\napplied: metadata\nneeds a restart: max_members\n");
+    assert_eq!(stdout(&output), expected);
+    assert!(stderr(&output).starts_with(&format!("warning: {config}:4: metadata.name")));
+    let again = agent.json(&["reload"]);
+    assert_eq!((&again["applied"], &again["needs_restart"]), (&json!([]), &json!(["max_members"])));
+    fs::write(&config, "bnd = 1\n[metadata]\nrole = 3\n").unwrap();
+    for part in ["nothing was changed", ":1: bnd", ":3: metadata.role"] {
+        assert_fails(&agent.run(&["reload"]), 1, part);
+    }
+    assert_eq!(agent.members()["a"]["metadata"]["role"], "db");
+}
+
+#[test]
+fn reload_needs_a_file() {
+    let command = swim(&["agent", "--name=a", "--bind=127.0.0.1:0", "--http-addr=127.0.0.1:0"]);
+    assert_fails(&Agent::of("a", command).run(&["reload"]), 1, "no configuration file");
 }
 
 #[test]

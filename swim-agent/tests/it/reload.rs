@@ -1,10 +1,10 @@
-//! Tests of SIGHUP: the agent reads its configuration file again and keeps what was changed at run
+//! Tests of SIGHUP and `swim reload`: the agent reads its configuration file again and keeps what was changed at run
 //! time.
 #![cfg(unix)]
 
 use std::fs;
 
-use crate::common::{Agent, file, until};
+use crate::common::{Agent, assert_fails, file, until};
 use rustix::process::Signal;
 
 fn metadata(agent: &Agent) -> String {
@@ -36,7 +36,7 @@ fn runtime_metadata_overrides_the_file_until_removed() {
     assert_eq!(metadata(&agent), r#"{"flag":"1","rack":"2","role":"proxy"}"#);
     let log = agent.process.stderr();
     let last = log.lines().rfind(|line| line.contains("SIGHUP")).unwrap();
-    assert!(last.contains("event handlers") && !last.contains("sealing"), "{last}");
+    assert!(last.ends_with("reload.toml: applied metadata"), "{last}");
 }
 
 #[test]
@@ -64,7 +64,7 @@ fn invalid_file_is_named_and_changes_nothing() {
     for (times, (text, why)) in [
         ("[metadata]\nrole = \"d", "nonsense.toml:2"),
         ("bnd = 1", "bnd"),
-        (&large, "nonsense.toml: metadata of 6"),
+        (&large, "...: metadata of 6"),
     ]
     .into_iter()
     .enumerate()
@@ -117,7 +117,7 @@ fn keys_that_need_a_restart_are_named() {
         (
             "log_format = \"json\"\nhttp_socket_mode = \"660\"\nunknown_peer_streams = 9\n\
              [protocol]\nprobe_interval = 600\n",
-            "http_socket_mode, unknown_peer_streams, log_format",
+            "http_socket_mode, log_format, unknown_peer_streams",
         ),
     ]
     .into_iter()
@@ -148,12 +148,39 @@ fn renamed_keys_need_no_restart() {
     file("renamed.toml", &format!("stranger_streams = 9\n{new}"));
     hangup(&agent, 2);
     let log = agent.process.stderr();
-    assert!(log.contains("nothing was changed") && log.contains("stranger_streams: old"), "{log}");
+    assert!(
+        log.contains("nothing was changed") && log.contains("stranger_streams = 9: old"),
+        "{log}"
+    );
     file("renamed.toml", &old.replace('9', "8").replace("70000", "80000"));
     hangup(&agent, 3);
     let log = agent.process.stderr();
     let expected = "restart: unknown_peer_streams, protocol.tombstone_retention\n";
     assert!(log.contains(expected), "{log}");
+}
+
+#[test]
+fn refused_metadata_leaves_the_services_unchanged() {
+    let service = |name| format!("[[services]]\nname = \"{name}\"\nport = 1\n");
+    let config = file("half-reload.toml", &service("old"));
+    let agent = Agent::start("a", &["--config", &config]);
+    let half = "v".repeat(300);
+    agent.ok(&["meta", "set", &format!("first={half}")]);
+    file("half-reload.toml", &format!("[metadata]\nsecond = \"{half}\"\n{}", service("new")));
+    assert_fails(&agent.run(&["reload"]), 1, "above the limit of 512");
+    let keys = agent.ok(&["kv", "list", "--prefix", "swim.service/"]);
+    assert!(keys.contains("old") && !keys.contains("new"), "{keys}");
+}
+
+#[test]
+fn reload_does_not_read_the_token_of_a_flag() {
+    let (config, token) = (file("token-reload.toml", ""), file("token-reload", "s3cr3t\n"));
+    fs::set_permissions(&token, std::os::unix::fs::PermissionsExt::from_mode(0o600)).unwrap();
+    let agent = Agent::start("a", &["--config", &config, "--http-token-file", &token]);
+    assert_fails(&agent.run(&["reload"]), 1, "token");
+    fs::remove_file(token).unwrap();
+    hangup(&agent, 1);
+    assert!(agent.process.stderr().contains("SIGHUP: reloaded"), "{}", agent.process.stderr());
 }
 
 #[test]

@@ -98,7 +98,11 @@ fn reload_replaces_the_services_of_the_file() {
     assert_eq!(statuses(&agent), ["new critical"]);
     assert_fails(&run(&["check-config", &config]), 2, "no DNS label");
     fs::write(&config, table("a", "true") + &table("b", "true") + "interval = 5\n").unwrap();
-    assert_fails(&run(&["check-config", &config]), 2, ":11: services: expected a time");
+    assert_fails(
+        &run(&["check-config", &config]),
+        2,
+        ":11: services[1].checks[0].interval = 5: expected a time",
+    );
 }
 
 #[test]

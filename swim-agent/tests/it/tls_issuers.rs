@@ -91,7 +91,7 @@ fn errors_name_file_subject_and_cause() {
         assert_fails(&check(&dir, &[]), 2, error);
     }
     assert!(stderr(&check(&dir, &["--tls-names=shared"])).contains("can act as each other"));
-    assert_fails(&check(&dir, &["--tls-revoked=1000"]), 2, "tls_revoked: \"1000\" is ambiguous");
+    assert_fails(&check(&dir, &["--tls-revoked=1000"]), 2, "--tls-revoked: \"1000\" is ambiguous");
 }
 
 #[test]

@@ -51,7 +51,7 @@ fn usage_error_names_the_wrong_argument() {
         (&["members", "--meta", "role"], "'role'"),
         (&["members", "--meta", "role=["], "'role=['"),
         (&["members", "--format", "xml"], "'xml'"),
-        (&["members", "--http-addr", "nowhere"], "'nowhere'"),
+        (&["members", "--http-addr", "nowhere:"], "'nowhere:'"),
         (&["join"], "HOST:PORT"),
         (&["rtt"], "<A>"),
         (&["rtt", "a", "b", "c"], "'c'"),
@@ -61,7 +61,7 @@ fn usage_error_names_the_wrong_argument() {
         (&["demo", "--nodes", "2"], "'2'"),
         (&["demo", "--nodes", "many"], "'many'"),
         (&["agent", "--bind", "localhost:1"], "'localhost:1'"),
-        (&["agent", "--join", "node-1"], "'node-1'"),
+        (&["agent", "--join", "node-1:"], "'node-1:'"),
         (&["agent", "--meta", "=x"], "'=x'"),
         (&["agent", "--join", "srv:"], "'srv:'"),
         (&["agent", "--join", "srv:two words"], "'srv:two words'"),
@@ -104,8 +104,8 @@ fn refused(args: &[&str]) -> std::process::Output {
 fn invalid_setting_is_a_usage_error() {
     let long = "n".repeat(300);
     assert_fails(&refused(&["--name", &long]), 2, "300 bytes");
-    assert_fails(&refused(&["--name", ""]), 2, "'--name <NAME>': a name of 0 bytes");
-    assert_fails(&refused(&["--cluster", ""]), 2, "'--cluster <NAME>': cluster name of 0 bytes");
+    assert_fails(&refused(&["--name", ""]), 2, "'--name': a name of 0 bytes");
+    assert_fails(&refused(&["--cluster", ""]), 2, "'--cluster': cluster name of 0 bytes");
     let file = file("no-directory", "");
     assert_fails(
         &refused(&["--data-dir", &file]),
@@ -118,7 +118,7 @@ fn invalid_setting_is_a_usage_error() {
     assert_fails(&refused(&["--meta", &large]), 2, "512");
     assert_fails(&refused(&["--advertise", "0.0.0.0:1"]), 2, "0.0.0.0:1");
     assert_fails(&refused(&["--advertise", "eth0:port"]), 2, "'eth0:port'");
-    assert_fails(&refused(&["--advertise", "bell\u{7}"]), 2, "'bell' for '--advertise");
+    assert_fails(&refused(&["--advertise", "bell\u{7}"]), 2, "'bell\\u{7}' for '--advertise");
     assert_fails(&refused(&["--advertise", "[::]"]), 2, "'[::]'");
     for nobodys in ["255.255.255.255:7946", "224.0.0.1:7946", "[ff02::1]:7946"] {
         let advertised = refused(&["--advertise", nobodys]);
@@ -134,27 +134,27 @@ fn invalid_configuration_error_names_file_and_key() {
     for (name, text, culprit) in [
         ("unknown-key.toml", "name = \"a\"\nbnd = \"x\"\n", "unknown-key.toml:2: bnd: "),
         ("unknown-knob.toml", "[protocol]\nfan_out = 3\n", "`fan_out`"),
-        ("wrong-value.toml", "bind = \"localhost:1\"\n", "wrong-value.toml:1: bind: "),
+        ("wrong-value.toml", "bind = \"localhost:1\"\n", "wrong-value.toml:1: bind = "),
         (
             "wrong-advertise.toml",
             "advertise = \"eth0:port\"\n",
-            "advertise: expected IP, INTERFACE",
+            ":1: advertise = \"eth0:port\": expected IP, INTERFACE",
         ),
-        ("wrong-join.toml", "join = [\"node-1\"]\n", "\"node-1\""),
-        ("wrong-service.toml", "join = [\"srv:a b\"]\n", "wrong-service.toml: join: "),
-        ("wrong-server.toml", "dns_server = 53\n", "wrong-server.toml:1: dns_server: "),
+        ("wrong-join.toml", "join = [\"node-1:\"]\n", "\"node-1:\""),
+        ("wrong-service.toml", "join = [\"srv:a b\"]\n", "wrong-service.toml:1: join = "),
+        ("wrong-server.toml", "dns_server = 53\n", "wrong-server.toml:1: dns_server = 53: "),
         (
             "link-server.toml",
             "dns_server = \"[fe80::1%1]:53\"\n",
-            "dns_server: expected an IP:PORT",
+            "expected an IP:PORT that is not link-local",
         ),
         ("no-toml.toml", "name = \n", "no-toml.toml:1"),
         (
             "clash.toml",
             "[protocol]\nprobe_timeout = 3000\n",
-            "clash.toml: probe_timeout of 3000 ms is above probe_interval of 1000 ms",
+            "clash.toml:2: protocol.probe_timeout = 3000: probe_timeout of 3000 ms is above probe_interval of 1000 ms",
         ),
-        ("range.toml", "[protocol]\nfanout = 0\n", "range.toml: fanout of 0"),
+        ("range.toml", "[protocol]\nfanout = 0\n", "range.toml:2: protocol.fanout = 0"),
     ] {
         let path = file(name, text);
         assert_fails(&refused(&["--config", &path]), 2, culprit);

@@ -1,6 +1,6 @@
 //! The HTTP client that commands use to reach a running agent.
 
-pub mod address;
+pub(crate) mod address;
 mod exchange;
 #[cfg(unix)]
 mod socket;
@@ -37,7 +37,7 @@ pub(crate) struct Endpoint {
     )]
     http_addr: String,
     /// File with the agent's token, if the agent requires one.
-    #[arg(long, global = true, env = "SWIM_TOKEN_FILE", value_name = "FILE", value_parser = token_file::read)]
+    #[arg(long, global = true, env = "SWIM_TOKEN_FILE", value_name = "FILE", value_parser = token_file::parse)]
     token_file: Option<Token>,
     /// Output format.
     #[arg(long, global = true, value_enum, default_value_t = Format::Table)]

@@ -1,5 +1,7 @@
 //! Reads the token of the HTTP API from its file.
 
+use std::path::Path;
+
 use swim_admin::Token;
 use swim_cluster::internal::home;
 use swim_cluster::keys::read_private;
@@ -8,10 +10,13 @@ use swim_cluster::utf8_text;
 /// Maximum size of a token in bytes. A longer one means that the path names a wrong file.
 const MAX_TOKEN: usize = 1024;
 
-/// Reads the token in the file at `path`.
-pub fn read(path: &str) -> Result<Token, String> {
-    let path = home::expand(path)?;
-    let text = read_private(&path, MAX_TOKEN).map_err(|error| error.to_string())?;
+/// Reads the token in the file that a flag names.
+pub(crate) fn parse(path: &str) -> Result<Token, String> {
+    read(&home::expand(path)?)
+}
+
+pub fn read(path: &Path) -> Result<Token, String> {
+    let text = read_private(path, MAX_TOKEN).map_err(|error| error.to_string())?;
     if text.len() > MAX_TOKEN {
         return Err(format!("a token of more than {MAX_TOKEN} bytes"));
     }

@@ -2,7 +2,6 @@
 
 use swim_admin::routes::join::{JoinBody, JoinRequest, UnansweredBody};
 
-use crate::client::address;
 use crate::client::{Client, Endpoint};
 use crate::output;
 use crate::output::failure::Failure;
@@ -11,7 +10,7 @@ use crate::output::failure::Failure;
 #[derive(clap::Args)]
 pub struct Args {
     /// Gossip addresses of members.
-    #[arg(required = true, value_name = "HOST:PORT", value_parser = address::seed)]
+    #[arg(required = true, value_name = "HOST:PORT", value_parser = swim_admin::address::seed)]
     addresses: Vec<String>,
     #[command(flatten)]
     endpoint: Endpoint,

@@ -20,6 +20,7 @@ pub(crate) mod monitor;
 pub(crate) mod query;
 mod reachability;
 mod ready;
+mod reload;
 mod rtt;
 #[cfg(feature = "catalog")]
 mod service;
@@ -45,6 +46,7 @@ pub enum Command {
     ForceLeave(force_leave::Args),
     Info(info::Args),
     Ready(ready::Args),
+    Reload(reload::Args),
     Meta(meta::Args),
     Kv(kv::Args),
     #[cfg(feature = "catalog")]
@@ -74,6 +76,7 @@ pub fn run(command: Command, program: fn() -> clap::Command) -> Result<(), Failu
         Command::ForceLeave(args) => force_leave::run(&args),
         Command::Info(args) => info::run(&args),
         Command::Ready(args) => ready::run(&args),
+        Command::Reload(args) => reload::run(&args),
         Command::Meta(args) => meta::run(&args),
         Command::Kv(args) => kv::run(&args),
         #[cfg(feature = "catalog")]

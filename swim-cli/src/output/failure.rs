@@ -1,6 +1,5 @@
 //! Errors of commands: one line on standard error and an exit code.
 
-use std::error::Error as _;
 use std::io;
 use std::process::ExitCode;
 
@@ -93,16 +92,8 @@ pub fn usage_exit(error: &clap::Error) -> ExitCode {
         }
         _ => print_stderr(&error_line(&usage_text(error))),
     }
-    if error.source().is_some_and(|why| why.is::<MissingFile>()) {
-        return ExitCode::FAILURE;
-    }
     ExitCode::from(u8::try_from(error.exit_code()).unwrap_or(2))
 }
-
-/// Error of a flag that names a missing file. The file may appear later, so this is no usage error.
-#[derive(Debug, thiserror::Error)]
-#[error("{0}")]
-pub struct MissingFile(pub String);
 
 /// Returns an error of clap in one line.
 pub fn usage_text(error: &clap::Error) -> String {

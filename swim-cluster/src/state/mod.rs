@@ -51,6 +51,8 @@ use std::path::Path;
 
 pub use error::StateError;
 pub use model::State;
+#[doc(hidden)]
+pub use store::check_path;
 pub use swim_node::stored::{Overlay, Place, Standing};
 
 pub(crate) use opening::{Opening, Request};

@@ -69,15 +69,7 @@ impl Store {
         on_read: impl FnOnce(&State),
     ) -> Result<Self, StateError> {
         let failed = |path: PathBuf| move |source| StateError::Io { path, source };
-        if directory.as_os_str().is_empty() {
-            let nowhere = io::Error::new(io::ErrorKind::InvalidInput, "a path must not be empty");
-            return Err(failed(PathBuf::new())(nowhere));
-        }
-        if let Some(file) = directory.ancestors().find(|path| path.exists() && !path.is_dir()) {
-            let what = format!("{file:?} is a file, not a directory");
-            let what = io::Error::new(io::ErrorKind::NotADirectory, what);
-            return Err(failed(directory.to_owned())(what));
-        }
+        check_path(directory)?;
         fs::create_dir_all(directory).map_err(failed(directory.to_owned()))?;
         let lock = lock(directory)?;
         let path = directory.join(FILE);
@@ -202,6 +194,19 @@ impl Store {
         // After an error, it is unknown which data is on disk.
         self.file.sync_data().inspect_err(|_| self.broken = true)
     }
+}
+
+/// Checks that a path is a directory, or can become one.
+#[doc(hidden)]
+pub fn check_path(directory: &Path) -> Result<(), StateError> {
+    let source = if directory.as_os_str().is_empty() {
+        io::Error::new(io::ErrorKind::InvalidInput, "a path must not be empty")
+    } else if let Some(file) = directory.ancestors().find(|path| path.exists() && !path.is_dir()) {
+        io::Error::new(io::ErrorKind::NotADirectory, format!("{file:?} is a file, not a directory"))
+    } else {
+        return Ok(());
+    };
+    Err(StateError::Io { path: directory.to_owned(), source })
 }
 
 /// Locks the directory until the returned file is closed or the process ends.

@@ -2,7 +2,9 @@
 
 use serde_json::{Map, Value};
 
-use crate::agent::config::value;
+use crate::settings::document::shortened;
+use crate::settings::report::{Place, Report};
+use crate::settings::setting::About;
 
 const NO_SETTING: &str = "leave it out, because there is no such setting";
 const DATA: &str = "use data_dir, which keeps the state across restarts";
@@ -14,7 +16,7 @@ const SIZE: &str = "leave it out, because events and answers may have 64 KiB";
 
 const KEYS: [(&str, &str); 40] = [
     ("advertise", "use advertise"),
-    ("bind", "use bind, as IP:PORT"),
+    ("bind", "use bind"),
     ("broadcast_timeout", NO_SETTING),
     ("disable_coordinates", "use coordinates = false in [protocol]"),
     ("disable_name_resolution", NO_SETTING),
@@ -55,9 +57,6 @@ const KEYS: [(&str, &str); 40] = [
     ("user_event_size_limit", SIZE),
 ];
 
-/// The error of a file in JSON.
-pub(super) const IS_JSON: &str = "this file is JSON, as for Serf, but swim reads TOML";
-
 /// Returns what to write instead of a key of Serf.
 pub(super) fn replacement(key: &str) -> Option<&'static str> {
     let known = KEYS.iter().find(|(known, _)| *known == key).map(|(_, instead)| *instead);
@@ -69,15 +68,19 @@ pub(super) fn is_json(text: &str) -> bool {
     text.trim_start().starts_with('{')
 }
 
-/// Returns each key of a JSON object with what to write instead. Empty if the text is invalid.
-pub(super) fn translate<Ours: serde::de::DeserializeOwned>(
-    text: &str,
-) -> Vec<(String, &'static str)> {
-    let object: Map<String, Value> = serde_json::from_str(text).unwrap_or_default();
-    let answer = |key: String| {
-        let other = if value::has_key::<Ours>(&key) { "it has the same name" } else { NO_SETTING };
-        let instead = replacement(&key).unwrap_or(other);
-        (key, instead)
-    };
-    object.into_iter().map(|(key, _)| key).take(1_000).map(answer).collect()
+/// Reports that a file is JSON, and what to write for each of its keys. No value is shown.
+pub(super) fn report_json(text: &str, table: &[&About], report: &mut Report) {
+    report.error(Place::of_line(1), "this file is JSON, as for Serf, but swim reads TOML");
+    let object: Map<String, Value> = serde_json::from_str(text).unwrap_or_else(|error| {
+        let place = Place::of_line(error.line());
+        report.error(place, "invalid JSON, so its keys are not translated");
+        Map::new()
+    });
+    for key in object.keys().take(1_000) {
+        let is_ours = table.iter().any(|about| about.has_key(key));
+        let other = if is_ours { "it has the same name" } else { NO_SETTING };
+        let before = &text[..text.find(&format!("\"{key}\"")).unwrap_or(0)];
+        let place = Place::new(before.matches('\n').count() + 1, shortened(key));
+        report.error(place, replacement(key).unwrap_or(other));
+    }
 }

@@ -1,36 +1,29 @@
-//! Replaces the other files without the feature `quic`: the transport is UDP and TCP.
+//! Replaces `files.rs` without the feature `quic`: the transport is UDP and TCP.
 
 use std::net::SocketAddr;
-use std::path::Path;
 
 use swim_cluster::NetTransport;
 use swim_cluster::swim_transport::BindError;
 
-use crate::agent::config::tls::{TlsError, TlsSettings};
+use crate::settings::report::Report;
+use crate::settings::table::Settings;
 
 /// Settings for QUIC, which cannot exist.
 #[derive(Debug, Clone)]
 pub(crate) enum Tls {}
 
 impl Tls {
-    pub(crate) fn read(_: TlsSettings) -> Result<Self, TlsError> {
+    pub(super) fn read(_: &Settings, report: &mut Report) -> Option<Self> {
         let why = "this program was built without QUIC (feature quic)";
-        Err(TlsError::new("transport", why.to_owned()))
-    }
-
-    pub(crate) fn warnings(&self) -> Vec<String> {
-        match *self {}
+        report.error(report.place("transport"), why);
+        None
     }
 
     pub(crate) fn name_error(&self, _: &str) -> String {
         match *self {}
     }
 
-    pub(crate) fn cert(&self) -> &Path {
-        match *self {}
-    }
-
-    pub(crate) fn read_again(&self, _: &str) -> Result<(), String> {
+    pub(crate) fn check_name(&self, _: &str) -> Result<(), String> {
         match *self {}
     }
 }

@@ -1,0 +1,58 @@
+//! `POST /v1/reload`: makes the program read its configuration again.
+
+use axum::Json;
+use axum::extract::{Request, State};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use tokio::sync::mpsc::error::TrySendError;
+use tokio::sync::oneshot;
+
+use crate::error::ApiError;
+use crate::openapi::Operation;
+use crate::{Shared, body};
+
+/// A request to reload. The agent answers with the result, or with the reason for a rejection.
+pub type ReloadRequest = oneshot::Sender<Result<ReloadBody, String>>;
+
+/// Answer to `POST /v1/reload`.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "ReloadResult")]
+pub struct ReloadBody {
+    /// Path of the configuration file. Without one, that of the keyring or the certificate.
+    pub file: String,
+    /// Keys of the settings that this reload has changed. The files with keys and certificates are
+    /// read again even if their settings are not listed.
+    pub applied: Vec<String>,
+    /// Keys of the settings that differ from those of the start, and apply at the next one.
+    pub needs_restart: Vec<String>,
+    /// Parts of the configuration that are valid, but probably mistakes.
+    pub warnings: Vec<String>,
+}
+
+pub(crate) fn describe() -> Operation {
+    Operation::new("agent", "reload", "Read the configuration again")
+        .details("This does the same as SIGHUP. A request body is ignored.")
+        .json::<ReloadBody>("The configuration is valid, and the agent has applied it.")
+        .body_limit_error()
+        .error(409, "Nothing has changed: the configuration has errors, or the agent has none.")
+        .error(503, "Other reloads are waiting, or the agent is leaving.")
+}
+
+pub(crate) async fn reload(
+    State(admin): Shared,
+    request: Request,
+) -> Result<Json<ReloadBody>, ApiError> {
+    body::discard(request).await?;
+    let no_configuration = || ApiError::conflict("only `swim agent` has a configuration to reload");
+    let is_leaving = || ApiError::unavailable("the agent is leaving its cluster");
+    let (sender, result) = oneshot::channel();
+    match admin.reload.as_ref().ok_or_else(no_configuration)?.try_send(sender) {
+        Ok(()) => {}
+        Err(TrySendError::Full(_)) => {
+            return Err(admin.drop_request("too many reloads are waiting"));
+        }
+        Err(TrySendError::Closed(_)) => return Err(is_leaving()),
+    }
+    let result = result.await.map_err(|_| is_leaving())?;
+    result.map(Json).map_err(|why| ApiError::conflict(format!("nothing was changed: {why}")))
+}

@@ -1,0 +1,73 @@
+//! `swim check-config`: reads a configuration as a start would, and reports all errors.
+
+use std::ffi::OsString;
+
+use clap::ValueHint;
+use serde::Serialize;
+use swim_cli::client::Format;
+use swim_cli::output::failure::{self, Failure};
+use swim_cli::output::{self, printable};
+
+use crate::settings::{self, Flags, Problem, Rejected, Scope, Severity};
+
+/// Check a configuration file and list all errors with their lines.
+#[derive(Debug, clap::Args)]
+#[command(mut_args = hide_settings, after_help = "The flags and variables of `swim agent` apply too.")]
+pub(crate) struct Args {
+    /// Configuration file of `swim agent`.
+    #[arg(value_name = "FILE.toml", value_hint = ValueHint::FilePath)]
+    file: OsString,
+    /// Output format.
+    #[arg(long, value_enum, default_value_t = Format::Table)]
+    format: Format,
+    #[command(flatten)]
+    flags: Flags,
+}
+
+fn hide_settings(flag: clap::Arg) -> clap::Arg {
+    let is_setting = flag.get_help_heading().is_some();
+    flag.hide(is_setting)
+}
+
+/// The result as JSON.
+#[derive(Serialize)]
+struct CheckReport<'a> {
+    file: &'a str,
+    ok: bool,
+    errors: &'a [Problem],
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    warnings: Vec<String>,
+}
+
+/// Checks a file and prints its errors.
+pub(crate) fn run(Args { file, format, mut flags }: Args) -> Result<(), Failure> {
+    flags.set("config", &file);
+    let file = file.to_string_lossy();
+    let (errors, lines, warnings) = match settings::load(&flags.with_environment(), Scope::Start) {
+        Ok(loaded) => (Vec::new(), Vec::new(), loaded.warnings),
+        Err(Rejected { report, .. }) => {
+            // The file may be meant for another day, or for an agent with further flags.
+            let is_error =
+                |it: &Problem| matches!(it.severity, Severity::Invalid | Severity::Unavailable);
+            let (errors, others): (Vec<_>, Vec<_>) =
+                report.errors().iter().cloned().partition(is_error);
+            let lines = report.lines(&errors);
+            (errors, lines, report.lines(others.iter().chain(report.warnings())))
+        }
+    };
+    let ok = errors.is_empty();
+    if ok && !warnings.is_empty() {
+        let lines: Vec<_> =
+            warnings.iter().map(|it| format!("warning: {}", printable(it))).collect();
+        failure::print_stderr(&lines.join("\n"));
+    }
+    if format == Format::Json {
+        output::print_json(&CheckReport { file: &file, ok, errors: &errors, warnings })?;
+    }
+    match (format, ok) {
+        (Format::Table, true) => output::print(&format!("{}: ok", printable(&file))),
+        (Format::Table, false) => Err(Failure::Several(lines)),
+        (Format::Json, true) => Ok(()),
+        (Format::Json, false) => Err(Failure::Usage(format!("{file}: not ok"))),
+    }
+}

@@ -1,0 +1,122 @@
+//! The flags and variables of the settings. Clap only collects their texts.
+
+use std::env;
+use std::ffi::OsString;
+
+use clap::builder::{PossibleValuesParser, ValueParser};
+use clap::{Arg, ArgAction, ArgMatches, Command, ValueHint};
+
+use crate::settings::kind::Syntax;
+use crate::settings::report::{Given, Place};
+use crate::settings::setting::{About, Arity, Overrides, Reload, comma_separated};
+use crate::settings::table::TABLE;
+
+/// The settings of a command line.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Flags(pub(super) Overrides);
+
+impl Flags {
+    /// Adds the variables of the settings that have no flag. An empty variable counts as not set.
+    pub(crate) fn with_environment(mut self) -> Self {
+        for about in TABLE.all() {
+            let Some(name) = &about.variable else { continue };
+            let Some(text) = env::var_os(name) else { continue };
+            let texts: Vec<OsString> = match text.to_str().map(str::trim) {
+                Some("") => continue,
+                Some(list) if about.arity == Arity::List && !comma_separated(list).is_empty() => {
+                    comma_separated(list).into_iter().map(OsString::from).collect()
+                }
+                Some(text) => vec![text.into()],
+                None => vec![text],
+            };
+            let values = texts.into_iter().map(|text| given(name, text)).collect();
+            self.0.entry(about.key).or_insert(values);
+        }
+        self
+    }
+
+    /// Sets a flag that takes one value.
+    pub(crate) fn set(&mut self, key: &'static str, text: impl Into<OsString>) {
+        self.0.insert(key, vec![given(&format!("--{}", key.replace('_', "-")), text.into())]);
+    }
+
+    /// Returns the flags that decide the format of the log, from a line that clap has rejected.
+    pub(crate) fn for_log_format(line: &[OsString]) -> Self {
+        let mut flags = Self::default();
+        for (key, flag) in [("config", "--config"), ("log_format", "--log-format")] {
+            if let Some(value) = swim_cli::command_line::flag_value(line, flag) {
+                flags.set(key, value);
+            }
+        }
+        flags.with_environment()
+    }
+}
+
+fn given(name: &str, text: OsString) -> Given {
+    let value = Some(text.to_string_lossy().into_owned());
+    Given { text, place: Place { value, ..Place::new(0, name) } }
+}
+
+/// Returns the flag of a setting, and that of its old name.
+fn args(about: &About) -> Vec<Arg> {
+    let Some(flag) = &about.flag else { return Vec::new() };
+    let mut arg = Arg::new(about.key).long(flag).value_name(about.form.value_name);
+    arg = arg.visible_aliases(about.alias).help(help(about)).help_heading(about.group);
+    // The choices are for the help and the completions.
+    arg = match about.form.choices.clone() {
+        choices if choices.is_empty() => arg.value_parser(ValueParser::os_string()),
+        choices => arg.value_parser(PossibleValuesParser::new(choices)),
+    };
+    if matches!(about.form.syntax, Syntax::Path | Syntax::File) {
+        arg = arg.value_hint(ValueHint::AnyPath);
+    }
+    arg = match about.arity {
+        Arity::One => arg,
+        Arity::Switch => arg.num_args(0..=1).require_equals(true).default_missing_value("true"),
+        Arity::List | Arity::Repeated => arg.action(ArgAction::Append),
+    };
+    let old = about.old_name.map(|name| {
+        arg.clone().id(name).long(name.replace('_', "-")).hide(true).conflicts_with(about.key)
+    });
+    [arg].into_iter().chain(old).collect()
+}
+
+fn help(about: &About) -> String {
+    let mut notes = vec![format!("default: {}", about.default)];
+    notes.extend(about.form.range.clone());
+    if matches!(about.arity, Arity::List | Arity::Repeated) {
+        notes.push("can be repeated".to_owned());
+    }
+    if about.reload != Reload::NeedsRestart {
+        notes.push("reloads".to_owned());
+    }
+    format!("{} [{}]", about.help, notes.join("; "))
+}
+
+impl clap::Args for Flags {
+    fn augment_args(command: Command) -> Command {
+        command.args(TABLE.all().into_iter().flat_map(args))
+    }
+
+    fn augment_args_for_update(command: Command) -> Command {
+        Self::augment_args(command)
+    }
+}
+
+impl clap::FromArgMatches for Flags {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
+        let mut flags = Self::default();
+        flags.update_from_arg_matches(matches).map(|()| flags)
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        for about in TABLE.all() {
+            for arg in args(about) {
+                let Some(texts) = matches.get_raw(arg.get_id().as_str()) else { continue };
+                let flag = format!("--{}", arg.get_long().unwrap_or_default());
+                self.0.insert(about.key, texts.map(|text| given(&flag, text.into())).collect());
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,77 @@
+//! The event handlers of the flags, followed by those of the tables `[[event_handlers]]`.
+
+use std::time::Duration;
+
+use swim_handlers::filter::{self, Filters, Handler};
+use swim_handlers::script;
+
+use crate::settings::document::Entry;
+use crate::settings::hints;
+use crate::settings::kind::{self, Kind};
+use crate::settings::report::{Place, Report};
+use crate::settings::setting::Input;
+
+const KEYS: [&str; 3] = ["filter", "command", "timeout"];
+
+/// A handler, and its timeout if it has its own.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct Configured {
+    handler: Handler,
+    timeout: Option<Duration>,
+}
+
+impl Configured {
+    pub(crate) fn handler(&self, default_timeout: Duration) -> Handler {
+        let mut handler = self.handler.clone();
+        handler.timeout = self.timeout.unwrap_or(default_timeout);
+        handler
+    }
+}
+
+pub(crate) fn timeout() -> Kind<Duration> {
+    kind::time("1ms"..="1h")
+}
+
+pub(crate) fn read(input: &Input<'_>, report: &mut Report) -> Vec<Configured> {
+    let (flag, mut handlers) = (kind::text("COMMAND", filter::handler), Vec::new());
+    for given in input.overrides {
+        let handler =
+            flag.parse(given, report).map(|handler| Configured { handler, timeout: None });
+        handlers.extend(handler.map(|handler| (handler, given.place.clone())));
+    }
+    for table in input.entry.map(|it| it.tables("[[event_handlers]]", report)).unwrap_or_default() {
+        handlers.extend(read_table(&table, input, report));
+    }
+    for (Configured { handler, .. }, place) in &handlers {
+        // The command is not shown, because it may have a secret.
+        if let Some(warning) = script::warning(handler) {
+            report.warn(place.clone().without_value(), warning);
+        }
+    }
+    handlers.into_iter().map(|(handler, _)| handler).collect()
+}
+
+/// Returns a handler with the place of its command.
+fn read_table(
+    table: &Entry<'_>,
+    input: &Input<'_>,
+    report: &mut Report,
+) -> Option<(Configured, Place)> {
+    let entries = table.entries(report);
+    for entry in entries.iter().filter(|entry| !KEYS.contains(&entry.key)) {
+        hints::report_unknown(entry, &KEYS, input.table, report);
+    }
+    let [filter, command, timeout] = KEYS.map(|key| entries.iter().find(|entry| entry.key == key));
+    let timeout = timeout.and_then(|entry| self::timeout().read(entry, report));
+    let filters = kind::text("FILTER", Filters::parse);
+    let filters =
+        filter.map_or_else(|| Some(filters.parse_default("*")), |it| filters.read(it, report));
+    let missing = || Place::new(table.line, format!("{}.command", table.name));
+    let place = command.map_or_else(missing, |entry| entry.place().without_value());
+    let text = command.and_then(|entry| entry.value().as_str()).unwrap_or_default();
+    let Some(handler) = Handler::new(filters.clone().unwrap_or_default(), text) else {
+        report.error(place, "expected a command for the shell, in quotes");
+        return None;
+    };
+    filters.and(Some((Configured { handler, timeout }, place)))
+}

@@ -1,0 +1,53 @@
+//! Errors about unknown keys, which say where the key belongs or what was probably meant.
+
+use crate::settings::document::{Entry, shortened};
+use crate::settings::report::Report;
+use crate::settings::serf;
+use crate::settings::setting::About;
+
+/// Least similarity of a misspelled key and the key that is suggested, from 0 to 1.
+const MIN_SIMILARITY: f64 = 0.6;
+
+/// Reports a key that is not among those `expected` in its table. Its value may be a secret.
+pub(crate) fn report_unknown(
+    entry: &Entry<'_>,
+    expected: &[&str],
+    table: &[&About],
+    report: &mut Report,
+) {
+    if report.is_full() {
+        return;
+    }
+    let key = shortened(entry.key);
+    let is_in_table = entry.name != key;
+    let hint = if let Some(hint) = misplaced(&key, table) {
+        format!(" in this place: {hint}")
+    } else if let Some(instead) = serf::replacement(&key).filter(|_| !is_in_table) {
+        format!(", which is a key of Serf: {instead}")
+    } else if table.iter().any(|about| about.is_flag_only && about.key == key) {
+        format!(": only the flag --{} sets it", key.replace('_', "-"))
+    } else if let Some(similar) = most_similar(&key, expected) {
+        format!(": did you mean `{similar}`?")
+    } else if is_in_table {
+        format!(", expected one of {}", expected.join(", "))
+    } else {
+        ": `swim agent --help` lists the settings".to_owned()
+    };
+    report.error(entry.place().without_value(), format!("unknown field `{key}`{hint}"));
+}
+
+/// Returns where a key belongs, if it is that of a setting.
+pub(crate) fn misplaced(key: &str, table: &[&About]) -> Option<String> {
+    if table.iter().any(|about| about.has_key(key) && about.header.is_none()) {
+        return Some("it is a setting: write it above the first [table]".to_owned());
+    }
+    let header = table.iter().find(|about| about.inner_keys.contains(&key))?.header?;
+    Some(format!("it is a setting of {header}: write it in that table"))
+}
+
+fn most_similar<'a>(key: &str, expected: &[&'a str]) -> Option<&'a str> {
+    let key = key.to_lowercase().replace('-', "_");
+    let rated = expected.iter().map(|it| (strsim::normalized_damerau_levenshtein(&key, it), *it));
+    let (similarity, best) = rated.max_by(|one, other| one.0.total_cmp(&other.0))?;
+    (similarity >= MIN_SIMILARITY).then_some(best)
+}

@@ -1,0 +1,171 @@
+//! The settings of an agent. `table.rs` defines them, and [`load`] reads and checks them.
+//!
+//! The start, a reload, `check-config` and `tls check` all call [`load`], so they cannot disagree. A
+//! flag overrides a variable, which overrides the file.
+
+mod choices;
+mod document;
+mod flags;
+#[cfg(feature = "fuzz")]
+pub(crate) mod fuzz;
+mod handlers;
+mod hints;
+mod kind;
+mod metadata;
+mod node;
+mod protocol;
+#[cfg(all(test, feature = "catalog"))]
+mod reference;
+mod report;
+mod rules;
+mod serf;
+#[cfg(feature = "catalog")]
+mod services;
+mod setting;
+mod table;
+#[cfg(test)]
+mod tests;
+mod tls;
+mod values;
+
+use std::io;
+use std::path::Path;
+
+use swim_cli::output::failure::Failure;
+use swim_cluster::internal::file;
+use swim_cluster::utf8_text;
+
+pub(crate) use choices::Profile;
+use document::Document;
+pub(crate) use flags::Flags;
+use report::Place;
+pub(crate) use report::{Problem, Report, Severity};
+use setting::{Reload, Sources};
+pub(crate) use table::Settings;
+use table::{TABLE, TUNABLES};
+pub(crate) use tls::{Certificates, Tls};
+
+use crate::agent::logging::LogFormat;
+
+/// Size limit of the file in MiB. That is room for 30,000 seeds or 10,000 handlers.
+const MAX_MEBIBYTES: u64 = 1;
+
+/// Settings with which an agent can start.
+#[derive(Debug)]
+pub(crate) struct Loaded {
+    pub(crate) settings: Settings,
+    /// The certificates for QUIC; `None` with UDP and TCP.
+    pub(crate) tls: Option<Tls>,
+    pub(crate) warnings: Vec<String>,
+}
+
+/// All reasons for which an agent cannot start.
+#[derive(Debug)]
+pub(crate) struct Rejected {
+    pub(crate) report: Box<Report>,
+    /// The errors of a start are already part of its log.
+    pub(crate) log_format: LogFormat,
+}
+
+/// The settings to read.
+#[derive(Clone, Copy)]
+pub(crate) enum Scope<'a> {
+    Start,
+    /// All, for an agent that runs with these settings.
+    Reload(&'a Settings),
+    /// Only those with these keys. All others have their defaults.
+    #[cfg_attr(not(feature = "quic"), allow(dead_code, reason = "`tls check` uses it"))]
+    Only(fn(&str) -> bool),
+}
+
+/// Reads the flags with their variables, the configuration file, and the files that they name.
+pub(crate) fn load(flags: &Flags, scope: Scope<'_>) -> Result<Loaded, Rejected> {
+    let mut report = Report::default();
+    let only_flags = Sources { overrides: &flags.0, entries: Vec::new(), table: &[] };
+    // An error of this flag is reported with all others.
+    let path = TABLE.config.read(&only_flags, None, &mut Report::default());
+    let mut text = String::new();
+    if let Some(path) = path {
+        report.file = path.display().to_string();
+        match read_text(&path) {
+            Ok(read) => text = read,
+            Err(error) => report.error(Place::default(), format!("{}: {error}", report.file)),
+        }
+    }
+    load_text(flags, &text, scope, report)
+}
+
+fn read_text(path: &Path) -> io::Result<String> {
+    Ok(utf8_text(&file::read(path, MAX_MEBIBYTES)?)?.to_owned())
+}
+
+fn load_text(
+    flags: &Flags,
+    text: &str,
+    scope: Scope<'_>,
+    mut report: Report,
+) -> Result<Loaded, Rejected> {
+    // TOML keeps a carriage return in a string of several lines, where it would break a command.
+    let text = text.replace("\r\n", "\n").replace('\r', "\n");
+    let (table, is_json) = (TABLE.all(), serf::is_json(&text));
+    if is_json {
+        serf::report_json(&text, &table, &mut report);
+    }
+    let is_unread = report.error_count() > 0;
+    let document = Document::parse(if is_json { "" } else { &text }, &mut report);
+    let (mut overrides, mut entries) = (flags.0.clone(), document.entries());
+    let keys: Vec<_> = table.iter().filter(|it| !it.is_flag_only).map(|it| it.key).collect();
+    for entry in entries.iter().filter(|entry| !table.iter().any(|it| it.has_key(entry.key))) {
+        hints::report_unknown(entry, &keys, &table, &mut report);
+    }
+    if let Scope::Only(is_read) = scope {
+        overrides.retain(|key, _| is_read(key));
+        entries.retain(|entry| is_read(entry.key));
+    }
+    let running = if let Scope::Reload(running) = scope { Some(running) } else { None };
+    let sources = Sources { overrides: &overrides, entries, table: &table };
+    let settings = TABLE.read(&sources, running, &mut report);
+    let mut tls = None;
+    // Without the file, the rules would miss settings that it has.
+    if !is_unread {
+        tls = tls::read(&settings, &mut report);
+        rules::check(&settings, &mut report);
+    }
+    report.finish(text.matches('\n').count() + 1);
+    if report.error_count() > 0 {
+        return Err(Rejected { report: Box::new(report), log_format: settings.log_format });
+    }
+    Ok(Loaded { settings, tls, warnings: report.lines(report.warnings()) })
+}
+
+impl From<Rejected> for Failure {
+    /// A start that may succeed later is no usage error, so that a service manager tries again.
+    fn from(Rejected { report, .. }: Rejected) -> Self {
+        let is_final =
+            |it: &Problem| matches!(it.severity, Severity::Invalid | Severity::NeedsFlag);
+        let lines = report.lines(report.errors());
+        match report.errors().iter().any(is_final) {
+            true => Self::Several(lines),
+            false => Self::Failed(lines.join("; ")),
+        }
+    }
+}
+
+impl Settings {
+    /// Returns the keys that a reload applies, and whose values differ from the `former` ones.
+    pub(crate) fn changes_to_apply(&self, former: &Self) -> Vec<String> {
+        let changed = TABLE.differences(self, former).into_iter();
+        changed.filter(|it| it.reload == Reload::Applies).map(|it| it.key.to_owned()).collect()
+    }
+
+    /// Returns the keys that need a restart, and whose values differ from those at the `start`.
+    pub(crate) fn changes_for_restart(&self, start: &Self) -> Vec<String> {
+        let changed = TABLE.differences(self, start).into_iter();
+        let changed = changed.filter(|it| it.reload != Reload::Applies && it.key != "protocol");
+        // Both use the same profile, or a new profile would list all of its options.
+        let (now, before) = (self.options(), start.protocol.options(self.profile));
+        let tuned = TUNABLES.iter().filter(|it| (it.show)(now) != (it.show)(before));
+        let tuned = tuned.map(|tunable| format!("protocol.{}", tunable.key));
+        changed.map(|it| it.key.to_owned()).chain(tuned).collect()
+    }
+}

@@ -1,0 +1,76 @@
+//! Passes the settings to the libraries.
+
+use swim_admin::routes::query;
+use swim_cluster::access::RateLimits;
+use swim_cluster::kv::Limits;
+use swim_cluster::{Node, NodeBuilder, Options};
+use swim_handlers::filter::Handler;
+
+use crate::settings::table::Settings;
+
+impl Settings {
+    /// Returns the builder of the node, without its transport.
+    pub(crate) fn node(&self) -> NodeBuilder {
+        let mut builder = Node::builder()
+            .join(&self.join)
+            .metadata(&self.metadata)
+            .cluster(&self.cluster)
+            .options(self.options().clone())
+            .allow(self.allow.iter().copied())
+            .rate_limits(self.rate_limits())
+            .max_members(self.max_members)
+            .kv(self.kv_limits())
+            .crash_evidence(self.crash_evidence)
+            .failed_retention(self.failed_retention)
+            .requests(false)
+            .patterns_with_budget(query::pattern);
+        if let Some(name) = &self.name {
+            builder = builder.name(name);
+        }
+        if let Some(address) = self.bind {
+            builder = builder.bind(address);
+        }
+        if let Some(name) = &self.advertise {
+            builder = builder.advertise_name(name);
+        }
+        if let Some(address) = self.dns_server {
+            builder = builder.dns_server(address);
+        }
+        if let Some(name) = &self.discover {
+            builder = builder.discover(name);
+        }
+        if let Some(interface) = &self.discover_interface {
+            builder = builder.discover_interface(interface);
+        }
+        if let Some(keyring) = &self.keyring_file {
+            builder = builder.seal(keyring.0.clone(), self.sealing.into());
+        }
+        if let Some(pause) = self.tolerate_pause {
+            builder = builder.tolerate_pause(pause);
+        }
+        if let Some(directory) = &self.data_dir {
+            builder = builder.data_dir(directory);
+        }
+        builder
+    }
+
+    pub(crate) fn options(&self) -> &Options {
+        self.protocol.options(self.profile)
+    }
+
+    pub(crate) fn rate_limits(&self) -> RateLimits {
+        RateLimits {
+            stranger_datagrams: self.unknown_peer_datagrams,
+            stranger_streams: self.unknown_peer_streams,
+            member_datagrams: self.member_datagrams,
+        }
+    }
+
+    pub(crate) fn kv_limits(&self) -> Limits {
+        Limits::default().per_member(self.kv_member_limit).in_all(self.kv_total_limit)
+    }
+
+    pub(crate) fn handlers(&self) -> Vec<Handler> {
+        self.event_handlers.iter().map(|it| it.handler(self.event_handler_timeout)).collect()
+    }
+}

@@ -1,0 +1,177 @@
+//! The errors and warnings about settings, each with its place.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsString;
+
+use serde::Serialize;
+
+/// Maximum number of errors and warnings. A file with more is no configuration file.
+const MAX_PROBLEMS: usize = 1_000;
+
+/// A flag, a variable, or a line of the file.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
+pub(crate) struct Place {
+    /// 0 outside of the file.
+    pub(crate) line: usize,
+    /// The flag, the variable, or the key with its tables. `None` if the text is not TOML.
+    pub(crate) key: Option<String>,
+    /// The value as written. `None` if it may be a secret.
+    pub(crate) value: Option<String>,
+}
+
+impl Place {
+    pub(crate) fn new(line: usize, key: impl Into<String>) -> Self {
+        Self { line, key: Some(key.into()), value: None }
+    }
+
+    pub(crate) fn of_line(line: usize) -> Self {
+        Self { line, ..Self::default() }
+    }
+
+    pub(crate) fn without_value(self) -> Self {
+        Self { value: None, ..self }
+    }
+}
+
+/// One value as the operator wrote it.
+#[derive(Debug, Clone)]
+pub(crate) struct Given {
+    pub(crate) text: OsString,
+    pub(crate) place: Place,
+}
+
+/// The consequence of a problem.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Severity {
+    /// No agent can ever start with this setting.
+    Invalid,
+    /// A file, a directory or a port is not usable. A start then exits with 1, so that it is tried
+    /// again: some platforms mount secrets late.
+    Unavailable,
+    /// The start fails, but the file may be right: a certificate is not valid at this time, or the
+    /// host has no name yet.
+    Untimely,
+    /// The start fails, but the file may be right: a default does not fit, which a flag can replace.
+    NeedsFlag,
+    /// The agent starts, but the setting is probably a mistake.
+    Warning,
+}
+
+/// An error or a warning.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub(crate) struct Problem {
+    #[serde(flatten)]
+    pub(crate) place: Place,
+    pub(crate) error: String,
+    #[serde(skip)]
+    pub(crate) severity: Severity,
+}
+
+/// The problems that were found, and where each setting was given.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct Report {
+    /// The path of the configuration file, for messages.
+    pub(crate) file: String,
+    errors: Vec<Problem>,
+    warnings: Vec<Problem>,
+    places: BTreeMap<String, Place>,
+    /// The lines that are not TOML.
+    broken_lines: BTreeSet<usize>,
+}
+
+impl Report {
+    pub(crate) fn add(&mut self, severity: Severity, place: Place, error: impl Into<String>) {
+        // Warnings have their own limit, so that they cannot displace an error.
+        let list =
+            if severity == Severity::Warning { &mut self.warnings } else { &mut self.errors };
+        if list.len() < MAX_PROBLEMS && !self.broken_lines.contains(&place.line) {
+            list.push(Problem { place, error: error.into(), severity });
+        }
+    }
+
+    pub(crate) fn error(&mut self, place: Place, error: impl Into<String>) {
+        self.add(Severity::Invalid, place, error);
+    }
+
+    /// Reports a line that is not TOML. Later errors of that line are dropped, because they follow
+    /// from this one and may show a secret as a key.
+    pub(crate) fn syntax_error(&mut self, line: usize, error: String) {
+        self.error(Place::of_line(line), error);
+        self.broken_lines.insert(line);
+    }
+
+    pub(crate) fn warn(&mut self, place: Place, warning: impl Into<String>) {
+        self.add(Severity::Warning, place, warning);
+    }
+
+    /// Returns the number of errors so far.
+    pub(crate) fn error_count(&self) -> usize {
+        self.errors.len()
+    }
+
+    pub(crate) fn is_full(&self) -> bool {
+        self.errors.len() >= MAX_PROBLEMS
+    }
+
+    /// Records where a setting was given, for errors that involve several settings.
+    pub(crate) fn set_place(&mut self, key: &str, place: Place) {
+        let place = if place.line == 0 { place.without_value() } else { place };
+        self.places.insert(key.to_owned(), place);
+    }
+
+    /// Returns whether a setting was given, even with an invalid value.
+    pub(crate) fn is_given(&self, key: &str) -> bool {
+        self.places.contains_key(key)
+    }
+
+    /// Returns whether a setting was given, and has no error so far.
+    pub(crate) fn is_valid(&self, key: &str) -> bool {
+        let Some(place) = self.places.get(key) else { return false };
+        self.errors.iter().all(|error| error.place.key != place.key)
+    }
+
+    /// Returns where a setting was given, or only its key if it has its default.
+    pub(crate) fn place(&self, key: &str) -> Place {
+        self.places.get(key).cloned().unwrap_or_else(|| Place::new(0, key))
+    }
+
+    /// Sorts the errors by line.
+    pub(crate) fn finish(&mut self, last_line: usize) {
+        let is_full = self.is_full();
+        self.errors.sort_by_key(|problem| problem.place.line);
+        if is_full {
+            let place = Place::of_line(last_line);
+            let error = "further errors are not listed".to_owned();
+            self.errors.push(Problem { place, error, severity: Severity::Invalid });
+        }
+    }
+
+    /// Returns the problems that prevent a start.
+    pub(crate) fn errors(&self) -> &[Problem] {
+        &self.errors
+    }
+
+    pub(crate) fn warnings(&self) -> &[Problem] {
+        &self.warnings
+    }
+
+    /// Describes each problem in one line.
+    pub(crate) fn lines<'a>(&self, problems: impl IntoIterator<Item = &'a Problem>) -> Vec<String> {
+        let describe = |Problem { place, error, .. }: &Problem| {
+            let Place { line, key, value } = place;
+            let setting = match (key, value) {
+                (Some(key), Some(value)) if *line == 0 => {
+                    format!("invalid value '{value}' for '{key}': ")
+                }
+                (Some(key), Some(value)) => format!("{key} = {value}: "),
+                (Some(key), None) => format!("{key}: "),
+                (None, _) => String::new(),
+            };
+            match line {
+                0 => format!("{setting}{error}"),
+                _ => format!("{}:{line}: {setting}{error}", self.file),
+            }
+        };
+        problems.into_iter().map(describe).collect()
+    }
+}

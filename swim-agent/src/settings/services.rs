@@ -1,0 +1,131 @@
+//! The tables `[[services]]`.
+//!
+//! The catalog owns the rules, and returns only the first error of a service. So each key of an
+//! invalid service is tried alone, in a service that is valid otherwise.
+
+use std::collections::BTreeSet;
+
+use serde_json::{Value, json};
+use swim_catalog::Service;
+use swim_cli::output::secrets;
+
+use crate::settings::document::Entry;
+use crate::settings::kind::Syntax;
+use crate::settings::report::{Place, Report};
+use crate::settings::setting::{About, Input};
+use crate::settings::{hints, metadata};
+
+/// The keys of which a check has exactly one. Their values may have secrets.
+const CHECK_KINDS: [&str; 4] = ["http", "tcp", "ttl", "command"];
+
+pub(crate) fn read(input: &Input<'_>, report: &mut Report) -> Vec<Service> {
+    let (mut services, mut ids) = (Vec::new(), BTreeSet::new());
+    for table in input.entry.map(|it| it.tables("[[services]]", report)).unwrap_or_default() {
+        let (entries, errors_before) = (table.entries(report), report.error_count());
+        let find = |key| entries.iter().find(|entry| entry.key == key);
+        // Other names of settings were released as valid metadata, and `transport` is a likely one.
+        let is_error = |about: &About| about.form.syntax == Syntax::File;
+        let pairs = find("metadata").map(|it| metadata::texts(it, input.table, is_error, report));
+        let validate = |it: Service| it.validate().map(|()| it).map_err(|error| error.to_string());
+        match table.deserialize().and_then(validate) {
+            Ok(service) => services.push(service),
+            Err(_) if report.is_full() => break,
+            Err(why) => {
+                for (entry, value) in pairs.unwrap_or_default() {
+                    let tried = try_service("metadata", json!({ entry.key: value }));
+                    report_error(&entry, tried, input, report);
+                }
+                explain(&table, &entries, input, report);
+                if report.error_count() == errors_before {
+                    report.error(table.place(), secrets::without_value(why));
+                }
+            }
+        }
+        if let Some(id) = find("id").or(find("name"))
+            && id.value().as_str().is_some_and(|id| !ids.insert(id))
+        {
+            report.error(id.place(), "two services have this ID: give each its own `id`");
+        }
+    }
+    services
+}
+
+/// Reports each key of a service that is missing or invalid, apart from the metadata.
+fn explain(table: &Entry<'_>, entries: &[Entry<'_>], input: &Input<'_>, report: &mut Report) {
+    for key in ["name", "port"] {
+        if entries.iter().all(|entry| entry.key != key) {
+            let place = Place::new(table.line, format!("{}.{key}", table.name));
+            report.error(place, format!("a service needs a {key}"));
+        }
+    }
+    for entry in entries {
+        match entry.key {
+            "metadata" => {}
+            "checks" => {
+                let checks = entry.tables("[[services.checks]]", report);
+                let tried = try_service("checks", json!(vec![json!({"ttl": "1s"}); checks.len()]));
+                report_error(entry, tried, input, report);
+                checks.iter().for_each(|check| explain_check(check, input, report));
+            }
+            key => {
+                let tried = entry.deserialize().and_then(|value| try_service(key, value));
+                report_error(entry, tried, input, report);
+            }
+        }
+    }
+}
+
+fn explain_check(table: &Entry<'_>, input: &Input<'_>, report: &mut Report) {
+    let entries = table.entries(report);
+    if entries.iter().filter(|entry| CHECK_KINDS.contains(&entry.key)).count() != 1 {
+        report_error(table, try_service("checks", json!([{}])), input, report);
+    }
+    for entry in &entries {
+        let is_kind = CHECK_KINDS.contains(&entry.key);
+        let mut check = if is_kind { json!({}) } else { json!({"http": "http://localhost"}) };
+        let tried = entry.deserialize().and_then(|value| {
+            check[entry.key] = value;
+            try_service("checks", json!([check]))
+        });
+        let is_known = |tried: &Result<(), String>| {
+            !tried.as_ref().is_err_and(|why| why.starts_with("unknown field"))
+        };
+        if !is_known(&tried) && is_known(&try_service(entry.key, Value::Null)) {
+            let why = "this key belongs to the service: write it above [[services.checks]]";
+            report.error(entry.place().without_value(), why);
+        } else {
+            report_error(entry, tried, input, report);
+        }
+    }
+}
+
+/// Validates a service that has this value, and is valid otherwise.
+fn try_service(key: &str, value: Value) -> Result<(), String> {
+    let mut service = json!({"name": "a", "port": 1});
+    service[key] = value;
+    let service: Service = serde_json::from_value(service).map_err(|error| error.to_string())?;
+    service.validate().map_err(|error| error.to_string())
+}
+
+/// Reports an error of the catalog or of serde, in the words of TOML.
+fn report_error(
+    entry: &Entry<'_>,
+    tried: Result<(), String>,
+    input: &Input<'_>,
+    report: &mut Report,
+) {
+    let Err(why) = tried else { return };
+    if why.starts_with("unknown field") {
+        let (_, expected) = why.rsplit_once(", expected one of ").unwrap_or_default();
+        let expected: Vec<_> = expected.split(", ").map(|key| key.trim_matches('`')).collect();
+        return hints::report_unknown(entry, &expected, input.table, report);
+    }
+    let why = match secrets::without_value(why).as_str() {
+        "expected u16" => "expected a whole number from 1 to 65535, without quotes".to_owned(),
+        "expected u8" => "expected a whole number from 1 to 100, without quotes".to_owned(),
+        "expected a sequence" => "expected a list".to_owned(),
+        why => why.to_owned(),
+    };
+    let has_secret = ["http", "command"].contains(&entry.key);
+    report.error(if has_secret { entry.place().without_value() } else { entry.place() }, why);
+}

@@ -1,0 +1,320 @@
+//! One entry of the table: its names, its default, and how its value is read from the sources.
+
+use std::collections::BTreeMap;
+
+use swim_cli::output::secrets;
+
+use crate::settings::document::{Entry, shortened};
+use crate::settings::kind::{Form, Kind, Syntax};
+use crate::settings::report::{Given, Place, Report};
+
+/// Defines `Settings` with a field for each entry, and `Table` with their definitions.
+macro_rules! settings {
+    ($($group:literal {$(
+        $(#[doc = $help:literal])+
+        $(#[cfg($cfg:meta)])?
+        $key:ident: $type:ty = $setting:expr;
+    )*})*) => {
+        /// The settings of an agent.
+        #[derive(Debug, Clone)]
+        pub(crate) struct Settings {$($(
+            $(#[cfg($cfg)])?
+            pub(crate) $key: $type,
+        )*)*}
+
+        /// The definitions of all settings.
+        pub(crate) struct Table {$($(
+            $(#[cfg($cfg)])?
+            pub(crate) $key: Setting<$type>,
+        )*)*}
+
+        impl Table {
+            fn new() -> Self {
+                Self {$($(
+                    $(#[cfg($cfg)])?
+                    $key: $setting.named(stringify!($key), $group, concat!($($help),+)),
+                )*)*}
+            }
+
+            pub(crate) fn all(&self) -> Vec<&About> {
+                vec![$($($(#[cfg($cfg)])? &self.$key.about,)*)*]
+            }
+
+            /// Reads all settings. An invalid one is reported, and gets its default.
+            pub(crate) fn read(
+                &self,
+                sources: &Sources<'_>,
+                running: Option<&Settings>,
+                report: &mut Report,
+            ) -> Settings {
+                Settings {$($(
+                    $(#[cfg($cfg)])?
+                    $key: self.$key.read(sources, running.map(|it| &it.$key), report),
+                )*)*}
+            }
+
+            /// Returns the settings whose values differ.
+            pub(crate) fn differences(&self, one: &Settings, other: &Settings) -> Vec<&About> {
+                let all = [$($($(#[cfg($cfg)])? (one.$key != other.$key, &self.$key.about),)*)*];
+                all.into_iter().filter_map(|(differs, about)| differs.then_some(about)).collect()
+            }
+        }
+    };
+}
+pub(crate) use settings;
+
+/// The effect of a reload on a setting.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Reload {
+    #[default]
+    NeedsRestart,
+    Applies,
+    /// The file is read again, but another path needs a restart.
+    ReadsFile,
+}
+
+/// The number of values that a flag takes.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Arity {
+    #[default]
+    One,
+    /// The flag alone means `true`.
+    Switch,
+    /// The flag can be repeated, and the variable has commas between the values.
+    List,
+    /// The flag can be repeated. The variable has one value, because values may contain commas.
+    Repeated,
+}
+
+/// The parts of a setting that do not depend on its type.
+#[derive(Clone, Default)]
+pub(crate) struct About {
+    pub(crate) key: &'static str,
+    pub(crate) group: &'static str,
+    pub(crate) help: &'static str,
+    pub(crate) default: &'static str,
+    pub(crate) form: Form,
+    pub(crate) arity: Arity,
+    pub(crate) reload: Reload,
+    /// The flag without its dashes.
+    pub(crate) flag: Option<String>,
+    pub(crate) alias: Option<&'static str>,
+    pub(crate) variable: Option<String>,
+    /// A released name of the key and of the flag.
+    pub(crate) old_name: Option<&'static str>,
+    pub(crate) is_flag_only: bool,
+    /// The line that begins the table in the file, if the setting is one.
+    pub(crate) header: Option<&'static str>,
+    /// The keys of a table whose values are settings too.
+    pub(crate) inner_keys: Vec<&'static str>,
+}
+
+impl About {
+    /// Returns whether the file names this setting so.
+    pub(crate) fn has_key(&self, key: &str) -> bool {
+        !self.is_flag_only && (self.key == key || self.old_name == Some(key))
+    }
+}
+
+/// The values of flags and variables, by the key of their setting.
+pub(crate) type Overrides = BTreeMap<&'static str, Vec<Given>>;
+
+/// Everything that the operator has written.
+pub(crate) struct Sources<'a> {
+    pub(crate) overrides: &'a Overrides,
+    pub(crate) entries: Vec<Entry<'a>>,
+    pub(crate) table: &'a [&'a About],
+}
+
+/// The part of the sources that belongs to one setting.
+pub(crate) struct Input<'a> {
+    /// The values of its flag, or else of its variable.
+    pub(crate) overrides: &'a [Given],
+    pub(crate) entry: Option<&'a Entry<'a>>,
+    /// All settings, for errors about keys in the wrong table.
+    pub(crate) table: &'a [&'a About],
+}
+
+impl<'a> Sources<'a> {
+    fn input(&'a self, about: &About, report: &mut Report) -> Input<'a> {
+        let overrides = self.overrides.get(about.key).map_or(&[][..], Vec::as_slice);
+        let entry = find_entry(&self.entries, (about.key, about.old_name), report);
+        let entry = entry.filter(|_| !about.is_flag_only);
+        let place = overrides.first().map(|given| given.place.clone());
+        // An empty list is the default.
+        let written = entry.filter(|it| it.value().as_array().is_none_or(|list| !list.is_empty()));
+        if let Some(place) = place.or_else(|| written.map(Entry::place)) {
+            report.set_place(about.key, place);
+        }
+        Input { overrides, entry, table: self.table }
+    }
+}
+
+/// Returns the entry of a setting that may have an old name. Both names together are an error.
+pub(crate) fn find_entry<'e, 'a>(
+    entries: &'e [Entry<'a>],
+    (key, old_name): (&str, Option<&str>),
+    report: &mut Report,
+) -> Option<&'e Entry<'a>> {
+    let new = entries.iter().find(|entry| entry.key == key);
+    let old = entries.iter().find(|entry| Some(entry.key) == old_name);
+    if let Some(old) = new.and(old) {
+        let why = format!("old name of {key}, which is also set: remove one of them");
+        report.error(old.place(), why);
+    }
+    new.or(old)
+}
+
+type Read<T> = Box<dyn Fn(&Input<'_>, &mut Report) -> T + Send + Sync>;
+
+/// The definition of a setting.
+pub(crate) struct Setting<T> {
+    pub(crate) about: About,
+    read: Read<T>,
+}
+
+/// Defines a setting with a default, which is written as for the flag.
+pub(crate) fn value<T: 'static>(kind: Kind<T>, default: &'static str) -> Setting<T> {
+    let about = About { default, form: kind.form.clone(), ..About::default() };
+    let read = move |input: &Input<'_>, report: &mut Report| {
+        read_one(&kind, input, report).unwrap_or_else(|| kind.parse_default(default))
+    };
+    Setting { about, read: Box::new(read) }
+}
+
+/// Defines a setting without a default value. `default` says what the agent does without it.
+pub(crate) fn optional<T: 'static>(kind: Kind<T>, default: &'static str) -> Setting<Option<T>> {
+    let about = About { default, form: kind.form.clone(), ..About::default() };
+    Setting { about, read: Box::new(move |input, report| read_one(&kind, input, report)) }
+}
+
+/// Defines a list. That of the flags or the variable replaces that of the file.
+pub(crate) fn list<T: 'static>(kind: Kind<T>, default: &'static str) -> Setting<Vec<T>> {
+    let about = About { default, form: kind.form.clone(), arity: Arity::List, ..About::default() };
+    let read = move |input: &Input<'_>, report: &mut Report| {
+        let written = input.entry.map(|entry| elements(&kind.form, entry, report));
+        let mut parse =
+            |all: &[Given]| all.iter().filter_map(|it| kind.parse(it, report)).collect();
+        let of_file = parse(&written.unwrap_or_default());
+        if input.overrides.is_empty() { of_file } else { parse(input.overrides) }
+    };
+    Setting { about, read: Box::new(read) }
+}
+
+/// Defines a table of the file. It has no flag, unless [`Setting::flag`] adds one.
+pub(crate) fn table<T>(
+    header: &'static str,
+    read: impl Fn(&Input<'_>, &mut Report) -> T + Send + Sync + 'static,
+) -> Setting<T> {
+    let about = About { default: "none", header: Some(header), ..About::default() };
+    Setting { about, read: Box::new(read) }
+}
+
+/// Returns the value of the flag, the variable or the file. An overridden value must be valid too,
+/// but a file that it names need not exist.
+fn read_one<T>(kind: &Kind<T>, input: &Input<'_>, report: &mut Report) -> Option<T> {
+    let written = input.entry.and_then(|entry| kind.form.given(entry, report));
+    let Some(given) = input.overrides.first() else { return kind.parse(&written?, report) };
+    if let Some(written) = written.filter(|_| kind.form.syntax != Syntax::File) {
+        kind.parse(&written, report);
+    }
+    kind.parse(given, report)
+}
+
+/// Returns the values of a list in the file, or of one string with commas between the values.
+fn elements(form: &Form, entry: &Entry<'_>, report: &mut Report) -> Vec<Given> {
+    if let Some(elements) = entry.elements() {
+        return elements.iter().filter_map(|element| form.given(element, report)).collect();
+    }
+    let texts = comma_separated(entry.value().as_str().unwrap_or_default());
+    if texts.is_empty() {
+        // An empty text is no empty list, because no networks would allow all hosts.
+        report
+            .error(entry.place(), format!("expected a list of strings, each {}", form.value_name));
+    }
+    let given = |text: &str| {
+        let value = (!secrets::is_key(text)).then(|| shortened(&format!("{text:?}")));
+        Given { text: text.into(), place: Place { value, ..entry.place() } }
+    };
+    texts.into_iter().map(given).collect()
+}
+
+pub(crate) fn comma_separated(text: &str) -> Vec<&str> {
+    text.split(',').map(str::trim).filter(|value| !value.is_empty()).collect()
+}
+
+impl<T: Clone> Setting<T> {
+    /// Lets a reload apply the setting.
+    pub(crate) fn reloads(self) -> Self {
+        self.with(|about| about.reload = Reload::Applies)
+    }
+
+    /// Lets a reload read the file that the setting names.
+    pub(crate) fn reloads_file(self) -> Self {
+        self.with(|about| about.reload = Reload::ReadsFile)
+    }
+
+    /// Lets the flag without a value mean `true`.
+    pub(crate) fn switch(self) -> Self {
+        self.with(|about| about.arity = Arity::Switch)
+    }
+
+    /// Leaves the setting out of the file.
+    pub(crate) fn flag_only(self) -> Self {
+        self.with(|about| about.is_flag_only = true)
+    }
+
+    /// Gives a table a flag that adds to it.
+    pub(crate) fn flag(self, flag: &str, value_name: &'static str, arity: Arity) -> Self {
+        self.with(|about| {
+            about.flag = Some(flag.to_owned());
+            about.form.value_name = value_name;
+            about.arity = arity;
+        })
+    }
+
+    pub(crate) fn alias(self, flag: &'static str) -> Self {
+        self.with(|about| about.alias = Some(flag))
+    }
+
+    pub(crate) fn variable(self, name: &str) -> Self {
+        self.with(|about| about.variable = Some(name.to_owned()))
+    }
+
+    pub(crate) fn old_name(self, key: &'static str) -> Self {
+        self.with(|about| about.old_name = Some(key))
+    }
+
+    fn with(mut self, change: impl FnOnce(&mut About)) -> Self {
+        change(&mut self.about);
+        self
+    }
+
+    /// Adds the parts that the macro knows, and derives the flag and the variable from the key.
+    pub(crate) fn named(self, key: &'static str, group: &'static str, help: &'static str) -> Self {
+        self.with(|about| about.name(key, group, help))
+    }
+
+    /// Reads the setting. `running` is its value in the agent that reloads.
+    pub(crate) fn read(&self, from: &Sources<'_>, running: Option<&T>, report: &mut Report) -> T {
+        let input = from.input(&self.about, report);
+        let names_file = self.about.form.syntax == Syntax::File && !input.overrides.is_empty();
+        match running {
+            // The flag cannot have changed, and it may name a pipe that can be read only once.
+            Some(value) if names_file && self.about.reload == Reload::NeedsRestart => value.clone(),
+            _ => (self.read)(&input, report),
+        }
+    }
+}
+
+impl About {
+    fn name(&mut self, key: &'static str, group: &'static str, help: &'static str) {
+        (self.key, self.group, self.help) = (key, group, help.trim());
+        if self.header.is_none() {
+            self.flag = Some(key.replace('_', "-"));
+        }
+        if let (Some(flag), None) = (&self.flag, &self.variable) {
+            self.variable = Some(format!("SWIM_{}", flag.to_uppercase().replace('-', "_")));
+        }
+    }
+}

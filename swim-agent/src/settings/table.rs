@@ -1,0 +1,214 @@
+//! The table of all settings. To add one, write its entry here and use its field of `Settings`.
+//!
+//! An entry gives the key of the file, the flag, the variable, the help, the kind of value with its
+//! limits, the default, and whether a reload applies it. `SWIM_ACCEPT=1 cargo test` then rewrites
+//! the reference in the manual. A rule that involves several settings belongs in `rules.rs`.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::LazyLock;
+use std::time::Duration;
+
+use swim_admin::address::HttpAddr;
+use swim_cluster::access::Subnet;
+use swim_cluster::kv::Limits;
+
+use crate::agent::logging::{LogFormat, LogLevel};
+use crate::settings::choices::{Profile, Sealing, SocketMode, TlsMode, TlsNames, Transport};
+use crate::settings::kind::{
+    any_text, boolean, choice, count, file, millis, number, path, size, text, time,
+};
+use crate::settings::protocol::{self, ByProfile, Tunable, tunables};
+use crate::settings::report::Report;
+use crate::settings::setting::{
+    About, Arity, Setting, Sources, list, optional, settings, table, value,
+};
+use crate::settings::values::{self, Keyring, TokenFile, listener};
+use crate::settings::{handlers, metadata};
+
+pub(crate) static TABLE: LazyLock<Table> = LazyLock::new(Table::new);
+
+settings! {
+    "Name, addresses and joining" {
+        /// Configuration file. Flags and variables override it.
+        config: Option<PathBuf> = optional(path("FILE.toml"), "none").flag_only();
+        /// Name of this member, 1 to 255 bytes. It must be unique in the cluster.
+        name: Option<String> =
+            optional(text("NAME", values::name), "the name in the data directory, or the host name");
+        /// Name of the cluster, 1 to 64 bytes. The agent drops packets of other clusters.
+        cluster: String = value(text("NAME", values::cluster), "swim");
+        /// Address on which the agent listens for other members, by UDP and TCP. The default port is
+        /// 7946, and port 0 takes a free one.
+        bind: Option<SocketAddr> =
+            optional(listener(7946), "127.0.0.1, or the address that reaches the seeds");
+        /// Address to which other members send, as behind NAT: an IP address, an interface or a host
+        /// name, each with or without :PORT.
+        advertise: Option<String> =
+            optional(text("IP|IFACE|HOST", values::advertise), "the bound address");
+        /// Seeds: members through which the agent joins. It tries them until one answers. The default
+        /// port is 7946. srv:NAME looks up SRV records, and mdns:NAME searches the network segment.
+        join: Vec<String> =
+            list(text("HOST:PORT", swim_admin::address::seed), "none").alias("retry-join");
+        /// DNS server that resolves the names of seeds. The default port is 53.
+        dns_server: Option<SocketAddr> =
+            optional(text("IP:PORT", values::dns_server), "that of the system");
+        /// Group name. Agents with the same one find each other by multicast DNS.
+        discover: Option<String> = optional(text("NAME", values::mdns_group), "none");
+        /// Network interface for multicast DNS.
+        discover_interface: Option<String> =
+            optional(any_text("IFACE"), "that of the advertised address");
+        /// Metadata of this member, which all members see. The flag adds to the table of the file.
+        metadata: BTreeMap<String, String> =
+            table("[metadata]", metadata::read).flag("meta", "K=V", Arity::List).reloads();
+        /// Directory for the state that survives a restart. The agent creates it.
+        data_dir: Option<PathBuf> = optional(path("DIR"), "none");
+    }
+    "Failure detection" {
+        /// Preset for the timing of the protocol. Use the same one on all agents.
+        profile: Profile = value(choice("PROFILE"), "lan");
+        /// Changes to single values of the profile.
+        protocol: ByProfile = protocol::setting(&TUNABLES);
+        /// A member that is silent for a shorter time is not reported dead. Use the same value on all
+        /// agents.
+        tolerate_pause: Option<Duration> =
+            optional(time("0s"..="24h"), "five probe intervals, 5s with the profile lan");
+        /// Report a member dead at once when its host starts to refuse connections.
+        crash_evidence: bool = value(boolean(), "true");
+        /// How long a member that died stays listed as dead. With 0s, it is listed for some minutes.
+        failed_retention: Duration = value(time("0s"..="720h"), "24h");
+    }
+    "HTTP API and log" {
+        /// Address of the HTTP API, which commands use: IP:PORT, unix:/PATH or none. The default port
+        /// is 7373.
+        // SWIM_HTTP_ADDR selects the agent that commands contact, which may be on another host.
+        http_addr: HttpAddr =
+            value(text("ADDR", values::from_str), "127.0.0.1:7373").variable("SWIM_HTTP_LISTEN");
+        /// File with the token that clients of the HTTP API must send. Required if other machines can
+        /// reach the API.
+        http_token_file: Option<TokenFile> = optional(file(TokenFile::read), "none");
+        /// Permissions of the Unix socket of the HTTP API.
+        http_socket_mode: SocketMode = value(choice("MODE"), "600");
+        /// Let /readyz answer 503 while the agent receives nothing from other members.
+        unready_when_isolated: bool = value(boolean(), "false").switch();
+        /// Level of the log, which goes to standard error.
+        log_level: LogLevel = value(choice("LEVEL"), "info").reloads();
+        /// Format of the log.
+        log_format: LogFormat = value(choice("FORMAT"), "text");
+    }
+    "Event handlers and services" {
+        /// Commands that run on events. A table has the keys filter, command and timeout. The flag
+        /// adds to the tables of the file.
+        event_handlers: Vec<handlers::Configured> = table("[[event_handlers]]", handlers::read)
+            .flag("event-handler", "[FILTER=]COMMAND", Arity::Repeated)
+            .reloads();
+        /// Time after which the command of a handler is killed, unless its table has a timeout.
+        event_handler_timeout: Duration = value(handlers::timeout(), "30s").flag_only();
+        /// The services on this host, with their health checks.
+        #[cfg(feature = "catalog")]
+        services: Vec<swim_catalog::Service> =
+            table("[[services]]", crate::settings::services::read).reloads();
+        /// Address on which the agent answers DNS queries for services. The default port is 8600.
+        #[cfg(feature = "catalog")]
+        dns_listen: Option<SocketAddr> = optional(listener(8600), "none");
+        /// Domain of these queries, as in web.service.swim.
+        #[cfg(feature = "catalog")]
+        dns_domain: swim_catalog::dns::Domain = value(text("NAME", values::from_str), "swim");
+        /// Address of a read-only API for the clients of Consul. The default port is 8500. Needs the
+        /// token file if other machines can reach it.
+        #[cfg(feature = "catalog")]
+        consul_listen: Option<SocketAddr> = optional(listener(8500), "none");
+    }
+    "Security" {
+        /// Networks that members may be in, such as 10.0.0.0/8. The agent drops packets from and to
+        /// other addresses. Use the same list on all agents.
+        allow: Vec<Subnet> = list(text("NET", values::from_str), "all networks");
+        /// File with the shared keys for encryption.
+        keyring_file: Option<Keyring> =
+            optional(file(Keyring::read), "none, so packets are plaintext").reloads_file();
+        /// Step of a cluster that turns encryption on. Needs the keyring file.
+        sealing: Sealing = value(choice("MODE"), "require").reloads();
+        /// How members communicate. The settings that begin with tls need quic.
+        transport: Transport = value(choice("KIND"), "udp");
+        /// File with the certificates of the authorities that admit members.
+        tls_ca: Option<PathBuf> = optional(file(values::path), "none").reloads();
+        /// File with the certificate of this member, followed by its intermediates.
+        tls_cert: Option<PathBuf> = optional(file(values::path), "none").reloads();
+        /// File with the private key of the certificate.
+        tls_key: Option<PathBuf> = optional(file(values::path), "none").reloads();
+        /// File with revocation lists (CRL) of the authorities.
+        tls_crl: Option<PathBuf> = optional(file(values::path), "none").reloads();
+        /// Step of a cluster that changes from UDP to QUIC.
+        tls_mode: TlsMode = value(choice("MODE"), "require").reloads();
+        /// The names in a certificate that are names of members.
+        tls_names: TlsNames = value(choice("RULE"), "full").reloads();
+        /// Names that may join, each a DNS name, *.DOMAIN, a SPIFFE ID or ID/*.
+        tls_allowed: Vec<String> = list(any_text("NAME"), "all").reloads();
+        /// Certificates to reject, each by its name or its serial number.
+        tls_revoked: Vec<String> = list(any_text("NAME|SERIAL"), "none").reloads();
+    }
+    "Limits" {
+        /// Size of the member table, dead members included. In a full table, a new member replaces
+        /// one that died or left. If all are alive, it is rejected.
+        // Each member takes about 600 bytes, so the maximum takes 10 GB.
+        max_members: usize = value(count(1..=1 << 24), "65536");
+        /// Size of one member's keys and values, which include its services.
+        kv_member_limit: usize = value(size(Some(Limits::MAX_MEMBER)), "1MiB");
+        /// Size of the keys and values of all members together.
+        kv_total_limit: usize = value(size(None), "64MiB");
+        /// Datagrams per second from one address that belongs to no member. 0 means no limit.
+        unknown_peer_datagrams: u32 = value(number(), "500").old_name("stranger_datagrams");
+        /// TCP connections per second from one address that belongs to no member. 0 means no limit.
+        unknown_peer_streams: u32 = value(number(), "20").old_name("stranger_streams");
+        /// Datagrams per second from one member. 0 means no limit.
+        member_datagrams: u32 = value(number(), "10000");
+    }
+}
+
+/// The keys of `[protocol]`, each with its field of `Options`. The profile gives the defaults, and
+/// `Options::problems` checks the ranges.
+pub(crate) static TUNABLES: LazyLock<Vec<Tunable>> = LazyLock::new(|| {
+    tunables! {
+        /// Time between two probes. In a probe, the agent pings one member to check that it is alive.
+        probe_interval = millis() => gossip.base.probe_interval;
+        /// Longest wait for the answer to a ping; at most `probe_interval`.
+        probe_timeout = millis() => gossip.base.probe_timeout;
+        /// Number of members that the agent asks to ping a member that did not answer, 0 to 8.
+        indirect_probes = number() => gossip.base.indirect_probes;
+        /// Factor for the time that a member stays `suspect` before it is `dead`, 1 to 1,000.
+        suspicion_multiplier = number() => gossip.base.suspicion_multiplier;
+        /// An unconfirmed suspicion lasts this many times as long as a fully confirmed one, 1 to 100.
+        suspicion_ratio = number() => suspicion_ratio;
+        /// A suspicion is fully confirmed when this many other members share it, 0 to 3.
+        confirmations = number() => confirmations;
+        /// Number of members to which the agent sends updates in one gossip round, 1 to 64.
+        fanout = number() => gossip.base.fanout;
+        /// Time between two gossip rounds, while updates wait to be sent.
+        gossip_interval = millis() => gossip_interval;
+        /// Most updates in one message, 1 to 255.
+        max_piggyback = number() => gossip.base.max_piggyback;
+        /// Each of `n` members sends an update at most this many times `ceil(log10(n + 1))`; 1 to
+        /// 1,000.
+        retransmit_mult = number() => gossip.retransmit_mult;
+        /// Most updates that wait to be gossiped, 1 to 65,534.
+        broadcast_queue_size = number() => gossip.broadcast_queue_size;
+        /// Time between two comparisons of the member list with that of a random member. They repair
+        /// lost updates; 0 turns them off.
+        anti_entropy_interval = millis() => gossip.anti_entropy_interval;
+        /// Time between two attempts to reconnect to a failed member.
+        reconnect_interval or healing_interval = millis() => healing_interval;
+        /// Time until a member that died or left is removed from the member table. Until then, its
+        /// entry stops old updates from bringing it back.
+        tombstone_retention or dead_retention = millis() => dead_retention;
+        /// Largest datagram in bytes, 1,024 to 65,000.
+        datagram_budget = number() => datagram_budget;
+        /// Largest metadata of a member in bytes, at most `datagram_budget` minus 512.
+        metadata_limit = number() => metadata_limit;
+        /// Send network coordinates, from which `swim rtt` estimates round trips.
+        coordinates = boolean() => coordinates;
+        /// Probe more slowly while suspicions turn out to be wrong.
+        dynamic_tuning = boolean() => gossip.dynamic_tuning;
+        /// For comparisons only: `all`, `lifeguard` (the SWIM and Lifeguard papers) or `plain` (SWIM).
+        mechanisms = text("MECHANISMS", values::mechanisms) => mechanisms;
+    }
+});

@@ -1,0 +1,155 @@
+//! The identity in the files that the settings for QUIC name.
+
+use std::fmt::Display;
+use std::path::{Path, PathBuf};
+
+use swim_cluster::internal::file;
+use swim_cluster::keys::read_private;
+use swim_quic::renewal::IdentityFiles;
+use swim_quic::{Identity, IdentityPart, Mode, NameRule};
+
+use crate::settings::choices::{TlsMode, TlsNames};
+use crate::settings::report::{Report, Severity};
+use crate::settings::table::Settings;
+
+/// Maximum size of a private key file. A longer one means that the path names a wrong file.
+const MAX_KEY: usize = 1 << 16;
+/// Size limit of a file with certificates or revocation lists, in MiB.
+const MAX_MEBIBYTES: u64 = 16;
+
+/// The complete settings for QUIC.
+#[derive(Debug, Clone)]
+pub(crate) struct Tls {
+    sources: Sources,
+    mode: Mode,
+    /// The identity in the files when the settings were read.
+    identity: Identity,
+}
+
+/// The files and lists from which an identity is made.
+#[derive(Debug, Clone)]
+struct Sources {
+    ca: PathBuf,
+    cert: PathBuf,
+    key: PathBuf,
+    crl: Option<PathBuf>,
+    names: NameRule,
+    allowed: Vec<String>,
+    revoked: Vec<String>,
+}
+
+/// An error in the files or lists, and the key of their setting.
+struct Flaw {
+    key: &'static str,
+    why: String,
+    severity: Severity,
+}
+
+impl Tls {
+    /// Reads the files, and checks that the certificate has the member's name if that is given.
+    pub(super) fn read(settings: &Settings, report: &mut Report) -> Option<Self> {
+        let needed = ["tls_ca", "tls_cert", "tls_key"];
+        if let Some(key) = needed.into_iter().find(|key| !report.is_given(key)) {
+            let why = format!("QUIC needs {key}, which `swim tls` creates");
+            report.error(report.place("transport"), why);
+        }
+        let sources = Sources {
+            ca: settings.tls_ca.clone()?,
+            cert: settings.tls_cert.clone()?,
+            key: settings.tls_key.clone()?,
+            crl: settings.tls_crl.clone(),
+            names: match settings.tls_names {
+                TlsNames::Full => NameRule::Full,
+                TlsNames::Short => NameRule::Short,
+                TlsNames::Shared => NameRule::Shared,
+            },
+            allowed: settings.tls_allowed.clone(),
+            revoked: settings.tls_revoked.clone(),
+        };
+        let mode = match settings.tls_mode {
+            TlsMode::Accept => Mode::Accept,
+            TlsMode::Send => Mode::Send,
+            TlsMode::Require => Mode::Require,
+        };
+        let identity = sources.read(settings.name.as_deref()).map_err(|flaw| {
+            report.add(flaw.severity, report.place(flaw.key).without_value(), flaw.why);
+        });
+        let tls = Self { identity: identity.ok()?, sources, mode };
+        for warning in tls.identity.warnings() {
+            report.warn(Default::default(), warning);
+        }
+        Some(tls)
+    }
+
+    /// Returns the error for a member whose name the certificate does not prove.
+    pub(crate) fn name_error(&self, name: &str) -> String {
+        format!("tls_cert: {}", self.sources.other_name(name, &self.identity))
+    }
+
+    /// Checks that the files are valid for the running member with this name.
+    pub(crate) fn check_name(&self, name: &str) -> Result<(), String> {
+        if self.identity.is_for(name) { Ok(()) } else { Err(self.name_error(name)) }
+    }
+}
+
+impl IdentityFiles for Tls {
+    fn mode(&self) -> Mode {
+        self.mode
+    }
+
+    fn identity(&self) -> &Identity {
+        &self.identity
+    }
+
+    fn read_again(&self, name: &str) -> Result<Identity, String> {
+        self.sources.read(Some(name)).map_err(|Flaw { key, why, .. }| format!("{key}: {why}"))
+    }
+}
+
+impl Sources {
+    fn read(&self, name: Option<&str>) -> Result<Identity, Flaw> {
+        let invalid = |key, why| Flaw { key, why, severity: Severity::Invalid };
+        let failed = |key, path: &Path, why: &dyn Display| {
+            invalid(key, format!("{}: {why}", path.display()))
+        };
+        let read = |key, path| file::read(path, MAX_MEBIBYTES).map_err(|it| failed(key, path, &it));
+        let (authorities, certificate) = (read("tls_ca", &self.ca)?, read("tls_cert", &self.cert)?);
+        let lists = self.crl.as_deref().map(|path| read("tls_crl", path)).transpose()?;
+        let key =
+            read_private(&self.key, MAX_KEY).map_err(|it| failed("tls_key", &self.key, &it))?;
+        let identity = Identity::from_files(&authorities, &certificate, &key, lists.as_deref())
+            .and_then(|identity| identity.with_name_rule(self.names).allow(&self.allowed))
+            .and_then(|identity| identity.try_revoke(&self.revoked));
+        let identity = identity.map_err(|error| {
+            let flaw = match (error.part(), &self.crl) {
+                (IdentityPart::Authorities, _) => failed("tls_ca", &self.ca, &error),
+                (IdentityPart::Key, _) => failed("tls_key", &self.key, &error),
+                (IdentityPart::RevocationLists, Some(path)) => failed("tls_crl", path, &error),
+                (IdentityPart::Allowed, _) => invalid("tls_allowed", error.to_string()),
+                (IdentityPart::Revoked, _) => invalid("tls_revoked", error.to_string()),
+                _ => failed("tls_cert", &self.cert, &error),
+            };
+            if error.is_untimely() { Flaw { severity: Severity::Untimely, ..flaw } } else { flaw }
+        })?;
+        // A certificate without the name of any member fits no default name either.
+        if name.map_or(identity.names().is_empty(), |name| !identity.is_for(name)) {
+            return Err(invalid(
+                "tls_cert",
+                self.other_name(name.unwrap_or("a member"), &identity),
+            ));
+        }
+        Ok(identity)
+    }
+
+    fn other_name(&self, name: &str, identity: &Identity) -> String {
+        let has_name = !identity.names().is_empty();
+        let names = if has_name { identity.names() } else { identity.full_names() };
+        let advice = if has_name { "set name (--name); or" } else { "that is a wildcard, so" };
+        format!(
+            "{}: the certificate is for {}, not for {name:?}: {advice} if members share it, set \
+             tls_names = \"shared\" (--tls-names shared)",
+            self.cert.display(),
+            names.join(", ")
+        )
+    }
+}

@@ -1,0 +1,127 @@
+//! The parsers of single settings.
+
+use std::fmt::Display;
+use std::net::{IpAddr, SocketAddr};
+use std::path::{Path, PathBuf};
+use std::str::FromStr;
+
+use swim_admin::Token;
+use swim_admin::address::with_port;
+use swim_cli::client::token_file;
+use swim_cluster::keys::Keys;
+use swim_cluster::swim_core::Mechanisms;
+use swim_cluster::{Node, Seed, no_host, parse_socket_addr};
+
+use crate::settings::kind::{self, Kind};
+
+pub(crate) fn name(name: &str) -> Result<String, String> {
+    Node::builder().name(name).check().map_err(|error| error.to_string())?;
+    Ok(name.to_owned())
+}
+
+pub(crate) fn cluster(name: &str) -> Result<String, String> {
+    Node::builder().name("n").cluster(name).check().map_err(|error| error.to_string())?;
+    Ok(name.to_owned())
+}
+
+/// Returns the kind of an address to listen on: that of one host, or a wildcard.
+pub(crate) fn listener(default_port: u16) -> Kind<SocketAddr> {
+    kind::text("IP:PORT", move |text| {
+        let address = ip_port(text, default_port)?;
+        match no_host(address.ip()) {
+            Some(why) if !address.ip().is_unspecified() => Err(why.to_owned()),
+            _ => Ok(address),
+        }
+    })
+}
+
+/// Parses the address of a DNS server. The resolver cannot use an interface.
+pub(crate) fn dns_server(text: &str) -> Result<SocketAddr, String> {
+    match ip_port(text, 53)? {
+        SocketAddr::V6(address) if address.ip().is_unicast_link_local() => {
+            Err("expected an IP:PORT that is not link-local".to_owned())
+        }
+        address => Ok(address),
+    }
+}
+
+fn ip_port(text: &str, port: u16) -> Result<SocketAddr, String> {
+    parse_socket_addr(&with_port(text, port)).map_err(|why| match text.contains('%') {
+        true => why,
+        false => format!("expected IP or IP:PORT, such as 127.0.0.1:{port} or [::1]:{port}"),
+    })
+}
+
+/// Validates an advertised address. Hosts and interfaces are looked up when the agent starts.
+pub(crate) fn advertise(given: &str) -> Result<String, String> {
+    let (host, port) = given.rsplit_once(':').unwrap_or((given, "0"));
+    let is_name =
+        !host.is_empty() && !host.contains(char::is_control) && port.parse::<u16>().is_ok();
+    match literal_ip(given).map(no_host) {
+        Some(Some(why)) => Err(why.to_owned()),
+        None if !is_name => {
+            Err("expected IP, INTERFACE or HOST, each with or without :PORT".into())
+        }
+        _ => Ok(given.to_owned()),
+    }
+}
+
+/// Parses an IP address with or without a port. Returns `None` for a host name.
+pub(crate) fn literal_ip(text: &str) -> Option<IpAddr> {
+    text.parse::<SocketAddr>().map(|address| address.ip()).ok().or_else(|| text.parse().ok())
+}
+
+pub(crate) fn mdns_group(text: &str) -> Result<String, String> {
+    match format!("mdns:{text}").parse::<Seed>() {
+        Ok(_) => Ok(text.to_owned()),
+        Err(_) => Err("expected 1 to 63 letters, digits, - and _".to_owned()),
+    }
+}
+
+pub(crate) fn mechanisms(text: &str) -> Result<Mechanisms, String> {
+    match text {
+        "all" => Ok(Mechanisms::all()),
+        "lifeguard" => Ok(Mechanisms::lifeguard()),
+        "plain" => Ok(Mechanisms::plain()),
+        _ => Err(r#"expected one of "all", "lifeguard", "plain""#.to_owned()),
+    }
+}
+
+pub(crate) fn from_str<T: FromStr<Err: Display>>(text: &str) -> Result<T, String> {
+    text.parse().map_err(|error: T::Err| error.to_string())
+}
+
+/// Keeps the path of a file that is read together with others.
+pub(crate) fn path(path: &Path) -> Result<PathBuf, String> {
+    Ok(path.to_owned())
+}
+
+/// The token of the HTTP API, and its file for the commands of event handlers.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct TokenFile {
+    pub(crate) token: Token,
+    pub(crate) path: PathBuf,
+}
+
+impl TokenFile {
+    pub(crate) fn read(path: &Path) -> Result<Self, String> {
+        let token = token_file::read(path)?;
+        Ok(Self { token, path: std::path::absolute(path).map_err(|error| error.to_string())? })
+    }
+}
+
+/// The keys of a keyring file. Two are equal if they have the same path.
+#[derive(Debug, Clone)]
+pub(crate) struct Keyring(pub(crate) Keys);
+
+impl Keyring {
+    pub(crate) fn read(path: &Path) -> Result<Self, String> {
+        Keys::read(path).map(Self).map_err(|error| error.to_string())
+    }
+}
+
+impl PartialEq for Keyring {
+    fn eq(&self, other: &Self) -> bool {
+        self.0.file() == other.0.file()
+    }
+}

@@ -1,0 +1,69 @@
+//! Parses the command line, with the variables that commands read.
+
+use std::env;
+use std::ffi::OsString;
+
+use clap::error::{ContextKind, ContextValue};
+use clap::{Command, Parser};
+
+/// Parses a command line. An empty variable counts as not set, and an invalid one is named.
+pub fn parse<C: Parser>(line: &[OsString]) -> Result<C, clap::Error> {
+    let mut command = without_empty_variables(C::command());
+    match command.try_get_matches_from_mut(line) {
+        Ok(matches) => C::from_arg_matches(&matches).map_err(|error| error.format(&mut command)),
+        Err(error) => Err(with_variable(error, &command, line)),
+    }
+}
+
+fn without_empty_variables(command: Command) -> Command {
+    let command = command.mut_args(|arg| {
+        let value = arg.get_env().and_then(env::var_os);
+        let is_empty = value.is_some_and(|value| value.is_empty());
+        if is_empty { arg.env(None::<&'static str>) } else { arg }
+    });
+    command.mut_subcommands(without_empty_variables)
+}
+
+/// Names the variable in an error about its value. Clap names the flag.
+fn with_variable(mut error: clap::Error, program: &Command, line: &[OsString]) -> clap::Error {
+    let Some(ContextValue::String(flag)) = error.get(ContextKind::InvalidArg) else { return error };
+    // Clap adds the value, as in `--http-addr <ADDR>`.
+    let flag = flag.split([' ', '[', '=']).next().unwrap_or_default();
+    let command = line.get(1).and_then(|name| program.find_subcommand(name));
+    let mut args = command.into_iter().flat_map(Command::get_arguments);
+    let variable =
+        args.find(|arg| arg.get_long() == flag.strip_prefix("--")).and_then(|it| it.get_env());
+    if let Some(name) = variable.filter(|_| flag_value(line, flag).is_none()) {
+        let name = ContextValue::String(name.to_string_lossy().into_owned());
+        error.insert(ContextKind::InvalidArg, name);
+    }
+    error
+}
+
+/// Returns the value of a flag in a command line. It is empty if the flag is the last word.
+pub fn flag_value<'a>(line: &'a [OsString], flag: &str) -> Option<&'a str> {
+    let mut words = line.iter().filter_map(|word| word.to_str());
+    while let Some(word) = words.next() {
+        match word.strip_prefix(flag) {
+            Some("") => return Some(words.next().unwrap_or_default()),
+            Some(rest) if rest.starts_with('=') => return Some(&rest[1..]),
+            _ => {}
+        }
+    }
+    None
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn flags_are_found_in_both_forms() {
+        let line = ["swim", "agent", "--joined", "--join", "a:1", "--bind=x", "--meta"];
+        let line = line.map(OsString::from);
+        assert_eq!(flag_value(&line, "--join"), Some("a:1"));
+        assert_eq!(flag_value(&line, "--bind"), Some("x"));
+        assert_eq!(flag_value(&line, "--meta"), Some(""));
+        assert_eq!(flag_value(&line, "--name"), None);
+    }
+}

@@ -1,0 +1,34 @@
+//! `swim reload`: makes a running agent read its configuration again.
+
+use swim_admin::routes::reload::ReloadBody;
+
+use crate::client::{Client, Endpoint};
+use crate::output::failure::{Failure, print_stderr};
+use crate::output::printable;
+
+/// Make the agent read its configuration, keys and certificates again.
+#[derive(clap::Args)]
+pub struct Args {
+    #[command(flatten)]
+    endpoint: Endpoint,
+}
+
+/// Sends one request. The agent answers when it has applied the files, or has rejected them.
+pub(crate) fn run(args: &Args) -> Result<(), Failure> {
+    let response = Client::new(&args.endpoint).post("/v1/reload", &serde_json::json!({}))?;
+    response.print(args.endpoint.format(), to_text)?;
+    for warning in response.parse::<ReloadBody>()?.warnings {
+        print_stderr(&format!("warning: {}", printable(&warning)));
+    }
+    Ok(())
+}
+
+fn to_text(body: &ReloadBody) -> String {
+    let mut text = format!("reloaded {}", printable(&body.file));
+    for (title, keys) in [("applied", &body.applied), ("needs a restart", &body.needs_restart)] {
+        if !keys.is_empty() {
+            text += &format!("\n{title}: {}", printable(&keys.join(", ")));
+        }
+    }
+    text
+}
