@@ -98,8 +98,8 @@ fn invalid_format_address_or_token_file_is_named() {
     for command in agent_commands() {
         let output = run(&[&words(&command)[..], &["--format", "xml"]].concat());
         assert_fails(&output, 2, "'xml'");
-        let output = run(&[&words(&command)[..], &["--http-addr", "nowhere:"]].concat());
-        assert_fails(&output, 2, "'nowhere:'");
+        let output = run(&[&words(&command)[..], &["--http-addr", "nowhere"]].concat());
+        assert_fails(&output, 2, "'nowhere'");
         let output = run(&[&words(&command)[..], &["--token-file", "/no/such"]].concat());
         assert_fails(&output, 2, "/no/such");
     }

@@ -52,7 +52,7 @@ fn invalid_variable_is_named() {
         let help = run_with(&[(name, value)], &["agent", "--help"]);
         assert!(help.status.success(), "{}", stderr(&help));
     }
-    assert_fails(&run_with(&[("SWIM_HTTP_ADDR", "x:")], &["info"]), 2, "'SWIM_HTTP_ADDR'");
+    assert_fails(&run_with(&[("SWIM_HTTP_ADDR", "x")], &["info"]), 2, "'SWIM_HTTP_ADDR'");
 }
 
 #[test]

@@ -51,7 +51,7 @@ fn usage_error_names_the_wrong_argument() {
         (&["members", "--meta", "role"], "'role'"),
         (&["members", "--meta", "role=["], "'role=['"),
         (&["members", "--format", "xml"], "'xml'"),
-        (&["members", "--http-addr", "nowhere:"], "'nowhere:'"),
+        (&["members", "--http-addr", "nowhere"], "'nowhere'"),
         (&["join"], "HOST:PORT"),
         (&["rtt"], "<A>"),
         (&["rtt", "a", "b", "c"], "'c'"),

@@ -1,9 +1,9 @@
 //! Parses addresses of the command line.
 
-use swim_admin::address::{HTTP_PORT, HttpAddr, UNIX_PREFIX, with_port};
+use swim_admin::address::{HTTP_PORT, HttpAddr, UNIX_PREFIX};
 use swim_cluster::swim_core::MemberId;
 
-/// Checks the address of an HTTP API: `HOST[:PORT]`, the same after `http://`, or `unix:/PATH`.
+/// Checks the address of an HTTP API: `HOST:PORT`, `http://HOST:PORT` or `unix:/PATH`.
 pub(crate) fn admin(text: &str) -> Result<String, String> {
     if text == "none" {
         return Err("the agent has no HTTP API (its http_addr is none)".to_owned());
@@ -11,12 +11,16 @@ pub(crate) fn admin(text: &str) -> Result<String, String> {
     if text.starts_with(UNIX_PREFIX) {
         return text.parse::<HttpAddr>().map(|_| text.to_owned());
     }
-    let text =
-        with_port(text.strip_prefix("http://").unwrap_or(text).trim_end_matches('/'), HTTP_PORT);
+    if text.starts_with("https://") {
+        return Err(
+            "commands do not speak TLS: use the agent's own address, or a tunnel".to_owned()
+        );
+    }
+    let text = text.strip_prefix("http://").unwrap_or(text).trim_end_matches('/');
     let (host, port) = text.rsplit_once(':').unwrap_or_default();
     match port.parse::<u16>() {
-        Ok(1..) if !host.is_empty() && !host.contains('/') => Ok(text),
-        _ => Err(format!("expected HOST, HOST:PORT or unix:/PATH, such as 127.0.0.1:{HTTP_PORT}")),
+        Ok(1..) if !host.is_empty() => Ok(text.to_owned()),
+        _ => Err(format!("expected HOST:PORT or unix:/PATH, such as localhost:{HTTP_PORT}")),
     }
 }
 
@@ -35,18 +39,16 @@ mod tests {
     use super::admin;
 
     #[test]
-    fn address_may_be_a_url_or_lack_its_port() {
-        for (text, expected) in [
-            ("http://node-1:80/", "node-1:80"),
-            ("[::1]:80", "[::1]:80"),
-            ("localhost", "localhost:7373"),
-            ("::1", "[::1]:7373"),
-        ] {
+    fn address_has_a_port_or_is_a_socket() {
+        for (text, expected) in [("http://node-1:80/", "node-1:80"), ("[::1]:80", "[::1]:80")] {
             assert_eq!(admin(text).unwrap(), expected);
         }
-        for wrong in ["", "7373", ":7373", "node-1:", "node-1:0", "node-1:70000", "/run/socket"] {
+        for wrong in
+            ["", "localhost", "7373", ":7373", "node-1:", "node-1:0", "node-1:70000", "/run/socket"]
+        {
             assert!(admin(wrong).is_err_and(|why| why.contains(":7373")), "{wrong}");
         }
+        assert!(admin("https://node-1:7373").is_err_and(|why| why.contains("TLS")));
         assert_eq!(admin("unix:/run/swim.sock").is_ok(), cfg!(unix));
     }
 }
