@@ -1,4 +1,4 @@
-//! Tests of access to the admin endpoint: tokens, Unix sockets and limits.
+//! Tests of access to the HTTP API: tokens, Unix sockets and limits.
 #![cfg(unix)]
 
 use std::fs::{self, Permissions};

@@ -1,4 +1,4 @@
-//! Tests of the admin API in the axum application of a service.
+//! Tests of the HTTP API in the axum application of a service.
 
 use std::future::Future;
 use std::net::SocketAddr;

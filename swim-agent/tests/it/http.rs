@@ -1,4 +1,4 @@
-//! Tests of the admin endpoint as HTTP clients use it.
+//! Tests of the HTTP API as HTTP clients use it.
 #![cfg(unix)]
 
 use std::io::{BufRead, BufReader, Read, Write};

@@ -1,4 +1,4 @@
-//! Tests of user events and queries, by the commands and the admin endpoint.
+//! Tests of user events and queries, by the commands and the HTTP API.
 #![cfg(unix)]
 
 use std::io::Write as _;
