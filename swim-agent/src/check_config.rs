@@ -12,7 +12,8 @@ use crate::settings::{self, Flags, Problem, Rejected, Scope, Severity};
 
 /// Check a configuration file and list all errors with their lines.
 #[derive(Debug, clap::Args)]
-#[command(mut_args = hide_settings, after_help = "The flags and variables of `swim agent` apply too.")]
+#[command(mut_args = hide_settings)]
+#[command(after_help = "The flags and variables of `swim agent` apply too.")]
 pub(crate) struct Args {
     /// Configuration file of `swim agent`.
     #[arg(value_name = "FILE.toml", value_hint = ValueHint::FilePath)]

@@ -16,7 +16,6 @@ use crate::{agent, check_config};
 /// SWIM cluster membership: lists the members of a cluster and detects failures.
 #[derive(Parser)]
 #[command(name = "swim", version, arg_required_else_help = true, after_help = EXIT_CODES)]
-#[command(help_template = commands::help::template::<Command>())]
 struct Cli {
     #[command(subcommand)]
     command: Command,
@@ -45,6 +44,10 @@ enum TlsCommand {
     Check(tls_check::Args),
 }
 
+fn program() -> clap::Command {
+    commands::help::with_groups(Cli::command())
+}
+
 /// Parses the command line, runs the command, and returns the exit code.
 pub fn run() -> ExitCode {
     let (line, early_signals) = (Vec::from_iter(env::args_os()), EarlySignals::default());
@@ -53,14 +56,14 @@ pub fn run() -> ExitCode {
     if is_agent {
         early_signals.handle();
     }
-    let cli = match command_line::parse::<Cli>(&line) {
+    let cli = match command_line::parse::<Cli>(program(), &line) {
         Ok(cli) => cli,
         Err(error) => {
             if is_agent && error.use_stderr() {
                 // This only sets the format of the error.
                 let _ = agent::load(&Flags::for_log_format(&line));
             }
-            return failure::usage_exit(&commands::tips::improve(error, Cli::command()));
+            return failure::usage_exit(&commands::tips::improve(error, program()));
         }
     };
     let result = match cli.command {
@@ -70,7 +73,7 @@ pub fn run() -> ExitCode {
         Command::Tls(TlsCommand::Create(command)) => commands::tls::run(&command),
         #[cfg(feature = "quic")]
         Command::Tls(TlsCommand::Check(args)) => tls_check::run(args),
-        Command::Other(command) => commands::run(command, Cli::command),
+        Command::Other(command) => commands::run(command, program),
     };
     match result {
         Ok(()) => ExitCode::SUCCESS,

@@ -4,11 +4,11 @@ use std::env;
 use std::ffi::OsString;
 
 use clap::error::{ContextKind, ContextValue};
-use clap::{Command, Parser};
+use clap::{Command, FromArgMatches};
 
 /// Parses a command line. An empty variable counts as not set, and an invalid one is named.
-pub fn parse<C: Parser>(line: &[OsString]) -> Result<C, clap::Error> {
-    let mut command = without_empty_variables(C::command());
+pub fn parse<C: FromArgMatches>(program: Command, line: &[OsString]) -> Result<C, clap::Error> {
+    let mut command = without_empty_variables(program);
     match command.try_get_matches_from_mut(line) {
         Ok(matches) => C::from_arg_matches(&matches).map_err(|error| error.format(&mut command)),
         Err(error) => Err(with_variable(error, &command, line)),

@@ -6,8 +6,8 @@
 //! A reload can add and remove handlers. Unchanged handlers keep their queues. The running commands
 //! of a removed handler continue, and its queue is dropped.
 //!
-//! This crate is a part of the program `swim`. It offers nothing to other programs, so its items are
-//! hidden, and any release may change them.
+//! This crate is a part of the program `swim`. It offers nothing to other programs, so its items
+//! are hidden, and any release may change them.
 #![doc(hidden)]
 #![forbid(unsafe_code)]
 

@@ -4,8 +4,8 @@
 //! without its description.
 //!
 //! The JSON types of a route stand in its file, and the commands use the same ones. Their comments
-//! are part of the description. Incarnations are decimal strings, because JavaScript's numbers cannot
-//! hold all of them exactly. Times are RFC 3339.
+//! are part of the description. Incarnations are decimal strings, because JavaScript's numbers
+//! cannot hold all of them exactly. Times are RFC 3339.
 
 pub mod events;
 pub mod force_leave;

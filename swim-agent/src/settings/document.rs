@@ -97,8 +97,8 @@ impl<'a> Entry<'a> {
         self.document.text.get(self.value.span()).unwrap_or_default()
     }
 
-    /// Returns whether this is a table below a line such as `[metadata]`. A setting that is appended
-    /// to the file can end up in such a table.
+    /// Returns whether this is a table below a line such as `[metadata]`. A setting that is
+    /// appended to the file can end up in such a table.
     pub(crate) fn has_header(&self) -> bool {
         self.value().is_table() && self.written().starts_with('[')
     }

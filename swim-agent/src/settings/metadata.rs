@@ -48,8 +48,8 @@ pub(crate) fn read(input: &Input<'_>, report: &mut Report) -> BTreeMap<String, S
     metadata
 }
 
-/// Returns the entries of a table of metadata, and reports those that are no text or name a setting.
-/// `is_error` selects the settings that are never metadata. Others get a warning.
+/// Returns the entries of a table of metadata, and reports those that are no text or name a
+/// setting. `is_error` selects the settings that are never metadata. Others get a warning.
 pub(crate) fn texts<'a>(
     metadata: &Entry<'a>,
     table: &[&About],

@@ -1,7 +1,7 @@
 //! The settings of an agent. `table.rs` defines them, and [`load`] reads and checks them.
 //!
-//! The start, a reload, `check-config` and `tls check` all call [`load`], so they cannot disagree. A
-//! flag overrides a variable, which overrides the file.
+//! The start, a reload, `check-config` and `tls check` all call [`load`], so they cannot disagree.
+//! A flag overrides a variable, which overrides the file.
 
 mod choices;
 mod document;

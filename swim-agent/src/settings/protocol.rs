@@ -11,7 +11,8 @@ use crate::settings::kind::{Form, Kind, Syntax};
 use crate::settings::report::Report;
 use crate::settings::setting::{Input, Setting, find_entry, table};
 
-/// Returns a list of [`Tunable`]. An entry has a key, its old name if it has one, a kind and a field.
+/// Returns a list of [`Tunable`]. An entry has a key, its old name if it has one, a kind and a
+/// field.
 macro_rules! tunables {
     ($(
         $(#[doc = $help:literal])+

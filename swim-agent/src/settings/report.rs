@@ -51,7 +51,8 @@ pub(crate) enum Severity {
     /// The start fails, but the file may be right: a certificate is not valid at this time, or the
     /// host has no name yet.
     Untimely,
-    /// The start fails, but the file may be right: a default does not fit, which a flag can replace.
+    /// The start fails, but the file may be right: a default does not fit, which a flag can
+    /// replace.
     NeedsFlag,
     /// The agent starts, but the setting is probably a mistake.
     Warning,

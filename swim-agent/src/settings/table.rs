@@ -35,19 +35,20 @@ settings! {
         config: Option<PathBuf> = optional(path("FILE.toml"), "none").flag_only();
         /// Name of this member, 1 to 255 bytes. It must be unique in the cluster.
         name: Option<String> =
-            optional(text("NAME", values::name), "the name in the data directory, or the host name");
+            optional(text("NAME", values::name), "that in the data directory, or the host name");
         /// Name of the cluster, 1 to 64 bytes. The agent drops packets of other clusters.
         cluster: String = value(text("NAME", values::cluster), "swim");
-        /// Address on which the agent listens for other members, by UDP and TCP. The default port is
-        /// 7946, and port 0 takes a free one.
+        /// Address on which the agent listens for other members, by UDP and TCP. The default port
+        /// is 7946, and port 0 takes a free one.
         bind: Option<SocketAddr> =
             optional(listener(7946), "127.0.0.1, or the address that reaches the seeds");
-        /// Address to which other members send, as behind NAT: an IP address, an interface or a host
-        /// name, each with or without :PORT.
+        /// Address to which other members send, as behind NAT: an IP address, an interface or a
+        /// host name, each with or without :PORT.
         advertise: Option<String> =
             optional(text("IP|IFACE|HOST", values::advertise), "the bound address");
-        /// Seeds: members through which the agent joins. It tries them until one answers. The default
-        /// port is 7946. srv:NAME looks up SRV records, and mdns:NAME searches the network segment.
+        /// Seeds: members through which the agent joins. It tries them until one answers. The
+        /// default port is 7946. srv:NAME looks up SRV records, and mdns:NAME searches the network
+        /// segment.
         join: Vec<String> =
             list(text("HOST:PORT", swim_admin::address::seed), "none").alias("retry-join");
         /// DNS server that resolves the names of seeds. The default port is 53.
@@ -69,23 +70,24 @@ settings! {
         profile: Profile = value(choice("PROFILE"), "lan");
         /// Changes to single values of the profile.
         protocol: ByProfile = protocol::setting(&TUNABLES);
-        /// A member that is silent for a shorter time is not reported dead. Use the same value on all
-        /// agents.
+        /// A member that is silent for a shorter time is not reported dead. Use the same value on
+        /// all agents.
         tolerate_pause: Option<Duration> =
             optional(time("0s"..="24h"), "five probe intervals, 5s with the profile lan");
         /// Report a member dead at once when its host starts to refuse connections.
         crash_evidence: bool = value(boolean(), "true");
-        /// How long a member that died stays listed as dead. With 0s, it is listed for some minutes.
+        /// How long a member that died stays listed as dead. With 0s, it is listed for some
+        /// minutes.
         failed_retention: Duration = value(time("0s"..="720h"), "24h");
     }
     "HTTP API and log" {
-        /// Address of the HTTP API, which commands use: IP:PORT, unix:/PATH or none. The default port
-        /// is 7373.
+        /// Address of the HTTP API, which commands use: IP:PORT, unix:/PATH or none. The default
+        /// port is 7373.
         // SWIM_HTTP_ADDR selects the agent that commands contact, which may be on another host.
         http_addr: HttpAddr =
             value(text("ADDR", values::from_str), "127.0.0.1:7373").variable("SWIM_HTTP_LISTEN");
-        /// File with the token that clients of the HTTP API must send. Required if other machines can
-        /// reach the API.
+        /// File with the token that clients of the HTTP API must send. Required if other machines
+        /// can reach the API.
         http_token_file: Option<TokenFile> = optional(file(TokenFile::read), "none");
         /// Permissions of the Unix socket of the HTTP API.
         http_socket_mode: SocketMode = value(choice("MODE"), "600");
@@ -97,8 +99,8 @@ settings! {
         log_format: LogFormat = value(choice("FORMAT"), "text");
     }
     "Event handlers and services" {
-        /// Commands that run on events. A table has the keys filter, command and timeout. The flag
-        /// adds to the tables of the file.
+        /// Commands that run on events, as docs/events.md describes. A table has the keys filter,
+        /// command and timeout. The flag adds to the tables of the file.
         event_handlers: Vec<handlers::Configured> = table("[[event_handlers]]", handlers::read)
             .flag("event-handler", "[FILTER=]COMMAND", Arity::Repeated)
             .reloads();
@@ -114,8 +116,8 @@ settings! {
         /// Domain of these queries, as in web.service.swim.
         #[cfg(feature = "catalog")]
         dns_domain: swim_catalog::dns::Domain = value(text("NAME", values::from_str), "swim");
-        /// Address of a read-only API for the clients of Consul. The default port is 8500. Needs the
-        /// token file if other machines can reach it.
+        /// Address of a read-only API for the clients of Consul. The default port is 8500. Needs
+        /// the token file if other machines can reach it.
         #[cfg(feature = "catalog")]
         consul_listen: Option<SocketAddr> = optional(listener(8500), "none");
     }
@@ -169,7 +171,8 @@ settings! {
 /// `Options::problems` checks the ranges.
 pub(crate) static TUNABLES: LazyLock<Vec<Tunable>> = LazyLock::new(|| {
     tunables! {
-        /// Time between two probes. In a probe, the agent pings one member to check that it is alive.
+        /// Time between two probes. In a probe, the agent pings one member to check that it is
+        /// alive.
         probe_interval = millis() => gossip.base.probe_interval;
         /// Longest wait for the answer to a ping; at most `probe_interval`.
         probe_timeout = millis() => gossip.base.probe_timeout;
@@ -177,7 +180,8 @@ pub(crate) static TUNABLES: LazyLock<Vec<Tunable>> = LazyLock::new(|| {
         indirect_probes = number() => gossip.base.indirect_probes;
         /// Factor for the time that a member stays `suspect` before it is `dead`, 1 to 1,000.
         suspicion_multiplier = number() => gossip.base.suspicion_multiplier;
-        /// An unconfirmed suspicion lasts this many times as long as a fully confirmed one, 1 to 100.
+        /// An unconfirmed suspicion lasts this many times as long as a fully confirmed one, 1 to
+        /// 100.
         suspicion_ratio = number() => suspicion_ratio;
         /// A suspicion is fully confirmed when this many other members share it, 0 to 3.
         confirmations = number() => confirmations;
@@ -192,8 +196,8 @@ pub(crate) static TUNABLES: LazyLock<Vec<Tunable>> = LazyLock::new(|| {
         retransmit_mult = number() => gossip.retransmit_mult;
         /// Most updates that wait to be gossiped, 1 to 65,534.
         broadcast_queue_size = number() => gossip.broadcast_queue_size;
-        /// Time between two comparisons of the member list with that of a random member. They repair
-        /// lost updates; 0 turns them off.
+        /// Time between two comparisons of the member list with that of a random member. They
+        /// repair lost updates; 0 turns them off.
         anti_entropy_interval = millis() => gossip.anti_entropy_interval;
         /// Time between two attempts to reconnect to a failed member.
         reconnect_interval or healing_interval = millis() => healing_interval;
@@ -208,7 +212,8 @@ pub(crate) static TUNABLES: LazyLock<Vec<Tunable>> = LazyLock::new(|| {
         coordinates = boolean() => coordinates;
         /// Probe more slowly while suspicions turn out to be wrong.
         dynamic_tuning = boolean() => gossip.dynamic_tuning;
-        /// For comparisons only: `all`, `lifeguard` (the SWIM and Lifeguard papers) or `plain` (SWIM).
+        /// For comparisons only: `all`, `lifeguard` (the SWIM and Lifeguard papers) or `plain`
+        /// (SWIM).
         mechanisms = text("MECHANISMS", values::mechanisms) => mechanisms;
     }
 });

@@ -1,5 +1,5 @@
-//! Tests of SIGHUP and `swim reload`: the agent reads its configuration file again and keeps what was changed at run
-//! time.
+//! Tests of SIGHUP and `swim reload`: the agent reads its configuration file again and keeps what
+//! was changed at run time.
 #![cfg(unix)]
 
 use std::fs;

@@ -14,11 +14,11 @@ const GROUPS: [(&str, &[&str]); 5] = [
 ];
 const OTHER: &str = "Other";
 
-/// Returns the template of the help of a program with the subcommands `C`.
-pub fn template<C: clap::Subcommand>() -> String {
+/// Gives the program a help that lists its commands under the headings.
+pub fn with_groups(program: Command) -> Command {
     let help = Command::new("help").about("Print this message, or the help of a command");
-    let program = C::augment_subcommands(Command::new("swim")).subcommand(help);
-    let mut commands: Vec<_> = program.get_subcommands().map(|it| (place(it), it)).collect();
+    let commands = program.get_subcommands().chain([&help]);
+    let mut commands: Vec<_> = commands.map(|it| (place(it), it)).collect();
     commands.sort_by_key(|(place, _)| *place);
     let width = commands.iter().map(|(_, it)| it.get_name().len()).max().unwrap_or_default();
     let (header, literal) = (program.get_styles().get_header(), program.get_styles().get_literal());
@@ -35,7 +35,8 @@ pub fn template<C: clap::Subcommand>() -> String {
             let _ = writeln!(text, "  {literal}{name:<width$}{literal:#}  {about}");
         }
     }
-    format!("{text}\n{header}Options:{header:#}\n{{options}}{{after-help}}")
+    let template = format!("{text}\n{header}Options:{header:#}\n{{options}}{{after-help}}");
+    program.help_template(template)
 }
 
 /// Returns the index of the group of a command, and its index in that group.

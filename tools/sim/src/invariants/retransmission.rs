@@ -11,8 +11,8 @@
 //! Only gossip datagrams to random members count. The limit does not apply to updates sent to the
 //! member that they are about, nor to a node's own Alive next to a view hash, which is a reconnect
 //! attempt. Nor does it apply to a node's own leave, which is gossiped until members have confirmed
-//! it, nor to a leave that answers an outdated Alive or a request to ping its member. The limit uses
-//! the largest n since the update was new, because it follows the view.
+//! it, nor to a leave that answers an outdated Alive or a request to ping its member. The limit
+//! uses the largest n since the update was new, because it follows the view.
 
 use std::collections::BTreeMap;
 
