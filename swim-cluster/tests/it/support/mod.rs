@@ -7,7 +7,6 @@ pub(crate) mod dns;
 pub(crate) mod encryption;
 pub(crate) mod identifying;
 pub(crate) mod rerouted;
-#[cfg(feature = "mdns")]
 pub(crate) mod skip;
 
 use std::collections::HashMap;
