@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::BytesMut;
-use swim_core::{Connection, GossipAction};
+use swim_core::{Connection, GossipAction, MemberState};
 use swim_wire::Messages;
 
 use crate::access::Allowed;
@@ -417,7 +417,13 @@ impl NodeCore {
     fn publish(&mut self) {
         let Self { env, outbox, view, extensions, joiner, .. } = self;
         let was_single_node = env.is_single_node;
-        if let Some(first_event) = view.publish(env) {
+        let first_event = view.publish(env);
+        debug_assert!(
+            view.members().count(MemberState::Alive) == env.protocol.cluster_size()
+                || !env.actions.is_empty(),
+            "the snapshot follows the protocol"
+        );
+        if let Some(first_event) = first_event {
             extensions.handle_member_events((env, outbox, view.members()), first_event);
         }
         view.watch_isolation(env, |env| {

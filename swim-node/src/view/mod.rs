@@ -281,10 +281,6 @@ impl View {
         for (name, address) in removed.into_iter().flatten() {
             env.store_member(&name, address, Standing::Removed);
         }
-        debug_assert!(
-            !env.actions.is_empty() || self.counts().alive == env.protocol.cluster_size(),
-            "the snapshot follows the protocol"
-        );
         // A node that has left is not live itself.
         let (_, _, own_state) = own_version;
         env.is_single_node = self.members.live_count() <= usize::from(own_state.is_live());
