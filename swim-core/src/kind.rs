@@ -1,8 +1,8 @@
 //! The kinds of messages that travel as a `Ping`, `Ack`, `PingReq` or `Nack`.
 //!
 //! Older agents know only those four, and repeat a sequence number without reading it. So the
-//! sequence number carries the kind, and no other module gives it a meaning. `swim.proto` lists the
-//! same numbers.
+//! sequence number carries the kind, and no other module gives it a meaning. The numbers are part
+//! of the wire format: `swim-wire/tests/it/kinds.rs` has their bytes.
 
 use crate::message_ref::MessageRef;
 
