@@ -6,11 +6,10 @@ use std::path::PathBuf;
 use std::str::FromStr;
 
 use swim_cluster::Seed;
+use swim_cluster::internal::DEFAULT_PORT;
 
 /// Default port of the HTTP API.
 pub const HTTP_PORT: u16 = 7373;
-/// Default port of a seed.
-const GOSSIP_PORT: u16 = 7946;
 /// Prefix of the path of a Unix socket.
 pub const UNIX_PREFIX: &str = "unix:";
 
@@ -20,7 +19,11 @@ pub fn with_port(text: &str, port: u16) -> String {
     // Resolvers read a number such as `7946` or `10.0.1` as a short form of an IP address.
     let is_number = text.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.')
         && text.parse::<std::net::Ipv4Addr>().is_err();
-    if ip.parse::<Ipv6Addr>().is_ok() && !text[ip.len()..].contains(':') {
+    // `::1:7946` is a valid IP address, but probably one with a port that lacks its brackets.
+    let (rest, last) = text.rsplit_once(':').unwrap_or_default();
+    let is_rest_ip = rest.split('%').next().is_some_and(|ip| ip.parse::<Ipv6Addr>().is_ok());
+    let may_have_port = is_rest_ip && last.len() >= 4 && last.parse::<u16>().is_ok();
+    if ip.parse::<Ipv6Addr>().is_ok() && !may_have_port {
         format!("[{text}]:{port}")
     } else if (text.contains(':') && !text.ends_with(']')) || is_number {
         text.to_owned()
@@ -34,8 +37,11 @@ pub fn seed(text: &str) -> Result<String, String> {
     match text.parse::<Seed>() {
         Ok(_) => Ok(text.to_owned()),
         Err(why) => {
-            let completed = with_port(text, GOSSIP_PORT);
-            completed.parse::<Seed>().map(|_| completed).map_err(|_| why)
+            let completed = with_port(text, DEFAULT_PORT);
+            completed.parse::<Seed>().map(|_| completed).map_err(|_| match text.contains("::") {
+                true => format!("{why}; write an IPv6 address in brackets"),
+                false => why,
+            })
         }
     }
 }
@@ -111,7 +117,18 @@ mod tests {
         for text in ["node-1:80", "[::1]:1", "_swim._udp.example", "srv:example", "mdns:lab"] {
             assert_eq!(seed(text).unwrap(), text);
         }
-        for wrong in ["", "7946", "10.0.1", ":7946", "node-1:", "node-1:0", "a b", "srv:"] {
+        for wrong in [
+            "",
+            "7946",
+            "10.0.1",
+            ":7946",
+            "node-1:",
+            "node-1:0",
+            "a b",
+            "srv:",
+            "::1:7946",
+            "fe80::1%lo:1",
+        ] {
             assert!(seed(wrong).is_err(), "{wrong}");
         }
     }

@@ -22,7 +22,7 @@ use crate::keys::{Keys, Mode};
 use crate::queries::{Pattern, Patterns};
 
 /// Default port for datagrams and streams.
-pub(crate) const DEFAULT_PORT: u16 = 7946;
+pub const DEFAULT_PORT: u16 = 7946;
 
 /// Settings of a node. Everything has a default.
 ///

@@ -43,13 +43,15 @@ impl<T: Transport, C: Codec> NodeBuilder<T, C> {
         start_boxed(settings, make_transport, make_codec).await
     }
 
-    /// Returns the error of [`spawn`](Self::spawn), as far as it needs no socket and no file.
+    /// Returns the error of [`spawn`](Self::spawn), as far as it needs no socket and no file. It
+    /// is an error too if a datagram has no room to announce the keys and values.
     #[doc(hidden)]
     pub fn check(self) -> Result<(), SpawnError> {
         let Self { mut settings, codec, .. } = self;
         configure(&mut settings, Box::new(|cluster| Ok(Box::new(codec(cluster)?))))?;
         #[cfg(feature = "kv")]
         crate::kv::install(&mut settings.core, settings.kv);
+        settings.core.extensions.append(&mut settings.core.optional_extensions);
         settings.core.check().map_err(SpawnError::from_start)
     }
 }

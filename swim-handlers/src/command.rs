@@ -4,17 +4,16 @@ use std::ffi::OsString;
 use std::io;
 use std::path::PathBuf;
 use std::process::{ExitStatus, Stdio};
-use std::sync::Arc;
 
 use swim_cluster::{Decline, Node, RespondError};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::process::{Child, ChildStdout};
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::watch;
 use tokio::time;
 use tracing::{debug, warn};
 
 use crate::filter::Handler;
-use crate::stderr::Stderr;
+use crate::stderr::{Quota, Stderr};
 use crate::trigger::Trigger;
 use crate::{input, script, shell};
 
@@ -39,7 +38,7 @@ pub(super) async fn run(
     handler: &Handler,
     trigger: &Trigger,
     terminate: watch::Receiver<bool>,
-    background: Arc<Semaphore>,
+    quota: Quota,
 ) {
     let timeout = match trigger.query() {
         Some(query) => handler.timeout.min(query.time_left()),
@@ -49,11 +48,11 @@ pub(super) async fn run(
     let executed = async {
         let (mut child, group) = spawn(surroundings, handler, trigger)?;
         let name = script::name(&handler.command);
-        let stderr = Stderr::new(child.stderr.take(), name, trigger.kind());
+        let stderr = Stderr::new(child.stderr.take(), name, trigger.kind(), quota);
         let waited = wait((child, group), handler, trigger, terminate);
         // The block drops `waited` at the timeout, which kills the command before the last reads.
         let ended = async { time::timeout(timeout, waited).await };
-        let ended = stderr.log_during(ended, background).await;
+        let ended = stderr.log_during(ended).await;
         ended.map_err(|_| io::Error::other(format!("killed after {timeout:?}")))?
     };
     let output = match executed.await {

@@ -16,7 +16,7 @@ use crate::filter::{Handler, Input};
 use crate::missed::MissedEvents;
 use crate::queue::Queue;
 use crate::restart::KnownMembers;
-use crate::stderr::MAX_BACKGROUND;
+use crate::stderr::{MAX_BACKGROUND, Quota};
 use crate::trigger::{ServiceChange, Trigger};
 
 /// Time after a stop in which waiting member events still start.
@@ -34,6 +34,7 @@ struct Runner {
     handler: Arc<Handler>,
     queue: Queue,
     missed: MissedEvents,
+    quota: Quota,
 }
 
 /// The inputs of the dispatcher.
@@ -192,7 +193,8 @@ impl Dispatcher {
                     added += 1;
                     self.last_number += 1;
                     let (id, missed) = (self.last_number, self.missed.for_handler());
-                    Runner { id, handler: Arc::new(handler), queue: Queue::default(), missed }
+                    let (queue, quota) = (Queue::default(), Quota::new(&self.background));
+                    Runner { id, handler: Arc::new(handler), queue, missed, quota }
                 }
             };
             self.runners.push(runner);
@@ -259,7 +261,7 @@ impl Dispatcher {
         let is_shared = |handler: &Handler| handler.input == Input::Serf && !handler.is_parallel;
         let shared = self.runners.iter().filter(|runner| is_shared(&runner.handler));
         let turn = shared.filter_map(|runner| Some((runner.queue.turn()?, runner.id))).min();
-        for Runner { id, handler, queue, .. } in &mut self.runners {
+        for Runner { id, handler, queue, quota, .. } in &mut self.runners {
             let has_turn = !is_shared(handler) || turn.is_some_and(|(_, first)| first == *id);
             let mut next = || {
                 let event = has_turn.then(|| queue.start_member_event(handler.is_parallel));
@@ -269,9 +271,9 @@ impl Dispatcher {
                 let (id, handler) = (*id, Arc::clone(handler));
                 let (surroundings, stop) =
                     (Arc::clone(&self.surroundings), self.terminate.subscribe());
-                let background = Arc::clone(&self.background);
+                let quota = quota.clone();
                 self.commands.spawn(async move {
-                    command::run(&surroundings, &handler, &trigger, stop, background).await;
+                    command::run(&surroundings, &handler, &trigger, stop, quota).await;
                     (id, trigger.user_event().is_none())
                 });
             }

@@ -3,7 +3,7 @@
 //! A command may print the payload of an event, so its output is text of other members. Each
 //! command has its own pipe. A shared one would mix the lines of commands that run side by side.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use tokio::io::AsyncReadExt as _;
@@ -21,7 +21,7 @@ pub const TARGET: &str = module_path!();
 pub(crate) const MAX_BACKGROUND: usize = 32;
 /// Bytes of a line that are logged.
 const MAX_LINE: usize = 8_192;
-/// Maximum number of lines of one command in each [`PERIOD`]. This is half of journald's default
+/// Maximum number of lines of one handler in each [`PERIOD`]. This is half of journald's default
 /// limit, above which journald would drop the agent's own lines too.
 const MAX_LINES: u64 = 5_000;
 const PERIOD: Duration = Duration::from_secs(30);
@@ -29,6 +29,34 @@ const PERIOD: Duration = Duration::from_secs(30);
 const LAST_READS: usize = 16;
 /// Time limit for each of these reads, because a background process can hold the pipe open.
 const LAST_READ_TIMEOUT: Duration = Duration::from_millis(25);
+
+/// The limits that the commands of one handler share.
+#[derive(Clone)]
+pub(crate) struct Quota {
+    /// The start of the current period, and its number of logged lines.
+    lines: Arc<Mutex<(Instant, u64)>>,
+    /// A permit for each pipe that is read for background processes. All handlers share them.
+    background: Arc<Semaphore>,
+}
+
+impl Quota {
+    pub(crate) fn new(background: &Arc<Semaphore>) -> Self {
+        Self {
+            lines: Arc::new(Mutex::new((Instant::now(), 0))),
+            background: Arc::clone(background),
+        }
+    }
+
+    /// Counts a line. Returns false if it must be dropped.
+    fn take_line(&self) -> bool {
+        let (start, count) = &mut *self.lines.lock().unwrap_or_else(PoisonError::into_inner);
+        if start.elapsed() >= PERIOD {
+            (*start, *count) = (Instant::now(), 0);
+        }
+        *count += 1;
+        *count <= MAX_LINES
+    }
+}
 
 /// The standard error of one command. Output is discarded once this is dropped.
 pub(crate) struct Stderr {
@@ -39,24 +67,25 @@ pub(crate) struct Stderr {
     line: Vec<u8>,
     /// Whether the beginning of the current line is logged already.
     is_cut: bool,
-    period_start: Instant,
-    /// Number of lines in this period, dropped ones included.
-    lines: u64,
+    quota: Quota,
+    /// Number of dropped lines that are not reported yet.
+    dropped: u64,
 }
 
 impl Stderr {
-    pub(crate) fn new(pipe: Option<ChildStderr>, handler: &str, event: &'static str) -> Self {
-        let (handler, period_start) = (handler.to_owned(), Instant::now());
-        Self { pipe, handler, event, line: Vec::new(), is_cut: false, period_start, lines: 0 }
+    pub(crate) fn new(
+        pipe: Option<ChildStderr>,
+        handler: &str,
+        event: &'static str,
+        quota: Quota,
+    ) -> Self {
+        let handler = handler.to_owned();
+        Self { pipe, handler, event, line: Vec::new(), is_cut: false, quota, dropped: 0 }
     }
 
     /// Logs the output until `command` is done. The output of background processes follows later,
-    /// if `background` has a permit.
-    pub(crate) async fn log_during<T>(
-        mut self,
-        command: impl Future<Output = T>,
-        background: Arc<Semaphore>,
-    ) -> T {
+    /// if the quota has a permit.
+    pub(crate) async fn log_during<T>(mut self, command: impl Future<Output = T>) -> T {
         let mut command = std::pin::pin!(command);
         let result = tokio::select! {
             result = &mut command => result,
@@ -71,7 +100,7 @@ impl Stderr {
         if self.pipe.is_none() {
             return result;
         }
-        match background.try_acquire_owned() {
+        match Arc::clone(&self.quota.background).try_acquire_owned() {
             Ok(permit) => drop(tokio::spawn(async move {
                 self.read_to_end().await;
                 drop(permit);
@@ -101,10 +130,6 @@ impl Stderr {
             self.pipe = None;
             return self.flush();
         }
-        if self.period_start.elapsed() >= PERIOD {
-            self.report_dropped();
-            (self.period_start, self.lines) = (Instant::now(), 0);
-        }
         for part in bytes.split_inclusive(|&byte| byte == b'\n') {
             let ended = part.strip_suffix(b"\n");
             if !self.is_cut {
@@ -120,12 +145,14 @@ impl Stderr {
 
     /// The formatter of the log escapes the text.
     fn log_line(&mut self) {
-        self.lines += 1;
-        if self.lines <= MAX_LINES {
+        if self.quota.take_line() {
+            self.report_dropped();
             self.line.truncate(MAX_LINE);
             let text = String::from_utf8_lossy(self.line.strip_suffix(b"\r").unwrap_or(&self.line));
             let end = if self.is_cut { " [cut]" } else { "" };
             info!(event = self.event, "event handler {} wrote: {text}{end}", self.handler);
+        } else {
+            self.dropped += 1;
         }
         self.line.clear();
     }
@@ -139,13 +166,12 @@ impl Stderr {
     }
 
     fn report_dropped(&mut self) {
-        if self.lines > MAX_LINES {
-            let (handler, dropped) = (&self.handler, self.lines - MAX_LINES);
+        if self.dropped > 0 {
+            let (handler, dropped) = (&self.handler, std::mem::take(&mut self.dropped));
             warn!(
                 "event handler {handler}: {dropped} lines were dropped: the limit is {MAX_LINES} \
                  in {PERIOD:?}"
             );
-            self.lines = MAX_LINES;
         }
     }
 }

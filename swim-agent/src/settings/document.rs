@@ -4,13 +4,11 @@ use swim_cli::output::secrets;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-use crate::settings::report::{Place, Report};
+use crate::settings::report::{Place, Report, shortened};
 
 /// Quotes and a space that web pages and word processors write in place of plain ones.
 const LOOKALIKES: [char; 6] =
     ['\u{201c}', '\u{201d}', '\u{201e}', '\u{2018}', '\u{2019}', '\u{a0}'];
-/// Maximum number of characters of a key or a value in an error.
-const MAX_SHOWN: usize = 60;
 
 /// The parts of a file that are valid TOML.
 pub(crate) struct Document<'a> {
@@ -89,7 +87,7 @@ impl<'a> Entry<'a> {
         let is_table = |value: &Spanned<DeValue<'_>>| value.get_ref().is_table();
         let has_tables = self.value().as_array().is_some_and(|list| list.iter().any(is_table));
         let is_hidden = is_table(self.value) || has_tables || secrets::is_secret_name(self.key);
-        let value = (!is_hidden).then(|| shortened(self.written()));
+        let value = (!is_hidden).then(|| self.written().to_owned());
         Place { value, ..Place::new(self.line, &self.name) }
     }
 
@@ -152,15 +150,5 @@ impl<'a> Entry<'a> {
     pub(crate) fn deserialize<T: serde::de::DeserializeOwned>(&self) -> Result<T, String> {
         let from = toml::de::ValueDeserializer::from(self.value.clone());
         T::deserialize(from).map_err(|error| error.message().trim().replace('\n', " "))
-    }
-}
-
-/// Returns the start of the first line of a text.
-pub(crate) fn shortened(text: &str) -> String {
-    let line = text.lines().next().unwrap_or_default();
-    match line.char_indices().nth(MAX_SHOWN) {
-        Some((end, _)) => format!("{}...", &line[..end]),
-        None if line.len() < text.len() => format!("{line}..."),
-        None => line.to_owned(),
     }
 }

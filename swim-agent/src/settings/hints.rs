@@ -1,7 +1,7 @@
 //! Errors about unknown keys, which say where the key belongs or what was probably meant.
 
-use crate::settings::document::{Entry, shortened};
-use crate::settings::report::Report;
+use crate::settings::document::Entry;
+use crate::settings::report::{Report, shortened};
 use crate::settings::serf;
 use crate::settings::setting::About;
 
@@ -21,7 +21,7 @@ pub(crate) fn report_unknown(
     let key = shortened(entry.key);
     let is_in_table = entry.name != key;
     let hint = if let Some(hint) = misplaced(&key, table) {
-        format!(" in this place: {hint}")
+        format!(" here, but {hint}")
     } else if let Some(instead) = serf::replacement(&key).filter(|_| !is_in_table) {
         format!(", which is a key of Serf: {instead}")
     } else if table.iter().any(|about| about.is_flag_only && about.key == key) {
@@ -38,6 +38,7 @@ pub(crate) fn report_unknown(
 
 /// Returns where a key belongs, if it is that of a setting.
 pub(crate) fn misplaced(key: &str, table: &[&About]) -> Option<String> {
+    let key = &*key.replace('-', "_");
     if table.iter().any(|about| about.has_key(key) && about.header.is_none()) {
         return Some("it is a setting: write it above the first [table]".to_owned());
     }

@@ -110,7 +110,7 @@ impl Form {
         // TOML reads "C:\temp" as a text with a tab.
         if place.line > 0 && text.to_string_lossy().contains(char::is_control) {
             return Err(invalid(
-                "this has a control character: write backslashes in single quotes",
+                "expected a path without control characters; backslashes need single quotes",
             ));
         }
         let path = home::expand(text).map_err(|why| invalid(&why))?;
@@ -129,8 +129,11 @@ impl Form {
             return report.add(severity, place, why);
         }
         let is_secret = place.key.as_deref().is_some_and(secrets::is_secret_name);
-        let path = if is_secret { secrets::shown_path(&text) } else { &text };
-        report.add(severity, place.without_value(), format!("{path}: {why}"));
+        let why = match is_secret && secrets::shown_path(&text) != text {
+            true => format!("{why}; the path is not shown, because it may be the secret itself"),
+            false => format!("{text}: {why}"),
+        };
+        report.add(severity, place.without_value(), why);
     }
 }
 

@@ -21,7 +21,7 @@ const COMMON_KEYS: [&str; 4] = ["name", "cluster", "profile", "dns_domain"];
 pub(crate) fn read(input: &Input<'_>, report: &mut Report) -> BTreeMap<String, String> {
     let mut pairs: Vec<(String, String, Place)> = Vec::new();
     if let Some(table) = input.entry {
-        let is_error = |about: &About| !COMMON_KEYS.contains(&about.key);
+        let is_error = |about: &About, _: &str| !COMMON_KEYS.contains(&about.key);
         for (entry, value) in texts(table, input.table, is_error, report) {
             pairs.push((entry.key.to_owned(), value.to_owned(), entry.place()));
         }
@@ -49,19 +49,28 @@ pub(crate) fn read(input: &Input<'_>, report: &mut Report) -> BTreeMap<String, S
 }
 
 /// Returns the entries of a table of metadata, and reports those that are no text or name a
-/// setting. `is_error` selects the settings that are never metadata. Others get a warning.
+/// setting. `is_error` selects the settings with their values that are no metadata. Others get a
+/// warning.
 pub(crate) fn texts<'a>(
     metadata: &Entry<'a>,
     table: &[&About],
-    is_error: fn(&About) -> bool,
+    is_error: fn(&About, &str) -> bool,
     report: &mut Report,
 ) -> Vec<(Entry<'a>, &'a str)> {
     let mut texts = Vec::new();
     for entry in metadata.entries(report) {
+        if ["encrypt", "encrypt_key"].contains(&entry.key) && metadata.has_header() {
+            let why = "all members get this as metadata, and it encrypts nothing: use keyring_file";
+            report.warn(entry.place(), why);
+        }
         // Nothing can slip into a table in braces.
         if let Some(hint) = hints::misplaced(entry.key, table).filter(|_| metadata.has_header()) {
-            let setting = table.iter().find(|about| about.has_key(entry.key));
-            let is_error = !entry.value().is_str() || setting.is_some_and(|about| is_error(about));
+            let setting = table.iter().find(|about| about.has_key(&entry.key.replace('-', "_")));
+            let is_error = match (entry.value().as_str(), setting) {
+                // Keys with dashes were released as valid metadata.
+                (Some(text), Some(about)) => is_error(about, text) && !entry.key.contains('-'),
+                (text, _) => text.is_none(),
+            };
             let severity = if is_error { Severity::Invalid } else { Severity::Warning };
             let why = format!(
                 "this counts as metadata, but {hint}. For metadata of that name, \

@@ -129,6 +129,9 @@ fn load_text(
     // Without the file, the rules would miss settings that it has.
     if !is_unread {
         tls = tls::read(&settings, &mut report);
+        if let (Some(tls), Scope::Start) = (&tls, scope) {
+            rules::check_host_name(&settings, tls, &mut report);
+        }
         rules::check(&settings, &mut report);
     }
     report.finish(text.matches('\n').count() + 1);

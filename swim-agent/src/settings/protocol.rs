@@ -146,6 +146,11 @@ pub(crate) fn check(
             }
             _ => (Vec::new(), problem.to_string()),
         };
+        // An invalid value has the default here, which the operator did not choose.
+        let mut keys = names.iter().map(|name| key(name)).chain(["profile".to_owned()]);
+        if names.len() > 1 && keys.any(|key| report.is_given(&key) && !report.is_valid(&key)) {
+            continue;
+        }
         let (written, others): (Vec<_>, Vec<_>) =
             names.into_iter().partition(|name| report.is_given(&key(name)));
         if let Some(name) = others.first() {

@@ -4,9 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 
 use serde::Serialize;
+use swim_cli::output::secrets;
 
 /// Maximum number of errors and warnings. A file with more is no configuration file.
 const MAX_PROBLEMS: usize = 1_000;
+/// Maximum number of characters of a key or a value of the file in an error.
+const MAX_SHOWN: usize = 60;
 
 /// A flag, a variable, or a line of the file.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
@@ -81,7 +84,14 @@ pub(crate) struct Report {
 }
 
 impl Report {
-    pub(crate) fn add(&mut self, severity: Severity, place: Place, error: impl Into<String>) {
+    pub(crate) fn add(&mut self, severity: Severity, mut place: Place, error: impl Into<String>) {
+        // An encryption key may have been pasted in place of any value.
+        let is_key = |value: &str| value.split(['"', '\'']).any(secrets::is_key);
+        place.value = match place.value {
+            Some(value) if is_key(&value) => None,
+            Some(value) if place.line > 0 => Some(shortened(&value)),
+            value => value,
+        };
         // Warnings have their own limit, so that they cannot displace an error.
         let list =
             if severity == Severity::Warning { &mut self.warnings } else { &mut self.errors };
@@ -174,5 +184,15 @@ impl Report {
             }
         };
         problems.into_iter().map(describe).collect()
+    }
+}
+
+/// Returns the start of the first line of a text.
+pub(crate) fn shortened(text: &str) -> String {
+    let line = text.lines().next().unwrap_or_default();
+    match line.char_indices().nth(MAX_SHOWN) {
+        Some((end, _)) => format!("{}...", &line[..end]),
+        None if line.len() < text.len() => format!("{line}..."),
+        None => line.to_owned(),
     }
 }

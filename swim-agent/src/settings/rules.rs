@@ -3,11 +3,13 @@
 use std::net::{Ipv4Addr, SocketAddr};
 
 use swim_admin::address::HttpAddr;
+use swim_cluster::internal::{DEFAULT_PORT, host_name};
 use swim_cluster::{SpawnError, state};
 
 use crate::settings::protocol;
-use crate::settings::report::{Report, Severity};
+use crate::settings::report::{Place, Report, Severity};
 use crate::settings::table::{Settings, TUNABLES};
+use crate::settings::tls::Tls;
 use crate::settings::values::literal_ip;
 
 /// Reports everything that would prevent a start, as far as it is known without the network.
@@ -30,6 +32,14 @@ pub(crate) fn check(settings: &Settings, report: &mut Report) {
     check_networks(settings, report);
 }
 
+/// Checks the certificate of an agent that will take the name of its host.
+pub(crate) fn check_host_name(settings: &Settings, tls: &Tls, report: &mut Report) {
+    let takes_it = !report.is_given("name") && settings.data_dir.is_none();
+    if let Some(Err(why)) = host_name().filter(|_| takes_it).map(|name| tls.check_name(&name)) {
+        report.add(Severity::NeedsFlag, Place::default(), why);
+    }
+}
+
 /// Lets the library check the node. It returns only one error, so those with rules of their own are
 /// kept out of its way.
 fn check_node(settings: &Settings, report: &mut Report) {
@@ -42,6 +52,16 @@ fn check_node(settings: &Settings, report: &mut Report) {
         }
         Err(error @ SpawnError::Seal(_)) => {
             report.error(report.place("keyring_file"), error.to_string());
+        }
+        // There is no room to announce the keys, which the catalog needs. Invalid options have
+        // their own error.
+        Err(SpawnError::Start(error)) => {
+            if cfg!(feature = "catalog") && settings.options().validate().is_ok() {
+                let has_limit = report.is_given("protocol.metadata_limit");
+                let key = if has_limit { "metadata_limit" } else { "datagram_budget" };
+                let why = format!("{error}, or raise datagram_budget");
+                report.error(report.place(&format!("protocol.{key}")), why);
+            }
         }
         Err(error) => report.error(report.place("metadata"), error.to_string()),
     }
@@ -59,10 +79,16 @@ fn check_listeners(settings: &Settings, report: &mut Report) {
             report.add(Severity::Unavailable, report.place("http_addr"), why);
             None
         }
+        HttpAddr::Unix(ref path) if path.parent().is_some_and(|it| !it.is_dir()) => {
+            // A service manager may create it at the start.
+            let why = format!("there is no directory for {}", settings.http_addr);
+            report.add(Severity::Untimely, report.place("http_addr"), why);
+            None
+        }
         _ => None,
     };
     let listeners = [
-        ("bind", settings.bind, false),
+        ("bind", settings.bind.or(default_bind(report)), false),
         ("http_addr", http, true),
         #[cfg(feature = "catalog")]
         ("dns_listen", settings.dns_listen, false),
@@ -88,6 +114,12 @@ fn check_listeners(settings: &Settings, report: &mut Report) {
     }
 }
 
+/// Returns the address of an agent that is given neither one nor seeds, which would choose it.
+fn default_bind(report: &Report) -> Option<SocketAddr> {
+    let is_default = !report.is_given("bind") && !report.is_given("join");
+    is_default.then_some((Ipv4Addr::LOCALHOST, DEFAULT_PORT).into())
+}
+
 /// Returns whether two listeners exclude each other. Other systems than Linux let one address be
 /// bound beside the wildcard.
 fn is_same_port(one: SocketAddr, other: SocketAddr) -> bool {
@@ -109,7 +141,7 @@ fn check_services(settings: &Settings, report: &mut Report) {
 fn check_networks(settings: &Settings, report: &mut Report) {
     let Settings { allow, join, advertise, bind, .. } = settings;
     // An invalid address has its default here, and needs no second error.
-    let is_default = ["bind", "advertise", "join"].iter().all(|key| !report.is_given(key));
+    let default = default_bind(report).filter(|_| !report.is_given("advertise"));
     let mut check = |severity, key: &str, what: &str, address: &str| {
         let is_allowed = |ip| allow.is_empty() || allow.iter().any(|network| network.contains(ip));
         if let Some(ip) = literal_ip(address).filter(|ip| !ip.is_unspecified() && !is_allowed(*ip))
@@ -122,14 +154,11 @@ fn check_networks(settings: &Settings, report: &mut Report) {
     for seed in join {
         check(Severity::Invalid, "join", "join through", seed);
     }
-    match (advertise, bind) {
-        (Some(address), _) => check(Severity::Invalid, "advertise", "advertise", address),
-        (None, Some(address)) => {
-            check(Severity::Invalid, "bind", "advertise", &address.to_string());
-        }
-        (None, None) if is_default => {
-            check(Severity::NeedsFlag, "bind", "advertise", &Ipv4Addr::LOCALHOST.to_string());
-        }
-        (None, None) => {}
+    if let Some(address) = advertise {
+        check(Severity::Invalid, "advertise", "advertise", address);
+    } else if let Some(address) = bind {
+        check(Severity::Invalid, "bind", "advertise", &address.to_string());
+    } else if let Some(address) = default {
+        check(Severity::NeedsFlag, "bind", "advertise", &address.to_string());
     }
 }

@@ -2,8 +2,7 @@
 
 use serde_json::{Map, Value};
 
-use crate::settings::document::shortened;
-use crate::settings::report::{Place, Report};
+use crate::settings::report::{Place, Report, shortened};
 use crate::settings::setting::About;
 
 const NO_SETTING: &str = "leave it out, because there is no such setting";

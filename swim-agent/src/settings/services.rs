@@ -4,6 +4,7 @@
 //! invalid service is tried alone, in a service that is valid otherwise.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 
 use serde_json::{Value, json};
 use swim_catalog::Service;
@@ -23,9 +24,7 @@ pub(crate) fn read(input: &Input<'_>, report: &mut Report) -> Vec<Service> {
     for table in input.entry.map(|it| it.tables("[[services]]", report)).unwrap_or_default() {
         let (entries, errors_before) = (table.entries(report), report.error_count());
         let find = |key| entries.iter().find(|entry| entry.key == key);
-        // Other names of settings were released as valid metadata, and `transport` is a likely one.
-        let is_error = |about: &About| about.form.syntax == Syntax::File;
-        let pairs = find("metadata").map(|it| metadata::texts(it, input.table, is_error, report));
+        let pairs = find("metadata").map(|it| metadata::texts(it, input.table, names_file, report));
         let validate = |it: Service| it.validate().map(|()| it).map_err(|error| error.to_string());
         match table.deserialize().and_then(validate) {
             Ok(service) => services.push(service),
@@ -50,6 +49,13 @@ pub(crate) fn read(input: &Input<'_>, report: &mut Report) -> Vec<Service> {
     services
 }
 
+/// Returns whether a pair of metadata is really the file of a setting. All names of settings were
+/// released as valid keys here, and `transport = "grpc"` or `tls_ca = "internal"` are likely.
+fn names_file(about: &About, value: &str) -> bool {
+    let is_path = value.contains(['/', '\\', '.']) || Path::new(value).exists();
+    about.form.syntax == Syntax::File && (about.key.ends_with("_file") || is_path)
+}
+
 /// Reports each key of a service that is missing or invalid, apart from the metadata.
 fn explain(table: &Entry<'_>, entries: &[Entry<'_>], input: &Input<'_>, report: &mut Report) {
     for key in ["name", "port"] {
@@ -67,8 +73,21 @@ fn explain(table: &Entry<'_>, entries: &[Entry<'_>], input: &Input<'_>, report: 
                 report_error(entry, tried, input, report);
                 checks.iter().for_each(|check| explain_check(check, input, report));
             }
+            "tags" if entry.value().is_array() => {
+                let tags = entry.elements().unwrap_or_default();
+                report_error(
+                    entry,
+                    try_service("tags", json!(vec!["a"; tags.len()])),
+                    input,
+                    report,
+                );
+                for tag in &tags {
+                    let tried = to_json(tag).and_then(|tag| try_service("tags", json!([tag])));
+                    report_error(tag, tried, input, report);
+                }
+            }
             key => {
-                let tried = entry.deserialize().and_then(|value| try_service(key, value));
+                let tried = to_json(entry).and_then(|value| try_service(key, value));
                 report_error(entry, tried, input, report);
             }
         }
@@ -83,7 +102,7 @@ fn explain_check(table: &Entry<'_>, input: &Input<'_>, report: &mut Report) {
     for entry in &entries {
         let is_kind = CHECK_KINDS.contains(&entry.key);
         let mut check = if is_kind { json!({}) } else { json!({"http": "http://localhost"}) };
-        let tried = entry.deserialize().and_then(|value| {
+        let tried = to_json(entry).and_then(|value| {
             check[entry.key] = value;
             try_service("checks", json!([check]))
         });
@@ -97,6 +116,12 @@ fn explain_check(table: &Entry<'_>, input: &Input<'_>, report: &mut Report) {
             report_error(entry, tried, input, report);
         }
     }
+}
+
+/// Converts a value. JSON has no form for `inf`, and `null` would be a valid absent value.
+fn to_json(entry: &Entry<'_>) -> Result<Value, String> {
+    let value = entry.deserialize().ok().filter(|value: &Value| !value.is_null());
+    value.ok_or_else(|| "this number is out of range".to_owned())
 }
 
 /// Validates a service that has this value, and is valid otherwise.

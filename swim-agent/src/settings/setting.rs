@@ -2,9 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use swim_cli::output::secrets;
-
-use crate::settings::document::{Entry, shortened};
+use crate::settings::document::Entry;
 use crate::settings::kind::{Form, Kind, Syntax};
 use crate::settings::report::{Given, Place, Report};
 
@@ -233,7 +231,7 @@ fn elements(form: &Form, entry: &Entry<'_>, report: &mut Report) -> Vec<Given> {
             .error(entry.place(), format!("expected a list of strings, each {}", form.value_name));
     }
     let given = |text: &str| {
-        let value = (!secrets::is_key(text)).then(|| shortened(&format!("{text:?}")));
+        let value = Some(format!("{text:?}"));
         Given { text: text.into(), place: Place { value, ..entry.place() } }
     };
     texts.into_iter().map(given).collect()

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use swim_admin::address::HttpAddr;
 use swim_cluster::access::Subnet;
+use swim_cluster::internal::DEFAULT_PORT;
 use swim_cluster::kv::Limits;
 
 use crate::agent::logging::{LogFormat, LogLevel};
@@ -41,7 +42,7 @@ settings! {
         /// Address on which the agent listens for other members, by UDP and TCP. The default port
         /// is 7946, and port 0 takes a free one.
         bind: Option<SocketAddr> =
-            optional(listener(7946), "127.0.0.1, or the address that reaches the seeds");
+            optional(listener(DEFAULT_PORT), "127.0.0.1, or the address that reaches the seeds");
         /// Address to which other members send, as behind NAT: an IP address, an interface or a
         /// host name, each with or without :PORT.
         advertise: Option<String> =
@@ -206,7 +207,7 @@ pub(crate) static TUNABLES: LazyLock<Vec<Tunable>> = LazyLock::new(|| {
         tombstone_retention or dead_retention = millis() => dead_retention;
         /// Largest datagram in bytes, 1,024 to 65,000.
         datagram_budget = number() => datagram_budget;
-        /// Largest metadata of a member in bytes, at most `datagram_budget` minus 512.
+        /// Largest metadata of a member in bytes, at most `datagram_budget` minus 534.
         metadata_limit = number() => metadata_limit;
         /// Send network coordinates, from which `swim rtt` estimates round trips.
         coordinates = boolean() => coordinates;

@@ -142,8 +142,15 @@ fn listeners_and_seeds_have_default_ports() {
 fn two_listeners_cannot_have_one_port() {
     let text = "bind = \"127.0.0.1:7373\"";
     assert_errors(text, &[&format!(":1: {text}: http_addr (127.0.0.1:7373) and bind")]);
+    assert_errors("http_addr = \"127.0.0.1:7946\"", &[":1: http_addr = "]);
     settings("bind = \"127.0.0.2:7373\"");
     settings("bind = \"127.0.0.1:0\"\nhttp_addr = \"127.0.0.1:0\"");
+}
+
+#[test]
+fn invalid_value_causes_no_contradiction() {
+    assert_errors("profile = 'x'\n[protocol]\nprobe_timeout = 2000", &[":1: profile"]);
+    assert_errors("[protocol]\nprobe_interval = 'x'\nprobe_timeout = 2000", &[":2: protocol."]);
 }
 
 #[test]
@@ -205,9 +212,20 @@ mod services {
     }
 
     #[test]
+    fn odd_numbers_and_tags_have_their_lines() {
+        let text =
+            format!("{WEB}id = inf\nweight = 99999999999999999999999\ntags = [\n'a',\n'',\n]");
+        assert_errors(
+            &text,
+            &[":4: services[0].id", ":5: services[0].weight", ":8: services[0].tags"],
+        );
+    }
+
+    #[test]
     fn setting_below_any_table_is_noticed() {
         for table in ["", "[services.metadata]\n", "[[services.checks]]\nttl = \"1s\"\n"] {
-            for line in ["keyring_file = \"k\"", "tls_ca = \"ca\"", "max_members = 9", "join = []"]
+            for line in
+                ["keyring_file = \"k\"", "tls_ca = \"ca.pem\"", "max_members = 9", "join = []"]
             {
                 let report = load(&format!("{WEB}{table}{line}")).unwrap_err().report;
                 let [error] = report.errors() else { panic!("{report:?}") };
@@ -222,6 +240,12 @@ mod services {
         let loaded = load(&format!("{WEB}[services.metadata]\ntransport = \"grpc\"")).unwrap();
         assert_eq!(loaded.settings.services[0].metadata["transport"], "grpc");
         assert!(loaded.warnings[0].starts_with(":5: services[0].metadata.transport: "));
+        for line in ["tls_ca = 'internal'", "keyring-file = 'k'", "encrypt = 'k'"] {
+            assert_eq!(
+                load(&format!("{WEB}[services.metadata]\n{line}")).unwrap().warnings.len(),
+                1
+            );
+        }
         let loaded = load(&format!("{WEB}metadata = {{ keyring_file = \"k\" }}")).unwrap();
         assert_eq!((loaded.settings.services[0].metadata.len(), loaded.warnings.len()), (1, 0));
     }

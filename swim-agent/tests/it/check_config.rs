@@ -257,6 +257,19 @@ fn checked_services_fit_when_the_agent_starts() {
 }
 
 #[test]
+#[cfg(feature = "catalog")]
+fn largest_metadata_limit_starts() {
+    for (valid, invalid) in [
+        ("metadata_limit = 698", "metadata_limit = 699"),
+        ("datagram_budget = 1046", "datagram_budget = 1045"),
+    ] {
+        let errors = errors_of_both("no-room.toml", &format!("[protocol]\n{invalid}"));
+        assert!(errors.contains(&format!(":2: protocol.{invalid}: ")), "{errors}");
+        Agent::start("a", &["--config", &file("room-left.toml", &format!("[protocol]\n{valid}"))]);
+    }
+}
+
+#[test]
 fn file_in_place_of_the_data_directory_is_reported() {
     let path = file("no-directory.toml", "");
     file("no-directory.toml", &format!("data_dir = '{path}'"));

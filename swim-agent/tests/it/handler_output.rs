@@ -72,6 +72,14 @@ fn long_lines_and_floods_are_cut() {
 }
 
 #[test]
+fn commands_of_a_handler_share_its_limit() {
+    let agent = start("seq 3000 >&2", &["--log-format=json"]);
+    agent.ok(&["event", "first"]);
+    agent.ok(&["event", "second"]);
+    until("lines are dropped", || agent.process.stderr().contains(" 1000 lines were dropped"));
+}
+
+#[test]
 fn many_background_processes_survive() {
     const COMMANDS: usize = 48;
     let place = directory("handler-survivors");

@@ -13,7 +13,7 @@ fn patterns_of_a_query_share_one_budget() {
             .ok(&["query", "q", "--timeout=60s", "--meta", r"host=^[\w-]{1,63}$"])
             .contains("1 ack")
     );
-    let many = [&["query", "q"][..], &[r"--meta=id=\w{20}"; 80]].concat();
+    let many = [&["query", "q", "--timeout=60s"][..], &[r"--meta=id=\w{20}"; 80]].concat();
     assert_fails(&agent.run(&many), 1, "size limit of 16 MiB");
 }
 
@@ -58,6 +58,8 @@ fn no_error_prints_a_secret() {
     let lines = ["encrypt_key = \"@\"", "gossip = \"@\"", "keyring_file = \"@\"", "aes-256-gcm:@"];
     let more = [
         "http_token_file = \"@\"",
+        "sealing = \"@\"",
+        "join = [\"a\", '@']",
         "encrypt_key = @",
         "event_handlers = [\"user=T=@ x\"]",
         "[metadata]\ntoken = [\"@\"]",
@@ -73,7 +75,9 @@ fn no_error_prints_a_secret() {
             assert!(!output.status.success() && !said.contains(&SECRET[..20]), "{line}: {said}");
         }
     }
-    for command in [["agent", "--keyring-file"], ["keys", "use"], ["keys", "install"]] {
+    for command in
+        [["agent", "--keyring-file"], ["agent", "--discover"], ["keys", "use"], ["keys", "install"]]
+    {
         assert!(!stderr(&run(&[&command[..], &[SECRET]].concat())).contains(SECRET));
     }
 }

@@ -108,6 +108,10 @@ fn unusable_certificate_files_prevent_the_start() {
     assert_fails(&agent("web-2", &flags), 2, "the certificate is for web-1, not for \"web-2\"");
     assert_fails(&agent("web-1", &flags[..4]), 2, "QUIC needs tls_cert");
     assert_fails(&agent("web-1", &flags[2..]), 2, "--tls-ca: this needs QUIC");
+    let mut check = vec!["check-config".to_owned(), file("host-name.toml", "")];
+    check.extend(flags.clone());
+    let warnings = run(&check.iter().map(String::as_str).collect::<Vec<_>>()).stderr;
+    assert!(warnings.starts_with(b"warning: tls_cert: "), "the host has another name");
     let key = authority.path("web-1.key");
     let mut missing = flags.clone();
     missing[5] = authority.path("nothing.pem");

@@ -15,7 +15,14 @@ pub struct Args {
 
 /// Sends one request. The agent answers when it has applied the files, or has rejected them.
 pub(crate) fn run(args: &Args) -> Result<(), Failure> {
-    let response = Client::new(&args.endpoint).post("/v1/reload", &serde_json::json!({}))?;
+    let response = Client::new(&args.endpoint).post("/v1/reload", &serde_json::json!({}));
+    let response = response.map_err(|failure| match failure {
+        // After an upgrade of the package, the former agent still runs.
+        Failure::Failed(why) if why == "there is no path /v1/reload" => {
+            Failure::Failed("the agent is older than 0.4.0: send it SIGHUP instead".to_owned())
+        }
+        other => other,
+    })?;
     response.print(args.endpoint.format(), to_text)?;
     for warning in response.parse::<ReloadBody>()?.warnings {
         print_stderr(&format!("warning: {}", printable(&warning)));

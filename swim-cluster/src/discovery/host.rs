@@ -14,6 +14,6 @@ pub(crate) fn interfaces() -> Vec<(String, IpAddr)> {
 }
 
 /// Returns the name of this host, if it has one.
-pub(crate) fn host_name() -> Option<String> {
+pub fn host_name() -> Option<String> {
     gethostname::gethostname().into_string().ok().filter(|name| !name.is_empty())
 }

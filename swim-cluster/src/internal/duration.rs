@@ -69,9 +69,9 @@ mod tests {
 
     #[test]
     fn timeouts_have_bounds() {
-        assert_eq!(super::parse_timeout("60m"), Ok(Duration::from_secs(3600)));
+        assert_eq!(parse_timeout("60m"), Ok(Duration::from_secs(3_600)));
         for wrong in ["0s", "61m", "2h", "99999999999999999999s"] {
-            assert!(super::parse_timeout(wrong).is_err(), "{wrong}");
+            assert!(parse_timeout(wrong).is_err(), "{wrong}");
         }
     }
 }

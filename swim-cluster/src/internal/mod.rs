@@ -5,3 +5,6 @@ pub mod file;
 pub mod home;
 #[cfg(feature = "_shell")]
 pub mod shell;
+
+pub use crate::builder::DEFAULT_PORT;
+pub use crate::discovery::host::host_name;
