@@ -62,56 +62,12 @@ pub struct Mechanisms {
 impl Mechanisms {
     /// All mechanisms; the default.
     pub const fn all() -> Self {
-        Self {
-            learned_timeout: true,
-            repeated_pings: true,
-            nack: true,
-            local_health: true,
-            scaled_timeout: true,
-            absolve: true,
-            early_suspicion: true,
-            confirmations: true,
-            buddy: true,
-            stream_ping: true,
-            by_stream: true,
-            gossip_rounds: true,
-            feedback: true,
-            checks: true,
-            anti_entropy: true,
-            healing: true,
-            deaf_guard: true,
-            verify: true,
-            quiet: true,
-            degraded: true,
-            first_hand: true,
-        }
+        Self::each(true)
     }
 
     /// SWIM as in the paper of 2002: ping, relays, suspicion, piggyback.
     pub const fn plain() -> Self {
-        Self {
-            learned_timeout: false,
-            repeated_pings: false,
-            nack: false,
-            local_health: false,
-            scaled_timeout: false,
-            absolve: false,
-            early_suspicion: false,
-            confirmations: false,
-            buddy: false,
-            stream_ping: false,
-            by_stream: false,
-            gossip_rounds: false,
-            feedback: false,
-            checks: false,
-            anti_entropy: false,
-            healing: false,
-            deaf_guard: false,
-            verify: false,
-            quiet: false,
-            degraded: false,
-            first_hand: false,
-        }
+        Self::each(false)
     }
 
     /// The additions of the Lifeguard paper of 2018, on memberlist's base of gossip rounds, stream
@@ -127,6 +83,32 @@ impl Mechanisms {
             gossip_rounds: true,
             anti_entropy: true,
             ..Self::plain()
+        }
+    }
+
+    const fn each(is_on: bool) -> Self {
+        Self {
+            learned_timeout: is_on,
+            repeated_pings: is_on,
+            nack: is_on,
+            local_health: is_on,
+            scaled_timeout: is_on,
+            absolve: is_on,
+            early_suspicion: is_on,
+            confirmations: is_on,
+            buddy: is_on,
+            stream_ping: is_on,
+            by_stream: is_on,
+            gossip_rounds: is_on,
+            feedback: is_on,
+            checks: is_on,
+            anti_entropy: is_on,
+            healing: is_on,
+            deaf_guard: is_on,
+            verify: is_on,
+            quiet: is_on,
+            degraded: is_on,
+            first_hand: is_on,
         }
     }
 }

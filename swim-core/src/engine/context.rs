@@ -32,7 +32,7 @@ pub(crate) struct Context<P> {
 
 impl<P: Profile> Context<P> {
     pub(crate) fn new(config: Config, rng: SwimRng, table: Table<P>) -> Self {
-        let deadlines = Deadlines::new();
+        let deadlines = Deadlines::default();
         Self { config, rng, table, deadlines, budget: Budget::new(), stats: Stats::default() }
     }
 

@@ -47,11 +47,13 @@ pub(crate) struct Heap<K, V> {
     generation: u32,
 }
 
-impl<K: Copy + Ord, V: Copy> Heap<K, V> {
-    pub(crate) fn new() -> Self {
+impl<K, V> Default for Heap<K, V> {
+    fn default() -> Self {
         Self { slots: Vec::new(), order: Vec::new(), free: Vec::new(), generation: 0 }
     }
+}
 
+impl<K: Copy + Ord, V: Copy> Heap<K, V> {
     pub(crate) fn len(&self) -> usize {
         self.order.len()
     }
@@ -63,7 +65,7 @@ impl<K: Copy + Ord, V: Copy> Heap<K, V> {
     /// Frees the memory of an empty heap that has held at least `entries`.
     pub(crate) fn give_back(&mut self, entries: usize) {
         if self.is_empty() && self.slots.len() >= entries {
-            *self = Self { generation: self.generation, ..Self::new() };
+            *self = Self { generation: self.generation, ..Self::default() };
         }
     }
 
@@ -274,7 +276,7 @@ mod tests {
     #[test]
     fn heap_behaves_like_a_sorted_list() {
         let mut rng = SwimRng::new(7);
-        let mut heap = Heap::new();
+        let mut heap = Heap::default();
         let mut model: Vec<((usize, u32), Handle)> = Vec::new();
         for step in 0..20_000u32 {
             match rng.below(5) {
@@ -301,7 +303,7 @@ mod tests {
 
     #[test]
     fn old_handle_is_invalid_after_memory_is_freed() {
-        let mut heap = Heap::new();
+        let mut heap = Heap::default();
         let old = heap.push(1, 'a');
         heap.pop();
         heap.give_back(2);
@@ -314,7 +316,7 @@ mod tests {
 
     #[test]
     fn mapped_keys_stay_in_order() {
-        let (mut rng, mut heap) = (SwimRng::new(3), Heap::new());
+        let (mut rng, mut heap) = (SwimRng::new(3), Heap::default());
         let mut keys: Vec<_> = (0..200).map(|_| rng.below(1_000)).collect();
         keys.iter().for_each(|&key| _ = heap.push(key, ()));
         heap.map_keys(|key| key + 7);
@@ -326,7 +328,7 @@ mod tests {
 
     #[test]
     fn old_handle_does_not_reach_reused_slot() {
-        let mut heap = Heap::new();
+        let mut heap = Heap::default();
         let old = heap.push(1, 'a');
         heap.pop();
         let new = heap.push(2, 'b');

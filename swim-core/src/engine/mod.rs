@@ -136,7 +136,7 @@ impl<P: Profile> Engine<P> {
         Self {
             detection,
             membership,
-            dissemination: Dissemination::new(),
+            dissemination: Dissemination::default(),
             anti_entropy: AntiEntropy::new(),
             user_events: UserEvents::new(config.event_clock.min(event_clock_limit)),
             queries: Queries::new(),

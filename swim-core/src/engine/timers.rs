@@ -84,7 +84,7 @@ impl Timer {
 }
 
 /// All armed timers, ordered by deadline. Timers with equal deadlines fire in the order of arming.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Deadlines {
     /// Timers in descending order. A healthy node has few, and changes mostly the earliest ones. A
     /// short list is fastest for that, and does not allocate in steady state.
@@ -97,10 +97,6 @@ pub(crate) struct Deadlines {
 }
 
 impl Deadlines {
-    pub(crate) fn new() -> Self {
-        Self { list: Vec::new(), overflow: BTreeMap::new(), armed: 0, single: [None; SINGLE_KINDS] }
-    }
-
     /// Arms a timer. One that runs once per node replaces its earlier deadline.
     #[inline]
     pub(crate) fn arm(&mut self, timer: Timer, at: Time) -> TimerKey {
@@ -206,7 +202,7 @@ mod tests {
 
     #[test]
     fn many_timers_behave_like_a_sorted_map() {
-        let (mut rng, mut deadlines) = (SwimRng::new(7), Deadlines::new());
+        let (mut rng, mut deadlines) = (SwimRng::new(7), Deadlines::default());
         let mut model = BTreeMap::new();
         for step in 0..20_000 {
             // The number of timers rises far above `LISTED` and falls to zero, in turns.
@@ -230,7 +226,7 @@ mod tests {
 
     #[test]
     fn timers_fire_in_order_unless_cancelled() {
-        let mut deadlines = Deadlines::new();
+        let mut deadlines = Deadlines::default();
         let gossip = deadlines.arm(Timer::Gossip, Time(5));
         let sync = deadlines.arm(Timer::Sync, Time(3));
         deadlines.arm(Timer::Join, Time(5));
@@ -248,7 +244,7 @@ mod tests {
 
     #[test]
     fn single_timer_replaces_its_deadline() {
-        let mut deadlines = Deadlines::new();
+        let mut deadlines = Deadlines::default();
         deadlines.arm(Timer::Gossip, Time(5));
         deadlines.arm(Timer::Gossip, Time(3));
         assert_eq!(deadlines.deadline(Timer::Gossip), Some(Time(3)));

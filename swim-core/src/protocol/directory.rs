@@ -16,7 +16,7 @@ use crate::engine::MemberIdx;
 use crate::member::Member;
 
 /// Indices by name and by address.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Directory {
     by_name: HashTable<u32>,
     by_address: HashTable<u32>,
@@ -43,16 +43,6 @@ fn card(cards: &[Card], at: u32) -> Option<&Member> {
 }
 
 impl Directory {
-    pub(super) fn new() -> Self {
-        Self {
-            by_name: HashTable::new(),
-            by_address: HashTable::new(),
-            hasher: RandomState::default(),
-            vacant: BinaryHeap::new(),
-            next: 0,
-        }
-    }
-
     /// Returns how many names have an index.
     pub(super) fn len(&self) -> usize {
         self.by_name.len()
@@ -210,7 +200,7 @@ mod tests {
 
     #[test]
     fn lowest_index_of_rejected_names_is_reused_first() {
-        let mut directory = Directory::new();
+        let mut directory = Directory::default();
         let names: Vec<_> = (0..100).map(|name| format!("unknown-{name}")).collect();
         let mut newcomers = Newcomers::default();
         for name in &names {
@@ -222,7 +212,7 @@ mod tests {
 
     #[test]
     fn name_keeps_its_index_within_a_message() {
-        let (mut directory, mut newcomers) = (Directory::new(), Newcomers::default());
+        let (mut directory, mut newcomers) = (Directory::default(), Newcomers::default());
         let names: Vec<_> = (0..1_000).map(|name| name.to_string()).collect();
         let indices: Vec<_> =
             names.iter().map(|name| directory.intern(&[], &mut newcomers, name)).collect();

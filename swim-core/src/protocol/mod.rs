@@ -135,7 +135,7 @@ impl GossipProtocol {
         let metadata_limit = options.metadata_limit;
         let event_limit = options.event_limit;
         let named_timers = config.timers == Timers::Named;
-        let mut directory = Directory::new();
+        let mut directory = Directory::default();
         let me = directory.intern(&[], &mut Newcomers::default(), &id.0);
         let incarnation = first_incarnation(config.boot_epoch, config.boot_nanos);
         let card = Card(Some(Member {

@@ -164,7 +164,7 @@ mod tests {
             cx: &mut Context::new(Config::from(Options::default()), SwimRng::new(1), table),
             detection: &mut Detection::new(0),
             membership: &mut Membership::new(0),
-            dissemination: &mut Dissemination::new(),
+            dissemination: &mut Dissemination::default(),
             out: &mut Vec::new(),
         };
         let (now, suspect) = (Time::ZERO, MemberIdx(1));

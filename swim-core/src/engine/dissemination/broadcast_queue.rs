@@ -76,7 +76,7 @@ pub(crate) type QueuedUpdate = (Priority, UpdateEntry);
 
 /// Members whose updates wait to be gossiped. The update itself is read from the member's record
 /// when it is sent, so a newer one replaces an older one.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct BroadcastQueue {
     pub(crate) heap: Heap<Priority, UpdateEntry>,
     /// Number of updates that were queued so far.
@@ -92,17 +92,6 @@ pub(crate) struct BroadcastQueue {
 }
 
 impl BroadcastQueue {
-    pub(crate) fn new() -> Self {
-        Self {
-            heap: Heap::new(),
-            queued: 0,
-            round: 0,
-            last_round: Time::ZERO,
-            hurried: None,
-            taken: Vec::new(),
-        }
-    }
-
     pub(crate) fn len(&self) -> usize {
         self.heap.len()
     }

@@ -15,17 +15,11 @@ use super::message::Rumor;
 use super::output::Profile;
 
 /// The state of gossip about members at one node.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Dissemination {
     pub(crate) queue: BroadcastQueue,
     /// The updates of the message that is being filled. A buffer, so that messages do not allocate.
     pub(crate) rumors: Vec<Rumor>,
-}
-
-impl Dissemination {
-    pub(crate) fn new() -> Self {
-        Self { queue: BroadcastQueue::new(), rumors: Vec::new() }
-    }
 }
 
 /// The handler that queues and sends updates about members. It changes no member's state.

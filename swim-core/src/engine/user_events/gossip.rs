@@ -53,7 +53,7 @@ pub(super) struct EventQueue<B> {
 impl<B> EventQueue<B> {
     pub(super) fn new() -> Self {
         Self {
-            heap: Heap::new(),
+            heap: Heap::default(),
             queued: 0,
             early_rounds: 0,
             walk: Walk::default(),
