@@ -15,7 +15,7 @@ pub enum JoinError {
     #[error("no address to join through")]
     NoAddress,
     /// No address answered in time.
-    #[error("no answer to the join: {}", Listed(.0))]
+    #[error("no answer to the join: {}", listed(.0))]
     Unanswered(Vec<Unanswered>),
     /// The node has left the cluster or is leaving it.
     #[error("the node is leaving its cluster")]
@@ -76,16 +76,9 @@ impl fmt::Display for Unanswered {
     }
 }
 
-struct Listed<'a>(&'a [Unanswered]);
-
-impl fmt::Display for Listed<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (at, Unanswered { address, why, .. }) in self.0.iter().enumerate() {
-            let separator = if at == 0 { "" } else { "; " };
-            write!(f, "{separator}{address} ({why})")?;
-        }
-        Ok(())
-    }
+fn listed(seeds: &[Unanswered]) -> String {
+    let seeds: Vec<_> = seeds.iter().map(|it| format!("{} ({})", it.address, it.why)).collect();
+    seeds.join("; ")
 }
 
 /// Reason why an answer was not sent.

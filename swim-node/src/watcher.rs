@@ -110,7 +110,7 @@ impl Watcher {
         for neighbour in others.filter(is_due).take(CHECKS.0) {
             let ping = Kind::Ping(Seq::StreamCheck, env.own_name()).write();
             neighbour.is_asked =
-                outbox.ping_by_stream(neighbour.address, ping, Purpose::Check).is_some();
+                outbox.ask_by_stream(neighbour.address, &[ping], Purpose::Check).is_some();
         }
         self.schedule(now + CHECKS.1);
     }
@@ -156,7 +156,7 @@ impl Watcher {
         }
         let Some(&Neighbour { address, .. }) = nearest else { return };
         let ping = Kind::Ping(Seq::Watch, env.own_name()).write();
-        let stream = outbox.ping_by_stream(address, ping, Purpose::Watch);
+        let stream = outbox.ask_by_stream(address, &[ping], Purpose::Watch);
         self.watch = stream.map(|stream| Watch { stream, address, since: now, is_granted: false });
     }
 

@@ -76,6 +76,7 @@ struct SyncRequester {
 }
 
 /// Removes rejected updates from packets.
+#[derive(Default)]
 pub(crate) struct Admission {
     /// Size limit of the member table, dead and removed members included.
     max_members: usize,
@@ -100,12 +101,7 @@ impl Admission {
             max_members: config.max_members,
             admit: config.admit.take(),
             admit_merge: config.admit_merge.take(),
-            log: LogLimit::default(),
-            logged_incarnations: 0,
-            rejected_differences: RejectedDifferences::default(),
-            sync_requester: None,
-            rejected_requester: None,
-            pending_members: HashSet::new(),
+            ..Self::default()
         }
     }
 

@@ -287,7 +287,7 @@ pub(super) fn advance(
         return None;
     }
     outbox.send(address, cookie::ping(cookie, 0));
-    outbox.ping_by_stream(address, cookie::ping(cookie, 0), Purpose::Validate);
+    outbox.ask_by_stream(address, &[cookie::ping(cookie, 0)], Purpose::Validate);
     Some(question.due())
 }
 

@@ -164,7 +164,7 @@ impl NewAddresses {
                 let is_sent = reporters.iter().any(|reporter| env.is_validated(reporter))
                     && self.streams.take(Rate::new(MAX_STREAMS, STREAM_BURST), now)
                     && outbox
-                        .ping_by_stream(to, cookie::ping(cookie, 0), Purpose::Validate)
+                        .ask_by_stream(to, &[cookie::ping(cookie, 0)], Purpose::Validate)
                         .is_some();
                 if !is_sent {
                     challenges.reschedule(cookie, Some(now));

@@ -131,7 +131,7 @@ pub(super) fn advance(
         outbox.send(address, ping);
         // The first ping was not answered, so a stream is tried too.
         if number == 2 && env.live_address(node.as_str()) == Some(address) {
-            outbox.ping_by_stream(address, ping, Purpose::Validate);
+            outbox.ask_by_stream(address, &[ping], Purpose::Validate);
         }
     }
     next

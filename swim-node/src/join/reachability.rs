@@ -31,7 +31,7 @@ const ANSWER_LIFETIME: Duration = Duration::from_secs(300);
 const LOG_PAUSE: Duration = Duration::from_secs(60);
 
 /// The question whether others reach this node, and the latest answer.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct ReachabilityQuestion {
     /// The address that answered the join. It may be a load balancer's.
     seed: Option<SocketAddr>,
@@ -54,18 +54,7 @@ pub(crate) struct ReachabilityQuestion {
 
 impl ReachabilityQuestion {
     pub(super) fn new() -> Self {
-        Self {
-            seed: None,
-            member: None,
-            next_question: None,
-            pause: PAUSES[0],
-            is_asked: false,
-            has_failed: false,
-            is_required: false,
-            is_settled: false,
-            unreached: None,
-            last_logged: None,
-        }
+        Self { pause: PAUSES[0], ..Self::default() }
     }
 
     /// Returns when the question is due.

@@ -14,7 +14,7 @@ use crate::join::own_address::without_scope;
 pub(super) const FALLBACK_DELAY: Duration = Duration::from_secs(5);
 
 /// The configured seeds, with the result of each one's latest lookup.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct SeedAddresses {
     seeds: Vec<String>,
     /// Without the addresses of this node itself.
@@ -31,13 +31,7 @@ impl SeedAddresses {
     pub(super) fn new(mut seeds: Vec<String>) -> Self {
         let mut distinct = BTreeSet::new();
         seeds.retain(|seed| distinct.insert(seed.clone()));
-        Self {
-            seeds,
-            found: BTreeMap::new(),
-            fallbacks: 0,
-            next_fallback: None,
-            failures: BTreeMap::new(),
-        }
+        Self { seeds, ..Self::default() }
     }
 
     pub(super) fn seeds(&self) -> &[String] {

@@ -427,18 +427,8 @@ impl Outbox {
         }
     }
 
-    /// Sends the ping of a challenge on a stream of its own. Returns `None` if no stream can be
-    /// opened.
-    pub(crate) fn ping_by_stream(
-        &mut self,
-        to: SocketAddr,
-        ping: MessageRef<'_>,
-        purpose: Purpose,
-    ) -> Option<StreamId> {
-        self.ask_by_stream(to, &[ping], purpose)
-    }
-
-    /// Like [`ping_by_stream`](Self::ping_by_stream), with further messages.
+    /// Sends the messages of a challenge on a stream of their own. Returns `None` if no stream can
+    /// be opened.
     pub(crate) fn ask_by_stream(
         &mut self,
         to: SocketAddr,
