@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quinn::{
-    ClientConfig, Connecting, Connection, ConnectionError, Endpoint, Incoming, RecvStream,
-    SendStream, Side,
+    ClientConfig, Connecting, Connection, ConnectionError, Endpoint, RecvStream, SendStream, Side,
 };
 use rustls::pki_types::CertificateDer;
+use swim_transport::canonical;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use tokio::task::yield_now;
@@ -26,7 +26,7 @@ use crate::identity::trust::Usage;
 use crate::log_limit::LogLimit;
 use crate::refusals::Refusals;
 use crate::settings::connection_settings;
-use crate::socket::{canonical, mapped};
+use crate::socket::mapped;
 
 /// Time for a handshake. On a busy host, one that is given up has wasted the work of both peers.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(15);
@@ -308,10 +308,8 @@ impl Shared {
         let usage = if connection.side() == Side::Server { Usage::Client } else { Usage::Server };
         // The handshake may have begun with the previous identity.
         let certificate = self.identity().verify_chain(&chain, usage).map_err(|_| {
-            Failure::new(
-                io::ErrorKind::PermissionDenied,
-                "has a certificate that is no longer accepted",
-            )
+            let why = "has a certificate that is no longer accepted";
+            Failure::new(io::ErrorKind::PermissionDenied, why)
         })?;
         Ok(Proved { connection, certificate })
     }
@@ -332,7 +330,10 @@ impl Shared {
                 Decision::Accept(open_handshake) => {
                     let shared = Arc::clone(&self);
                     self.runtime.spawn(async move {
-                        let accepted = shared.accept_one(incoming).await;
+                        let accepted = match incoming.accept() {
+                            Ok(connecting) => shared.finish_handshake(connecting).await,
+                            Err(error) => Err(Failure::from(&error)),
+                        };
                         drop(open_handshake);
                         match accepted {
                             Ok(proved) => shared.serve(proved).await,
@@ -348,11 +349,6 @@ impl Shared {
             // them.
             yield_now().await;
         }
-    }
-
-    async fn accept_one(&self, incoming: Incoming) -> Result<Proved, Failure> {
-        let connecting = incoming.accept().map_err(|error| Failure::from(&error))?;
-        self.finish_handshake(connecting).await
     }
 
     /// Logs a failure. Only problems with certificates need an operator: nodes report peers that do

@@ -15,7 +15,7 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use quinn::udp::{RecvMeta, Transmit};
 use quinn::{AsyncUdpSocket, UdpPoller};
-use swim_transport::Transport;
+use swim_transport::{Transport, canonical};
 use tokio::sync::mpsc;
 
 /// This bit is set in the first byte of each QUIC packet (RFC 9000, section 17).
@@ -156,15 +156,5 @@ pub(crate) fn mapped(address: SocketAddr) -> SocketAddr {
     match address {
         SocketAddr::V4(address) => (address.ip().to_ipv6_mapped(), address.port()).into(),
         SocketAddr::V6(_) => address,
-    }
-}
-
-/// Returns an address as the users of a transport see it.
-pub(crate) fn canonical(address: SocketAddr) -> SocketAddr {
-    match address {
-        SocketAddr::V6(v6) if v6.ip().to_ipv4_mapped().is_some() => {
-            SocketAddr::new(v6.ip().to_canonical(), v6.port())
-        }
-        address => address,
     }
 }

@@ -9,7 +9,9 @@ use std::time::{Duration, SystemTime};
 
 use bytes::BytesMut;
 use quinn::{Endpoint, TokioRuntime};
-use swim_transport::{BindError, CertificateProblem, NetStats, NetTransport, Oversize, Transport};
+use swim_transport::{
+    BindError, CertificateProblem, NetStats, NetTransport, Oversize, Transport, canonical,
+};
 use tokio::sync::{Mutex, mpsc};
 use tokio::task::AbortHandle;
 use tokio::time::{sleep, timeout};
@@ -21,7 +23,7 @@ use crate::identity::Identity;
 use crate::identity::certificate::Certificate;
 use crate::log_limit::LogLimit;
 use crate::settings::{PACKET, connection_settings, endpoint_settings};
-use crate::socket::{Plain, Socket, canonical};
+use crate::socket::{Plain, Socket};
 use crate::stream::{Kind, QuicStream};
 
 /// Maximum size of a datagram: a QUIC packet, less its header (13 bytes), the header of the frame
@@ -60,16 +62,6 @@ impl fmt::Display for Mode {
             Self::Send => "send",
             Self::Require => "require",
         })
-    }
-}
-
-impl Mode {
-    fn from_number(number: u8) -> Self {
-        match number {
-            0 => Self::Accept,
-            1 => Self::Send,
-            _ => Self::Require,
-        }
     }
 }
 
@@ -184,7 +176,7 @@ impl<T: Transport> QuicTransport<T> {
 
     /// Returns the current step.
     pub fn mode(&self) -> Mode {
-        Mode::from_number(self.mode.load(Relaxed))
+        [Mode::Accept, Mode::Send, Mode::Require][usize::from(self.mode.load(Relaxed))]
     }
 
     /// Changes to another step.

@@ -41,18 +41,6 @@ impl PeerVerifier {
         chain.extend_from_slice(intermediates);
         self.identity.verify_chain(&chain, usage).map(drop).map_err(tls_error)
     }
-
-    fn verify_signature(
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls13_signature(message, certificate, signature, &algorithms())
-    }
-
-    fn schemes() -> Vec<SignatureScheme> {
-        algorithms().supported_schemes()
-    }
 }
 
 /// Converts an error to the one whose TLS alert names the problem.
@@ -109,11 +97,11 @@ impl ServerCertVerifier for PeerVerifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        Self::verify_signature(message, certificate, signature)
+        verify_tls13_signature(message, certificate, signature, &algorithms())
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        Self::schemes()
+        algorithms().supported_schemes()
     }
 }
 
@@ -148,11 +136,11 @@ impl ClientCertVerifier for PeerVerifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        Self::verify_signature(message, certificate, signature)
+        verify_tls13_signature(message, certificate, signature, &algorithms())
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        Self::schemes()
+        algorithms().supported_schemes()
     }
 }
 

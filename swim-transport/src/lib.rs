@@ -161,5 +161,7 @@ pub use faulty::faults::{FaultStats, Faults};
 pub use memory::link::Traffic;
 pub use memory::stream::MemoryStream;
 pub use memory::{MemoryTransport, Network};
+#[doc(hidden)]
+pub use net::canonical;
 pub use net::{NetStats, NetTransport};
 pub use transport::Transport;

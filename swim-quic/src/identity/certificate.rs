@@ -124,6 +124,16 @@ impl Link {
         self.end - RENEWAL.min(self.end.saturating_sub(self.start) / 3)
     }
 
+    /// Names this link in a message about the chain that begins with `first`.
+    pub(super) fn describe(&self, first: Option<&Self>) -> String {
+        match first {
+            Some(first) if first != self => {
+                format!("the authority {} of the certificate {}", self.label, first.label)
+            }
+            _ => format!("the certificate {}", self.label),
+        }
+    }
+
     /// Describes the end of the validity, such as `expires in 3 days`.
     pub(super) fn expiry(&self, now: Duration) -> String {
         match self.end.checked_sub(now) {
@@ -153,16 +163,6 @@ impl Certificate {
     /// Returns how long the whole chain is still valid.
     pub(crate) fn time_left(&self) -> Duration {
         self.end().saturating_sub(unix_time())
-    }
-
-    /// Names a link of the chain in a sentence.
-    pub(super) fn describe(&self, link: &Link) -> String {
-        match self.path.first() {
-            Some(first) if first != link => {
-                format!("the authority {} of the certificate {}", link.label, first.label)
-            }
-            _ => format!("the certificate {}", link.label),
-        }
     }
 }
 

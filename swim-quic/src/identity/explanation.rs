@@ -90,12 +90,7 @@ pub(super) fn of_chain(
 impl Chain<'_> {
     /// Names a certificate in a sentence.
     fn name(&self, link: &Link) -> String {
-        match self.own.first() {
-            Some((_, own)) if *own != link => {
-                format!("the authority {} of the certificate {}", link.label, own.label)
-            }
-            _ => format!("the certificate {}", link.label),
-        }
+        link.describe(self.own.first().map(|(_, own)| *own))
     }
 
     fn of_time(&self, error: &Error, now: Duration) -> Option<IdentityFlaw> {

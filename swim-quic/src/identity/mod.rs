@@ -222,12 +222,12 @@ impl Identity {
     pub fn problem(&self) -> Option<CertificateProblem> {
         let (own, now) = (&self.own, unix_time());
         if let Some(link) = self.trust.rules.revocations.find(own) {
-            let text = format!("{} is revoked: get a new one", own.describe(link));
+            let text = format!("{} is revoked: get a new one", link.describe(own.path.first()));
             return Some(CertificateProblem::Rejected(text));
         }
         let due = own.path.iter().filter(|link| link.renewal() <= now);
         let link = due.min_by_key(|link| link.end)?;
-        let text = format!("{} {}", own.describe(link), link.expiry(now));
+        let text = format!("{} {}", link.describe(own.path.first()), link.expiry(now));
         Some(match link.end < now {
             true => CertificateProblem::Rejected(text + ", so no member accepts it: renew it"),
             false => CertificateProblem::ExpiresSoon(text + ": renew it"),

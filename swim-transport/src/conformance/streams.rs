@@ -24,10 +24,7 @@ async fn connect<T: Transport>(claim: &str, from: &T, to: &T) -> T::Stream {
     let connected = within(claim, from.connect(to.local_addr())).await;
     let mut near =
         connected.unwrap_or_else(|error| panic!("{claim}: connect to a bound transport: {error}"));
-    let written = within(claim, async {
-        near.write_all(&[GREETING]).await?;
-        near.flush().await
-    });
+    let written = within(claim, greet(&mut near));
     written.await.unwrap_or_else(|error| panic!("{claim}: write to a new stream: {error}"));
     near
 }
@@ -271,10 +268,7 @@ pub async fn silent_stream_delays_no_others<T: Transport>(make: impl AsyncFn() -
         exchange(claim, &mut near, &mut far).await;
     }
     for near in &mut waiting {
-        let written = within(claim, async {
-            near.write_all(&[GREETING]).await?;
-            near.flush().await
-        });
+        let written = within(claim, greet(near));
         written.await.unwrap_or_else(|error| panic!("{claim}: a late first byte: {error}"));
         let mut far = accept_greeted(claim, &b, &mut accepted).await;
         exchange(claim, near, &mut far).await;
@@ -379,4 +373,10 @@ pub async fn shared_transport_serves_many_tasks<T: Transport>(make: impl AsyncFn
     assert_eq!(received.expect("a datagram"), a.local_addr(), "{claim}");
     assert_eq!(accepted.expect("a stream with its first byte"), GREETING, "{claim}");
     connected.unwrap_or_else(|error| panic!("{claim}: {error}"));
+}
+
+/// Writes the first byte of a stream.
+async fn greet(stream: &mut (impl AsyncWrite + Unpin)) -> io::Result<()> {
+    stream.write_all(&[GREETING]).await?;
+    stream.flush().await
 }

@@ -10,7 +10,7 @@ use rand_pcg::Pcg32;
 const STREAM: u64 = 0x0a02_bdbf_7bb3_c0a7;
 
 /// The settings. Probabilities are within 0..=1, and the shortest delay is not above the longest.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Default)]
 pub(super) struct Plan {
     pub(super) loss: f64,
     pub(super) duplication: f64,
@@ -19,20 +19,6 @@ pub(super) struct Plan {
     pub(super) hold: Duration,
     pub(super) shortest: Duration,
     pub(super) longest: Duration,
-}
-
-impl Default for Plan {
-    fn default() -> Self {
-        let none = Duration::ZERO;
-        Self {
-            loss: 0.0,
-            duplication: 0.0,
-            reordering: 0.0,
-            hold: none,
-            shortest: none,
-            longest: none,
-        }
-    }
 }
 
 /// The draws for one datagram. All of them are always drawn, so that a change of one setting does

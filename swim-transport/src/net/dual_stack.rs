@@ -5,7 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use socket2::Socket;
 
 /// Converts an IPv4-mapped IPv6 address to IPv4, so that each peer has only one address.
-pub(crate) fn canonical(addr: SocketAddr) -> SocketAddr {
+pub fn canonical(addr: SocketAddr) -> SocketAddr {
     match addr {
         SocketAddr::V6(v6) => match v6.ip().to_ipv4_mapped() {
             Some(v4) => (v4, v6.port()).into(),

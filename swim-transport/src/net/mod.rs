@@ -15,11 +15,11 @@ use tokio::runtime::Handle;
 
 use crate::error::{BindError, Oversize, Protocol};
 use crate::transport::Transport;
-use dual_stack::canonical;
 use stats::Counters;
 use tcp::Tcp;
 use udp::Udp;
 
+pub use dual_stack::canonical;
 pub use stats::NetStats;
 
 /// Number of ports to try if port 0 is requested. On a busy machine, about one port in several
