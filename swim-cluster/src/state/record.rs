@@ -41,12 +41,6 @@ struct OwnerBody {
 }
 
 #[derive(Clone, PartialEq, Message)]
-struct NumberBody {
-    #[prost(uint64, tag = "1")]
-    value: u64,
-}
-
-#[derive(Clone, PartialEq, Message)]
 struct MetadataBody {
     #[prost(btree_map = "string, string", tag = "1")]
     set: BTreeMap<String, String>,
@@ -78,14 +72,14 @@ pub(super) struct Remembered {
 impl Record {
     /// Appends the record to `out` as a frame.
     pub(super) fn append(&self, out: &mut Vec<u8>) {
-        let number = |value| NumberBody { value }.encode_to_vec();
+        // A number is a message with the number as its field 1.
         let (kind, payload) = match self {
             Self::Owner { name, cluster } => {
                 let body = OwnerBody { name: name.clone(), cluster: cluster.clone() };
                 (OWNER, body.encode_to_vec())
             }
-            Self::Epoch(epoch) => (EPOCH, number((*epoch).into())),
-            Self::Clock(clock) => (CLOCK, number(*clock)),
+            Self::Epoch(epoch) => (EPOCH, u64::from(*epoch).encode_to_vec()),
+            Self::Clock(clock) => (CLOCK, clock.encode_to_vec()),
             Self::Metadata(overlay) => {
                 let (set, hidden) = overlay.parts();
                 let body = MetadataBody { set: set.clone(), hidden: hidden.clone() };
@@ -98,7 +92,7 @@ impl Record {
 
     /// Decodes an intact frame; `None` if a newer release wrote it.
     pub(super) fn read(kind: u8, payload: &[u8]) -> Option<Self> {
-        let number = || NumberBody::decode(payload).ok().map(|body| body.value);
+        let number = || u64::decode(payload).ok();
         match kind {
             OWNER => {
                 let OwnerBody { name, cluster } = OwnerBody::decode(payload).ok()?;
@@ -178,7 +172,7 @@ mod tests {
     fn records_of_newer_releases_are_skipped() {
         assert_eq!(Record::read(99, b"anything"), None);
         // An unknown field, and an unknown state.
-        let mut payload = NumberBody { value: 5 }.encode_to_vec();
+        let mut payload = vec![0x08, 5];
         payload.extend([0x78, 1]);
         assert_eq!(Record::read(CLOCK, &payload), Some(Record::Clock(5)));
         let body =
