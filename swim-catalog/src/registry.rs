@@ -1,10 +1,11 @@
 //! The services of this member: runs their checks, and publishes their status.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 
 use serde::{Deserialize, Serialize};
 use swim_cluster::Node;
+use swim_cluster::internal::lock;
 use swim_cluster::kv::KvError;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -52,10 +53,6 @@ pub(crate) struct Registry {
     state: Mutex<State>,
     /// Held from reading the state until it is published, so that no older state comes last.
     publishing: tokio::sync::Mutex<()>,
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl State {

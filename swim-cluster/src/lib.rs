@@ -86,6 +86,7 @@ mod discovery;
 mod driver;
 mod error;
 mod events;
+mod handler_queues;
 #[doc(hidden)]
 pub mod internal;
 #[cfg(feature = "seal")]

@@ -9,26 +9,24 @@ pub(crate) mod weak;
 
 use std::fmt;
 use std::net::SocketAddr;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Instant;
 
 use swim_core::{MemberId, MemberState};
 use swim_node::extension::{Context, Extension};
 use swim_node::{Members, NodeCore};
 use tokio::runtime::Handle;
-use tokio::sync::{broadcast, mpsc, oneshot, watch};
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 use tracing::Instrument as _;
 
 use crate::builder::NodeBuilder;
 use crate::discovery::LOOKUP_TIMEOUT;
+use crate::driver::Outputs;
 use crate::driver::command::{Command, reply_with};
 use crate::error::{ForceLeaveError, JoinError, Joined, Stopped};
 use crate::events::EventStream;
-use crate::events::ring_buffer::EventLog;
-use crate::queries::handlers::QueryHandlers;
-use crate::queries::received::SharedQuery;
-use crate::requests::RequestHandlers;
+use crate::internal::lock;
 use crate::shared::NodeContext;
 use crate::tasks::run_on;
 
@@ -60,13 +58,7 @@ use crate::tasks::run_on;
 pub struct Node {
     pub(crate) context: Arc<NodeContext>,
     pub(crate) commands: mpsc::Sender<Command>,
-    pub(crate) members: watch::Receiver<Members>,
-    pub(crate) event_log: EventLog,
-    pub(crate) received_queries: broadcast::WeakSender<Arc<SharedQuery>>,
-    pub(crate) query_handlers: Weak<QueryHandlers>,
-    pub(crate) request_handlers: Weak<RequestHandlers>,
-    /// Whether the join is done.
-    pub(crate) ready: watch::Receiver<bool>,
+    pub(crate) outputs: Outputs,
 }
 
 impl fmt::Debug for Node {
@@ -105,25 +97,25 @@ impl Node {
 
     /// Returns the bound address, with the real port.
     pub fn local_addr(&self) -> SocketAddr {
-        self.context.local_addr()
+        *lock(&self.context.local_addr)
     }
 
     /// Returns the address that other members send to. If the node has chosen it, it changes when
     /// the host gets another one.
     pub fn advertise_addr(&self) -> SocketAddr {
-        self.members.borrow().local().address
+        self.outputs.members.borrow().local().address
     }
 
     /// Returns the members that were live before the restart, once; for the handlers of `swim`.
     #[doc(hidden)]
     pub fn take_stored_members(&self) -> Vec<(String, SocketAddr)> {
-        self.context.take_stored_members()
+        std::mem::take(&mut lock(&self.context.stored_members))
     }
 
     /// Returns a snapshot of all members. Until the node has [joined](Self::joined), it knows only
     /// itself. After the node has stopped, this is its last snapshot. O(1).
     pub fn members(&self) -> Members {
-        self.members.borrow().clone()
+        self.outputs.members.borrow().clone()
     }
 
     /// Returns a receiver that is notified of each change of a member.
@@ -131,7 +123,7 @@ impl Node {
     /// Each call starts a small task that ends with the receiver or the node. So a borrow that is
     /// held for long delays only this receiver.
     pub fn watch(&self) -> watch::Receiver<Members> {
-        let mut source = self.members.clone();
+        let mut source = self.outputs.members.clone();
         let (sender, receiver) = watch::channel(source.borrow_and_update().clone());
         self.context.runtime.spawn(forward(source, sender));
         receiver
@@ -154,7 +146,7 @@ impl Node {
     /// # }
     /// ```
     pub fn events_with_backlog(&self, most: usize) -> EventStream {
-        let log = self.event_log.clone();
+        let log = self.outputs.events.clone();
         let position = log.before_end(most);
         EventStream::new(log, position)
     }
@@ -163,7 +155,7 @@ impl Node {
     /// interrupted. Events that are no longer stored are reported as one
     /// [`Missed`](crate::EventItem::Missed). A position in the future stands for the next event.
     pub fn events_from(&self, position: u64) -> EventStream {
-        let log = self.event_log.clone();
+        let log = self.outputs.events.clone();
         let position = log.clamp(position);
         EventStream::new(log, position)
     }
@@ -185,7 +177,7 @@ impl Node {
     /// # Errors
     /// The node has stopped.
     pub async fn joined(&self) -> Result<(), Stopped> {
-        let mut ready = self.ready.clone();
+        let mut ready = self.outputs.ready.clone();
         ready.wait_for(|is_ready| *is_ready).await.map_err(|_| Stopped)?;
         // A node whose runtime has ended leaves the last value behind.
         if self.commands.is_closed() { Err(Stopped) } else { Ok(()) }
@@ -288,7 +280,7 @@ impl Node {
 
     /// Waits until the node has stopped and its address is free again.
     pub async fn stopped(&self) {
-        let mut members = self.members.clone();
+        let mut members = self.outputs.members.clone();
         while members.changed().await.is_ok() {}
     }
 
@@ -311,7 +303,7 @@ impl Node {
         &self,
         handler: Option<impl Future<Output = ()> + Send + 'static>,
     ) -> JoinHandle<()> {
-        let mut members = self.members.clone();
+        let mut members = self.outputs.members.clone();
         let task = async move {
             let Some(handler) = handler else { return };
             tokio::select! {

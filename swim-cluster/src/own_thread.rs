@@ -54,7 +54,7 @@ fn start_thread(
 /// Starts the node, and waits until it has stopped.
 async fn run(start: BoxFuture<'static, Started>, caller: oneshot::Sender<Started>) {
     let started = start.await;
-    let members = started.as_ref().ok().map(|node| node.members.clone());
+    let members = started.as_ref().ok().map(|node| node.outputs.members.clone());
     // If the caller has stopped waiting, this drops the node.
     drop(caller.send(started));
     if let Some(mut members) = members {

@@ -1,7 +1,6 @@
 //! Requests from one member to another, and their handlers.
 
-use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use swim_core::Decline;
@@ -11,6 +10,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 use tracing::Instrument as _;
 
+use crate::handler_queues::HandlerQueues;
 use crate::panics::{catch, catch_future};
 
 /// Maximum calls of one handler at a time. As many further requests wait.
@@ -53,32 +53,7 @@ pub(crate) struct Outcome {
     pub(crate) result: Result<Vec<u8>, Decline>,
 }
 
-/// The queues of all handlers. The driver owns them, so that the handlers end with the node.
-#[derive(Debug, Default)]
-pub(crate) struct RequestHandlers {
-    queues: Mutex<HashMap<String, mpsc::Sender<Arc<IncomingRequest>>>>,
-}
-
-impl RequestHandlers {
-    /// Adds a handler and returns its queue. The queue of an earlier handler for this name ends.
-    pub(crate) fn add(&self, name: String) -> mpsc::Receiver<Arc<IncomingRequest>> {
-        let (sender, receiver) = mpsc::channel(MAX_CALLS);
-        let mut queues = self.queues.lock().unwrap_or_else(PoisonError::into_inner);
-        queues.retain(|_, queue| !queue.is_closed());
-        queues.insert(name, sender);
-        receiver
-    }
-
-    /// Passes a request to the handler for its name. Returns the reason if none takes it.
-    pub(crate) fn dispatch(&self, request: &Arc<IncomingRequest>) -> Result<(), Decline> {
-        let queues = self.queues.lock().unwrap_or_else(PoisonError::into_inner);
-        let queue = queues.get(&request.name).ok_or(Decline::NoHandler)?;
-        queue.try_send(Arc::clone(request)).map_err(|error| match error {
-            mpsc::error::TrySendError::Full(_) => Decline::Busy,
-            mpsc::error::TrySendError::Closed(_) => Decline::NoHandler,
-        })
-    }
-}
+pub(crate) type RequestHandlers = HandlerQueues<IncomingRequest, MAX_CALLS>;
 
 /// Passes outcomes to the driver.
 pub(crate) trait Reporter: Clone + Send + Sync + 'static {

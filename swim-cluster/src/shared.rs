@@ -1,7 +1,7 @@
 //! Settings and resources that the handles of a node share with its task.
 
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use swim_node::stored::{Standing, Stored};
 use tokio::time::Instant;
@@ -45,18 +45,6 @@ pub(crate) fn stored_members(stored: Option<&Stored>) -> Vec<(String, SocketAddr
 }
 
 impl NodeContext {
-    pub(crate) fn local_addr(&self) -> SocketAddr {
-        *self.local_addr.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    pub(crate) fn set_local_addr(&self, address: SocketAddr) {
-        *self.local_addr.lock().unwrap_or_else(PoisonError::into_inner) = address;
-    }
-
-    pub(crate) fn take_stored_members(&self) -> Vec<(String, SocketAddr)> {
-        std::mem::take(&mut self.stored_members.lock().unwrap_or_else(PoisonError::into_inner))
-    }
-
     /// Creates the span for the log events of the node's tasks.
     pub(crate) fn span(&self) -> tracing::Span {
         tracing::info_span!("agent", name = %self.name.escape_debug())

@@ -148,17 +148,8 @@ async fn start(
         NodeCore::new(config, driver::now()).map_err(SpawnError::from_start)
     })?;
     let setup = Setup { context: Arc::clone(&context), core, meter, writer, announcement, watch };
-    let started = driver::start(setup, bound);
-    Ok(Node {
-        context,
-        commands: started.commands,
-        members: started.members,
-        event_log: started.events,
-        received_queries: started.queries,
-        query_handlers: started.handlers,
-        request_handlers: started.request_handlers,
-        ready: started.ready,
-    })
+    let (commands, outputs) = driver::start(setup, bound);
+    Ok(Node { context, commands, outputs })
 }
 
 /// Checks the names and the seeds, and completes the configuration of the core with them. Returns

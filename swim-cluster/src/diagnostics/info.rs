@@ -12,6 +12,7 @@ use swim_transport::{CertificateProblem, NetStats};
 
 use crate::access::Subnet;
 use crate::error::Unanswered;
+use crate::internal::lock;
 use crate::shared::NodeContext;
 use crate::state::Overlay;
 
@@ -117,7 +118,7 @@ impl Info {
         Self {
             name: context.name.clone(),
             cluster: context.cluster.clone(),
-            local_addr: context.local_addr(),
+            local_addr: *lock(&context.local_addr),
             advertise_addr: protocol.local_member().address,
             lost_addr: None,
             disk_hang: None,

@@ -193,7 +193,8 @@ impl Resolver {
         let by_system = matches!(seed, Seed::Host(..)) && self.server.is_none();
         // The timeout starts after the permit is granted, so that slow names do not use up the time
         // of others.
-        let permit = if by_system { self.system.take().await } else { None };
+        let permit =
+            if by_system { Arc::clone(&self.system.0).acquire_owned().await.ok() } else { None };
         let found = timeout(LOOKUP_TIMEOUT, self.find(seed, permit)).await;
         let lookup = match found.unwrap_or_else(|_| timeout_error()) {
             Ok(FoundAddresses { priorities, failed }) => {
@@ -298,7 +299,7 @@ impl Lookups {
 }
 
 fn timeout_error<T>() -> Result<T, String> {
-    Err(format!("its name cannot be resolved: no answer within {} s", LOOKUP_TIMEOUT.as_secs()))
+    Err(unresolved(&format!("no answer within {} s", LOOKUP_TIMEOUT.as_secs())))
 }
 
 /// Permits to use the system's resolver.
@@ -308,14 +309,6 @@ struct SystemPermits(Arc<Semaphore>);
 impl Default for SystemPermits {
     fn default() -> Self {
         Self(Arc::new(Semaphore::new(MAX_SYSTEM_LOOKUPS)))
-    }
-}
-
-impl SystemPermits {
-    /// Waits for a permit. Drop the permit to release it. The result is never `None`, because the
-    /// semaphore is never closed.
-    async fn take(&self) -> Option<OwnedSemaphorePermit> {
-        Arc::clone(&self.0).acquire_owned().await.ok()
     }
 }
 

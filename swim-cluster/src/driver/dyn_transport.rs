@@ -48,17 +48,13 @@ impl<T: Transport> DynTransport for Erased<T> {
     }
 
     fn connect(&self, to: SocketAddr) -> BoxFuture<'_, io::Result<BoxStream>> {
-        Box::pin(async move {
-            let stream: BoxStream = Box::new(self.0.connect(to).await?);
-            Ok(stream)
-        })
+        Box::pin(async move { Ok(Box::new(self.0.connect(to).await?) as BoxStream) })
     }
 
     fn accept(&self) -> BoxFuture<'_, io::Result<(BoxStream, SocketAddr)>> {
         Box::pin(async move {
             let (stream, from) = self.0.accept().await?;
-            let stream: BoxStream = Box::new(stream);
-            Ok((stream, from))
+            Ok((Box::new(stream) as BoxStream, from))
         })
     }
 

@@ -36,6 +36,7 @@ use crate::diagnostics::meter::Meter;
 use crate::discovery::Announcement;
 use crate::events::EventItem;
 use crate::events::ring_buffer::EventLog;
+use crate::internal::lock;
 use crate::queries::handlers::QueryHandlers;
 use crate::queries::received::SharedQuery;
 use crate::requests::{Outcome, RequestHandlers};
@@ -109,13 +110,13 @@ pub(crate) struct Setup {
     pub(crate) watch: Option<AddressWatch>,
 }
 
-/// The ends of a running driver's channels that belong to its handles.
-pub(crate) struct Started {
-    pub(crate) commands: mpsc::Sender<Command>,
+/// The ends of a running driver's channels that its handles have. They do not keep it running.
+#[derive(Clone)]
+pub(crate) struct Outputs {
     pub(crate) members: watch::Receiver<Members>,
     pub(crate) events: EventLog,
     pub(crate) queries: broadcast::WeakSender<Arc<SharedQuery>>,
-    pub(crate) handlers: Weak<QueryHandlers>,
+    pub(crate) query_handlers: Weak<QueryHandlers>,
     pub(crate) request_handlers: Weak<RequestHandlers>,
     /// Whether the join is done. False once the node has stopped.
     pub(crate) ready: watch::Receiver<bool>,
@@ -151,7 +152,7 @@ struct Driver {
 }
 
 /// Starts the tasks of a node.
-pub(crate) fn start(setup: Setup, bound: BoundTransport) -> Started {
+pub(crate) fn start(setup: Setup, bound: BoundTransport) -> (mpsc::Sender<Command>, Outputs) {
     let Setup { context, core, meter, writer, announcement, watch } = setup;
     let BoundTransport { transport, run } = bound;
     let (commands, received_commands) = mpsc::channel(MAX_COMMANDS);
@@ -159,19 +160,18 @@ pub(crate) fn start(setup: Setup, bound: BoundTransport) -> Started {
     let publisher = Publisher::new(&core);
     let queries = QueryRouter::new(&context, commands.downgrade(), inputs.clone(), &meter);
     let requests = RequestRouter::default();
-    let started = Started {
-        commands,
+    let outputs = Outputs {
         members: publisher.members.subscribe(),
         events: publisher.events.log(),
         queries: queries.received.downgrade(),
-        handlers: Arc::downgrade(&queries.handlers),
+        query_handlers: Arc::downgrade(&queries.handlers),
         request_handlers: Arc::downgrade(&requests.handlers),
         ready: publisher.ready.subscribe(),
     };
     let (runtime, span) = (context.runtime.clone(), context.span());
     let exchange = Arc::new(Exchange::new(Arc::clone(&meter), inputs.clone()));
     if let Some(watch) = watch.filter(AddressWatch::is_needed) {
-        let (members, inputs) = (started.members.clone(), inputs.clone());
+        let (members, inputs) = (outputs.members.clone(), inputs.clone());
         let watching = async move {
             tokio::select! {
                 biased;
@@ -203,7 +203,7 @@ pub(crate) fn start(setup: Setup, bound: BoundTransport) -> Started {
     };
     let channels = Channels::new(received_inputs, received_commands, driver.accept_streams());
     runtime.spawn(drive(driver, channels, run).instrument(span));
-    started
+    (commands, outputs)
 }
 
 /// Runs a driver on one transport after another, and closes it.
@@ -360,7 +360,7 @@ impl Driver {
             AddressChange::Lost(address) => self.lost_addr = address,
             AddressChange::Moved { advertised, transport, announcement } => {
                 if let Some(BoundTransport { transport, run }) = transport {
-                    self.context.set_local_addr(transport.local_addr());
+                    *lock(&self.context.local_addr) = transport.local_addr();
                     self.core.set_transport(Arc::clone(&transport) as _, transport.local_addr());
                     self.streams.transport = Arc::clone(&transport);
                     (self.transport, self.next_run) = (transport, Some(run));
@@ -460,9 +460,9 @@ impl Driver {
         let Self { core, publisher, queries, .. } = self;
         match event {
             Event::MembersChanged => publisher.has_new_members = true,
-            Event::Member(event) => publisher.add(EventItem::Event(event)),
-            Event::User(event) => publisher.add(EventItem::User(event)),
-            Event::AnyQuery(event) => publisher.add(EventItem::Query(event)),
+            Event::Member(event) => publisher.new_events.push(EventItem::Event(event)),
+            Event::User(event) => publisher.new_events.push(EventItem::User(event)),
+            Event::AnyQuery(event) => publisher.new_events.push(EventItem::Query(event)),
             Event::Query(query) => queries.dispatch(core, query),
             Event::MatchQuery(query) => queries.match_patterns(core, query),
             #[cfg(feature = "seal")]

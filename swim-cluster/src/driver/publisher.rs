@@ -17,14 +17,14 @@ pub(super) struct Publisher {
     /// Whether the members have changed since the last [`publish`](Self::publish).
     pub(super) has_new_members: bool,
     /// Events since then.
-    new_events: Vec<EventItem>,
+    pub(super) new_events: Vec<EventItem>,
 }
 
 impl Publisher {
     pub(super) fn new(core: &NodeCore) -> Self {
         Self {
             members: watch::Sender::new(core.members().clone()),
-            events: Writer::new(),
+            events: Writer::default(),
             ready: watch::Sender::new(core.is_ready()),
             is_ready: core.is_ready(),
             has_new_members: false,
@@ -37,10 +37,6 @@ impl Publisher {
         let log = self.events.log();
         let position = log.before_end(0);
         (self.members.borrow().clone(), EventStream::new(log, position))
-    }
-
-    pub(super) fn add(&mut self, event: EventItem) {
-        self.new_events.push(event);
     }
 
     /// Publishes the snapshot and then the events, so that a reader of an event sees its result.

@@ -54,7 +54,7 @@ impl RequestRouter {
 
     pub(super) fn dispatch(&self, core: &mut NodeCore, request: IncomingRequest, now: Instant) {
         let request = Arc::new(request);
-        if let Err(why) = self.handlers.dispatch(&request) {
+        if let Err(why) = self.handlers.dispatch(&request.name, &request) {
             core.respond(now, &request, Err(why));
         }
     }

@@ -4,13 +4,14 @@
 //! without gaps or repetitions.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::events::{EventItem, EventStream};
+use crate::internal::lock;
 
 /// Number of latest events that the ring keeps in any case, within [`KEPT_BYTES`].
 const KEPT: usize = EventStream::KEPT;
@@ -84,18 +85,13 @@ fn carried(item: &EventItem) -> usize {
 }
 
 /// The writing end. When it is dropped, readers reach the end of the events.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Writer {
     ring: Arc<Mutex<Ring>>,
     end: watch::Sender<u64>,
 }
 
 impl Writer {
-    /// Creates an empty ring.
-    pub(crate) fn new() -> Self {
-        Self { ring: Arc::default(), end: watch::Sender::new(0) }
-    }
-
     /// Returns a reader's handle, which does not keep the ring open.
     pub(crate) fn log(&self) -> EventLog {
         EventLog { ring: Arc::clone(&self.ring), end: self.end.subscribe() }
@@ -153,11 +149,6 @@ impl EventLog {
     }
 }
 
-/// Ignores poisoning: no code panics while it holds the lock.
-fn lock(ring: &Mutex<Ring>) -> MutexGuard<'_, Ring> {
-    ring.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeMap;
@@ -192,7 +183,7 @@ mod tests {
     }
 
     fn filled(count: u64, len: usize) -> (Writer, EventLog) {
-        let writer = Writer::new();
+        let writer = Writer::default();
         let log = writer.log();
         (0..count).for_each(|ltime| writer.extend([event(ltime, len)]));
         (writer, log)
@@ -262,7 +253,7 @@ mod tests {
 
     #[test]
     fn metadata_changes_are_limited_in_bytes() {
-        let writer = Writer::new();
+        let writer = Writer::default();
         let log = writer.log();
         let value = || Some("v".repeat(32 * 1024 - 5));
         let update = || updated([("k".to_owned(), value()), ("gone".to_owned(), None)].into());

@@ -6,5 +6,12 @@ pub mod home;
 #[cfg(feature = "_shell")]
 pub mod shell;
 
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
 pub use crate::builder::DEFAULT_PORT;
 pub use crate::discovery::host::host_name;
+
+/// Locks a mutex. No code panics while it holds a lock, so poisoning is ignored.
+pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -1,6 +1,5 @@
 //! Errors of key operations. None of them contains a secret.
 
-use std::fmt;
 use std::io;
 use std::path::PathBuf;
 
@@ -22,7 +21,7 @@ pub enum KeysError {
     )]
     Plain,
     /// Members have not confirmed that they are ready for this step, which could lock them out.
-    #[error("{step} key {id} could cut off {} (`force` does it anyway)", Unconfirmed(.who))]
+    #[error("{step} key {id} could cut off {} (`force` does it anyway)", unconfirmed(.who))]
     Unconfirmed {
         /// `using` or `removing`.
         step: &'static str,
@@ -72,21 +71,16 @@ pub enum KeysError {
     Stopped(#[from] Stopped),
 }
 
-/// Lists the members that have not confirmed.
-struct Unconfirmed<'a>(&'a [String]);
-
 /// Largest number of names in the message.
 const NAMED: usize = 16;
 
-impl fmt::Display for Unconfirmed<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (count, named) = (self.0.len(), self.0.len().min(NAMED));
-        match count {
-            1 => f.write_str("a member that has not confirmed: ")?,
-            _ => write!(f, "{count} members that have not confirmed: ")?,
-        }
-        f.write_str(&self.0[..named].join(", "))?;
-        if named < count { f.write_str(", ...") } else { Ok(()) }
+/// Lists the members that have not confirmed a step.
+fn unconfirmed(who: &[String]) -> String {
+    let names = who[..who.len().min(NAMED)].join(", ");
+    match who.len() {
+        1 => format!("a member that has not confirmed: {names}"),
+        count @ ..=NAMED => format!("{count} members that have not confirmed: {names}"),
+        count => format!("{count} members that have not confirmed: {names}, ..."),
     }
 }
 

@@ -2,13 +2,14 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use swim_wire::seal::{Keyring, KeyringError, Mode, Seal, SealError};
 use tokio::runtime;
 use tokio::sync::Mutex;
 use tokio::task::{self, JoinHandle};
 
+use crate::internal::lock;
 use crate::keys::error::KeysError;
 use crate::keys::messages::{MemberKeys, Request};
 use crate::keys::{Keys, file};
@@ -49,7 +50,7 @@ impl Keyholder {
         runtime: &runtime::Handle,
         work: impl Future<Output = ()> + Send + 'static,
     ) {
-        let mut last_request = self.last_request.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last_request = lock(&self.last_request);
         let before = last_request.take();
         *last_request = Some(runtime.spawn(async move {
             if let Some(before) = before {

@@ -61,7 +61,7 @@ impl Node {
     /// ```
     pub fn watch_leader(&self, stable_for: Duration, expected: usize) -> LeaderWatch {
         LeaderWatch {
-            source: self.members.clone(),
+            source: self.outputs.members.clone(),
             filter: None,
             filtered: None,
             stable_for,

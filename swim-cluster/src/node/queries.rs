@@ -74,7 +74,7 @@ impl Node {
         }
         let expected = self.expected(&query, patterns).await?;
         let (sender, answers) =
-            Answers::new(&query, expected, self.members.clone(), Arc::clone(&self.context));
+            Answers::new(&query, expected, self.outputs.members.clone(), Arc::clone(&self.context));
         self.send_command(|reply| Command::Query { query, sender, reply }).await??;
         Ok(answers)
     }
@@ -121,7 +121,7 @@ impl Node {
     /// Returns the queries to this node from now on, of every name. The program answers them.
     /// [`on_query`](Self::on_query) answers those of one name with less code.
     pub fn queries(&self) -> QueryStream {
-        let receiver = match self.received_queries.upgrade() {
+        let receiver = match self.outputs.queries.upgrade() {
             Some(sender) => sender.subscribe(),
             None => broadcast::channel(1).1,
         };
@@ -172,7 +172,7 @@ impl Node {
         F: FnMut(ReceivedQuery) -> Fut + Send + 'static,
         Fut: Future<Output = Result<Vec<u8>, Decline>> + Send + 'static,
     {
-        let queue = self.query_handlers.upgrade().map(|handlers| handlers.add(name.into()));
+        let queue = self.outputs.query_handlers.upgrade().map(|handlers| handlers.add(name.into()));
         self.spawn_handler(queue.map(|queue| handlers::run(queue, handler)))
     }
 }

@@ -75,7 +75,8 @@ impl Node {
         F: FnMut(Request) -> Fut + Send + 'static,
         Fut: Future<Output = Result<Vec<u8>, Decline>> + Send + 'static,
     {
-        let queue = self.request_handlers.upgrade().map(|handlers| handlers.add(name.into()));
+        let queue =
+            self.outputs.request_handlers.upgrade().map(|handlers| handlers.add(name.into()));
         let commands = self.commands.downgrade();
         self.spawn_handler(queue.map(|queue| requests::run(queue, handler, commands)))
     }

@@ -3,48 +3,23 @@
 //! Each handler has a bounded queue and a task of its own. So a slow handler delays no queries of
 //! other names.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::VecDeque;
 use std::pin::pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use swim_core::Decline;
 use tokio::sync::mpsc;
 use tokio::time::timeout_at;
 
 use crate::error::RespondError;
+use crate::handler_queues::HandlerQueues;
 use crate::panics::{catch, catch_future};
 use crate::queries::received::{ReceivedQuery, SharedQuery};
 
 /// Most queries that wait for one handler. Further ones are declined. Expired ones do not count.
 const MAX_WAITING: usize = 64;
 
-/// The queues of all handlers. The driver owns them, so that the handlers end with the node.
-#[derive(Debug, Default)]
-pub(crate) struct QueryHandlers {
-    queues: Mutex<HashMap<String, mpsc::Sender<Arc<SharedQuery>>>>,
-}
-
-impl QueryHandlers {
-    /// Adds a handler and returns its queue. The queue of an earlier handler for this name ends.
-    pub(crate) fn add(&self, name: String) -> mpsc::Receiver<Arc<SharedQuery>> {
-        let (sender, receiver) = mpsc::channel(MAX_WAITING);
-        // No code panics while it holds the lock.
-        let mut queues = self.queues.lock().unwrap_or_else(PoisonError::into_inner);
-        queues.retain(|_, queue| !queue.is_closed());
-        queues.insert(name, sender);
-        receiver
-    }
-
-    /// Passes a query to the handler for its name. Returns the reason to decline if none takes it.
-    pub(crate) fn dispatch(&self, query: &Arc<SharedQuery>) -> Result<(), Decline> {
-        let queues = self.queues.lock().unwrap_or_else(PoisonError::into_inner);
-        let queue = queues.get(&query.open.incoming.query.name).ok_or(Decline::NoHandler)?;
-        queue.try_send(Arc::clone(query)).map_err(|error| match error {
-            mpsc::error::TrySendError::Full(_) => Decline::Busy,
-            mpsc::error::TrySendError::Closed(_) => Decline::NoHandler,
-        })
-    }
-}
+pub(crate) type QueryHandlers = HandlerQueues<SharedQuery, MAX_WAITING>;
 
 /// Answers the queries of a queue until it ends.
 pub(crate) async fn run<F, Fut>(mut queue: mpsc::Receiver<Arc<SharedQuery>>, mut handler: F)

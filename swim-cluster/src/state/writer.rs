@@ -16,6 +16,7 @@ use tokio::time::timeout;
 
 use crate::diagnostics::meter::Meter;
 use crate::error::{SaveError, Stopped};
+use crate::internal::lock;
 use crate::state::error::StateError;
 use crate::state::model::State;
 use crate::state::record::{Record, Remembered};
@@ -96,9 +97,9 @@ pub(super) struct Disk {
 impl Disk {
     /// Accesses the disk, and lets the node see how long that takes.
     pub(super) fn access<R>(&self, access: impl FnOnce() -> R) -> R {
-        self.shared.progress().accessing_since = Some(Instant::now());
+        lock(&self.shared.progress).accessing_since = Some(Instant::now());
         let result = access();
-        self.shared.progress().accessing_since = None;
+        lock(&self.shared.progress).accessing_since = None;
         result
     }
 
@@ -110,16 +111,19 @@ impl Disk {
         }
         self.meter.state_errors.one();
         let is_running = |waiting: &mut Waiting| !waiting.is_closing;
-        let woken =
-            self.shared.wake.wait_timeout_while(self.shared.lock(), RETRY_PAUSE, is_running);
+        let woken = self.shared.wake.wait_timeout_while(
+            lock(&self.shared.waiting),
+            RETRY_PAUSE,
+            is_running,
+        );
         !woken.unwrap_or_else(PoisonError::into_inner).0.is_closing
     }
 
     /// Passes the state to a node that has started without it. The stored metadata is kept until
     /// the node has merged it with its own.
     pub(super) fn hand_over(&self, state: &State) {
-        self.shared.lock().overlay.take_if(|overlay| *overlay == Overlay::default());
-        self.shared.progress().late_state = Some(state.clone());
+        lock(&self.shared.waiting).overlay.take_if(|overlay| *overlay == Overlay::default());
+        lock(&self.shared.progress).late_state = Some(state.clone());
     }
 }
 
@@ -159,7 +163,7 @@ impl StateWriter {
 
     /// Returns for how long the disk has been hanging, if it does.
     pub(crate) fn hang(&self) -> Option<Duration> {
-        let lasted = self.shared.progress().accessing_since?.elapsed();
+        let lasted = lock(&self.shared.progress).accessing_since?.elapsed();
         (lasted >= HANG).then_some(lasted)
     }
 
@@ -175,12 +179,12 @@ impl StateWriter {
                 tracing::info!("the data directory {path:?} responds again");
             }
         }
-        self.shared.progress().late_state.take()
+        lock(&self.shared.progress).late_state.take()
     }
 
     /// Queues a change.
     pub(crate) fn store(&self, change: Change) {
-        let mut waiting = self.shared.lock();
+        let mut waiting = lock(&self.shared.waiting);
         match change {
             Change::Member { name, place } => {
                 if waiting.members.len() >= MAX_WAITING && !waiting.members.contains_key(&name) {
@@ -198,7 +202,7 @@ impl StateWriter {
     /// Writes all changes so far at once, even during the pause after a failed write.
     pub(crate) fn save(&mut self) -> PendingSave {
         self.saves += 1;
-        self.shared.lock().save = Some(self.saves);
+        lock(&self.shared.waiting).save = Some(self.saves);
         self.shared.wake.notify_one();
         PendingSave { shared: Arc::clone(&self.shared), number: self.saves }
     }
@@ -221,7 +225,7 @@ impl StateWriter {
 impl Drop for StateWriter {
     fn drop(&mut self) {
         self.shared.start_closing();
-        let waited = self.shared.progress().accessing_since.map(|since| since.elapsed());
+        let waited = lock(&self.shared.progress).accessing_since.map(|since| since.elapsed());
         let timeout = CLOSE_TIMEOUT.saturating_sub(waited.unwrap_or_default());
         if self.shared.wait_until(timeout, |progress| progress.has_ended).is_none() {
             let path = &self.path;
@@ -271,24 +275,15 @@ impl Drop for ThreadEnd {
 }
 
 impl Shared {
-    fn lock(&self) -> MutexGuard<'_, Waiting> {
-        // Ignores poisoning: no code panics while it holds the lock.
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn progress(&self) -> MutexGuard<'_, Progress> {
-        self.progress.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Makes the thread write the remaining changes and end.
     fn start_closing(&self) {
-        self.lock().is_closing = true;
+        lock(&self.waiting).is_closing = true;
         self.wake.notify_one();
     }
 
     /// Changes the progress and wakes those that wait for it.
     fn advance(&self, change: impl FnOnce(&mut Progress)) {
-        change(&mut self.progress());
+        change(&mut lock(&self.progress));
         self.advanced.notify_all();
     }
 
@@ -299,7 +294,7 @@ impl Shared {
         timeout: Duration,
         is_reached: impl Fn(&Progress) -> bool,
     ) -> Option<MutexGuard<'_, Progress>> {
-        let progress = self.progress();
+        let progress = lock(&self.progress);
         let is_early = |progress: &mut Progress| !is_reached(progress);
         let waited = self.advanced.wait_timeout_while(progress, timeout, is_early);
         let (progress, end) = waited.unwrap_or_else(PoisonError::into_inner);
@@ -308,7 +303,7 @@ impl Shared {
 
     /// Waits for changes, at most until `until`, and takes them all.
     fn next(&self, until: Option<Instant>) -> Waiting {
-        let mut waiting = self.lock();
+        let mut waiting = lock(&self.waiting);
         while waiting.is_empty() {
             let left = until.map(|until| until.saturating_duration_since(Instant::now()));
             if left.is_some_and(|left| left.is_zero()) {
