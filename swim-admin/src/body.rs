@@ -1,10 +1,11 @@
-//! Reads request bodies: JSON within a size limit, with errors that name the wrong field.
+//! Reads parameters and JSON bodies within a size limit, with errors that name the wrong field.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::HttpBody as _;
-use axum::extract::{ConnectInfo, FromRequest, Request};
+use axum::extract::{ConnectInfo, FromRequest, FromRequestParts, Query, Request};
+use axum::http::request::Parts;
 use axum::http::{StatusCode, header};
 use futures_util::StreamExt as _;
 use serde::de::DeserializeOwned;
@@ -35,6 +36,22 @@ pub(crate) struct SecretBody<T>(pub(crate) T);
 /// JSON with a payload. The size limit is higher, because escapes can make a payload six times as
 /// long.
 pub(crate) struct LargeBody<T>(pub(crate) T);
+
+/// The parameters in the URL of a request.
+pub(crate) struct Parameters<T>(pub(crate) T);
+
+impl<T: DeserializeOwned, S: Sync> FromRequestParts<S> for Parameters<T> {
+    type Rejection = ApiError;
+
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, ApiError> {
+        let Query(parameters) = Query::try_from_uri(&parts.uri).map_err(|rejection| {
+            let text = rejection.body_text();
+            let message = text.strip_prefix("Failed to deserialize query string: ");
+            ApiError::new(rejection.status(), message.unwrap_or(&text))
+        })?;
+        Ok(Self(parameters))
+    }
+}
 
 impl<T: DeserializeOwned, S: Sync> FromRequest<S> for RequestBody<T> {
     type Rejection = ApiError;

@@ -4,7 +4,7 @@
 //! connection compares this progress with the limits below.
 
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::task::Waker;
 use std::time::Duration;
 
@@ -14,6 +14,7 @@ use axum::http::HeaderValue;
 use axum::http::header::CONNECTION;
 use axum::middleware::Next;
 use axum::response::Response;
+use swim_cluster::internal::lock;
 use tokio::time::Instant;
 
 /// Time limit for the headers of a request. Clients send them at once.
@@ -71,7 +72,7 @@ impl Progress {
     /// Records that bytes were received.
     pub(crate) fn on_received(&self) {
         let now = Instant::now();
-        let mut state = self.state();
+        let mut state = lock(&self.state);
         state.last_transfer = now;
         if state.phase == Phase::Idle {
             state.phase = Phase::Headers(now);
@@ -80,32 +81,32 @@ impl Progress {
 
     /// Records that bytes were sent.
     pub(crate) fn on_sent(&self) {
-        self.state().last_transfer = Instant::now();
+        lock(&self.state).last_transfer = Instant::now();
     }
 
     /// Records that the headers have arrived and a body follows.
     pub(crate) fn on_headers(&self) {
-        self.state().phase = Phase::Body(Instant::now());
+        lock(&self.state).phase = Phase::Body(Instant::now());
     }
 
     /// Records that the whole request has arrived. The response may take any time.
     pub(crate) fn on_request(&self) {
-        self.state().phase = Phase::Response;
+        lock(&self.state).phase = Phase::Response;
     }
 
     /// Records that the response has been produced. The agent may still be sending it.
     pub(crate) fn on_response(&self) {
-        self.state().phase = Phase::Idle;
+        lock(&self.state).phase = Phase::Idle;
     }
 
     /// Records which task waits for the next byte.
     pub(crate) fn on_pending(&self, waker: &Waker) {
-        self.state().waker = Some(waker.clone());
+        lock(&self.state).waker = Some(waker.clone());
     }
 
     /// Closes the connection for a waiting client.
     pub(crate) fn evict(&self) {
-        let mut state = self.state();
+        let mut state = lock(&self.state);
         state.is_evicted = true;
         if let Some(waker) = state.waker.take() {
             waker.wake();
@@ -117,19 +118,15 @@ impl Progress {
         Arc::strong_count(&self.state) > 1
     }
 
-    /// Returns whether no request is open. The agent may still be sending the last response.
-    pub(crate) fn is_idle(&self) -> bool {
-        self.state().phase == Phase::Idle
-    }
-
-    /// Returns whether the connection must close for a waiting client.
-    pub(crate) fn is_evicted(&self) -> bool {
-        self.state().is_evicted
+    /// Returns whether closing the connection counts as a drop: it has an open request or is evicted.
+    pub(crate) fn is_drop(&self) -> bool {
+        let state = lock(&self.state);
+        state.phase != Phase::Idle || state.is_evicted
     }
 
     /// Returns the time of the last transfer if the connection may close for a waiting client.
     pub(crate) fn silent_since(&self) -> Option<Instant> {
-        let state = self.state();
+        let state = lock(&self.state);
         let is_silent = state.last_transfer.elapsed() >= IDLE_TIMEOUT_UNDER_LOAD;
         let may_close = is_silent && state.phase != Phase::Response && !state.is_evicted;
         if may_close { Some(state.last_transfer) } else { None }
@@ -138,18 +135,13 @@ impl Progress {
     /// Returns whether the connection has reached one of its time limits or must close for a
     /// waiting client.
     pub(crate) fn has_timed_out(&self) -> bool {
-        let state = self.state();
+        let state = lock(&self.state);
         let is_late = match state.phase {
             Phase::Headers(since) => since.elapsed() >= HEADER_TIMEOUT,
             Phase::Body(since) => since.elapsed() >= BODY_TIMEOUT,
             Phase::Idle | Phase::Response => false,
         };
         is_late || state.is_evicted || state.last_transfer.elapsed() >= IDLE_TIMEOUT
-    }
-
-    fn state(&self) -> MutexGuard<'_, ProgressState> {
-        // No code panics while it holds the lock.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -1,7 +1,7 @@
 //! Error responses: a status and `{"error": "..."}`.
 
 use axum::Json;
-use axum::extract::rejection::{PathRejection, QueryRejection};
+use axum::extract::rejection::PathRejection;
 use axum::http::{HeaderName, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use schemars::JsonSchema;
@@ -46,29 +46,14 @@ impl ApiError {
         Self { header, ..Self::new(StatusCode::UNAUTHORIZED, message) }
     }
 
-    /// A foreign web page sent the request.
-    pub(crate) fn forbidden(message: impl Into<String>) -> Self {
-        Self::new(StatusCode::FORBIDDEN, message)
-    }
-
     /// The path or the member does not exist.
     pub(crate) fn not_found(message: impl Into<String>) -> Self {
         Self::new(StatusCode::NOT_FOUND, message)
     }
 
-    /// The path does not support the method.
-    pub(crate) fn wrong_method(message: impl Into<String>) -> Self {
-        Self::new(StatusCode::METHOD_NOT_ALLOWED, message)
-    }
-
     /// The state of the agent does not allow the request.
     pub(crate) fn conflict(message: impl Into<String>) -> Self {
         Self::new(StatusCode::CONFLICT, message)
-    }
-
-    /// Another member did not answer.
-    pub(crate) fn no_answer(message: impl Into<String>) -> Self {
-        Self::new(StatusCode::GATEWAY_TIMEOUT, message)
     }
 
     /// The agent cannot serve the request now.
@@ -95,14 +80,6 @@ impl IntoResponse for ApiError {
     fn into_response(self) -> Response {
         let body = Json(ErrorBody { error: self.message });
         (self.status, self.header.map(|header| [header]), body).into_response()
-    }
-}
-
-impl From<QueryRejection> for ApiError {
-    fn from(rejection: QueryRejection) -> Self {
-        let text = rejection.body_text();
-        let message = text.strip_prefix("Failed to deserialize query string: ").unwrap_or(&text);
-        Self::new(rejection.status(), message)
     }
 }
 

@@ -103,12 +103,7 @@ const FIELDS: [(&str, &str); 37] = [
 
 /// Returns the description of each field and counter, by name.
 pub(crate) fn all(counters: &BTreeMap<String, Counter>) -> BTreeMap<String, String> {
-    let mut descriptions = BTreeMap::new();
-    for (name, description) in FIELDS {
-        descriptions.insert(name.to_owned(), description.to_owned());
-    }
-    for (name, counter) in counters {
-        descriptions.insert(name.clone(), counter.description.to_owned());
-    }
-    descriptions
+    let counters = counters.iter().map(|(name, counter)| (name.as_str(), counter.description));
+    let all = FIELDS.into_iter().chain(counters);
+    all.map(|(name, description)| (name.to_owned(), description.to_owned())).collect()
 }

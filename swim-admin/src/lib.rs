@@ -28,6 +28,7 @@ mod openapi;
 pub mod patterns;
 #[doc(hidden)]
 pub mod payload;
+mod response;
 #[doc(hidden)]
 pub mod routes;
 #[cfg(feature = "server")]
@@ -37,7 +38,6 @@ pub mod server;
 pub mod time;
 
 use std::fmt;
-use std::future::Future;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -49,7 +49,7 @@ use axum::http::{Method, StatusCode, Uri};
 use axum::middleware;
 use axum::serve::Listener;
 use swim_cluster::{Node, SaveError};
-use tokio::sync::{Semaphore, mpsc, oneshot};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::task::JoinSet;
 
 #[doc(hidden)]
@@ -76,8 +76,7 @@ const MAX_QUERIES: usize = 32;
 #[must_use]
 pub struct AdminApi {
     node: Node,
-    token: Option<Token>,
-    any_host: bool,
+    settings: EndpointSettings,
 }
 
 impl AdminApi {
@@ -86,33 +85,29 @@ impl AdminApi {
     /// White space around the token is ignored, so it can be the text of a file. If the token is
     /// empty, all requests that need one are rejected.
     pub fn new(node: Node, token: impl AsRef<str>) -> Self {
-        Self { node, token: Some(Token::new(token.as_ref())), any_host: false }
+        let mut api = Self::without_token(node);
+        api.settings.token = Some(Token::new(token.as_ref()));
+        api
     }
 
     /// Creates the API without a token. Use it only on a loopback address, or if a layer of your
     /// service authenticates all requests.
     pub fn without_token(node: Node) -> Self {
-        Self { node, token: None, any_host: false }
+        let event_limit = payload::MAX_PAYLOAD;
+        Self { node, settings: EndpointSettings { event_limit, ..EndpointSettings::default() } }
     }
 
     /// Accepts any host name, also without a token. Use it only if a layer of your service
     /// authenticates all requests. Otherwise any web page can send requests by DNS rebinding.
     pub fn any_host(mut self) -> Self {
-        self.any_host = true;
+        self.settings.any_host = true;
         self
     }
 
     /// Returns the router, and starts a task that records the samples of `/v1/series` on the
     /// runtime of the node. The task ends when the router is dropped.
     pub fn router(self) -> Router {
-        let settings = EndpointSettings {
-            address: String::new(),
-            token: self.token,
-            any_host: self.any_host,
-            event_limit: payload::MAX_PAYLOAD,
-            unready_when_isolated: false,
-        };
-        let admin = Arc::new(Admin::new(self.node, settings, None, Arc::default()));
+        let admin = Arc::new(Admin::new(self.node, self.settings, None, Arc::default()));
         let authenticate = middleware::from_fn_with_state(Arc::clone(&admin), auth::authenticate);
         // A layer on the fallback would also answer the unknown paths of the service.
         routes().route_layer(authenticate).with_state(admin)
@@ -124,7 +119,7 @@ impl AdminApi {
 pub type LeaveRequest = oneshot::Sender<()>;
 
 /// Settings of the endpoint.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 #[doc(hidden)]
 pub struct EndpointSettings {
     /// The address, in the format of `--http-addr`. Empty if a service has the endpoint.
@@ -211,16 +206,6 @@ impl Admin {
         Self { catalog: Some(catalog), ..self }
     }
 
-    #[cfg(feature = "catalog")]
-    fn has_catalog(&self) -> bool {
-        self.catalog.is_some()
-    }
-
-    #[cfg(not(feature = "catalog"))]
-    fn has_catalog(&self) -> bool {
-        false
-    }
-
     /// Returns false if a service embeds the node. Its developers have no flags.
     fn has_flags(&self) -> bool {
         !self.settings.address.is_empty()
@@ -239,6 +224,12 @@ impl Admin {
             Ok(()) | Err(SaveError::NoDirectory | SaveError::Stopped(_)) => None,
             Err(error) => Some(error.to_string()),
         }
+    }
+
+    /// Counts an event stream as open until the permit is dropped.
+    fn open_stream(&self) -> Result<OwnedSemaphorePermit, ApiError> {
+        let permit = Arc::clone(&self.streams).try_acquire_owned();
+        permit.map_err(|_| self.drop_request("too many event streams are open"))
     }
 
     /// Returns the number of open event streams.
@@ -283,5 +274,6 @@ async fn wrong_method(method: Method, uri: Uri) -> Result<StatusCode, ApiError> 
     if method == Method::OPTIONS {
         return Ok(StatusCode::NO_CONTENT);
     }
-    Err(ApiError::wrong_method(format!("{} does not support {method}", uri.path())))
+    let message = format!("{} does not support {method}", uri.path());
+    Err(ApiError::new(StatusCode::METHOD_NOT_ALLOWED, message))
 }

@@ -125,7 +125,7 @@ impl<S> LimitedConnection<S> {
         while !self.progress.has_timed_out() {
             ready!(self.checks.poll_tick(context));
         }
-        if !self.progress.is_idle() || self.progress.is_evicted() {
+        if self.progress.is_drop() {
             self.dropped.fetch_add(1, Relaxed);
         }
         Poll::Ready(Err(io::ErrorKind::TimedOut.into()))
@@ -149,16 +149,11 @@ impl<S: AsyncRead + Unpin> AsyncRead for LimitedConnection<S> {
 
 impl<S: AsyncWrite + Unpin> AsyncWrite for LimitedConnection<S> {
     fn poll_write(
-        mut self: Pin<&mut Self>,
+        self: Pin<&mut Self>,
         context: &mut Context<'_>,
         buf: &[u8],
     ) -> Poll<io::Result<usize>> {
-        let result = Pin::new(&mut self.stream).poll_write(context, buf);
-        if result.is_pending() {
-            return self.poll_timeout(context);
-        }
-        self.progress.on_sent();
-        result
+        self.poll_write_vectored(context, &[io::IoSlice::new(buf)])
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {

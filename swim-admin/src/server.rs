@@ -1,11 +1,8 @@
 //! Binds the HTTP API to its address or Unix socket and runs its task.
 
 use std::fs;
-use std::future::Future;
 use std::io;
-use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::pin::Pin;
 use std::time::Duration;
 
 use tokio::net::TcpListener;
@@ -24,8 +21,6 @@ const LOCK_TIMEOUT: Duration = Duration::from_secs(2);
 /// Time between two attempts to lock the directory.
 #[cfg(unix)]
 const LOCK_INTERVAL: Duration = Duration::from_millis(10);
-
-type Serving = Pin<Box<dyn Future<Output = io::Result<()>> + Send>>;
 
 /// The users who may connect to a Unix socket.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -68,15 +63,13 @@ impl BoundEndpoint {
     pub async fn new(address: &HttpAddr, mode: SocketMode) -> io::Result<Option<Self>> {
         match address {
             HttpAddr::None => Ok(None),
-            HttpAddr::Tcp(address) => Self::tcp(*address).await.map(Some),
+            HttpAddr::Tcp(address) => {
+                let listener = TcpListener::bind(address).await?;
+                let address = HttpAddr::Tcp(listener.local_addr()?);
+                Ok(Some(Self { address, listener: Listener::Tcp(listener), socket: None }))
+            }
             HttpAddr::Unix(path) => Self::unix(path, mode).await.map(Some),
         }
-    }
-
-    async fn tcp(address: SocketAddr) -> io::Result<Self> {
-        let listener = TcpListener::bind(address).await?;
-        let address = HttpAddr::Tcp(listener.local_addr()?);
-        Ok(Self { address, listener: Listener::Tcp(listener), socket: None })
     }
 
     #[cfg(unix)]
@@ -104,14 +97,6 @@ impl BoundEndpoint {
     #[cfg(not(unix))]
     async fn unix(_: &Path, _: SocketMode) -> io::Result<Self> {
         Err(io::ErrorKind::Unsupported.into())
-    }
-
-    fn serve(self, admin: Admin, stop: impl Future<Output = ()> + Send + 'static) -> Serving {
-        match self.listener {
-            Listener::Tcp(listener) => Box::pin(admin.serve(listener, stop)),
-            #[cfg(unix)]
-            Listener::Unix(listener) => Box::pin(admin.serve(listener, stop)),
-        }
     }
 }
 
@@ -159,14 +144,18 @@ pub struct Server {
 
 impl Server {
     /// Starts to serve requests.
-    pub fn start(admin: Admin, mut bound: BoundEndpoint) -> Self {
+    pub fn start(admin: Admin, bound: BoundEndpoint) -> Self {
         let (stop, stopped) = oneshot::channel();
         let stopped = async {
             // The server stops when the sender is dropped.
             let _ = stopped.await;
         };
-        let socket = bound.socket.take();
-        Self { task: tokio::spawn(bound.serve(admin, stopped)), stop, socket }
+        let task = match bound.listener {
+            Listener::Tcp(listener) => tokio::spawn(admin.serve(listener, stopped)),
+            #[cfg(unix)]
+            Listener::Unix(listener) => tokio::spawn(admin.serve(listener, stopped)),
+        };
+        Self { task, stop, socket: bound.socket }
     }
 
     /// Stops the server when the open responses are complete.

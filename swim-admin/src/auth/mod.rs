@@ -16,7 +16,7 @@ use std::net::IpAddr;
 
 use axum::extract::{Request, State};
 use axum::http::uri::Authority;
-use axum::http::{HeaderMap, HeaderName, header};
+use axum::http::{HeaderMap, HeaderName, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 
@@ -63,7 +63,7 @@ pub(crate) fn refuse_foreign_page(
 ) -> Option<ApiError> {
     let page = foreign_origin(request.headers(), host(request), any_host)
         .or_else(|| cross_site_fetch(request.headers(), is_page_file))?;
-    Some(ApiError::forbidden(format!("requests from {page} are refused")))
+    Some(ApiError::new(StatusCode::FORBIDDEN, format!("requests from {page} are refused")))
 }
 
 /// Returns the host of a request. HTTP/2 has it in the address.

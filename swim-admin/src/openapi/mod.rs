@@ -14,6 +14,8 @@ use serde_json::{Value, json};
 pub(crate) use operation::Operation;
 use schemas::Schemas;
 
+use crate::{Admin, auth, body};
+
 /// Name of the security scheme.
 const TOKEN: &str = "token";
 
@@ -31,64 +33,48 @@ have the header `Allow`.
 The files of the web page are not described here. Neither is the read API for Consul's clients, \
 which has its own port (`consul_listen`). Consul's documentation describes it.";
 
-/// The properties of an endpoint that its description depends on.
-pub(crate) struct Endpoint<'a> {
-    /// The path below which a service has mounted the API. Empty in the program.
-    pub(crate) prefix: &'a str,
-    pub(crate) has_token: bool,
-    /// Size limit in bytes of a request body with a payload.
-    pub(crate) large_body_limit: usize,
-}
-
-/// A description to which operations are added.
-pub(crate) struct Document<'a> {
-    endpoint: Endpoint<'a>,
-    paths: Value,
-    schemas: Schemas,
-}
-
-impl<'a> Document<'a> {
-    pub(crate) fn new(endpoint: Endpoint<'a>) -> Self {
-        Self { endpoint, paths: json!({}), schemas: Schemas::new() }
-    }
-
-    /// Adds an operation. With `is_open`, it works without the token.
-    pub(crate) fn add(&mut self, method: &Method, path: &str, operation: Operation, is_open: bool) {
-        let limit = self.endpoint.large_body_limit;
-        let mut operation = operation.into_json(&mut self.schemas, limit, is_open);
+/// Returns the description of these operations, each with its method and path.
+///
+/// `prefix` is the path below which a service has mounted the API. It is empty in the program.
+pub(crate) fn document(
+    admin: &Admin,
+    prefix: &str,
+    operations: Vec<(Method, &str, Operation)>,
+) -> Value {
+    let (mut paths, mut schemas) = (json!({}), Schemas::new());
+    for (method, path, operation) in operations {
+        let is_open = auth::is_open(path);
+        let mut operation = operation.into_json(&mut schemas, body::large_limit(admin), is_open);
         // An empty requirement makes the token optional. So a client that is generated from an
         // agent without a token also works with agents that have one.
-        if is_open || !self.endpoint.has_token {
+        if is_open || admin.settings.token.is_none() {
             operation["security"] = json!([{}, { TOKEN: [] }]);
         } else {
             operation["security"] = json!([{ TOKEN: [] }]);
         }
-        self.paths[path][method.as_str().to_ascii_lowercase()] = operation;
+        paths[path][method.as_str().to_ascii_lowercase()] = operation;
     }
-
-    pub(crate) fn into_json(self) -> Value {
-        let url = if self.endpoint.prefix.is_empty() { "/" } else { self.endpoint.prefix };
-        json!({
-            "openapi": "3.1.0",
-            "info": {
-                "title": "swim",
-                "version": env!("CARGO_PKG_VERSION"),
-                "description": INTRODUCTION,
-                "license": { "name": "MIT or Apache 2.0", "identifier": env!("CARGO_PKG_LICENSE") },
-            },
-            "servers": [{ "url": url }],
-            "paths": self.paths,
-            "components": {
-                "schemas": self.schemas.into_components(),
-                "securitySchemes": {
-                    TOKEN: {
-                        "type": "http",
-                        "scheme": "bearer",
-                        "description": "The text of the agent's `http_token_file`, or the token \
-                            that a service has passed to `AdminApi::new`.",
-                    },
+    let url = if prefix.is_empty() { "/" } else { prefix };
+    json!({
+        "openapi": "3.1.0",
+        "info": {
+            "title": "swim",
+            "version": env!("CARGO_PKG_VERSION"),
+            "description": INTRODUCTION,
+            "license": { "name": "MIT or Apache 2.0", "identifier": env!("CARGO_PKG_LICENSE") },
+        },
+        "servers": [{ "url": url }],
+        "paths": paths,
+        "components": {
+            "schemas": schemas.into_components(),
+            "securitySchemes": {
+                TOKEN: {
+                    "type": "http",
+                    "scheme": "bearer",
+                    "description": "The text of the agent's `http_token_file`, or the token \
+                        that a service has passed to `AdminApi::new`.",
                 },
             },
-        })
-    }
+        },
+    })
 }

@@ -11,6 +11,7 @@ use crate::openapi::schemas::{SchemaOf, Schemas, reference};
 ///
 /// The errors that follow from a query, a body or authentication are added for you.
 #[must_use]
+#[derive(Default)]
 pub(crate) struct Operation {
     /// The fields that need no schemas.
     fields: Value,
@@ -27,15 +28,8 @@ impl Operation {
     /// Starts a description. Generated clients name a function after `id`, and group their
     /// functions by `tag`.
     pub(crate) fn new(tag: &str, id: &str, summary: &str) -> Self {
-        Self {
-            fields: json!({ "tags": [tag], "operationId": id, "summary": summary }),
-            parameters: Vec::new(),
-            query: None,
-            body: None,
-            is_body_large: false,
-            success: None,
-            errors: Errors::default(),
-        }
+        let fields = json!({ "tags": [tag], "operationId": id, "summary": summary });
+        Self { fields, ..Self::default() }
     }
 
     /// Adds what a user must know beyond the summary.
@@ -99,9 +93,8 @@ impl Operation {
     }
 
     /// Adds the error of a request body above the usual size limit.
-    pub(crate) fn body_limit_error(mut self) -> Self {
-        self.errors.add(413, &too_large(USUAL_LIMIT));
-        self
+    pub(crate) fn body_limit_error(self) -> Self {
+        self.error(413, &too_large(USUAL_LIMIT))
     }
 
     pub(super) fn into_json(

@@ -1,30 +1,28 @@
 //! `GET /v1/events`: member events and user events as server-sent events.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
-use axum::extract::rejection::QueryRejection;
-use axum::extract::{Query, State};
+use axum::extract::State;
 use axum::http::{HeaderMap, HeaderValue};
-use axum::response::sse::{self, KeepAlive, Sse};
-use futures_util::stream::{self, Stream};
+use axum::response::{Response, sse};
+use futures_util::stream;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use swim_cluster::{EventItem, EventStream, MemberEvent, UserEvent};
 use tokio::sync::OwnedSemaphorePermit;
 
+use crate::body::Parameters;
 use crate::error::ApiError;
 use crate::openapi::Operation;
 use crate::payload::PayloadBody;
+use crate::response::event_stream;
 use crate::time::rfc3339;
 use crate::{Admin, MAX_STREAMS, Shared};
 
-/// Interval of comments in a silent stream, so that clients and proxies keep it open.
-pub(super) const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(15);
 /// Header in which a client that reconnects names the last event that it has received.
 const LAST_EVENT_ID: &str = "last-event-id";
 
@@ -133,24 +131,21 @@ pub(super) fn too_many_streams() -> String {
 pub(crate) async fn events(
     State(admin): Shared,
     headers: HeaderMap,
-    query: Result<Query<EventsQuery>, QueryRejection>,
-) -> Result<Sse<impl Stream<Item = Result<sse::Event, Infallible>>>, ApiError> {
-    let Query(EventsQuery { backlog }) = query?;
+    Parameters(EventsQuery { backlog }): Parameters<EventsQuery>,
+) -> Result<Response, ApiError> {
     if backlog > EventStream::KEPT {
         let kept = EventStream::KEPT;
         let message = format!("backlog: {backlog} is above the maximum of {kept}");
         return Err(ApiError::bad_request(message));
     }
-    let permit = admin.streams.clone().try_acquire_owned();
-    let permit = permit.map_err(|_| admin.drop_request("too many event streams are open"))?;
+    let permit = admin.open_stream()?;
     let run = admin.started.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_micros();
     let events = match headers.get(LAST_EVENT_ID) {
         Some(id) => admin.node.events_from(position_after(id, run)),
         None => admin.node.events_with_backlog(backlog),
     };
     let reader = EventReader { events, run, admin, _permit: permit };
-    let keep_alive = KeepAlive::new().interval(KEEP_ALIVE_INTERVAL);
-    Ok(Sse::new(stream::unfold(reader, next_event)).keep_alive(keep_alive))
+    Ok(event_stream(stream::unfold(reader, next_event)))
 }
 
 /// Returns the position after an event ID. Returns 0 if the ID is invalid or belongs to another run
@@ -175,9 +170,7 @@ struct EventReader {
     _permit: OwnedSemaphorePermit,
 }
 
-async fn next_event(
-    mut reader: EventReader,
-) -> Option<(Result<sse::Event, Infallible>, EventReader)> {
+async fn next_event(mut reader: EventReader) -> Option<(sse::Event, EventReader)> {
     let item = reader.events.next().await?;
     if let EventItem::Missed(missed) = &item {
         reader.admin.reader_events_dropped.fetch_add(*missed, Relaxed);
@@ -185,7 +178,7 @@ async fn next_event(
     let id = format!("{:x}-{}", reader.run, reader.events.position() - 1);
     // This cannot fail: `serde_json` rejects only maps whose keys are not text.
     let event = sse::Event::default().json_data(stream_body(item)).unwrap_or_default().id(id);
-    Some((Ok(event), reader))
+    Some((event, reader))
 }
 
 /// Converts an event to its JSON body.

@@ -50,7 +50,7 @@ pub(crate) fn describe_alive() -> Operation {
 pub(crate) async fn alive(State(admin): Shared) -> Result<Json<HealthBody>, ApiError> {
     match rejected_certificate(&info(&admin).await?) {
         Some(why) => Err(ApiError::unavailable(why)),
-        None => Ok(body("ok")),
+        None => Ok(Json(HealthBody { status: "ok".to_owned(), isolated_since: None })),
     }
 }
 
@@ -151,17 +151,11 @@ fn reason(info: &Info, seeds: &str) -> Option<String> {
     }
     let is_alone = info.counts.alive + info.counts.suspect <= 1;
     if info.joined && is_alone && info.members_missing.count > 0 {
-        let reason = "no member from before the restart has answered yet";
-        return Some(reason.to_owned());
+        return Some("no member from before the restart has answered yet".to_owned());
     }
     if info.joined {
-        let reason = "no member has confirmed yet that it reaches this agent";
-        return Some(reason.to_owned());
+        return Some("no member has confirmed yet that it reaches this agent".to_owned());
     }
     let attempts = info.join_attempts.unwrap_or_default();
     Some(format!("no seed has answered the join yet ({attempts} failed attempts): {seeds}"))
-}
-
-fn body(status: &str) -> Json<HealthBody> {
-    Json(HealthBody { status: status.to_owned(), isolated_since: None })
 }

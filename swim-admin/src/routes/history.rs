@@ -7,11 +7,10 @@ use serde::{Deserialize, Serialize};
 use swim_cluster::MemberEvent;
 use swim_cluster::diagnostics::{FailedProbe, Incident, RelayReport, StreamContact};
 
-use crate::time::millis;
-use crate::time::rfc3339;
+use crate::time::{millis, rfc3339};
 
 /// An event or a failed probe in the history of a member.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Incident")]
 pub struct IncidentBody {
     #[schemars(extend("format" = "date-time"))]
@@ -118,12 +117,6 @@ fn probe_incident(probe: FailedProbe, age: Duration) -> IncidentBody {
         age_ms: millis(age),
         kind: "probe_failed".to_owned(),
         name: probe.name,
-        by: None,
-        reason: None,
-        state: None,
-        incarnation: None,
-        address: None,
-        old_address: None,
         probe: Some(ProbeBody {
             pings_ms: probe.pings.into_iter().map(millis).collect(),
             asked_ms: millis(probe.asked),
@@ -131,6 +124,7 @@ fn probe_incident(probe: FailedProbe, age: Duration) -> IncidentBody {
             stream,
             silence: probe.silence,
         }),
+        ..IncidentBody::default()
     }
 }
 

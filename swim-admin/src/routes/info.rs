@@ -4,20 +4,19 @@ use std::collections::BTreeMap;
 use std::time::SystemTime;
 
 use axum::Json;
-use axum::extract::rejection::QueryRejection;
-use axum::extract::{Query, State};
+use axum::extract::State;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use swim_cluster::diagnostics::{Coordinate, Info};
+use swim_cluster::diagnostics::Coordinate;
 
-use crate::metrics::{self, Counter};
+use crate::body::Parameters;
 use crate::openapi::Operation;
 use crate::routes::history::IncidentBody;
 use crate::routes::join::UnansweredBody;
 use crate::routes::members::STATES;
 use crate::routes::{health, history};
 use crate::time::{millis, rfc3339};
-use crate::{Admin, ApiError, Shared, field_descriptions, flags};
+use crate::{Admin, ApiError, Shared, field_descriptions, flags, metrics};
 
 /// Maximum number of accusations in the response.
 const MAX_ACCUSATIONS: usize = 8;
@@ -222,26 +221,21 @@ pub(crate) fn describe() -> Operation {
 /// Responds with the state of the agent. `?explain=true` adds a description of each field.
 pub(crate) async fn info(
     State(admin): Shared,
-    query: Result<Query<InfoQuery>, QueryRejection>,
+    Parameters(InfoQuery { explain }): Parameters<InfoQuery>,
 ) -> Result<Json<InfoBody>, ApiError> {
-    let Query(InfoQuery { explain }) = query?;
     let info = admin.node.info().await?;
     let accusations = history::bodies(admin.node.accusations(MAX_ACCUSATIONS).await?);
     let counters = metrics::counters(&admin, &info);
     let glossary = if explain { Some(field_descriptions::all(&counters)) } else { None };
-    Ok(Json(InfoBody { glossary, accusations, ..body(info, counters, &admin) }))
-}
-
-fn body(info: Info, counters: BTreeMap<String, Counter>, admin: &Admin) -> InfoBody {
     let members = info.counts;
-    let unready = health::detailed_error(admin, &info);
-    InfoBody {
+    let unready = health::detailed_error(&admin, &info);
+    Ok(Json(InfoBody {
         address: info.advertise_addr.to_string(),
         bind_address: info.local_addr.to_string(),
         http_address: admin.settings.address.clone(),
         started: rfc3339(admin.started),
         version: env!("CARGO_PKG_VERSION").to_owned(),
-        sealing: sealing(admin).to_owned(),
+        sealing: sealing(&admin).to_owned(),
         certificate: info.certificate_expiry.map(|expiry| CertificateBody {
             expires: rfc3339(expiry),
             expires_in_ms: millis(expiry.duration_since(SystemTime::now()).unwrap_or_default()),
@@ -298,11 +292,11 @@ fn body(info: Info, counters: BTreeMap<String, Counter>, admin: &Admin) -> InfoB
         },
         #[cfg(feature = "catalog")]
         services: admin.catalog.as_ref().map(swim_catalog::Catalog::summary),
-        glossary: None,
-        accusations: Vec::new(),
+        glossary,
+        accusations,
         name: info.name,
         cluster: info.cluster,
-    }
+    }))
 }
 
 /// Returns the encryption mode.

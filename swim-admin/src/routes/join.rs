@@ -2,10 +2,10 @@
 
 use axum::Json;
 use axum::extract::State;
+use axum::http::StatusCode;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use swim_cluster::JoinError;
-use swim_cluster::Unanswered;
+use swim_cluster::{JoinError, Unanswered};
 
 use crate::Shared;
 use crate::address::seed;
@@ -102,7 +102,7 @@ impl From<JoinError> for ApiError {
             JoinError::NoAddress => Self::bad_request(message),
             JoinError::Leaving => Self::conflict("the agent is leaving its cluster"),
             JoinError::Stopped(stopped) => stopped.into(),
-            _ => Self::no_answer(message),
+            _ => Self::new(StatusCode::GATEWAY_TIMEOUT, message),
         }
     }
 }

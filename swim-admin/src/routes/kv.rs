@@ -1,27 +1,24 @@
 //! `/v1/kv`: the keys and values of all members.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::convert::Infallible;
 
 use axum::Json;
-use axum::extract::rejection::QueryRejection;
-use axum::extract::{Query, State};
+use axum::extract::State;
 use axum::http::header;
-use axum::response::sse::{self, KeepAlive, Sse};
-use axum::response::{IntoResponse, Response};
+use axum::response::{IntoResponse, Response, sse};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use futures_util::{Stream, StreamExt as _, stream};
+use futures_util::{StreamExt as _, stream};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use swim_cluster::kv::{Copies, KvError, MAX_KEY, MAX_VALUE, Update, WriteError};
-use tokio::task;
 
-use crate::body::LargeBody;
+use crate::body::{LargeBody, Parameters};
 use crate::openapi::Operation;
 use crate::payload::PayloadBody;
-use crate::routes::events::{KEEP_ALIVE_INTERVAL, too_many_streams};
+use crate::response::{event_stream, large_json};
+use crate::routes::events::too_many_streams;
 use crate::{ApiError, Shared};
 
 /// Begins the keys that only the agent writes, such as its services.
@@ -136,12 +133,10 @@ pub(crate) fn describe_list() -> Operation {
 /// Responds with the selected keys and their values.
 pub(crate) async fn list(
     State(admin): Shared,
-    query: Result<Query<Selection>, QueryRejection>,
+    Parameters(selection): Parameters<Selection>,
 ) -> Result<Response, ApiError> {
-    let (Query(selection), copies) = (query?, admin.node.kv().all());
-    // Megabytes of JSON must not block the thread that gossips.
-    let response = task::spawn_blocking(move || Json(entries(&copies, &selection)).into_response());
-    response.await.map_err(|_| ApiError::unavailable("the agent is shutting down"))
+    let copies = admin.node.kv().all();
+    large_json(move || entries(&copies, &selection)).await
 }
 
 fn entries(copies: &Copies, selection: &Selection) -> EntriesBody {
@@ -167,9 +162,8 @@ pub(crate) fn describe_value() -> Operation {
 /// Responds with the bytes of one value.
 pub(crate) async fn value(
     State(admin): Shared,
-    query: Result<Query<OneKey>, QueryRejection>,
+    Parameters(OneKey { member, key }): Parameters<OneKey>,
 ) -> Result<Response, ApiError> {
-    let Query(OneKey { member, key }) = query?;
     let snapshot = admin.node.kv().of(&member).unwrap_or_default();
     let Some(value) = snapshot.get(&key) else {
         return Err(ApiError::not_found(match admin.node.members().get(&member) {
@@ -249,25 +243,22 @@ pub(crate) fn describe_watch() -> Operation {
 /// Streams the selected keys, and then their changes.
 pub(crate) async fn watch(
     State(admin): Shared,
-    query: Result<Query<Selection>, QueryRejection>,
-) -> Result<Sse<impl Stream<Item = Result<sse::Event, Infallible>>>, ApiError> {
-    let Query(selection) = query?;
+    Parameters(selection): Parameters<Selection>,
+) -> Result<Response, ApiError> {
     if selection.limit.is_some() {
         return Err(ApiError::bad_request("limit: a stream has no limit"));
     }
-    let permit = admin.streams.clone().try_acquire_owned();
-    let permit = permit.map_err(|_| admin.drop_request("too many event streams are open"))?;
-    let reader = (admin.node.kv().watch(&selection.prefix), permit);
+    let reader = (admin.node.kv().watch(&selection.prefix), admin.open_stream()?);
     let updates = stream::unfold(reader, async |mut reader| Some((reader.0.next().await?, reader)));
     let updates = updates.filter(move |update| std::future::ready(selection.has(&update.member)));
     let events = updates.flat_map(|Update { member, version, changes, .. }| {
         stream::iter(changes).map(move |change| {
             let body = EntryBody::new(&member, version, (change.key(), change.value()));
             // This cannot fail: `serde_json` rejects only maps whose keys are not text.
-            Ok(sse::Event::default().json_data(body).unwrap_or_default())
+            sse::Event::default().json_data(body).unwrap_or_default()
         })
     });
-    Ok(Sse::new(events).keep_alive(KeepAlive::new().interval(KEEP_ALIVE_INTERVAL)))
+    Ok(event_stream(events))
 }
 
 pub(super) fn api_error(error: &KvError, has_flags: bool) -> ApiError {

@@ -4,25 +4,23 @@ use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
 use axum::Json;
-use axum::extract::rejection::{PathRejection, QueryRejection};
-use axum::extract::{Path, Query, State};
-use axum::response::{IntoResponse, Response};
+use axum::extract::rejection::PathRejection;
+use axum::extract::{Path, State};
+use axum::response::Response;
 use regex_automata::meta::Regex;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use swim_cluster::MemberState;
 use swim_cluster::diagnostics::Contact;
-use swim_cluster::{MemberInfo, Members};
-use tokio::task;
+use swim_cluster::{MemberInfo, MemberState, Members};
 
 use crate::Shared;
+use crate::body::Parameters;
 use crate::error::ApiError;
 use crate::openapi::Operation;
 use crate::patterns::Budget;
-use crate::routes::history;
-use crate::routes::history::IncidentBody;
-use crate::routes::history::PathBody;
+use crate::response::{large_json, off_thread};
+use crate::routes::history::{self, IncidentBody, PathBody};
 use crate::time::{millis, rfc3339};
 
 /// Maximum number of parameters. Each may be a regular expression to compile and match.
@@ -136,9 +134,8 @@ pub(crate) fn describe_members() -> Operation {
 /// and match all other parameters. Regular expressions match any part of the text, as in grep.
 pub(crate) async fn members(
     State(admin): Shared,
-    query: Result<Query<Vec<(String, String)>>, QueryRejection>,
+    Parameters(query): Parameters<Vec<(String, String)>>,
 ) -> Result<Response, ApiError> {
-    let Query(query) = query?;
     if query.len() > MAX_PARAMETERS {
         let message = format!("{} parameters exceed the maximum of {MAX_PARAMETERS}", query.len());
         return Err(ApiError::bad_request(message));
@@ -146,16 +143,14 @@ pub(crate) async fn members(
     let members = admin.node.members();
     let (local, has_left) = (members.local().name.clone(), !members.local().state.is_live());
     // Many members or a costly expression must not block the thread that gossips.
-    let matching = task::spawn_blocking(move || filter_members(&members, &query));
-    let matching = matching.await.map_err(|_| shutting_down())??;
+    let matching = off_thread(move || filter_members(&members, &query)).await??;
     let names = matching.iter().map(|member| member.name.clone()).collect();
     let contacts = match admin.node.contacts(names).await {
         // The last handlers of an agent that has left get its last view.
         Err(_) if has_left => vec![Contact::default(); matching.len()],
         contacts => contacts?,
     };
-    let response = task::spawn_blocking(move || members_response(&matching, contacts, &local));
-    response.await.map_err(|_| shutting_down())
+    large_json(move || members_body(&matching, contacts, &local)).await
 }
 
 pub(crate) fn describe_member() -> Operation {
@@ -177,11 +172,10 @@ pub(crate) async fn member(
     let history = admin.node.history(name.as_str()).await?;
     let missing = admin.node.missing(name.as_str()).await?;
     let member = match members.get(&name).or_else(|| members.get_failed(&name)) {
-        Some(member) if name == members.local().name => {
-            Some(member_body(member, Contact::default(), SystemTime::now()))
-        }
         Some(member) => {
-            let contact = admin.node.contact(name).await?;
+            let is_own = name == members.local().name;
+            let contact =
+                if is_own { Contact::default() } else { admin.node.contact(name).await? };
             Some(member_body(member, contact, SystemTime::now()))
         }
         None if history.is_empty() && missing.is_none() => {
@@ -192,10 +186,6 @@ pub(crate) async fn member(
     let agent = admin.node.name().to_owned();
     let missing = missing.map(|address| address.to_string());
     Ok(Json(MemberDetailBody { agent, member, missing, history: history::bodies(history) }))
-}
-
-fn shutting_down() -> ApiError {
-    ApiError::unavailable("the agent is shutting down")
 }
 
 fn filter_members(
@@ -210,14 +200,14 @@ fn filter_members(
 }
 
 /// Builds the response from members and the contact with each.
-fn members_response(members: &[MemberInfo], contacts: Vec<Contact>, local: &str) -> Response {
+fn members_body(members: &[MemberInfo], contacts: Vec<Contact>, local: &str) -> MembersBody {
     let now = SystemTime::now();
     let mut bodies = Vec::with_capacity(members.len());
     for (member, contact) in members.iter().zip(contacts) {
         let contact = if member.name == local { Contact::default() } else { contact };
         bodies.push(member_body(member, contact, now));
     }
-    Json(MembersBody { members: bodies }).into_response()
+    MembersBody { members: bodies }
 }
 
 fn member_body(member: &MemberInfo, contact: Contact, now: SystemTime) -> MemberBody {
@@ -254,11 +244,6 @@ fn contact_body(contact: Contact, state: MemberState, now: SystemTime) -> Contac
     }
 }
 
-fn path_body(ago: Duration, is_ok: bool, why: Option<String>) -> PathBody {
-    let state = if is_ok { "ok" } else { "failing" };
-    PathBody { state: state.to_owned(), age_ms: millis(ago), why }
-}
-
 /// Conditions that a member must meet.
 #[derive(Debug, Default)]
 struct MemberFilter {
@@ -275,10 +260,7 @@ impl MemberFilter {
                 "state" => filter.states.push(parse_state(value)?),
                 "name" => filter.names.push(parse_regex(budget, "name", value)?),
                 "meta" => {
-                    let Some((key, pattern)) = value.split_once('=') else {
-                        let message = format!("meta: expected KEY=REGEX, not {value:?}");
-                        return Err(ApiError::bad_request(message));
-                    };
+                    let (key, pattern) = split_condition(value)?;
                     filter.metadata.push((key.to_owned(), parse_regex(budget, "meta", pattern)?));
                 }
                 _ => {
@@ -314,6 +296,17 @@ fn parse_state(text: &str) -> Result<MemberState, ApiError> {
 fn parse_regex(budget: &mut Budget, parameter: &str, pattern: &str) -> Result<Regex, ApiError> {
     let invalid = |reason| ApiError::bad_request(format!("{parameter}: {pattern:?}: {reason}"));
     budget.compile(pattern).map_err(invalid)
+}
+
+/// Splits a condition on metadata into its key and its regular expression.
+pub(super) fn split_condition(text: &str) -> Result<(&str, &str), ApiError> {
+    let invalid = || ApiError::bad_request(format!("meta: expected KEY=REGEX, not {text:?}"));
+    text.split_once('=').ok_or_else(invalid)
+}
+
+fn path_body(ago: Duration, is_ok: bool, why: Option<String>) -> PathBody {
+    let state = if is_ok { "ok" } else { "failing" };
+    PathBody { state: state.to_owned(), age_ms: millis(ago), why }
 }
 
 #[cfg(test)]

@@ -51,101 +51,94 @@ struct Route {
 /// Runs only when a client requests the description.
 type Describe = fn() -> Operation;
 
+const GET: Method = Method::GET;
+const POST: Method = Method::POST;
+const PUT: Method = Method::PUT;
+
 /// Returns the routes that need only a node.
 fn node_routes() -> Vec<Route> {
     vec![
-        get("/healthz", health::alive, health::describe_alive),
-        get("/readyz", health::ready, health::describe_ready),
-        get("/metrics", metrics::metrics, metrics::describe),
-        get(openapi::PATH, openapi::openapi, openapi::describe),
-        get("/v1/info", info::info, info::describe),
-        get("/v1/members", members::members, members::describe_members),
-        get("/v1/members/{name}", members::member, members::describe_member),
-        get("/v1/rtt", rtt::rtt, rtt::describe),
-        post("/v1/join", join::join, join::describe),
-        post("/v1/leave", leave::leave, leave::describe),
-        post("/v1/reload", reload::reload, reload::describe),
-        post("/v1/force-leave", force_leave::force_leave, force_leave::describe),
-        put("/v1/metadata", metadata::change, metadata::describe),
-        get("/v1/events", events::events, events::describe),
-        get("/v1/series", series::series, series::describe),
-        post("/v1/event", send_event::send, send_event::describe),
-        post("/v1/query", query::query, query::describe),
+        route(GET, "/healthz", health::alive, health::describe_alive),
+        route(GET, "/readyz", health::ready, health::describe_ready),
+        route(GET, "/metrics", metrics::metrics, metrics::describe),
+        route(GET, openapi::PATH, openapi::openapi, openapi::describe),
+        route(GET, "/v1/info", info::info, info::describe),
+        route(GET, "/v1/members", members::members, members::describe_members),
+        route(GET, "/v1/members/{name}", members::member, members::describe_member),
+        route(GET, "/v1/rtt", rtt::rtt, rtt::describe),
+        route(POST, "/v1/join", join::join, join::describe),
+        route(POST, "/v1/leave", leave::leave, leave::describe),
+        route(POST, "/v1/reload", reload::reload, reload::describe),
+        route(POST, "/v1/force-leave", force_leave::force_leave, force_leave::describe),
+        route(PUT, "/v1/metadata", metadata::change, metadata::describe),
+        route(GET, "/v1/events", events::events, events::describe),
+        route(GET, "/v1/series", series::series, series::describe),
+        route(POST, "/v1/event", send_event::send, send_event::describe),
+        route(POST, "/v1/query", query::query, query::describe),
         #[cfg(feature = "seal")]
-        get("/v1/keys", keys::list, keys::describe_list),
+        route(GET, "/v1/keys", keys::list, keys::describe_list),
         #[cfg(feature = "seal")]
-        post("/v1/keys/install", keys::install, keys::describe_install),
+        route(POST, "/v1/keys/install", keys::install, keys::describe_install),
         #[cfg(feature = "seal")]
-        post("/v1/keys/use", keys::use_key, keys::describe_use),
+        route(POST, "/v1/keys/use", keys::use_key, keys::describe_use),
         #[cfg(feature = "seal")]
-        post("/v1/keys/remove", keys::remove, keys::describe_remove),
+        route(POST, "/v1/keys/remove", keys::remove, keys::describe_remove),
         #[cfg(feature = "kv")]
-        get("/v1/kv", kv::list, kv::describe_list),
+        route(GET, "/v1/kv", kv::list, kv::describe_list),
         #[cfg(feature = "kv")]
-        put("/v1/kv", kv::write, kv::describe_write),
+        route(PUT, "/v1/kv", kv::write, kv::describe_write),
         #[cfg(feature = "kv")]
-        get("/v1/kv/value", kv::value, kv::describe_value),
+        route(GET, "/v1/kv/value", kv::value, kv::describe_value),
         #[cfg(feature = "kv")]
-        get("/v1/kv/watch", kv::watch, kv::describe_watch),
+        route(GET, "/v1/kv/watch", kv::watch, kv::describe_watch),
     ]
 }
 
 /// Returns the routes that need a catalog. Without one, they respond with 404.
+#[cfg(feature = "catalog")]
 fn catalog_routes() -> Vec<Route> {
     vec![
-        #[cfg(feature = "catalog")]
-        get("/v1/services", services::list, services::describe_list),
-        #[cfg(feature = "catalog")]
-        put("/v1/services", services::register, services::describe_register),
-        #[cfg(feature = "catalog")]
-        post("/v1/services/remove", services::remove, services::describe_remove),
-        #[cfg(feature = "catalog")]
-        post("/v1/services/maintenance", services::maintenance, services::describe_maintenance),
-        #[cfg(feature = "catalog")]
-        post("/v1/services/report", services::report, services::describe_report),
-        #[cfg(feature = "catalog")]
-        get("/v1/sd/prometheus", services::targets, services::describe_targets),
+        route(GET, "/v1/services", services::list, services::describe_list),
+        route(PUT, "/v1/services", services::register, services::describe_register),
+        route(POST, "/v1/services/remove", services::remove, services::describe_remove),
+        route(
+            POST,
+            "/v1/services/maintenance",
+            services::maintenance,
+            services::describe_maintenance,
+        ),
+        route(POST, "/v1/services/report", services::report, services::describe_report),
+        route(GET, "/v1/sd/prometheus", services::targets, services::describe_targets),
     ]
 }
 
-/// Returns the routes that work at this endpoint.
-fn available(admin: &Admin) -> Vec<Route> {
-    let mut routes = node_routes();
-    if admin.has_catalog() {
-        routes.extend(catalog_routes());
-    }
-    routes
+/// Describes the routes that work at this endpoint.
+#[cfg_attr(not(feature = "catalog"), expect(unused_variables, reason = "it has no catalog"))]
+fn operations(admin: &Admin) -> Vec<(Method, &'static str, Operation)> {
+    let routes = node_routes().into_iter();
+    #[cfg(feature = "catalog")]
+    let routes = routes.chain(admin.catalog.iter().flat_map(|_| catalog_routes()));
+    routes.map(|route| (route.method, route.path, (route.describe)())).collect()
 }
 
 /// Returns a router for the API and the files of the web page.
 pub(crate) fn router() -> Router<Arc<Admin>> {
+    let routes = node_routes().into_iter();
+    #[cfg(feature = "catalog")]
+    let routes = routes.chain(catalog_routes());
     let mut router = page::routes();
-    for route in node_routes().into_iter().chain(catalog_routes()) {
+    for route in routes {
         router = router.route(route.path, route.handler);
     }
     router
 }
 
-fn get<T: 'static>(
+fn route<T: 'static>(
+    method: Method,
     path: &'static str,
     handler: impl Handler<T, Arc<Admin>>,
     describe: Describe,
 ) -> Route {
-    Route { method: Method::GET, path, handler: routing::get(handler), describe }
-}
-
-fn post<T: 'static>(
-    path: &'static str,
-    handler: impl Handler<T, Arc<Admin>>,
-    describe: Describe,
-) -> Route {
-    Route { method: Method::POST, path, handler: routing::post(handler), describe }
-}
-
-fn put<T: 'static>(
-    path: &'static str,
-    handler: impl Handler<T, Arc<Admin>>,
-    describe: Describe,
-) -> Route {
-    Route { method: Method::PUT, path, handler: routing::put(handler), describe }
+    let filter = method.clone().try_into().expect("the table has only standard methods");
+    Route { method, path, handler: routing::on(filter, handler), describe }
 }

@@ -24,12 +24,11 @@ use crate::error::ApiError;
 use crate::openapi::Operation;
 use crate::patterns::Budget;
 use crate::payload::PayloadBody;
+use crate::response::KEEP_ALIVE_INTERVAL;
+use crate::routes::members::split_condition;
 use crate::routes::send_event::with_broadcast_errors;
 use crate::time::millis;
 use crate::{MAX_QUERIES, Shared};
-
-/// Interval of empty lines in a silent stream, so that clients and proxies keep it open.
-const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(15);
 
 /// Time in which the agent can answer its own query, if the join has used up the timeout.
 const LOCAL_ANSWER_TIME: Duration = Duration::from_millis(250);
@@ -183,10 +182,7 @@ fn parse(request: QueryRequest) -> Result<Query, ApiError> {
     query.payload = payload.bytes().map_err(ApiError::bad_request)?;
     query.nodes = request.nodes;
     for meta in request.meta {
-        let Some((key, pattern)) = meta.split_once('=') else {
-            let message = format!("meta: expected KEY=REGEX, not {meta:?}");
-            return Err(ApiError::bad_request(message));
-        };
+        let (key, pattern) = split_condition(&meta)?;
         query.metadata.push((key.to_owned(), pattern.to_owned()));
     }
     if let Some(timeout) = request.timeout_ms {
@@ -223,14 +219,15 @@ async fn next_line(mut reader: AnswerReader) -> Option<(Result<Bytes, Infallible
     if reader.is_done {
         return None;
     }
-    let mut text = match reader.first_line.take() {
-        Some(line) => json(&line),
+    let line = match reader.first_line.take() {
+        Some(line) => Some(line),
         None => match time::timeout(KEEP_ALIVE_INTERVAL, reader.next_reply()).await {
-            Ok(reply) => json(&reader.reply_line(reply)),
-            Err(_) => String::new(),
+            Ok(reply) => Some(reader.reply_line(reply)),
+            // An empty line keeps the connection open.
+            Err(_) => None,
         },
     };
-    text.push('\n');
+    let text = line.and_then(|line| serde_json::to_string(&line).ok()).unwrap_or_default() + "\n";
     Some((Ok(text.into()), reader))
 }
 
@@ -282,9 +279,4 @@ fn named<'a, T>(
     as_str: impl Fn(T) -> &'static str,
 ) -> BTreeMap<String, String> {
     members.map(|(name, value)| (name.to_owned(), as_str(value).to_owned())).collect()
-}
-
-fn json(line: &QueryLine) -> String {
-    // This cannot fail: `serde_json` rejects only maps whose keys are not text.
-    serde_json::to_string(line).unwrap_or_default()
 }

@@ -1,13 +1,13 @@
 //! `GET /v1/rtt`: the round trip between two members.
 
 use axum::Json;
-use axum::extract::rejection::QueryRejection;
-use axum::extract::{Query, State};
+use axum::extract::State;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use swim_cluster::diagnostics::{RoundTrip, RoundTripError};
 
 use crate::Shared;
+use crate::body::Parameters;
 use crate::error::ApiError;
 use crate::openapi::Operation;
 
@@ -48,9 +48,8 @@ pub(crate) fn describe() -> Operation {
 /// Responds with the measured round trip, or with an estimate.
 pub(crate) async fn rtt(
     State(admin): Shared,
-    query: Result<Query<RttQuery>, QueryRejection>,
+    Parameters(RttQuery { from, to }): Parameters<RttQuery>,
 ) -> Result<Json<RttBody>, ApiError> {
-    let Query(RttQuery { from, to }) = query?;
     let from = from.unwrap_or_else(|| admin.node.name().to_owned());
     let round_trip = admin.node.round_trip(from.as_str(), to.as_str()).await?;
     let round_trip_ms = round_trip.time().as_secs_f64() * 1e3;

@@ -1,19 +1,20 @@
 //! `GET /v1/series`: member counts and traffic of the last minutes.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
 use axum::Json;
-use axum::extract::rejection::QueryRejection;
-use axum::extract::{Query, State};
+use axum::extract::State;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use swim_cluster::Node;
-use swim_cluster::diagnostics::{Info, StateCounts};
+use swim_cluster::diagnostics::Info;
+use swim_cluster::internal::lock;
 use tokio::time::{self, MissedTickBehavior};
 
 use crate::Shared;
+use crate::body::Parameters;
 use crate::error::ApiError;
 use crate::openapi::Operation;
 use crate::time::{millis, rfc3339};
@@ -45,7 +46,7 @@ pub struct SeriesBody {
 }
 
 /// Member counts, and rates per second since the previous sample. Bytes exclude IP headers.
-#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Sample")]
 pub struct SampleBody {
     #[schemars(extend("format" = "date-time"))]
@@ -73,79 +74,57 @@ pub(crate) fn describe() -> Operation {
 /// number.
 pub(crate) async fn series(
     State(admin): Shared,
-    query: Result<Query<SeriesQuery>, QueryRejection>,
+    Parameters(SeriesQuery { last }): Parameters<SeriesQuery>,
 ) -> Result<Json<SeriesBody>, ApiError> {
-    let Query(SeriesQuery { last }) = query?;
     let last = last.map_or(MAX_SAMPLES, usize::from);
     if !(1..=MAX_SAMPLES).contains(&last) {
         return Err(ApiError::bad_request(format!(
             "last: expected 1 to {MAX_SAMPLES}, not {last}"
         )));
     }
-    let samples = admin.series.last(last);
-    let samples = samples.iter().map(body).collect();
-    Ok(Json(SeriesBody { interval_ms: millis(INTERVAL), samples }))
+    Ok(Json(SeriesBody { interval_ms: millis(INTERVAL), samples: admin.series.last(last) }))
 }
 
 /// The latest samples, the oldest first.
 #[derive(Debug, Default)]
-pub(crate) struct Series(Mutex<VecDeque<Sample>>);
+pub(crate) struct Series(Mutex<VecDeque<SampleBody>>);
 
 impl Series {
-    fn lock(&self) -> MutexGuard<'_, VecDeque<Sample>> {
-        // No code panics while it holds the lock.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn push(&self, sample: Sample) {
-        let mut samples = self.lock();
+    fn push(&self, sample: SampleBody) {
+        let mut samples = lock(&self.0);
         if samples.len() == MAX_SAMPLES {
             samples.pop_front();
         }
         samples.push_back(sample);
     }
 
-    fn last(&self, count: usize) -> Vec<Sample> {
-        let samples = self.lock();
+    fn last(&self, count: usize) -> Vec<SampleBody> {
+        let samples = lock(&self.0);
         let older = samples.len().saturating_sub(count);
-        samples.range(older..).copied().collect()
+        samples.range(older..).cloned().collect()
     }
 }
 
-/// Member counts, and rates per second since the previous sample.
-#[derive(Debug, Clone, Copy)]
-struct Sample {
-    time: SystemTime,
-    counts: StateCounts,
-    rates: [f32; TOTALS],
-}
-
-/// Number of counters in [`totals`].
-const TOTALS: usize = 6;
-
-/// Returns the counters in the order in which [`body`] reads their rates.
-fn totals(info: &Info) -> [u64; TOTALS] {
-    let counters = &info.counters;
-    [
-        info.stats.messages_sent,
-        info.stats.messages_received,
-        counters.datagrams_sent,
-        counters.datagrams_received,
-        counters.datagram_bytes_sent + counters.stream_bytes_sent,
-        counters.datagram_bytes_received + counters.stream_bytes_received,
-    ]
-}
-
-impl Sample {
-    fn new(before: &Info, now: &Info) -> Self {
-        let seconds = now.uptime.saturating_sub(before.uptime).as_secs_f64().max(0.001);
-        let totals_before = totals(before);
-        let mut rates = [0.0; TOTALS];
-        for (index, total) in totals(now).into_iter().enumerate() {
-            let increase = total.saturating_sub(totals_before[index]);
-            rates[index] = (increase as f64 / seconds) as f32;
-        }
-        Self { time: SystemTime::now(), counts: now.counts, rates }
+/// Returns the member counts of `now`, and the rates since `before`.
+fn sample(before: &Info, now: &Info) -> SampleBody {
+    let seconds = now.uptime.saturating_sub(before.uptime).as_secs_f64().max(0.001);
+    let rate = |total: fn(&Info) -> u64| {
+        (total(now).saturating_sub(total(before)) as f64 / seconds) as f32
+    };
+    SampleBody {
+        time: rfc3339(SystemTime::now()),
+        alive: now.counts.alive,
+        suspect: now.counts.suspect,
+        dead: now.counts.dead,
+        left: now.counts.left,
+        messages_sent: rate(|it| it.stats.messages_sent),
+        messages_received: rate(|it| it.stats.messages_received),
+        datagrams_sent: rate(|it| it.counters.datagrams_sent),
+        datagrams_received: rate(|it| it.counters.datagrams_received),
+        bytes_sent: rate(|it| it.counters.datagram_bytes_sent + it.counters.stream_bytes_sent),
+        bytes_received: rate(|it| {
+            it.counters.datagram_bytes_received + it.counters.stream_bytes_received
+        }),
     }
 }
 
@@ -158,34 +137,9 @@ pub(crate) async fn record_samples(node: Node, series: Arc<Series>) {
         ticks.tick().await;
         let Ok(info) = node.info().await else { return };
         if let Some(before) = before {
-            series.push(Sample::new(&before, &info));
+            series.push(sample(&before, &info));
         }
         before = Some(info);
-    }
-}
-
-fn body(sample: &Sample) -> SampleBody {
-    let StateCounts { alive, suspect, dead, left, .. } = sample.counts;
-    let [
-        messages_sent,
-        messages_received,
-        datagrams_sent,
-        datagrams_received,
-        bytes_sent,
-        bytes_received,
-    ] = sample.rates;
-    SampleBody {
-        time: rfc3339(sample.time),
-        alive,
-        suspect,
-        dead,
-        left,
-        messages_sent,
-        messages_received,
-        datagrams_sent,
-        datagrams_received,
-        bytes_sent,
-        bytes_received,
     }
 }
 
@@ -193,9 +147,9 @@ fn body(sample: &Sample) -> SampleBody {
 mod tests {
     use super::*;
 
-    fn sample(second: u64) -> Sample {
+    fn sample(second: u64) -> SampleBody {
         let time = SystemTime::UNIX_EPOCH + Duration::from_secs(second);
-        Sample { time, counts: StateCounts::default(), rates: [0.0; TOTALS] }
+        SampleBody { time: rfc3339(time), ..SampleBody::default() }
     }
 
     #[test]
@@ -204,7 +158,8 @@ mod tests {
         (0..300).for_each(|second| series.push(sample(second)));
         let all = series.last(MAX_SAMPLES);
         assert_eq!(all.len(), MAX_SAMPLES);
-        assert_eq!((all[0].time, all[MAX_SAMPLES - 1].time), (sample(180).time, sample(299).time));
+        assert_eq!(all[0].time, sample(180).time);
+        assert_eq!(all[MAX_SAMPLES - 1].time, sample(299).time);
         assert_eq!(series.last(2)[0].time, sample(298).time);
     }
 }

@@ -3,17 +3,16 @@
 use std::sync::Arc;
 
 use axum::Json;
-use axum::extract::rejection::QueryRejection;
-use axum::extract::{Query, State};
-use axum::response::{IntoResponse as _, Response};
+use axum::extract::State;
+use axum::response::Response;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use swim_catalog::prometheus::Target;
 use swim_catalog::{Catalog, CatalogError, CheckState, Instance, Service};
-use tokio::task;
 
-use crate::body::{LargeBody, RequestBody};
+use crate::body::{LargeBody, Parameters, RequestBody};
 use crate::openapi::Operation;
+use crate::response::large_json;
 use crate::{Admin, ApiError, Shared};
 
 // Causes of errors in the descriptions.
@@ -130,14 +129,6 @@ fn instances(catalog: &Catalog, service: Option<&str>) -> Vec<Arc<Instance>> {
     service.map_or_else(|| catalog.all(), |name| catalog.instances(name))
 }
 
-/// Makes a long answer. Megabytes of JSON must not block the thread that gossips.
-async fn long<B: Serialize>(
-    body: impl FnOnce() -> B + Send + 'static,
-) -> Result<Response, ApiError> {
-    let response = task::spawn_blocking(move || Json(body()).into_response());
-    response.await.map_err(|_| ApiError::unavailable("the agent is shutting down"))
-}
-
 pub(crate) fn describe_list() -> Operation {
     Operation::new("services", "listServices", "List the services of all live members")
         .query::<Selection>()
@@ -146,10 +137,10 @@ pub(crate) fn describe_list() -> Operation {
 
 pub(crate) async fn list(
     State(admin): Shared,
-    query: Result<Query<Selection>, QueryRejection>,
+    Parameters(Selection { name, healthy, limit }): Parameters<Selection>,
 ) -> Result<Response, ApiError> {
-    let (Query(Selection { name, healthy, limit }), catalog) = (query?, catalog(&admin)?.clone());
-    long(move || {
+    let catalog = catalog(&admin)?.clone();
+    large_json(move || {
         let (summary, found) = (catalog.summary(), instances(&catalog, name.as_deref()));
         let count = |all: &[Arc<Instance>]| ServiceCount {
             name: all[0].service.clone(),
@@ -256,10 +247,9 @@ pub(crate) fn describe_targets() -> Operation {
 /// Responds in the format of Prometheus's `http_sd`. After an error, Prometheus keeps its targets.
 pub(crate) async fn targets(
     State(admin): Shared,
-    query: Result<Query<Targets>, QueryRejection>,
+    Parameters(Targets { service, all, agents, port }): Parameters<Targets>,
 ) -> Result<Response, ApiError> {
-    let (Query(Targets { service, all, agents, port }), catalog) =
-        (query?, catalog(&admin)?.clone());
+    let catalog = catalog(&admin)?.clone();
     if if agents { service.is_some() || all } else { port.is_some() } {
         return Err(ApiError::bad_request("expected service and all, or agents and port"));
     }
@@ -271,9 +261,9 @@ pub(crate) async fn targets(
         let port = port.or(own.map(|address| address.port()));
         let port =
             port.ok_or_else(|| ApiError::bad_request("port: this agent has none, so set it"))?;
-        return long(move || Target::of_members(&admin.node.members(), port)).await;
+        return large_json(move || Target::of_members(&admin.node.members(), port)).await;
     }
-    long(move || {
+    large_json(move || {
         let found = instances(&catalog, service.as_deref());
         let selected = found.iter().filter(|instance| all || instance.is_healthy());
         selected.map(|instance| Target::of_instance(instance)).collect::<Vec<_>>()

@@ -1,0 +1,36 @@
+//! Responses that take long to build, and streams of server-sent events.
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use axum::Json;
+use axum::response::sse::{Event, KeepAlive, Sse};
+use axum::response::{IntoResponse as _, Response};
+use futures_util::{Stream, StreamExt as _};
+use serde::Serialize;
+use tokio::task::spawn_blocking;
+
+use crate::error::ApiError;
+
+/// A silent stream sends a line this often, so that clients and proxies keep it open.
+pub(crate) const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(15);
+
+/// Runs long work on another thread, because it must not block the thread that gossips.
+pub(crate) async fn off_thread<R: Send + 'static>(
+    work: impl FnOnce() -> R + Send + 'static,
+) -> Result<R, ApiError> {
+    spawn_blocking(work).await.map_err(|_| ApiError::unavailable("the agent is shutting down"))
+}
+
+/// Builds and serializes a large JSON body on another thread.
+pub(crate) async fn large_json<B: Serialize>(
+    body: impl FnOnce() -> B + Send + 'static,
+) -> Result<Response, ApiError> {
+    off_thread(move || Json(body()).into_response()).await
+}
+
+/// Responds with server-sent events until the stream ends.
+pub(crate) fn event_stream(events: impl Stream<Item = Event> + Send + 'static) -> Response {
+    let keep_alive = KeepAlive::new().interval(KEEP_ALIVE_INTERVAL);
+    Sse::new(events.map(Ok::<_, Infallible>)).keep_alive(keep_alive).into_response()
+}
