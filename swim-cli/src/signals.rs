@@ -84,11 +84,9 @@ impl Hangups {
     /// Waits for the next signal.
     pub async fn next(&mut self) {
         #[cfg(unix)]
-        let came = self.hangup.recv().await.is_some();
-        #[cfg(not(unix))]
-        let came = false;
-        if !came {
-            std::future::pending::<()>().await;
+        if self.hangup.recv().await.is_some() {
+            return;
         }
+        std::future::pending().await
     }
 }

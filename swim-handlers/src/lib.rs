@@ -65,8 +65,10 @@ fn check_program(handlers: &[Handler], shell: &Path) -> Result<(), String> {
 
 /// The event handlers of an agent. Dropping this kills their commands.
 pub struct Handlers {
-    lists: watch::Sender<Vec<Handler>>,
-    dropped: Arc<AtomicU64>,
+    /// Replaces the handlers with each list that it is sent.
+    pub lists: watch::Sender<Vec<Handler>>,
+    /// Counts the events that handlers have missed.
+    pub dropped: Arc<AtomicU64>,
     /// The thread starts to end its commands when this is dropped.
     stop: Option<oneshot::Sender<()>>,
     /// The thread kills its commands when this is dropped.
@@ -129,16 +131,6 @@ impl Handlers {
     pub async fn kill(mut self) {
         drop(self.kill);
         let _ = time::timeout(KILL_TIMEOUT, self.ended.changed()).await;
-    }
-
-    /// Returns the channel that replaces the list of handlers.
-    pub fn lists(&self) -> watch::Sender<Vec<Handler>> {
-        self.lists.clone()
-    }
-
-    /// Returns the number of events that handlers missed.
-    pub fn dropped(&self) -> Arc<AtomicU64> {
-        Arc::clone(&self.dropped)
     }
 }
 

@@ -34,6 +34,7 @@ pub(super) struct Member {
 pub(super) type Former = Vec<(String, Member, MemberState)>;
 
 /// The members that handlers take as live.
+#[derive(Default)]
 pub(super) struct KnownMembers {
     /// `None` without a data directory.
     path: Option<PathBuf>,
@@ -48,14 +49,8 @@ pub(super) struct KnownMembers {
 
 impl KnownMembers {
     pub(super) fn new(data_dir: Option<&Path>) -> Self {
-        Self {
-            path: data_dir.map(|dir| dir.join(FILE)),
-            members: BTreeMap::new(),
-            gone: BTreeSet::new(),
-            seen: Some(BTreeSet::new()),
-            has_changed: false,
-            writing: None,
-        }
+        let path = data_dir.map(|dir| dir.join(FILE));
+        Self { path, seen: Some(BTreeSet::new()), ..Self::default() }
     }
 
     /// Notes an event that handlers get.

@@ -10,7 +10,7 @@ use std::{io, thread};
 use swim_admin::consul;
 use swim_catalog::Catalog;
 use swim_catalog::dns::{self, Responder};
-use swim_cli::output::failure::Failure;
+use swim_cli::output::failure::{Failure, cannot};
 use swim_cluster::Node;
 use swim_handlers::ServiceChange;
 use tokio::runtime::{self, Handle};
@@ -34,19 +34,19 @@ pub(crate) struct Ports {
 impl Ports {
     pub(crate) fn bind(settings: &Settings) -> Result<Self, Failure> {
         fn bind<T>(
-            (flag, address): (&str, Option<SocketAddr>),
+            flag: &str,
+            address: Option<SocketAddr>,
             bind: fn(SocketAddr) -> io::Result<T>,
         ) -> Result<Option<T>, Failure> {
             let Some(address) = address else { return Ok(None) };
-            bind(address).map(Some).map_err(|error| {
-                Failure::Failed(format!(
-                    "cannot bind {address}: {error} (set another address with {flag})"
-                ))
-            })
+            let hint = format!("set another address with {flag}");
+            let failed =
+                |error| Failure::Failed(format!("cannot bind {address}: {error} ({hint})"));
+            bind(address).map(Some).map_err(failed)
         }
         Ok(Self {
-            dns: bind(("--dns-listen", settings.dns_listen), dns::Server::bind)?,
-            consul: bind(("--consul-listen", settings.consul_listen), consul::bind)?,
+            dns: bind("--dns-listen", settings.dns_listen, dns::Server::bind)?,
+            consul: bind("--consul-listen", settings.consul_listen, consul::bind)?,
         })
     }
 
@@ -92,8 +92,7 @@ impl Services {
         ports: Ports,
         changes: mpsc::Sender<ServiceChange>,
     ) -> Result<Self, Failure> {
-        let failed =
-            |error: io::Error| Failure::Failed(format!("cannot start the catalog: {error}"));
+        let failed = cannot("start the catalog");
         let (runtime, checks) = spawn_thread("checks").map_err(failed)?;
         let (node, data_dir) = (node.clone(), settings.data_dir.clone());
         let started =

@@ -71,24 +71,13 @@ const FLUSH_INTERVAL: Duration = Duration::from_millis(2);
 pub(crate) struct Log {
     lines: Sender<(Source, Vec<u8>)>,
     counts: Arc<LineCounts>,
-    level: LevelHandle,
+    level: reload::Handle<Targets, Registry>,
 }
 
 #[derive(Clone, Copy, PartialEq)]
 enum Source {
     Agent,
     Handler,
-}
-
-/// Changes the log level of a running agent.
-#[derive(Clone)]
-pub(crate) struct LevelHandle(reload::Handle<Targets, Registry>);
-
-impl LevelHandle {
-    pub(crate) fn set(&self, level: LogLevel) {
-        // This fails only when logging has ended.
-        let _ = self.0.modify(|filter| *filter = Targets::from(level));
-    }
 }
 
 #[derive(Default)]
@@ -114,7 +103,7 @@ pub(crate) fn start(level: LogLevel, format: LogFormat) -> io::Result<Log> {
     let (lines, queue) = channel();
     let counts = Arc::new(LineCounts::default());
     let (filter, level) = reload::Layer::new(Targets::from(level));
-    let log = Log { lines, counts: Arc::clone(&counts), level: LevelHandle(level) };
+    let log = Log { lines, counts: Arc::clone(&counts), level };
     thread::Builder::new().name("log".to_owned()).spawn(move || write_lines(queue, &counts))?;
     let layer = tracing_subscriber::fmt::layer()
         .with_writer(log.clone())
@@ -233,9 +222,10 @@ fn write_lines(lines: Receiver<(Source, Vec<u8>)>, counts: &LineCounts) {
 }
 
 impl Log {
-    /// Returns the handle that changes the log level.
-    pub(crate) fn level(&self) -> LevelHandle {
-        self.level.clone()
+    /// Changes the level while the agent runs.
+    pub(crate) fn set_level(&self, level: LogLevel) {
+        // This fails only when logging has ended.
+        let _ = self.level.modify(|filter| *filter = Targets::from(level));
     }
 
     /// Waits for the last lines, with a time limit.

@@ -9,13 +9,12 @@ mod reload;
 mod systemd;
 
 use std::cell::Cell;
-use std::io;
 use std::time::Duration;
 
 use swim_admin::address::HttpAddr;
 use swim_admin::server::{BoundEndpoint, Server};
 use swim_admin::{Admin, EndpointSettings, LeaveRequest};
-use swim_cli::output::failure::Failure;
+use swim_cli::output::failure::{Failure, cannot};
 use swim_cli::output::{log_line, printable};
 use swim_cli::signals::{Hangups, Signals};
 use swim_cluster::{Node, SpawnError};
@@ -26,7 +25,7 @@ use tracing::{info, warn};
 
 use crate::early_signals::EarlySignals;
 use crate::settings::{self, Certificates, Flags, Loaded, Scope, Settings, Tls};
-use logging::{LevelHandle, LogFormat};
+use logging::{Log, LogFormat};
 use reload::{Reload, Targets};
 
 /// Maximum number of threads for blocking work, such as filters over all members and reading files.
@@ -69,16 +68,15 @@ pub(crate) fn run(args: Args, early_signals: EarlySignals) -> Result<(), Failure
     let flags = args.flags.with_environment();
     let loaded = load(&flags)?;
     let Settings { log_level, log_format, .. } = loaded.settings;
-    let cannot_start = |error| failed("cannot start", &error);
-    let log = logging::start(log_level, log_format).map_err(cannot_start)?;
+    let log = logging::start(log_level, log_format).map_err(cannot("start"))?;
     for warning in &loaded.warnings {
         warn!("{}", printable(warning));
     }
     swim_admin::open_files::allow(OPEN_FILES);
     let mut runtime = runtime::Builder::new_current_thread();
     let runtime = runtime.enable_all().max_blocking_threads(BLOCKING_THREADS).build();
-    let runtime = runtime.map_err(cannot_start)?;
-    let done = runtime.block_on(serve(flags, loaded, log.level(), early_signals));
+    let runtime = runtime.map_err(cannot("start"))?;
+    let done = runtime.block_on(serve(flags, loaded, log.clone(), early_signals));
     // An open DNS lookup must not delay the exit.
     runtime.shutdown_background();
     log.finish();
@@ -88,11 +86,11 @@ pub(crate) fn run(args: Args, early_signals: EarlySignals) -> Result<(), Failure
 async fn serve(
     flags: Flags,
     Loaded { settings, tls, .. }: Loaded,
-    log_level: LevelHandle,
+    log: Log,
     early_signals: EarlySignals,
 ) -> Result<(), Failure> {
-    let mut signals = Signals::new().map_err(|error| failed("cannot handle signals", &error))?;
-    let hangups = Hangups::new().map_err(|error| failed("cannot handle signals", &error))?;
+    let mut signals = Signals::new().map_err(cannot("handle signals"))?;
+    let hangups = Hangups::new().map_err(cannot("handle signals"))?;
     early_signals.finish();
     tokio::spawn(orphans::reap());
     let certificates = Certificates::default();
@@ -106,20 +104,18 @@ async fn serve(
             return Ok(());
         }
     };
+    let http_addr = bound.as_ref().map_or(&HttpAddr::None, |bound| &bound.address);
+    let token_file = settings.http_token_file.as_ref();
     let surroundings = Surroundings {
         node: handle.clone(),
-        http_addr: bound.as_ref().map_or(&HttpAddr::None, |it| &it.address).for_commands(),
-        token_file: settings
-            .http_token_file
-            .as_ref()
-            .map(|it| it.path.clone().into())
-            .unwrap_or_default(),
+        http_addr: http_addr.for_commands(),
+        token_file: token_file.map(|file| file.path.clone().into()).unwrap_or_default(),
         data_dir: settings.data_dir.clone(),
     };
     // No member has joined yet, so handlers receive every event.
     let (changes, services) = mpsc::channel(1);
     let mut handlers = Handlers::start(surroundings, settings.handlers(), services)
-        .map_err(|error| failed("cannot start event handlers", &error))?;
+        .map_err(cannot("start event handlers"))?;
     #[cfg(feature = "catalog")]
     let (ports, services) =
         (ports.addresses(), catalog::Services::start((&handle, &settings), ports, changes).await?);
@@ -127,17 +123,16 @@ async fn serve(
     let (ports, ()) = ([], drop(changes));
     let (sender, mut leave) = mpsc::channel(1);
     let (reload_sender, reloads) = mpsc::channel(WAITING_RELOADS);
-    let http_addr = bound.as_ref().map_or(&HttpAddr::None, |bound| &bound.address);
     let banner = banner::text(&handle, http_addr, settings.profile, &ports);
     let server = bound.map(|bound| {
         let endpoint = EndpointSettings {
             address: bound.address.to_string(),
-            token: settings.http_token_file.as_ref().map(|file| file.token.clone()),
+            token: token_file.map(|file| file.token.clone()),
             any_host: false,
             event_limit: settings.options().event_limit,
             unready_when_isolated: settings.unready_when_isolated,
         };
-        let admin = Admin::new(handle.clone(), endpoint, Some(sender), handlers.dropped());
+        let admin = Admin::new(handle.clone(), endpoint, Some(sender), handlers.dropped.clone());
         #[cfg(feature = "catalog")]
         let admin = admin.with_catalog(services.catalog.clone());
         Server::start(admin.with_reload(reload_sender), bound)
@@ -153,9 +148,9 @@ async fn serve(
     let renewal = tokio::spawn(certificates.clone().renew(handle.name().to_owned(), tls));
     let targets = Targets {
         node: handle.clone(),
-        handlers: handlers.lists(),
+        handlers: handlers.lists.clone(),
         certificates,
-        log_level,
+        log,
         #[cfg(feature = "catalog")]
         catalog: services.catalog.clone(),
     };
@@ -284,10 +279,6 @@ async fn leave_cluster(
         }
     });
     info!("left the cluster");
-}
-
-fn failed(what: &str, error: &io::Error) -> Failure {
-    Failure::Failed(format!("{what}: {error}"))
 }
 
 #[cfg(test)]

@@ -16,7 +16,7 @@ use tokio::task::{self, JoinHandle};
 use tokio::time::timeout;
 use tracing::{error, info, warn};
 
-use crate::agent::logging::LevelHandle;
+use crate::agent::logging::Log;
 use crate::agent::systemd;
 use crate::settings::{self, Certificates, Flags, Loaded, Rejected, Scope, Settings};
 
@@ -30,7 +30,7 @@ pub(crate) struct Targets {
     pub(crate) node: Node,
     pub(crate) handlers: watch::Sender<Vec<Handler>>,
     pub(crate) certificates: Certificates,
-    pub(crate) log_level: LevelHandle,
+    pub(crate) log: Log,
     #[cfg(feature = "catalog")]
     pub(crate) catalog: swim_catalog::Catalog,
 }
@@ -98,7 +98,7 @@ impl Reload {
         applied
             .retain(|key| (is_sealed || key != "sealing") && (has_tls || !key.starts_with("tls_")));
         self.targets.handlers.send_replace(settings.handlers());
-        self.targets.log_level.set(settings.log_level);
+        self.targets.log.set_level(settings.log_level);
         self.applied = settings;
         Ok(ReloadBody { file, applied, needs_restart, warnings })
     }

@@ -13,7 +13,7 @@ use ureq::http::{Request, StatusCode};
 use ureq::unversioned::resolver::DefaultResolver;
 use ureq::unversioned::transport::{ConnectionDetails, Connector, DefaultConnector, Transport};
 
-use crate::output::failure::Failure;
+use crate::output::failure::{Failure, cannot};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout of one read or write. The agent sends the keep-alives of a stream more often.
@@ -60,7 +60,7 @@ impl Exchange {
                 let _ = sender.send(Progress::Failed(error_text(&error)));
             }
         });
-        thread.map_err(|error| Failure::Failed(format!("cannot start a thread: {error}")))?;
+        thread.map_err(cannot("start a thread"))?;
 
         let mut exchange = Self { progress, limit, part: io::Cursor::default() };
         let unreachable =

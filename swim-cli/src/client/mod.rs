@@ -23,9 +23,9 @@ use crate::output;
 use crate::output::failure::Failure;
 use exchange::{Exchange, Limit};
 
-/// The agent to contact, and the output format.
-#[derive(clap::Args)]
-pub(crate) struct Endpoint {
+/// The client of one agent, as the flags of a command select it.
+#[derive(Clone, clap::Args)]
+pub(crate) struct Client {
     /// HTTP API of the agent: HOST:PORT or unix:/PATH.
     #[arg(
         long,
@@ -35,20 +35,16 @@ pub(crate) struct Endpoint {
         value_name = "ADDR",
         value_parser = address::admin
     )]
-    http_addr: String,
+    pub(crate) http_addr: String,
     /// File with the agent's token, if the agent requires one.
     #[arg(long, global = true, env = "SWIM_TOKEN_FILE", value_name = "FILE", value_parser = token_file::parse)]
     token_file: Option<Token>,
     /// Output format.
     #[arg(long, global = true, value_enum, default_value_t = Format::Table)]
-    format: Format,
-}
-
-impl Endpoint {
-    /// Returns the output format.
-    pub(crate) fn format(&self) -> Format {
-        self.format
-    }
+    pub(crate) format: Format,
+    /// Replaces the usual time limit of each request.
+    #[arg(skip)]
+    time_limit: Option<Duration>,
 }
 
 /// An output format.
@@ -74,31 +70,11 @@ const MAX_QUERY_LENGTH: usize = 16 * 1024;
 /// Maximum size of a response in bytes. A cluster of 10,000 members needs far less.
 const MAX_RESPONSE_SIZE: u64 = 256 * 1024 * 1024;
 
-/// The client of one agent.
-#[derive(Clone)]
-pub(crate) struct Client {
-    address: String,
-    token: Option<String>,
-    /// Replaces the usual time limit of each request.
-    time_limit: Option<Duration>,
-}
-
 impl Client {
-    /// Creates a client for `endpoint`. It does not connect yet.
-    pub(crate) fn new(endpoint: &Endpoint) -> Self {
-        let token = endpoint.token_file.as_ref().map(Token::bearer);
-        Self { address: endpoint.http_addr.clone(), token, time_limit: None }
-    }
-
     /// Returns a client whose requests wait at most `time` in total, from resolving the host name
     /// to the last byte of the response.
     pub(crate) fn within(&self, time: Duration) -> Self {
         Self { time_limit: Some(time), ..self.clone() }
-    }
-
-    /// Returns the address of the agent, as it was given.
-    pub(crate) fn address(&self) -> &str {
-        &self.address
     }
 
     /// Requests `path`.
@@ -154,14 +130,13 @@ impl Client {
     pub(crate) fn print_events(
         &self,
         lines: impl Lines,
-        format: Format,
         to_text: impl Fn(&str) -> Result<String, Failure>,
     ) -> Result<(), Failure> {
         for line in lines {
             let line = line?;
             // Other lines are comments, keep-alives or the end of an event.
             let Some(data) = line.strip_prefix("data:").map(str::trim_start) else { continue };
-            match format {
+            match self.format {
                 Format::Json => output::print(data)?,
                 Format::Table => output::print(&to_text(data)?)?,
             }
@@ -171,15 +146,16 @@ impl Client {
 
     /// Returns the failure of an agent that stopped while it answered.
     pub(crate) fn disconnected(&self, why: &impl ToString) -> Failure {
-        Failure::Disconnected { address: self.address.clone(), why: why.to_string() }
+        Failure::Disconnected { address: self.http_addr.clone(), why: why.to_string() }
     }
 
     fn request(&self, method: Method, path: &str) -> Builder {
         // A Unix socket has no host, but the agent checks the `Host` header.
-        let host = if self.address.starts_with(UNIX_PREFIX) { "127.0.0.1" } else { &self.address };
+        let host =
+            if self.http_addr.starts_with(UNIX_PREFIX) { "127.0.0.1" } else { &self.http_addr };
         let request = Request::builder().method(method).uri(format!("http://{host}{path}"));
-        match &self.token {
-            Some(token) => request.header("authorization", token),
+        match &self.token_file {
+            Some(token) => request.header("authorization", token.bearer()),
             None => request,
         }
     }
@@ -197,20 +173,20 @@ impl Client {
     /// Sends a request, and waits for the start of a successful response.
     fn send(&self, request: Builder, body: String, usual: Duration) -> Result<Exchange, Failure> {
         let request = request.body(body).map_err(|error| Failure::Unreachable {
-            address: self.address.clone(),
+            address: self.http_addr.clone(),
             why: error.to_string(),
         })?;
         let limit = match self.time_limit {
             Some(time) => Limit { time, per_byte: Duration::ZERO },
             None => Limit { time: usual, per_byte: TIME_PER_BYTE },
         };
-        let (status, exchange) = Exchange::start(&self.address, request, limit)?;
+        let (status, exchange) = Exchange::start(&self.http_addr, request, limit)?;
         if status.is_success() {
             return Ok(exchange);
         }
         let error = match self.read_body(exchange).and_then(|body| body.parse::<ErrorBody>()) {
             Ok(body) => body.error,
-            Err(_) => format!("{} answered {status}: is that a swim agent?", self.address),
+            Err(_) => format!("{} answered {status}: is that a swim agent?", self.http_addr),
         };
         Err(Failure::Failed(output::printable(&error).into_owned()))
     }
@@ -221,13 +197,13 @@ impl Client {
     }
 
     fn read_body(&self, exchange: Exchange) -> Result<ResponseBody, Failure> {
-        let (mut text, address) = (String::new(), self.address.clone());
+        let (mut text, address) = (String::new(), self.http_addr.clone());
         let length = exchange.take(MAX_RESPONSE_SIZE + 1).read_to_string(&mut text);
         if length.map_err(|error| self.disconnected(&error))? as u64 > MAX_RESPONSE_SIZE {
             let why = format!("the answer of {address} is above {MAX_RESPONSE_SIZE} bytes");
             return Err(Failure::Failed(why));
         }
-        Ok(ResponseBody { text, address })
+        Ok(ResponseBody { text, address, format: self.format })
     }
 }
 
@@ -257,16 +233,16 @@ pub(crate) struct ResponseBody {
     /// The text, unchanged.
     text: String,
     address: String,
+    format: Format,
 }
 
 impl ResponseBody {
     /// Prints the body: unchanged as JSON, or formatted by `to_text`.
     pub(crate) fn print<T: DeserializeOwned>(
         &self,
-        format: Format,
         to_text: impl FnOnce(&T) -> String,
     ) -> Result<(), Failure> {
-        match format {
+        match self.format {
             Format::Json => output::print(self.text.trim_end()),
             Format::Table => output::print(&to_text(&self.parse()?)),
         }

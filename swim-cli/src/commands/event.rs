@@ -5,9 +5,9 @@ use std::io::Read as _;
 use swim_admin::payload::{MAX_PAYLOAD, PayloadBody};
 use swim_admin::routes::send_event::{EventRequest, SentBody};
 
-use crate::client::{Client, Endpoint};
+use crate::client::Client;
 use crate::output;
-use crate::output::failure::Failure;
+use crate::output::failure::{Failure, cannot};
 
 /// Send a user event to all members.
 #[derive(clap::Args)]
@@ -18,16 +18,15 @@ pub struct Args {
     /// Content of the event; `-` reads it from standard input.
     payload: Option<String>,
     #[command(flatten)]
-    endpoint: Endpoint,
+    client: Client,
 }
 
 /// Sends the event and prints a confirmation.
 pub(crate) fn run(args: &Args) -> Result<(), Failure> {
     let PayloadBody { payload, payload_base64 } = read_payload(args.payload.as_deref())?;
     let request = EventRequest { name: args.name.clone(), payload, payload_base64 };
-    let body =
-        Client::new(&args.endpoint).post("/v1/event", &request).map_err(with_payload_limit)?;
-    body.print(args.endpoint.format(), |body: &SentBody| {
+    let body = args.client.post("/v1/event", &request).map_err(with_payload_limit)?;
+    body.print(|body: &SentBody| {
         format!("sent {} ({} bytes)", output::printable(&body.name), body.bytes)
     })
 }
@@ -39,9 +38,9 @@ pub(crate) fn read_payload(argument: Option<&str>) -> Result<PayloadBody, Failur
             let mut bytes = Vec::new();
             // Reads one byte more than the maximum, to detect a payload that is too long.
             let mut input = std::io::stdin().take(MAX_PAYLOAD as u64 + 1);
-            input.read_to_end(&mut bytes).map_err(|error| {
-                Failure::Failed(format!("cannot read the payload from standard input: {error}"))
-            })?;
+            input
+                .read_to_end(&mut bytes)
+                .map_err(cannot("read the payload from standard input"))?;
             bytes
         }
         Some(text) => text.as_bytes().to_vec(),

@@ -2,8 +2,7 @@
 
 use swim_admin::routes::force_leave::{ForceLeaveBody, ForceLeaveRequest};
 
-use crate::client::address;
-use crate::client::{Client, Endpoint};
+use crate::client::{Client, address};
 use crate::output;
 use crate::output::failure::Failure;
 
@@ -17,16 +16,16 @@ pub struct Args {
     #[arg(long)]
     prune: bool,
     #[command(flatten)]
-    endpoint: Endpoint,
+    client: Client,
 }
 
 pub(crate) fn run(args: &Args) -> Result<(), Failure> {
-    send(&args.endpoint, &ForceLeaveRequest { name: args.name.clone(), prune: args.prune })
+    send(&args.client, &ForceLeaveRequest { name: args.name.clone(), prune: args.prune })
 }
 
 /// Sends one request. The agent answers immediately.
-pub(crate) fn send(endpoint: &Endpoint, request: &ForceLeaveRequest) -> Result<(), Failure> {
-    Client::new(endpoint).post("/v1/force-leave", request)?.print(endpoint.format(), to_text)
+pub(crate) fn send(client: &Client, request: &ForceLeaveRequest) -> Result<(), Failure> {
+    client.post("/v1/force-leave", request)?.print(to_text)
 }
 
 fn to_text(body: &ForceLeaveBody) -> String {

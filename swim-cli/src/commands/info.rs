@@ -6,12 +6,10 @@ use std::time::Duration;
 use swim_admin::routes::info::{
     CoordinateBody, InfoBody, IsolatedBody, MemberCounts, MissingBody, StandstillBody,
 };
-use swim_admin::routes::join::UnansweredBody;
 use swim_admin::routes::members::MemberDetailBody;
 use swim_cluster::diagnostics::new_name;
 
-use crate::client::address;
-use crate::client::{Client, Endpoint};
+use crate::client::{Client, address};
 use crate::commands::history;
 use crate::output;
 use crate::output::failure::Failure;
@@ -28,18 +26,17 @@ pub struct Args {
     #[arg(long, conflicts_with = "name")]
     explain: bool,
     #[command(flatten)]
-    endpoint: Endpoint,
+    client: Client,
 }
 
 /// Sends one request and prints the answer.
 pub(crate) fn run(args: &Args) -> Result<(), Failure> {
     if let Some(name) = &args.name {
-        let body = Client::new(&args.endpoint).get(&path(name), &[])?;
-        return body.print(args.endpoint.format(), member_text);
+        let body = args.client.get(&path(name), &[])?;
+        return body.print(member_text);
     }
     let query = if args.explain { vec![("explain", "true".to_owned())] } else { Vec::new() };
-    let body = Client::new(&args.endpoint).get("/v1/info", &query)?;
-    body.print(args.endpoint.format(), to_text)
+    args.client.get("/v1/info", &query)?.print(to_text)
 }
 
 /// Returns the path of a member's details on the HTTP API.
@@ -88,10 +85,8 @@ fn standstill(standstill: &StandstillBody) -> String {
 
 fn certificate(info: &InfoBody) -> String {
     let Some(certificate) = &info.certificate else { return "none".to_owned() };
-    let text = certificate
-        .problem
-        .clone()
-        .unwrap_or_else(|| format!("expires in {}", output::age_of_ms(certificate.expires_in_ms)));
+    let expiry = format!("expires in {}", output::age_of_ms(certificate.expires_in_ms));
+    let text = certificate.problem.as_ref().unwrap_or(&expiry);
     output::printable(&format!("{text} ({})", certificate.expires)).into_owned()
 }
 
@@ -117,6 +112,8 @@ fn fields(info: &InfoBody) -> Vec<(&'static str, &'static str, String)> {
     let MemberCounts { alive, suspect, dead, left } = info.members;
     let members = format!("{alive} alive, {suspect} suspect, {dead} dead, {left} left");
     let convergence = &info.convergence;
+    let seeds = info.unanswered_seeds.iter();
+    let seeds: Vec<_> = seeds.map(|seed| format!("{}: {}", seed.address, seed.why)).collect();
     let accusations = match info.accusations.len() {
         0 => "none".to_owned(),
         count => format!("the latest {count}:"),
@@ -141,7 +138,7 @@ fn fields(info: &InfoBody) -> Vec<(&'static str, &'static str, String)> {
         ("services", "services", info.services.map_or("none".to_owned(), services)),
         ("members in table", "members_held", info.members_held.to_string()),
         ("member limit", "max_members", member_limit(info)),
-        ("allowed networks", "allow", allowed_networks(info)),
+        ("allowed networks", "allow", list_or(&info.allow, ", ", "all")),
         ("local health", "local_health", format!("{} (0 is healthy)", info.local_health)),
         ("probe interval", "probe_interval_ms", format!("{} ms", info.probe_interval_ms)),
         ("suspicion timeout", "suspicion_timeout_ms", format!("{} ms", info.suspicion_timeout_ms)),
@@ -157,7 +154,7 @@ fn fields(info: &InfoBody) -> Vec<(&'static str, &'static str, String)> {
         ("queries open", "queries_open", info.queries_open.to_string()),
         ("streams open", "streams_open", info.streams_open.to_string()),
         ("join attempts", "join_attempts", join_attempts(info)),
-        ("unanswered seeds", "unanswered_seeds", unanswered_seeds(&info.unanswered_seeds)),
+        ("unanswered seeds", "unanswered_seeds", list_or(&seeds, "; ", "none")),
         ("coordinate", "coordinate", info.coordinate.as_ref().map_or("off".to_owned(), coordinate)),
         ("view hash", "view_hash", info.view_hash.clone()),
         (
@@ -197,12 +194,12 @@ fn join_attempts(info: &InfoBody) -> String {
     }
 }
 
-fn unanswered_seeds(seeds: &[UnansweredBody]) -> String {
-    if seeds.is_empty() {
-        return "none".to_owned();
+/// Joins the items, or returns `empty` if there are none.
+fn list_or(items: &[String], separator: &str, empty: &str) -> String {
+    if items.is_empty() {
+        return empty.to_owned();
     }
-    let seeds = seeds.iter().map(|seed| format!("{}: {}", seed.address, seed.why));
-    output::printable(&seeds.collect::<Vec<_>>().join("; ")).into_owned()
+    output::printable(&items.join(separator)).into_owned()
 }
 
 fn member_limit(info: &InfoBody) -> String {
@@ -215,13 +212,6 @@ fn member_limit(info: &InfoBody) -> String {
     }
 }
 
-fn allowed_networks(info: &InfoBody) -> String {
-    match info.allow.is_empty() {
-        true => "all".to_owned(),
-        false => output::printable(&info.allow.join(", ")).into_owned(),
-    }
-}
-
 /// The description of the first line. The agent sends none, because the line is not a field of
 /// its answer.
 const PROBLEMS_DESCRIPTION: &str = "Summary of the lines below: dead, suspect or missing members, \
@@ -229,7 +219,7 @@ const PROBLEMS_DESCRIPTION: &str = "Summary of the lines below: dead, suspect or
 
 fn problems(info: &InfoBody) -> String {
     let texts: Vec<_> = trouble::problems(info).into_iter().map(|problem| problem.text).collect();
-    if texts.is_empty() { "none".to_owned() } else { texts.join(", ") }
+    list_or(&texts, ", ", "none")
 }
 
 fn to_text(info: &InfoBody) -> String {
@@ -258,9 +248,7 @@ fn to_text(info: &InfoBody) -> String {
 fn write_field(text: &mut String, label: &str, value: &str, description: Option<&str>) {
     // Writing to a string cannot fail.
     let _ = match description {
-        Some(description) => {
-            writeln!(text, "{label:<33}{value:<34}  {}", output::printable(description))
-        }
+        Some(about) => writeln!(text, "{label:<33}{value:<34}  {}", output::printable(about)),
         None => writeln!(text, "{label:<33}{value}"),
     };
 }

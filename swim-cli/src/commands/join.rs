@@ -2,7 +2,7 @@
 
 use swim_admin::routes::join::{JoinBody, JoinRequest, UnansweredBody};
 
-use crate::client::{Client, Endpoint};
+use crate::client::Client;
 use crate::output;
 use crate::output::failure::Failure;
 
@@ -13,14 +13,13 @@ pub struct Args {
     #[arg(required = true, value_name = "HOST:PORT", value_parser = swim_admin::address::seed)]
     addresses: Vec<String>,
     #[command(flatten)]
-    endpoint: Endpoint,
+    client: Client,
 }
 
 /// Sends one request. The agent answers when the members have answered.
 pub(crate) fn run(args: &Args) -> Result<(), Failure> {
     let request = JoinRequest { addresses: args.addresses.clone() };
-    let body = Client::new(&args.endpoint).post("/v1/join", &request)?;
-    body.print(args.endpoint.format(), to_text)
+    args.client.post("/v1/join", &request)?.print(to_text)
 }
 
 fn to_text(body: &JoinBody) -> String {

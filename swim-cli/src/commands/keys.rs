@@ -8,7 +8,7 @@ use clap::Subcommand;
 use swim_admin::routes::keys::{ChangeBody, IdRequest, InstallRequest, KeysBody};
 use swim_cluster::keys::{KeyId, Keys, Zeroizing};
 
-use crate::client::{CHANGE_TIMEOUT, Client, Endpoint, Format};
+use crate::client::{CHANGE_TIMEOUT, Client, Format};
 use crate::output;
 use crate::output::failure::{Failure, print_stderr};
 
@@ -18,7 +18,7 @@ pub struct Args {
     #[command(subcommand)]
     command: KeysCommand,
     #[command(flatten)]
-    endpoint: Endpoint,
+    client: Client,
 }
 
 #[derive(Subcommand)]
@@ -75,22 +75,21 @@ impl FromStr for KeyFile {
 /// Sends one request. The agent answers when the members have answered.
 pub(crate) fn run(args: &Args) -> Result<(), Failure> {
     // Even for the list, the agent waits 10 s for members that do not answer.
-    let client = Client::new(&args.endpoint).within(CHANGE_TIMEOUT);
-    let format = args.endpoint.format();
+    let client = &args.client.within(CHANGE_TIMEOUT);
     match &args.command {
-        KeysCommand::List => client.get("/v1/keys", &[])?.print(format, to_text),
+        KeysCommand::List => client.get("/v1/keys", &[])?.print(to_text),
         KeysCommand::Install { key_file } => {
             let request = InstallRequest { key: Zeroizing::clone(&key_file.0) };
             let body: ChangeBody = client.post("/v1/keys/install", &request)?.parse()?;
-            print_change(&body, "installed", format)?;
+            print_change(&body, "installed", client.format)?;
             check_confirmed(&body, "installed")
         }
-        KeysCommand::Use(key) => change_key(&client, "/v1/keys/use", key, "in use", format),
+        KeysCommand::Use(key) => change_key(client, "/v1/keys/use", key, "in use"),
         KeysCommand::Rm(key) | KeysCommand::Remove(key) => {
             // Without `--force`, the agent rejects an unknown key.
-            let is_unknown = key.force && !is_installed(&client, key.id)?;
+            let is_unknown = key.force && !is_installed(client, key.id)?;
             let result = if is_unknown { "not installed" } else { "removed" };
-            change_key(&client, "/v1/keys/remove", key, result, format)
+            change_key(client, "/v1/keys/remove", key, result)
         }
     }
 }
@@ -101,16 +100,10 @@ fn is_installed(client: &Client, id: KeyId) -> Result<bool, Failure> {
 }
 
 /// Requests the change of an installed key. `result` describes the key after the change.
-fn change_key(
-    client: &Client,
-    path: &str,
-    key: &KeyArgs,
-    result: &str,
-    format: Format,
-) -> Result<(), Failure> {
+fn change_key(client: &Client, path: &str, key: &KeyArgs, result: &str) -> Result<(), Failure> {
     let request = IdRequest { id: key.id.to_string(), force: key.force };
     let body: ChangeBody = client.post(path, &request)?.parse()?;
-    print_change(&body, result, format)?;
+    print_change(&body, result, client.format)?;
     // With `--force`, missing confirmations are not a failure.
     if key.force { Ok(()) } else { check_confirmed(&body, result) }
 }
@@ -154,10 +147,9 @@ fn to_text(body: &KeysBody) -> String {
         ]);
     }
     let table = output::table(["KEY", "ALGORITHM", "HELD", "PRIMARY"], rows);
-    let mut modes = Vec::new();
-    for (mode, count) in &body.sealing {
-        modes.push(format!("{} [{count}/{members}]", output::printable(mode)));
-    }
+    let mode =
+        |(mode, count): (&String, _)| format!("{} [{count}/{members}]", output::printable(mode));
+    let modes: Vec<_> = body.sealing.iter().map(mode).collect();
     let unconfirmed = unconfirmed_lines(&body.unconfirmed);
     format!("{table}\nsealing: {}{unconfirmed}", modes.join(", "))
 }

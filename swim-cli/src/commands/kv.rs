@@ -10,7 +10,7 @@ use swim_admin::routes::kv::{EntriesBody, EntryBody, WriteRequest, WrittenBody};
 use swim_cluster::internal::home;
 use swim_cluster::kv::{MAX_KEY, MAX_VALUE};
 
-use crate::client::{Client, Endpoint, Format};
+use crate::client::{Client, Format};
 use crate::commands::event;
 use crate::output;
 use crate::output::failure::{self, Failure};
@@ -22,7 +22,7 @@ pub struct Args {
     #[command(subcommand)]
     command: KvCommand,
     #[command(flatten)]
-    endpoint: Endpoint,
+    client: Client,
 }
 
 #[derive(Subcommand)]
@@ -86,7 +86,7 @@ fn key(text: &str) -> Result<String, String> {
 }
 
 pub(crate) fn run(args: &Args) -> Result<(), Failure> {
-    let (client, format) = (Client::new(&args.endpoint), args.endpoint.format());
+    let client = &args.client;
     match &args.command {
         KvCommand::Set { key, value, file } => {
             let value = PayloadBody::new(read_value(value.as_deref(), file.as_deref())?);
@@ -94,23 +94,21 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
                 |text: Option<String>| text.map(|it| (key.clone(), it)).into_iter().collect();
             let (set, set_base64) = (entry(value.payload), entry(value.payload_base64));
             let request = WriteRequest { set, set_base64, remove: Vec::new() };
-            client.put("/v1/kv", &request)?.print(format, |body: &WrittenBody| {
+            client.put("/v1/kv", &request)?.print(|body: &WrittenBody| {
                 format!("set {} (version {})", output::printable(key), body.version)
             })
         }
-        KvCommand::Rm { keys } => remove(&client, keys, format),
-        KvCommand::Get { member, key } => get(&client, (member, key), format),
-        KvCommand::List(selection) => {
-            client.get("/v1/kv", &selection.query())?.print(format, table)
-        }
-        KvCommand::Watch(selection) => watch(&client, selection, format),
+        KvCommand::Rm { keys } => remove(client, keys),
+        KvCommand::Get { member, key } => get(client, member, key),
+        KvCommand::List(selection) => client.get("/v1/kv", &selection.query())?.print(table),
+        KvCommand::Watch(selection) => watch(client, selection),
     }
 }
 
-fn remove(client: &Client, keys: &[String], format: Format) -> Result<(), Failure> {
+fn remove(client: &Client, keys: &[String]) -> Result<(), Failure> {
     let request = WriteRequest { remove: keys.to_vec(), ..WriteRequest::default() };
     let response = client.put("/v1/kv", &request)?;
-    response.print(format, |body: &WrittenBody| {
+    response.print(|body: &WrittenBody| {
         match output::names(keys.iter().filter(|key| !body.absent.contains(*key))).as_str() {
             "" => "nothing to remove".to_owned(),
             removed => format!("removed {removed} (version {})", body.version),
@@ -141,17 +139,15 @@ fn read_value(argument: Option<&str>, file: Option<&Path>) -> Result<Vec<u8>, Fa
 }
 
 /// Prints the exact bytes of a value, unless a terminal would interpret them.
-fn get(client: &Client, (member, key): (&str, &str), format: Format) -> Result<(), Failure> {
+fn get(client: &Client, member: &str, key: &str) -> Result<(), Failure> {
     let query = [("member", member.into()), ("prefix", key.into()), ("limit", "1".into())];
     let body: EntriesBody = client.get("/v1/kv", &query)?.parse()?;
     let Some(entry) = body.entries.into_iter().find(|entry| entry.key == key) else {
         // The error of this route says whether the member or the key is unknown.
-        let error = client.get("/v1/kv/value", &[("member", member.into()), ("key", key.into())]);
-        return Err(error
-            .err()
-            .unwrap_or(Failure::Failed(format!("{member:?} had no key {key:?}"))));
+        client.get("/v1/kv/value", &[("member", member.into()), ("key", key.into())])?;
+        return Err(Failure::Failed(format!("{member:?} had no key {key:?}")));
     };
-    if format == Format::Json {
+    if client.format == Format::Json {
         return output::print_json(&entry);
     }
     if io::IsTerminal::is_terminal(&io::stdout()) {
@@ -178,10 +174,10 @@ fn table(body: &EntriesBody) -> String {
     output::table(["MEMBER", "KEY", "VALUE"], body.entries.iter().map(row).collect())
 }
 
-fn watch(client: &Client, selection: &Selection, format: Format) -> Result<(), Failure> {
+fn watch(client: &Client, selection: &Selection) -> Result<(), Failure> {
     let lines = client.get_lines("/v1/kv/watch", &selection.query(), None)?;
-    failure::print_stderr(&format!("watching the keys at {}", client.address()));
-    client.print_events(lines, format, |data| {
+    failure::print_stderr(&format!("watching the keys at {}", client.http_addr));
+    client.print_events(lines, |data| {
         let entry: EntryBody = serde_json::from_str(data)
             .map_err(|error| Failure::Failed(format!("not a key of a swim agent: {error}")))?;
         let action = if entry.removed { "removed" } else { "set" };

@@ -2,7 +2,7 @@
 
 use swim_admin::routes::leave::LeaveBody;
 
-use crate::client::{Client, Endpoint};
+use crate::client::Client;
 use crate::output;
 use crate::output::failure::Failure;
 
@@ -10,13 +10,12 @@ use crate::output::failure::Failure;
 #[derive(clap::Args)]
 pub struct Args {
     #[command(flatten)]
-    endpoint: Endpoint,
+    client: Client,
 }
 
 /// Sends one request. The agent answers when it has sent its leave message.
 pub(crate) fn run(args: &Args) -> Result<(), Failure> {
-    let body = Client::new(&args.endpoint).post("/v1/leave", &serde_json::json!({}))?;
-    body.print(args.endpoint.format(), to_text)
+    args.client.post("/v1/leave", &serde_json::json!({}))?.print(to_text)
 }
 
 fn to_text(LeaveBody { name, cluster, .. }: &LeaveBody) -> String {

@@ -9,7 +9,7 @@ use swim_admin::patterns::Budget;
 use swim_admin::routes::force_leave::ForceLeaveRequest;
 use swim_admin::routes::members::{ContactBody, MembersBody};
 
-use crate::client::{Client, Endpoint, Format, ResponseBody, address};
+use crate::client::{Client, Format, ResponseBody, address};
 use crate::commands::{force_leave, meta};
 use crate::output::failure::Failure;
 use crate::output::trouble::state_rank;
@@ -24,7 +24,7 @@ pub struct Args {
     #[command(flatten)]
     list: ListArgs,
     #[command(flatten)]
-    endpoint: Endpoint,
+    client: Client,
 }
 
 #[derive(Subcommand)]
@@ -83,45 +83,39 @@ pub(crate) fn key_regex(text: &str) -> Result<String, String> {
     Ok(text.to_owned())
 }
 
-pub(crate) fn run(Args { command, list: options, endpoint }: &Args) -> Result<(), Failure> {
+pub(crate) fn run(Args { command, list: options, client }: &Args) -> Result<(), Failure> {
     match command {
-        None => list(options, endpoint),
+        None => list(options, client),
         Some(_) if *options != ListArgs::default() => {
             Err(Failure::Usage("the options of the list follow `swim members list`".to_owned()))
         }
-        Some(MembersCommand::List(options)) => list(options, endpoint),
+        Some(MembersCommand::List(options)) => list(options, client),
         Some(MembersCommand::Rm { name }) => {
-            force_leave::send(endpoint, &ForceLeaveRequest { name: name.clone(), prune: true })
+            force_leave::send(client, &ForceLeaveRequest { name: name.clone(), prune: true })
         }
     }
 }
 
 /// Sends one request, or one per second until Ctrl-C.
-fn list(args: &ListArgs, endpoint: &Endpoint) -> Result<(), Failure> {
-    let (client, query, format) = (Client::new(endpoint), query(args), endpoint.format());
+fn list(args: &ListArgs, client: &Client) -> Result<(), Failure> {
+    let query = query(args);
     if !args.watch {
         let body = client.get("/v1/members", &query)?;
-        return body.print(format, |body| to_text(body, args.incarnations));
+        return body.print(|body| to_text(body, args.incarnations));
     }
     let mut printed = None;
     loop {
-        print_changes(args, format, &client.get("/v1/members", &query)?, &mut printed)?;
+        print_changes(args, client.format, &client.get("/v1/members", &query)?, &mut printed)?;
         thread::sleep(Duration::from_secs(1));
     }
 }
 
 /// Returns the query parameters of the filters.
 fn query(args: &ListArgs) -> Vec<(&'static str, String)> {
-    let mut query = Vec::new();
-    for state in args.state.iter().filter_map(ValueEnum::to_possible_value) {
-        query.push(("state", state.get_name().to_owned()));
-    }
-    if let Some(name) = &args.name {
-        query.push(("name", name.clone()));
-    }
-    for meta in &args.meta {
-        query.push(("meta", meta.clone()));
-    }
+    let states = args.state.iter().filter_map(ValueEnum::to_possible_value);
+    let mut query: Vec<_> = states.map(|state| ("state", state.get_name().to_owned())).collect();
+    query.extend(args.name.iter().map(|name| ("name", name.clone())));
+    query.extend(args.meta.iter().map(|meta| ("meta", meta.clone())));
     query
 }
 
@@ -143,7 +137,7 @@ fn print_changes(
     if std::io::stdout().is_terminal() && format == Format::Table {
         output::print(&format!("{CLEAR}{table}"))?;
     } else if is_changed {
-        body.print(format, |_: &MembersBody| format!("{table}\n"))?;
+        body.print(|_: &MembersBody| format!("{table}\n"))?;
     }
     *printed = Some(members);
     Ok(())

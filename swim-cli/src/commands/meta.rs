@@ -7,7 +7,7 @@ use swim_admin::routes::info::InfoBody;
 use swim_admin::routes::members::MemberDetailBody;
 use swim_admin::routes::metadata::{MetadataBody, MetadataRequest};
 
-use crate::client::{Client, Endpoint, Format};
+use crate::client::{Client, Format};
 use crate::commands::info;
 use crate::output;
 use crate::output::failure::{self, Failure};
@@ -19,7 +19,7 @@ pub struct Args {
     #[command(subcommand)]
     command: MetaCommand,
     #[command(flatten)]
-    endpoint: Endpoint,
+    client: Client,
 }
 
 #[derive(Subcommand)]
@@ -53,27 +53,27 @@ pub fn pair(text: &str) -> Result<(String, String), String> {
 /// Prints the metadata after the change. Standard error names keys that are absent or come back
 /// later, and says if the change is not stored.
 pub(crate) fn run(args: &Args) -> Result<(), Failure> {
-    let (client, format) = (Client::new(&args.endpoint), args.endpoint.format());
+    let client = &args.client;
     let mut request = MetadataRequest::default();
     let mut absent = Vec::new();
     match &args.command {
         MetaCommand::List => {
-            let metadata = current(&client)?;
+            let metadata = current(client)?;
             let body = MetadataBody { metadata, not_stored: None, returns: BTreeMap::new() };
-            return match format {
+            return match client.format {
                 Format::Json => output::print_json(&body),
                 Format::Table => output::print(&to_text(&body)),
             };
         }
         MetaCommand::Set { pairs } => request.set.extend(pairs.iter().cloned()),
         MetaCommand::Rm { keys } => {
-            let metadata = current(&client)?;
+            let metadata = current(client)?;
             absent.extend(keys.iter().filter(|key| !metadata.contains_key(*key)));
             request.remove.clone_from(keys);
         }
     }
     let response = client.put("/v1/metadata", &request)?;
-    response.print(format, to_text)?;
+    response.print(to_text)?;
     let body: MetadataBody = response.parse()?;
     for key in absent {
         failure::print_stderr(&format!("this agent has no metadata key {key:?}"));

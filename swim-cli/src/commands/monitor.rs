@@ -6,7 +6,7 @@ use swim_admin::routes::events::{EventBody, StreamBody, UserEventBody};
 use swim_admin::routes::info::InfoBody;
 use swim_cluster::EventStream;
 
-use crate::client::{Client, Endpoint};
+use crate::client::Client;
 use crate::commands::event;
 use crate::output;
 use crate::output::failure::{self, Failure};
@@ -15,7 +15,7 @@ use crate::output::failure::{self, Failure};
 #[derive(clap::Args)]
 pub struct Args {
     #[command(flatten)]
-    endpoint: Endpoint,
+    client: Client,
     /// Number of past events to print first, 0 to 512.
     #[arg(long, value_name = "N", default_value_t = 20, value_parser = clap::value_parser!(u16).range(0..=EventStream::KEPT as i64))]
     backlog: u16,
@@ -23,14 +23,14 @@ pub struct Args {
 
 /// Prints events until Ctrl-C, or until the agent stops, which is a failure.
 pub(crate) fn run(args: &Args) -> Result<(), Failure> {
-    let client = Client::new(&args.endpoint);
+    let client = &args.client;
     let info: InfoBody = client.get("/v1/info", &[])?.parse()?;
     let lines = client.get_lines("/v1/events", &[("backlog", args.backlog.to_string())], None)?;
     // The stream is open, so no later event is missed. The message goes to standard error, because
     // standard output is only for events.
     let name = output::printable(&info.name);
-    failure::print_stderr(&format!("watching {name} at {}", client.address()));
-    client.print_events(lines, args.endpoint.format(), to_text)
+    failure::print_stderr(&format!("watching {name} at {}", client.http_addr));
+    client.print_events(lines, to_text)
 }
 
 /// Formats an event as one coloured line.

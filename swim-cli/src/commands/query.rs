@@ -9,7 +9,7 @@ use swim_admin::routes::query::{QueryLine, QueryRequest};
 use swim_admin::time::millis;
 use swim_cluster::internal::duration;
 
-use crate::client::{Client, Endpoint, Format};
+use crate::client::{Client, Format};
 use crate::commands::{event, members};
 use crate::output;
 use crate::output::failure::{self, Failure};
@@ -43,7 +43,7 @@ pub struct Args {
     #[arg(long, default_value_t = 0, value_name = "N", value_parser = clap::value_parser!(u8).range(..=8))]
     relay: u8,
     #[command(flatten)]
-    endpoint: Endpoint,
+    client: Client,
 }
 
 /// Sends the query, and prints replies until all members have answered or the time is over. Missing
@@ -61,11 +61,11 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
         relays: args.relay,
     };
     let mut queried = BTreeSet::new();
-    send(&args.endpoint, &request, |line, text| {
+    send(&args.client, &request, |line, text| {
         if let QueryLine::Query { expected, .. } = line {
             queried.clone_from(expected);
         }
-        match args.endpoint.format() {
+        match args.client.format {
             Format::Json => output::print(text),
             Format::Table => match to_text(line) {
                 Some(line) => output::print(&line),
@@ -81,13 +81,8 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
 /// # Errors
 /// The query was sent to no member.
 fn report_not_queried(named: &[String], queried: &BTreeSet<String>) -> Result<(), Failure> {
-    let mut not_queried = Vec::new();
-    for name in named {
-        if !queried.contains(name) {
-            not_queried.push(format!("{name:?}"));
-        }
-    }
-    let names = not_queried.join(", ");
+    let not_queried = named.iter().filter(|name| !queried.contains(*name));
+    let names = not_queried.map(|name| format!("{name:?}")).collect::<Vec<_>>().join(", ");
     if queried.is_empty() {
         let names = if names.is_empty() { names } else { format!(": {names}") };
         return Err(Failure::Failed(format!("no live member matches{names}")));
@@ -102,12 +97,12 @@ fn report_not_queried(named: &[String], queried: &BTreeSet<String>) -> Result<()
 
 /// Sends the query, and calls `on_line` with every line of the response, parsed and as text.
 pub(crate) fn send(
-    endpoint: &Endpoint,
+    client: &Client,
     request: &QueryRequest,
     mut on_line: impl FnMut(&QueryLine, &str) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
     let timeout = Duration::from_millis(request.timeout_ms.unwrap_or_default());
-    let client = Client::new(endpoint).within(timeout + SUMMARY_TIME);
+    let client = client.within(timeout + SUMMARY_TIME);
     for text in client.post_lines("/v1/query", request).map_err(event::with_payload_limit)? {
         let text = text?;
         // An empty line is a keep-alive.
@@ -136,11 +131,8 @@ fn to_text(line: &QueryLine) -> Option<String> {
             format!("answer    {}  ({after_ms} ms): {payload}", output::printable(from))
         }
         QueryLine::Declined { from, after_ms, reason } => {
-            format!(
-                "declined  {}  ({after_ms} ms): {}",
-                output::printable(from),
-                reason_text(reason)
-            )
+            let from = output::printable(from);
+            format!("declined  {from}  ({after_ms} ms): {}", reason_text(reason))
         }
         QueryLine::Gone { from, after_ms, state } => {
             let from = output::printable(from);
@@ -148,11 +140,8 @@ fn to_text(line: &QueryLine) -> Option<String> {
             format!("gone      {from}  ({after_ms} ms): {state}, no answer is expected")
         }
         QueryLine::Done { acks, answers, declined, gone, missing, dropped, after_ms } => {
-            let acks_plural = if *acks == 1 { "" } else { "s" };
-            let answers_plural = if *answers == 1 { "" } else { "s" };
-            let mut text = format!(
-                "{acks} ack{acks_plural}, {answers} answer{answers_plural} in {after_ms} ms"
-            );
+            let (acks, answers) = (output::count(*acks, "ack"), output::count(*answers, "answer"));
+            let mut text = format!("{acks}, {answers} in {after_ms} ms");
             if !declined.is_empty() {
                 text.push_str(&format!("; {} declined", declined.len()));
             }

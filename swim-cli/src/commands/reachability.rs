@@ -8,7 +8,7 @@ use swim_admin::routes::query::{QueryLine, QueryRequest};
 use swim_admin::time::millis;
 use swim_cluster::internal::duration;
 
-use crate::client::{Endpoint, Format};
+use crate::client::{Client, Format};
 use crate::commands::query;
 use crate::output;
 use crate::output::failure::Failure;
@@ -20,11 +20,11 @@ pub struct Args {
     #[arg(long, default_value = "5s", value_name = "TIME", value_parser = duration::parse_timeout)]
     timeout: Duration,
     #[command(flatten)]
-    endpoint: Endpoint,
+    client: Client,
 }
 
 /// The output of `--format json`.
-#[derive(Serialize)]
+#[derive(Default, Serialize)]
 struct ReachabilityReport {
     expected: usize,
     acks: usize,
@@ -51,27 +51,22 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
         timeout_ms: Some(millis(args.timeout)),
         ..QueryRequest::default()
     };
-    let mut expected_count = 0;
-    let mut report = None;
-    query::send(&args.endpoint, &request, |line, _| {
+    let mut report = ReachabilityReport::default();
+    query::send(&args.client, &request, |line, _| {
         match line {
-            QueryLine::Query { expected, .. } => expected_count = expected.len(),
+            QueryLine::Query { expected, .. } => report.expected = expected.len(),
             QueryLine::Done { acks, gone, missing, after_ms, .. } => {
-                report = Some(ReachabilityReport {
-                    expected: expected_count,
-                    acks: *acks,
-                    gone: gone.clone(),
-                    missing: missing.clone(),
-                    after_ms: *after_ms,
-                    causes: if missing.is_empty() { &[] } else { CAUSES },
-                });
+                report.acks = *acks;
+                report.gone.clone_from(gone);
+                report.missing.clone_from(missing);
+                report.after_ms = *after_ms;
+                report.causes = if missing.is_empty() { &[] } else { CAUSES };
             }
             _ => {}
         }
         Ok(())
     })?;
-    let Some(report) = report else { return Ok(()) };
-    print(&report, args.endpoint.format())?;
+    print(&report, args.client.format)?;
     if report.missing.is_empty() {
         return Ok(());
     }

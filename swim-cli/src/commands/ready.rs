@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use swim_admin::routes::health::HealthBody;
 use swim_cluster::internal::duration;
 
-use crate::client::{Client, Endpoint, GET_TIMEOUT};
+use crate::client::{Client, GET_TIMEOUT};
 use crate::output::failure::Failure;
 
 /// Pause between two requests of `--wait`.
@@ -21,12 +21,12 @@ pub struct Args {
     #[arg(long, value_name = "TIME", value_parser = duration::parse_timeout)]
     wait: Option<Duration>,
     #[command(flatten)]
-    endpoint: Endpoint,
+    client: Client,
 }
 
 /// Requests `/readyz` until it succeeds or the time is up.
 pub(crate) fn run(args: &Args) -> Result<(), Failure> {
-    let client = Client::new(&args.endpoint);
+    let client = &args.client;
     let deadline = Instant::now() + args.wait.unwrap_or_default();
     let body = loop {
         let time_left = match args.wait {
@@ -39,5 +39,5 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
             Err(_) => thread::sleep(RETRY_INTERVAL),
         }
     };
-    body.print(args.endpoint.format(), |body: &HealthBody| body.status.clone())
+    body.print(|body: &HealthBody| body.status.clone())
 }

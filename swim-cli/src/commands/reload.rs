@@ -2,7 +2,7 @@
 
 use swim_admin::routes::reload::ReloadBody;
 
-use crate::client::{Client, Endpoint};
+use crate::client::Client;
 use crate::output::failure::{Failure, print_stderr};
 use crate::output::printable;
 
@@ -10,12 +10,12 @@ use crate::output::printable;
 #[derive(clap::Args)]
 pub struct Args {
     #[command(flatten)]
-    endpoint: Endpoint,
+    client: Client,
 }
 
 /// Sends one request. The agent answers when it has applied the files, or has rejected them.
 pub(crate) fn run(args: &Args) -> Result<(), Failure> {
-    let response = Client::new(&args.endpoint).post("/v1/reload", &serde_json::json!({}));
+    let response = args.client.post("/v1/reload", &serde_json::json!({}));
     let response = response.map_err(|failure| match failure {
         // After an upgrade of the package, the former agent still runs.
         Failure::Failed(why) if why == "there is no path /v1/reload" => {
@@ -23,7 +23,7 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
         }
         other => other,
     })?;
-    response.print(args.endpoint.format(), to_text)?;
+    response.print(to_text)?;
     for warning in response.parse::<ReloadBody>()?.warnings {
         print_stderr(&format!("warning: {}", printable(&warning)));
     }

@@ -2,7 +2,7 @@
 
 use swim_admin::routes::rtt::RttBody;
 
-use crate::client::{Client, Endpoint};
+use crate::client::Client;
 use crate::output;
 use crate::output::failure::Failure;
 
@@ -16,7 +16,7 @@ pub struct Args {
     #[arg(value_name = "B")]
     other: Option<String>,
     #[command(flatten)]
-    endpoint: Endpoint,
+    client: Client,
 }
 
 /// Sends one request and prints the answer.
@@ -25,8 +25,7 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
         None => vec![("to", args.one.clone())],
         Some(other) => vec![("from", args.one.clone()), ("to", other.clone())],
     };
-    let body = Client::new(&args.endpoint).get("/v1/rtt", &query)?;
-    body.print(args.endpoint.format(), to_text)
+    args.client.get("/v1/rtt", &query)?.print(to_text)
 }
 
 fn to_text(body: &RttBody) -> String {

@@ -8,7 +8,7 @@ use swim_admin::routes::services::{IdBody, MaintenanceRequest, ReportRequest};
 use swim_catalog::{Check, Service};
 use swim_cluster::internal::duration;
 
-use crate::client::{Client, Endpoint};
+use crate::client::Client;
 use crate::commands::{meta, services};
 use crate::output;
 use crate::output::failure::Failure;
@@ -20,7 +20,7 @@ pub struct Args {
     #[command(subcommand)]
     command: ServiceCommand,
     #[command(flatten)]
-    endpoint: Endpoint,
+    client: Client,
 }
 
 #[derive(Subcommand)]
@@ -136,7 +136,7 @@ impl Definition {
 }
 
 pub(crate) fn run(args: &Args) -> Result<(), Failure> {
-    let client = Client::new(&args.endpoint);
+    let client = &args.client;
     let report = |Report { service, output }: &Report, passing| {
         let (id, output) = (service.id.clone(), output.clone().unwrap_or_default());
         client.post("/v1/services/report", &ReportRequest { id, passing, output })
@@ -147,8 +147,8 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
             service.validate().map_err(|error| Failure::Usage(error.to_string()))?;
             (client.put("/v1/services", &service), "added")
         }
-        ServiceCommand::Rm(Id { id }) => return remove(id, &args.endpoint),
-        ServiceCommand::List(selection) => return services::list(selection, &args.endpoint),
+        ServiceCommand::Rm(Id { id }) => return remove(id, &args.client),
+        ServiceCommand::List(selection) => return services::list(selection, &args.client),
         ServiceCommand::Maintenance { service, switch } => {
             let request = MaintenanceRequest { id: service.id.clone(), on: *switch == Switch::On };
             let done =
@@ -159,13 +159,10 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
         ServiceCommand::Fail(failed) => (report(failed, false), "reported a failure of"),
     };
     let text = |body: &IdBody| format!("{done} {}", output::printable(&body.id));
-    answer?.print(args.endpoint.format(), text)
+    answer?.print(text)
 }
 
-pub(crate) fn remove(id: &str, endpoint: &Endpoint) -> Result<(), Failure> {
-    let answer =
-        Client::new(endpoint).post("/v1/services/remove", &IdBody { id: id.to_owned() })?;
-    answer.print(endpoint.format(), |body: &IdBody| {
-        format!("removed {}", output::printable(&body.id))
-    })
+pub(crate) fn remove(id: &str, client: &Client) -> Result<(), Failure> {
+    let answer = client.post("/v1/services/remove", &IdBody { id: id.to_owned() })?;
+    answer.print(|body: &IdBody| format!("removed {}", output::printable(&body.id)))
 }

@@ -3,7 +3,7 @@
 use swim_admin::routes::services::{InstanceBody, ServicesBody};
 use swim_catalog::Status;
 
-use crate::client::{Client, Endpoint};
+use crate::client::Client;
 use crate::commands::service;
 use crate::output::failure::{self, Failure};
 use crate::output::{self, printable};
@@ -20,7 +20,7 @@ pub struct Args {
     #[arg(hide = true)]
     object: Option<String>,
     #[command(flatten)]
-    endpoint: Endpoint,
+    client: Client,
 }
 
 #[derive(clap::Args)]
@@ -32,48 +32,45 @@ pub(crate) struct Selection {
     healthy: bool,
 }
 
-pub(crate) fn run(Args { selection, object, endpoint }: &Args) -> Result<(), Failure> {
+pub(crate) fn run(Args { selection, object, client }: &Args) -> Result<(), Failure> {
     let all = Selection { name: object.clone(), healthy: selection.healthy };
     match (selection.name.as_deref(), object) {
-        (Some(verb @ ("list" | "ls")), None) if exists(verb, endpoint)? => {
+        (Some(verb @ ("list" | "ls")), None) if exists(verb, client)? => {
             failure::print_stderr(&format!("{verb} is a service here; `swim services` lists all"));
-            list(selection, endpoint)
+            list(selection, client)
         }
-        (Some("list" | "ls"), _) => list(&all, endpoint),
-        (Some("rm" | "remove" | "delete" | "del"), Some(id)) => service::remove(id, endpoint),
+        (Some("list" | "ls"), _) => list(&all, client),
+        (Some("rm" | "remove" | "delete" | "del"), Some(id)) => service::remove(id, client),
         (_, Some(word)) => Err(Failure::Usage(format!(
             "unexpected argument '{}' found; tip: {TO_CHANGE}",
             printable(word)
         ))),
-        (_, None) => list(selection, endpoint),
+        (_, None) => list(selection, client),
     }
 }
 
 const TO_CHANGE: &str = "`swim service add` and `swim service rm` change services";
 
-fn exists(name: &str, endpoint: &Endpoint) -> Result<bool, Failure> {
-    let answer = Client::new(endpoint).get("/v1/services", &[("name", name.to_owned())])?;
+fn exists(name: &str, client: &Client) -> Result<bool, Failure> {
+    let answer = client.get("/v1/services", &[("name", name.to_owned())])?;
     Ok(!answer.parse::<ServicesBody>()?.instances.is_empty())
 }
 
 pub(crate) fn list(
     Selection { name, healthy }: &Selection,
-    endpoint: &Endpoint,
+    client: &Client,
 ) -> Result<(), Failure> {
     let mut query = Vec::from_iter(name.clone().map(|name| ("name", name)));
     query.extend(healthy.then(|| ("healthy", "true".to_owned())));
-    Client::new(endpoint).get("/v1/services", &query)?.print(
-        endpoint.format(),
-        |body: &ServicesBody| {
-            // Consul's `services register` would otherwise look like a success.
-            if let Some(name) = name
-                && body.services.iter().all(|service| !service.name.eq_ignore_ascii_case(name))
-            {
-                failure::print_stderr(&format!("no service is named {name:?}; {TO_CHANGE}"));
-            }
-            to_text(body)
-        },
-    )
+    client.get("/v1/services", &query)?.print(|body: &ServicesBody| {
+        // Consul's `services register` would otherwise look like a success.
+        if let Some(name) = name
+            && body.services.iter().all(|service| !service.name.eq_ignore_ascii_case(name))
+        {
+            failure::print_stderr(&format!("no service is named {name:?}; {TO_CHANGE}"));
+        }
+        to_text(body)
+    })
 }
 
 fn to_text(body: &ServicesBody) -> String {

@@ -1,6 +1,7 @@
 //! `swim version`: prints the versions of the program and of its formats.
 
-use serde::Serialize;
+use serde_json::json;
+use swim_cluster::swim_wire::{MAJOR, MINOR};
 
 use crate::client::Format;
 use crate::output;
@@ -14,34 +15,14 @@ pub struct Args {
     format: Format,
 }
 
-#[derive(Serialize)]
-struct Version {
-    version: &'static str,
-    /// Agents reject packets of another major version.
-    wire_version: Wire,
-}
-
-#[derive(Serialize)]
-struct Wire {
-    major: u32,
-    minor: u32,
-}
-
-const VERSION: Version = Version {
-    version: env!("CARGO_PKG_VERSION"),
-    wire_version: Wire {
-        major: swim_cluster::swim_wire::MAJOR,
-        minor: swim_cluster::swim_wire::MINOR,
-    },
-};
-
 /// Prints the versions. It contacts no agent.
 pub(crate) fn run(args: &Args) -> Result<(), Failure> {
+    let version = env!("CARGO_PKG_VERSION");
+    let wire_version = json!({ "major": MAJOR, "minor": MINOR });
     match args.format {
-        Format::Json => output::print_json(&VERSION),
-        Format::Table => {
-            let Version { version, wire_version: Wire { major, minor } } = VERSION;
-            output::print(&format!("swim {version}, wire version {major}.{minor}"))
+        Format::Json => {
+            output::print_json(&json!({ "version": version, "wire_version": wire_version }))
         }
+        Format::Table => output::print(&format!("swim {version}, wire version {MAJOR}.{MINOR}")),
     }
 }

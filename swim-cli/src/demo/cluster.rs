@@ -3,9 +3,9 @@
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Instant;
 
-use swim_cluster::Options;
-use swim_cluster::{EventItem, EventStream, MemberEvent, Members, Node};
+use swim_cluster::{EventItem, EventStream, MemberEvent, Members, Node, Options};
 use tokio::sync::mpsc;
+use tokio::task::JoinSet;
 
 use crate::output::failure::Failure;
 
@@ -23,16 +23,6 @@ pub(crate) enum AgentState {
     Running(Node),
     Crashed,
     Left,
-}
-
-impl DemoAgent {
-    /// Returns the node if the agent is running.
-    fn node(&self) -> Option<&Node> {
-        match &self.state {
-            AgentState::Running(node) => Some(node),
-            AgentState::Crashed | AgentState::Left => None,
-        }
-    }
 }
 
 /// An event that one agent reported.
@@ -102,21 +92,21 @@ impl Cluster {
 
     /// Makes all agents leave at the same time.
     pub(crate) async fn leave(&mut self) {
-        let mut tasks = Vec::new();
+        let mut tasks = JoinSet::new();
         for index in 0..self.agents.len() {
             if let Some(node) = self.mark_left(index) {
-                tasks.push(tokio::spawn(async move { node.leave().await }));
+                tasks.spawn(async move { node.leave().await });
             }
         }
-        for task in tasks {
-            // An agent that has already stopped is not an error.
-            let _ = task.await;
-        }
+        while tasks.join_next().await.is_some() {}
     }
 
     /// Returns the nodes of the running agents.
     pub(crate) fn running(&self) -> impl Iterator<Item = &Node> {
-        self.agents.iter().filter_map(DemoAgent::node)
+        self.agents.iter().filter_map(|agent| match &agent.state {
+            AgentState::Running(node) => Some(node),
+            AgentState::Crashed | AgentState::Left => None,
+        })
     }
 
     /// Returns the name of the first running agent whose member list is not as expected.

@@ -10,12 +10,12 @@ use tokio::sync::mpsc;
 
 use crate::demo::cluster;
 use crate::demo::runner::Runner;
-use crate::output::failure::Failure;
+use crate::output::failure::{Failure, cannot};
 
 /// Prints how to use the cluster, and shows the agents until a signal arrives.
 pub(crate) async fn keep_running(runner: &mut Runner) -> Result<(), Failure> {
     let Some(node) = runner.cluster.running().next().cloned() else { return Ok(()) };
-    let failed = |error| Failure::Failed(format!("cannot bind the HTTP API: {error}"));
+    let failed = cannot("bind the HTTP API");
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.map_err(failed)?;
     let address = listener.local_addr().map_err(failed)?;
     let name = node.name().to_owned();
@@ -23,13 +23,8 @@ pub(crate) async fn keep_running(runner: &mut Runner) -> Result<(), Failure> {
     // Leave requests have no effect: the agents of the demo leave together, on Ctrl-C.
     let (sender, _) = mpsc::channel(1);
     let event_limit = Options::local().event_limit;
-    let settings = EndpointSettings {
-        address: address.to_string(),
-        token: None,
-        any_host: false,
-        event_limit,
-        unready_when_isolated: false,
-    };
+    let settings =
+        EndpointSettings { address: address.to_string(), event_limit, ..Default::default() };
     let admin = Admin::new(node, settings, Some(sender), Arc::default());
     tokio::spawn(admin.serve(listener, std::future::pending()));
     runner.print(&format!(

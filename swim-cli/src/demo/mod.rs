@@ -11,7 +11,7 @@ mod steps;
 use tokio::runtime;
 
 use crate::output;
-use crate::output::failure::Failure;
+use crate::output::failure::{Failure, cannot};
 use runner::Runner;
 use steps::StepResult;
 
@@ -29,7 +29,7 @@ pub struct Args {
 /// Runs all steps. Fails if a step does not have the expected effect.
 pub(crate) fn run(args: &Args) -> Result<(), Failure> {
     let runtime = runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(|error| Failure::Failed(format!("cannot start: {error}")))?;
+    let runtime = runtime.map_err(cannot("start"))?;
     let result = runtime.block_on(run_steps(args));
     runtime.shutdown_background();
     result
@@ -49,7 +49,7 @@ async fn run_steps(args: &Args) -> Result<(), Failure> {
         #[cfg(feature = "catalog")]
         service::fail(&mut runner).await?,
     ];
-    runner.print_summary(&summary(&results, runner.wrong_suspicions()))?;
+    runner.screen.print(&summary(&results, runner.wrong_suspicions()))?;
     if args.keep {
         keep::keep_running(&mut runner).await?;
     }
@@ -60,8 +60,7 @@ async fn run_steps(args: &Args) -> Result<(), Failure> {
 fn summary(results: &[StepResult], wrong_suspicions: usize) -> String {
     let mut rows = Vec::new();
     for StepResult { effect, duration, details } in results {
-        let duration = format!("{:.2} s", duration.as_secs_f64());
-        rows.push([(*effect).to_owned(), duration, details.clone()]);
+        rows.push([(*effect).to_owned(), runner::seconds(*duration), details.clone()]);
     }
     let table = output::table(["RESULT", "AFTER", ""], rows);
     let suspicions = match wrong_suspicions {

@@ -8,7 +8,8 @@ use tokio::time::{self, MissedTickBehavior};
 
 use crate::demo::cluster::{Cluster, ObservedEvent};
 use crate::demo::screen::Screen;
-use crate::output::failure::Failure;
+use crate::output::failure::{Failure, cannot};
+use crate::output::style;
 use crate::signals::Signals;
 
 /// Time between two updates of the table.
@@ -16,6 +17,8 @@ const REDRAW_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Pause between two steps, in which the table can be read.
 const PAUSE: Duration = Duration::from_millis(1_500);
+/// Timeout of a step. It is long enough for a loaded machine.
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The state that all steps share.
 pub(crate) struct Runner {
@@ -26,15 +29,19 @@ pub(crate) struct Runner {
     pub(crate) crash_index: usize,
     signals: Signals,
     new_events: mpsc::UnboundedReceiver<ObservedEvent>,
-    screen: Screen,
+    pub(crate) screen: Screen,
+    /// Wakes the runner to draw the table again.
+    redraws: time::Interval,
 }
 
 impl Runner {
     pub(crate) fn new() -> Result<Self, Failure> {
         let (sender, new_events) = mpsc::unbounded_channel();
-        let signals = Signals::new()
-            .map_err(|error| Failure::Failed(format!("cannot handle signals: {error}")))?;
+        let signals = Signals::new().map_err(cannot("handle signals"))?;
+        let mut redraws = time::interval(REDRAW_INTERVAL);
+        redraws.set_missed_tick_behavior(MissedTickBehavior::Delay);
         Ok(Self {
+            redraws,
             cluster: Cluster::new(sender),
             events: Vec::new(),
             crash_index: 0,
@@ -50,9 +57,26 @@ impl Runner {
         self.screen.draw(&self.cluster)
     }
 
+    /// Prints the heading of a step.
+    pub(crate) fn print_title(
+        &mut self,
+        number: u8,
+        title: &str,
+        text: &str,
+    ) -> Result<(), Failure> {
+        let bold = anstyle::Style::new().bold();
+        self.print(&format!("{number}  {bold}{title:<8}{bold:#} {text}"))
+    }
+
+    /// Prints the result of a step, and how long it took.
+    pub(crate) fn print_result(&mut self, duration: Duration, text: &str) -> Result<(), Failure> {
+        let green = style("alive");
+        self.print(&format!("   {green}✓ {:<6}{green:#} {text}\n", seconds(duration)))
+    }
+
     /// Pauses between two steps, if the output is a terminal.
     pub(crate) async fn pause(&mut self) -> Result<(), Failure> {
-        if self.screen.is_terminal() {
+        if self.screen.is_terminal {
             self.let_agents_run().await?;
         }
         Ok(())
@@ -60,37 +84,28 @@ impl Runner {
 
     /// Shows the agents for the length of a pause.
     pub(crate) async fn let_agents_run(&mut self) -> Result<(), Failure> {
-        let mut redraws = time::interval(REDRAW_INTERVAL);
         let end = Instant::now() + PAUSE;
         while Instant::now() < end {
-            self.next(&mut redraws).await?;
+            self.next().await?;
         }
         Ok(())
-    }
-
-    /// Removes the table and prints the last lines.
-    pub(crate) fn print_summary(&mut self, text: &str) -> Result<(), Failure> {
-        self.screen.print(text)
     }
 
     /// Waits until `find_problem` returns `None`, and returns the time since `start`.
     ///
     /// # Errors
-    /// If `find_problem` still returns a text after `limit`, the error contains that text.
+    /// If `find_problem` still returns a text after [`TIMEOUT`], the error contains that text.
     pub(crate) async fn wait_until_solved(
         &mut self,
         start: Instant,
-        limit: Duration,
         find_problem: impl Fn(&Cluster) -> Option<String>,
     ) -> Result<Duration, Failure> {
-        let mut redraws = time::interval(REDRAW_INTERVAL);
-        redraws.set_missed_tick_behavior(MissedTickBehavior::Delay);
         while let Some(problem) = find_problem(&self.cluster) {
-            if start.elapsed() > limit {
+            if start.elapsed() > TIMEOUT {
                 self.screen.draw(&self.cluster)?;
-                return Err(Failure::Failed(format!("after {} s {problem}", limit.as_secs())));
+                return Err(Failure::Failed(format!("after {} s {problem}", TIMEOUT.as_secs())));
             }
-            self.next(&mut redraws).await?;
+            self.next().await?;
         }
         let duration = start.elapsed();
         // All events of this step are in the queue now.
@@ -102,20 +117,17 @@ impl Runner {
 
     /// Shows the agents until a signal arrives.
     pub(crate) async fn wait_for_signal(&mut self) -> Result<(), Failure> {
-        let mut redraws = time::interval(REDRAW_INTERVAL);
-        loop {
-            if self.next(&mut redraws).await.is_err() {
-                return Ok(());
-            }
+        while self.next().await.is_ok() {
             self.events.clear();
         }
+        Ok(())
     }
 
     /// Waits for the next event or the next update of the table.
-    async fn next(&mut self, redraws: &mut time::Interval) -> Result<(), Failure> {
+    async fn next(&mut self) -> Result<(), Failure> {
         tokio::select! {
             Some(event) = self.new_events.recv() => self.events.push(event),
-            _ = redraws.tick() => self.screen.draw(&self.cluster)?,
+            _ = self.redraws.tick() => self.screen.draw(&self.cluster)?,
             signal = self.signals.next() => {
                 return Err(Failure::Failed(format!("{signal}: the demo was interrupted")));
             }
@@ -127,14 +139,14 @@ impl Runner {
     /// the agents that received the suspicion by gossip.
     pub(crate) fn wrong_suspicions(&self) -> usize {
         let crashed = &self.cluster.agents[self.crash_index].name;
-        let mut count = 0;
-        for ObservedEvent { observer, event, .. } in &self.events {
-            let is_own_suspicion =
-                event.kind == EventKind::Suspected && event.by.as_ref() == Some(observer);
-            if is_own_suspicion && event.name != *crashed {
-                count += 1;
-            }
-        }
-        count
+        let is_wrong = |ObservedEvent { observer, event, .. }: &&ObservedEvent| {
+            let is_own = event.kind == EventKind::Suspected && event.by.as_ref() == Some(observer);
+            is_own && event.name != *crashed
+        };
+        self.events.iter().filter(is_wrong).count()
     }
+}
+
+pub(crate) fn seconds(duration: Duration) -> String {
+    format!("{:.2} s", duration.as_secs_f64())
 }

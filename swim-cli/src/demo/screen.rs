@@ -4,6 +4,7 @@ use std::io::{IsTerminal, Write};
 
 use anstream::{AutoStream, ColorChoice};
 use anstyle::Style;
+use swim_admin::routes::members::STATES;
 
 use crate::demo::cluster::{AgentState, Cluster, DemoAgent};
 use crate::output::failure::Failure;
@@ -14,11 +15,13 @@ const MAX_ROWS: usize = 12;
 /// Maximum number of members in a row, so that the row fits 80 columns. In a larger cluster, only
 /// the last members are shown, because the steps change those members.
 const MAX_SYMBOLS: usize = 20;
+/// The symbol for each of the [`STATES`].
+const SYMBOLS: [char; 4] = ['●', '◐', '✗', '○'];
 
 /// Standard output.
 pub(crate) struct Screen {
     /// Only on a terminal, printed lines can be replaced.
-    is_terminal: bool,
+    pub(crate) is_terminal: bool,
     /// Number of lines of the table on the screen.
     table_height: usize,
 }
@@ -28,11 +31,6 @@ impl Screen {
         // `NO_COLOR` removes the sequences that move the cursor too.
         let has_sequences = AutoStream::choice(&std::io::stdout()) != ColorChoice::Never;
         Self { is_terminal: has_sequences && std::io::stdout().is_terminal(), table_height: 0 }
-    }
-
-    /// Returns whether the output is a terminal, on which the table is updated in place.
-    pub(crate) fn is_terminal(&self) -> bool {
-        self.is_terminal
     }
 
     /// Prints permanent lines.
@@ -96,10 +94,11 @@ fn row(cluster: &Cluster, agent: &DemoAgent, symbols_width: usize) -> String {
     let hidden = cluster.agents.len().saturating_sub(MAX_SYMBOLS);
     for (index, other) in cluster.agents.iter().enumerate() {
         let state = members.get(&other.name).map_or("", |member| member.state.as_str());
-        let (symbol, counter) = symbol(state);
-        if let Some(counter) = counter {
-            counts[counter] += 1;
+        let column = STATES.iter().position(|known| *known == state);
+        if let Some(column) = column {
+            counts[column] += 1;
         }
+        let symbol = column.map_or('·', |column| SYMBOLS[column]);
         if index >= hidden {
             let color = style(state);
             text.push_str(&format!("{color}{symbol}{color:#}"));
@@ -108,15 +107,4 @@ fn row(cluster: &Cluster, agent: &DemoAgent, symbols_width: usize) -> String {
     let [alive, suspect, dead, left] = counts;
     let padding = symbols_width.saturating_sub(cluster.agents.len());
     text + &format!("{:padding$}  {alive:>5} {suspect:>7} {dead:>4} {left:>4}\n", "")
-}
-
-/// Returns the symbol of a state, and the index of its counter.
-fn symbol(state: &str) -> (char, Option<usize>) {
-    match state {
-        "alive" => ('●', Some(0)),
-        "suspect" => ('◐', Some(1)),
-        "dead" => ('✗', Some(2)),
-        "left" => ('○', Some(3)),
-        _ => ('·', None),
-    }
 }

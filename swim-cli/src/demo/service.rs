@@ -8,7 +8,7 @@ use swim_catalog::dns::{Carrier, Domain, Responder};
 use swim_catalog::{Catalog, Check, Service};
 
 use crate::demo::runner::Runner;
-use crate::demo::steps::{StepResult, TIMEOUT, print_result, print_title};
+use crate::demo::steps::StepResult;
 use crate::output::failure::Failure;
 
 /// A DNS message that asks for the SRV records of `web.service.swim`.
@@ -20,19 +20,15 @@ pub(crate) async fn fail(runner: &mut Runner) -> Result<StepResult, Failure> {
     runner.pause().await?;
     let nodes: Vec<_> = runner.cluster.running().take(2).cloned().collect();
     let (asked, failing) = (nodes[0].name(), nodes[1].name());
-    print_title(
-        runner,
-        5,
-        "service",
-        &format!("web runs on {asked} and {failing}, and fails on {failing}"),
-    )?;
+    let title = format!("web runs on {asked} and {failing}, and fails on {failing}");
+    runner.print_title(5, "service", &title)?;
     let (mut catalogs, mut ports) = (Vec::new(), Vec::new());
     for node in &nodes {
-        let (catalog, port) =
-            (Catalog::start(node, None).await, TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?);
+        let catalog = Catalog::start(node, None).await;
+        let port = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
         let address = port.local_addr()?;
-        let (mut service, mut check) =
-            (Service::new("web", address.port()), Check::tcp(address.to_string()));
+        let mut service = Service::new("web", address.port());
+        let mut check = Check::tcp(address.to_string());
         check.interval = Some(CHECK_INTERVAL);
         service.checks.push(check);
         catalog.register(service).await.map_err(|error| Failure::Failed(error.to_string()))?;
@@ -49,11 +45,11 @@ pub(crate) async fn fail(runner: &mut Runner) -> Result<StepResult, Failure> {
             let count = answer.get(7).map_or(0, |count| usize::from(*count));
             (count != expected).then(|| format!("the DNS of {asked} has {count} instances"))
         };
-        duration = runner.wait_until_solved(Instant::now(), TIMEOUT, find_problem).await?;
+        duration = runner.wait_until_solved(Instant::now(), find_problem).await?;
         if expected > 1 {
             runner.print(&format!("     web.service.swim on {asked} has {text}"))?;
         } else {
-            print_result(runner, duration, &format!("web.service.swim on {asked} has {text}"))?;
+            runner.print_result(duration, &format!("web.service.swim on {asked} has {text}"))?;
         }
     }
     let details = format!("checked every {CHECK_INTERVAL:?}");

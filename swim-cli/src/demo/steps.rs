@@ -2,15 +2,12 @@
 
 use std::time::{Duration, Instant};
 
-use swim_cluster::{EventKind, MemberState, Members};
+use swim_cluster::{EventKind, MemberInfo, MemberState, Members};
 
 use crate::demo::cluster::Cluster;
-use crate::demo::runner::Runner;
+use crate::demo::runner::{Runner, seconds};
+use crate::output;
 use crate::output::failure::Failure;
-use crate::output::{self, style};
-
-/// Timeout of a step. It is long enough for a loaded machine.
-pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The result of a successful step.
 pub(crate) struct StepResult {
@@ -21,15 +18,14 @@ pub(crate) struct StepResult {
 
 /// Starts the agents, and waits until each agent sees all others.
 pub(crate) async fn start(runner: &mut Runner, count: usize) -> Result<StepResult, Failure> {
-    print_title(runner, 1, "start", "node-1 starts, and the others join through it")?;
+    runner.print_title(1, "start", "node-1 starts, and the others join through it")?;
     let start = Instant::now();
     for number in 1..=count {
         runner.cluster.add(&format!("node-{number}")).await?;
     }
-    let duration = runner
-        .wait_until_solved(start, TIMEOUT, |cluster| find_missing_members(cluster, count))
-        .await?;
-    print_result(runner, duration, &format!("every agent sees all {count}"))?;
+    let duration =
+        runner.wait_until_solved(start, |cluster| find_missing_members(cluster, count)).await?;
+    runner.print_result(duration, &format!("every agent sees all {count}"))?;
     let details = format!("{count} agents see {count}");
     Ok(StepResult { effect: "agents find each other", duration, details })
 }
@@ -48,20 +44,18 @@ pub(crate) async fn crash(runner: &mut Runner) -> Result<StepResult, Failure> {
     runner.crash_index = index;
     let name = runner.cluster.agents[index].name.clone();
     let text = format!("{name}: its sockets are closed, without a leave message");
-    print_title(runner, 2, "crash", &text)?;
+    runner.print_title(2, "crash", &text)?;
     let crash = Instant::now();
     runner.cluster.crash(index).await;
-    let duration = runner
-        .wait_until_solved(crash, TIMEOUT, |cluster| {
-            let observer =
-                cluster.first_mismatch(|members| has_state(members, &name, MemberState::Dead))?;
-            Some(format!("{observer} does not see {name} as dead"))
-        })
-        .await?;
+    let find_problem = |cluster: &Cluster| {
+        let observer = cluster.first_mismatch(|it| has_state(it, &name, MemberState::Dead))?;
+        Some(format!("{observer} does not see {name} as dead"))
+    };
+    let duration = runner.wait_until_solved(crash, find_problem).await?;
     let survivors = runner.cluster.running().count();
     let table = detection_table(runner, crash, &name);
     runner.print(&indented(&table))?;
-    print_result(runner, duration, &format!("all {survivors} survivors see {name} as dead"))?;
+    runner.print_result(duration, &format!("all {survivors} survivors see {name} as dead"))?;
     let first_suspicion = runner.events.iter().find(|observed| {
         observed.event.kind == EventKind::Suspected && observed.event.name == name
     });
@@ -110,24 +104,16 @@ pub(crate) async fn restart(runner: &mut Runner) -> Result<StepResult, Failure> 
     let name = runner.cluster.agents[index].name.clone();
     let start = Instant::now();
     let address = runner.cluster.restart(index).await?;
-    print_title(runner, 3, "restart", &format!("{name} is back, now at {address}"))?;
+    runner.print_title(3, "restart", &format!("{name} is back, now at {address}"))?;
     let count = runner.cluster.agents.len();
-    let duration = runner
-        .wait_until_solved(start, TIMEOUT, |cluster| {
-            let observer = cluster.first_mismatch(|members| {
-                members.get(&name).is_some_and(|member| {
-                    member.state == MemberState::Alive && member.address == address
-                })
-            });
-            match observer {
-                Some(observer) => {
-                    Some(format!("{observer} does not see {name} alive at {address}"))
-                }
-                None => find_missing_members(cluster, count),
-            }
-        })
-        .await?;
-    print_result(runner, duration, &format!("all {count} agents know its new address"))?;
+    let is_back = |it: &MemberInfo| it.state == MemberState::Alive && it.address == address;
+    let has_it_back = |members: &Members| members.get(&name).is_some_and(is_back);
+    let find_problem = |cluster: &Cluster| match cluster.first_mismatch(has_it_back) {
+        Some(observer) => Some(format!("{observer} does not see {name} alive at {address}")),
+        None => find_missing_members(cluster, count),
+    };
+    let duration = runner.wait_until_solved(start, find_problem).await?;
+    runner.print_result(duration, &format!("all {count} agents know its new address"))?;
     let details = format!("{name} at {address}");
     Ok(StepResult { effect: "a restarted agent keeps its name", duration, details })
 }
@@ -137,18 +123,16 @@ pub(crate) async fn leave(runner: &mut Runner) -> Result<StepResult, Failure> {
     runner.pause().await?;
     let index = runner.cluster.agents.len() - 1;
     let name = runner.cluster.agents[index].name.clone();
-    print_title(runner, 4, "leave", &format!("{name} leaves gracefully"))?;
+    runner.print_title(4, "leave", &format!("{name} leaves gracefully"))?;
     let start = Instant::now();
     if let Some(node) = runner.cluster.mark_left(index) {
         tokio::spawn(async move { node.leave().await });
     }
-    let duration = runner
-        .wait_until_solved(start, TIMEOUT, |cluster| {
-            let observer =
-                cluster.first_mismatch(|members| has_state(members, &name, MemberState::Left))?;
-            Some(format!("{observer} has not seen {name} leave"))
-        })
-        .await?;
+    let find_problem = |cluster: &Cluster| {
+        let observer = cluster.first_mismatch(|it| has_state(it, &name, MemberState::Left))?;
+        Some(format!("{observer} has not seen {name} leave"))
+    };
+    let duration = runner.wait_until_solved(start, find_problem).await?;
     for observed in &runner.events {
         if observed.event.kind == EventKind::Died && observed.event.name == name {
             return Err(Failure::Failed(format!("{} marked {name} as dead", observed.observer)));
@@ -156,34 +140,11 @@ pub(crate) async fn leave(runner: &mut Runner) -> Result<StepResult, Failure> {
     }
     let others = runner.cluster.running().count();
     let text = format!("all {others} others saw it leave, none marked it dead");
-    print_result(runner, duration, &text)?;
+    runner.print_result(duration, &text)?;
     let details = format!("{name} is left, not dead");
     Ok(StepResult { effect: "all agents see a graceful leave", duration, details })
 }
 
-pub(crate) fn print_title(
-    runner: &mut Runner,
-    number: u8,
-    title: &str,
-    text: &str,
-) -> Result<(), Failure> {
-    let bold = anstyle::Style::new().bold();
-    runner.print(&format!("{number}  {bold}{title:<8}{bold:#} {text}"))
-}
-
-pub(crate) fn print_result(
-    runner: &mut Runner,
-    duration: Duration,
-    text: &str,
-) -> Result<(), Failure> {
-    let green = style("alive");
-    runner.print(&format!("   {green}✓ {:<6}{green:#} {text}\n", seconds(duration)))
-}
-
 fn indented(text: &str) -> String {
     text.lines().map(|line| format!("     {line}")).collect::<Vec<_>>().join("\n")
-}
-
-fn seconds(duration: Duration) -> String {
-    format!("{:.2} s", duration.as_secs_f64())
 }

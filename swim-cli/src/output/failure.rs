@@ -1,5 +1,6 @@
 //! Errors of commands: one line on standard error and an exit code.
 
+use std::fmt::Display;
 use std::io;
 use std::process::ExitCode;
 
@@ -139,11 +140,12 @@ fn one_line(rendered: &str) -> String {
             line.push_str(part);
         }
     }
-    if !help.is_empty() {
-        line.push_str("; see ");
-        line.push_str(help);
-    }
-    line
+    if help.is_empty() { line } else { format!("{line}; see {help}") }
+}
+
+/// Returns a function that turns an error into the failure `cannot ACTION: ERROR`.
+pub fn cannot<E: Display>(action: &str) -> impl Fn(E) -> Failure + Copy {
+    move |error| Failure::Failed(format!("cannot {action}: {error}"))
 }
 
 #[cfg(test)]

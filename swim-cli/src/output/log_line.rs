@@ -84,12 +84,6 @@ impl<'a> LogLine<'a> {
         }
     }
 
-    /// Returns the line of an error that stops the program.
-    fn error(text: &str) -> Self {
-        let fields = Map::from_iter([("message".to_owned(), text.into())]);
-        Self::new("ERROR", "swim_agent", fields, Vec::new())
-    }
-
     /// Returns the line without a line feed. Names of other members can contain characters that
     /// control a terminal, so these are escaped as JSON permits.
     pub fn to_json(&self) -> String {
@@ -111,7 +105,11 @@ impl<'a> LogLine<'a> {
 
 /// Returns the line of an error in the format of this process.
 pub fn error_line(text: &str) -> String {
-    if is_json() { LogLine::error(text).to_json() } else { format!("error: {}", printable(text)) }
+    if !is_json() {
+        return format!("error: {}", printable(text));
+    }
+    let fields = Map::from_iter([("message".to_owned(), text.into())]);
+    LogLine::new("ERROR", "swim_agent", fields, Vec::new()).to_json()
 }
 
 #[cfg(test)]

@@ -8,7 +8,6 @@ mod stderr;
 pub(crate) mod trouble;
 
 use std::borrow::Cow;
-use std::fmt::Write as _;
 use std::io::Write as _;
 use std::time::Duration;
 
@@ -110,13 +109,9 @@ pub(crate) fn names<'a>(names: impl IntoIterator<Item = &'a String>) -> String {
 
 /// Formats metadata as `key=value` pairs.
 pub(crate) fn pairs<'a>(pairs: impl IntoIterator<Item = (&'a String, &'a String)>) -> String {
-    let mut text = String::new();
-    for (key, value) in pairs {
-        let separator = if text.is_empty() { "" } else { " " };
-        // Writing to a string cannot fail.
-        let _ = write!(text, "{separator}{}={}", printable(key), printable(value));
-    }
-    text
+    let pair =
+        |(key, value): (&String, &String)| format!("{}={}", printable(key), printable(value));
+    pairs.into_iter().map(pair).collect::<Vec<_>>().join(" ")
 }
 
 /// Returns the colour of a state or of a kind of event.
@@ -129,6 +124,12 @@ pub(crate) fn style(state_or_kind: &str) -> Style {
         _ => AnsiColor::Cyan,
     };
     color.on_default()
+}
+
+/// Returns a number with its noun, such as `1 member` or `2 members`.
+pub(crate) fn count(amount: usize, noun: &str) -> String {
+    let plural = if amount == 1 { "" } else { "s" };
+    format!("{amount} {noun}{plural}")
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@
 
 use swim_admin::routes::info::InfoBody;
 
-use crate::output;
+use crate::output::{self, count};
 
 /// How serious a problem is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -53,11 +53,6 @@ pub(crate) fn problems(info: &InfoBody) -> Vec<Problem> {
         problems.push(warning("a member does not reach or accept this agent".to_owned()));
     }
     problems
-}
-
-fn count(amount: usize, noun: &str) -> String {
-    let plural = if amount == 1 { "" } else { "s" };
-    format!("{amount} {noun}{plural}")
 }
 
 /// Returns the position of a member's state in a table: dead, suspect, alive, left.

@@ -15,7 +15,7 @@ use swim_admin::routes::members::MembersBody;
 
 use crate::client::Client;
 use crate::commands::{info, monitor};
-use crate::output::failure::Failure;
+use crate::output::failure::{Failure, cannot};
 use crate::signals::{Hangups, Signals};
 use crate::top::state::MemberDetails;
 
@@ -86,7 +86,7 @@ pub(crate) fn start(client: Client) -> Result<Inputs, Failure> {
 
 fn spawn(name: &str, run: impl FnOnce() + Send + 'static) -> Result<(), Failure> {
     let thread = thread::Builder::new().name(name.to_owned()).spawn(run);
-    thread.map(drop).map_err(|error| Failure::Failed(format!("cannot start a thread: {error}")))
+    thread.map(drop).map_err(cannot("start a thread"))
 }
 
 /// Requests the state of the agent, then pauses.
@@ -184,7 +184,7 @@ fn read_terminal() -> Input {
 
 /// Handles the signals that end the process, so that the terminal is restored first.
 fn handle_signals(inputs: SyncSender<Input>) -> Result<(), Failure> {
-    let failed = |error| Failure::Failed(format!("cannot handle signals: {error}"));
+    let failed = cannot("handle signals");
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(failed)?;
     let context = runtime.enter();

@@ -61,34 +61,23 @@ pub(crate) fn action(key: KeyEvent, typing: bool) -> Option<Action> {
         };
     }
     Some(match key.code {
-        KeyCode::Esc => Action::Back,
-        KeyCode::Up => Action::Move(Movement::Up),
-        KeyCode::Down => Action::Move(Movement::Down),
-        KeyCode::PageUp => Action::Move(Movement::PageUp),
-        KeyCode::PageDown => Action::Move(Movement::PageDown),
-        KeyCode::Home => Action::Move(Movement::Home),
-        KeyCode::End => Action::Move(Movement::End),
         KeyCode::Enter if typing => Action::Accept,
-        KeyCode::Enter => Action::Open,
         KeyCode::Backspace if typing => Action::Erase,
         KeyCode::Char(char) if typing && !char.is_control() => Action::Type(char),
-        KeyCode::Char(char) if !typing => return letter_action(char),
-        _ => return None,
-    })
-}
-
-fn letter_action(char: char) -> Option<Action> {
-    Some(match char {
-        'q' => Action::Quit,
-        'k' => Action::Move(Movement::Up),
-        'j' => Action::Move(Movement::Down),
-        'g' => Action::Move(Movement::Home),
-        'G' => Action::Move(Movement::End),
-        's' => Action::Sort,
-        'S' => Action::Reverse,
-        'e' => Action::Events,
-        '?' => Action::Help,
-        '/' => Action::Filter,
+        KeyCode::Up | KeyCode::Char('k') => Action::Move(Movement::Up),
+        KeyCode::Down | KeyCode::Char('j') => Action::Move(Movement::Down),
+        KeyCode::PageUp => Action::Move(Movement::PageUp),
+        KeyCode::PageDown => Action::Move(Movement::PageDown),
+        KeyCode::Home | KeyCode::Char('g') => Action::Move(Movement::Home),
+        KeyCode::End | KeyCode::Char('G') => Action::Move(Movement::End),
+        KeyCode::Esc => Action::Back,
+        KeyCode::Enter => Action::Open,
+        KeyCode::Char('q') => Action::Quit,
+        KeyCode::Char('s') => Action::Sort,
+        KeyCode::Char('S') => Action::Reverse,
+        KeyCode::Char('e') => Action::Events,
+        KeyCode::Char('?') => Action::Help,
+        KeyCode::Char('/') => Action::Filter,
         _ => return None,
     })
 }

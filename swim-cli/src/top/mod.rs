@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 
 use ratatui::DefaultTerminal;
 
-use crate::client::{Client, Endpoint, Format};
+use crate::client::{Client, Format};
 use crate::output::failure::Failure;
 use inputs::{Input, Inputs};
 use state::TopState;
@@ -25,7 +25,7 @@ use state::TopState;
 #[derive(clap::Args)]
 pub struct Args {
     #[command(flatten)]
-    endpoint: Endpoint,
+    client: Client,
 }
 
 /// Time after which the screen is redrawn without input, to update the ages.
@@ -35,7 +35,7 @@ const MIN_REDRAW_INTERVAL: Duration = Duration::from_millis(30);
 
 /// Shows the screen until the user or a signal ends it.
 pub(crate) fn run(args: &Args) -> Result<(), Failure> {
-    if args.endpoint.format() != Format::Table {
+    if args.client.format != Format::Table {
         let message = "swim top prints no JSON: use `swim members --watch --format json`";
         return Err(Failure::Usage(message.to_owned()));
     }
@@ -43,16 +43,13 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
         let message = "swim top needs a terminal for input and output: use `swim members --watch`";
         return Err(Failure::Usage(message.to_owned()));
     }
-    let client = Client::new(&args.endpoint);
-    let mut state = TopState::new(client.address().to_owned());
+    let client = &args.client;
+    let mut state = TopState::new(client.http_addr.clone());
     // If the agent cannot be reached, the error is the same as that of other commands.
-    let (info, members) = *inputs::request_state(&client)?;
+    let (info, members) = *inputs::request_state(client)?;
     state.on_answer(info, members);
-    let inputs = inputs::start(client)?;
-    let mut guard = TerminalGuard::open()?;
-    let result = run_screen(&mut guard.0, &mut state, &inputs);
-    drop(guard);
-    result
+    let inputs = inputs::start(client.clone())?;
+    run_screen(&mut TerminalGuard::open()?.0, &mut state, &inputs)
 }
 
 /// Draws the screen and handles inputs, until one of them ends the program.
@@ -85,10 +82,7 @@ fn run_screen(
 /// Handles one input. Returns whether to continue.
 fn handle_input(state: &mut TopState, input: Input, now: Instant) -> bool {
     match input {
-        Input::Answer(answer) => {
-            let (info, members) = *answer;
-            state.on_answer(info, members);
-        }
+        Input::Answer(answer) => state.on_answer(answer.0, answer.1),
         Input::Error(why) => state.on_error(why, now),
         Input::Details(name, details) => state.on_details(name, details),
         Input::Event(line) => state.on_event(line),

@@ -7,10 +7,11 @@ use swim_admin::routes::members::MemberBody;
 use crate::output::trouble::state_rank;
 
 /// The order of the table. Equal members are sorted by name.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum Sort {
     Name,
     /// Dead members come first, then suspect and alive ones. Members that have left come last.
+    #[default]
     State,
     /// The member whose last received data is the oldest comes first.
     Seen,
@@ -21,14 +22,11 @@ pub(crate) enum Sort {
 }
 
 impl Sort {
+    /// All columns, in the order of their declaration.
+    const ALL: [Self; 5] = [Self::Name, Self::State, Self::Seen, Self::RoundTrip, Self::Age];
+
     pub(crate) fn next(self) -> Self {
-        match self {
-            Self::Name => Self::State,
-            Self::State => Self::Seen,
-            Self::Seen => Self::RoundTrip,
-            Self::RoundTrip => Self::Age,
-            Self::Age => Self::Name,
-        }
+        Self::ALL[(self as usize + 1) % Self::ALL.len()]
     }
 
     pub(crate) fn as_str(self) -> &'static str {

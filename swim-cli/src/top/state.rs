@@ -17,6 +17,7 @@ const RATE_SAMPLES: usize = 6;
 const MAX_FILTER_LENGTH: usize = 200;
 
 /// The data from the agent, and the user's selection.
+#[derive(Default)]
 pub(crate) struct TopState {
     /// The address of the endpoint, as it was given.
     pub(crate) address: String,
@@ -54,8 +55,9 @@ pub(crate) struct TopState {
 pub(crate) type MemberDetails = Result<Box<MemberDetailBody>, String>;
 
 /// The content of the screen below the header.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) enum Pane {
+    #[default]
     Members,
     /// The details of the member with this name.
     Details(String),
@@ -66,25 +68,7 @@ pub(crate) enum Pane {
 impl TopState {
     /// Creates a state without data.
     pub(crate) fn new(address: String) -> Self {
-        Self {
-            address,
-            members: Vec::new(),
-            rows: Vec::new(),
-            infos: VecDeque::new(),
-            events: VecDeque::new(),
-            details: None,
-            outage: None,
-            sort: Sort::State,
-            reversed: false,
-            filter: String::new(),
-            typing: false,
-            pane: Pane::Members,
-            cursor: 0,
-            follows_member: false,
-            offset: 0,
-            scroll: 0,
-            page_height: 1,
-        }
+        Self { address, page_height: 1, ..Self::default() }
     }
 
     /// Stores an answer of the agent.
@@ -106,10 +90,7 @@ impl TopState {
 
     /// Stores the error of an agent that does not answer. The last data stays.
     pub(crate) fn on_error(&mut self, why: String, now: Instant) {
-        let since = match &self.outage {
-            Some((since, _)) => *since,
-            None => now,
-        };
+        let since = self.outage.as_ref().map_or(now, |(since, _)| *since);
         self.outage = Some((since, why));
     }
 
@@ -182,10 +163,8 @@ impl TopState {
         // With a lower offset, the selected row would be below the screen.
         let min_offset = (self.cursor + 1).saturating_sub(self.page_height);
         self.offset = self.offset.min(max_offset).clamp(min_offset, self.cursor);
-        let mut visible = Vec::new();
-        for &row in self.rows.iter().skip(self.offset).take(self.page_height) {
-            visible.push(&self.members[row]);
-        }
+        let rows = self.rows.iter().skip(self.offset).take(self.page_height);
+        let visible: Vec<_> = rows.map(|&row| &self.members[row]).collect();
         let selected = if visible.is_empty() { None } else { Some(self.cursor - self.offset) };
         (visible, selected)
     }

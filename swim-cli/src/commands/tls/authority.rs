@@ -10,6 +10,7 @@ use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
     Issuer, KeyPair, KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, PublicKeyData, SubjectPublicKeyInfo,
 };
+use swim_cluster::internal::file;
 use swim_cluster::keys::read_private;
 use swim_cluster::utf8_text;
 use x509_parser::extensions::GeneralName;
@@ -47,7 +48,8 @@ pub(super) fn create(key: &KeyPair, expiry: SystemTime) -> Result<String, Failur
 /// Certificate authority with its private key.
 pub(super) struct Authority {
     issuer: Issuer<'static, KeyPair>,
-    expiry: SystemTime,
+    /// When the certificate of the authority expires.
+    pub(super) expiry: SystemTime,
 }
 
 impl Authority {
@@ -73,11 +75,6 @@ impl Authority {
         }
         let issuer = Issuer::from_ca_cert_der(&certificate.der.as_slice().into(), key);
         Ok(Self { issuer: issuer.map_err(failed)?, expiry: certificate.expiry })
-    }
-
-    /// Returns the time until which the authority is valid.
-    pub(super) fn expiry(&self) -> SystemTime {
-        self.expiry
     }
 
     /// Issues a certificate for the public key of a member, and returns it with its serial number.
@@ -112,8 +109,7 @@ struct Certificate {
 impl Certificate {
     /// Reads the first certificate in a file.
     fn read(path: &Path) -> Result<Self, Failure> {
-        let text = swim_cluster::internal::file::read(path, 16)
-            .map_err(|error| file_error(path, error))?;
+        let text = file::read(path, 16).map_err(|error| file_error(path, error))?;
         Self::parse(&text).ok_or_else(|| file_error(path, "expected a certificate in PEM format"))
     }
 

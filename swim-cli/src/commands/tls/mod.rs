@@ -83,15 +83,15 @@ fn init(args: &InitArgs) -> Result<(), Failure> {
 fn issue(args: &IssueArgs) -> Result<(), Failure> {
     let IssueArgs { name, dir, .. } = args;
     let authority = Authority::read(dir)?;
-    let authority_expiry = date(authority.expiry());
-    if authority.expiry() <= SystemTime::now() {
+    let authority_expiry = date(authority.expiry);
+    if authority.expiry <= SystemTime::now() {
         let why = format!(
             "the authority expired on {authority_expiry}: create one in another directory with \
              `swim tls init --dir DIR`"
         );
         return Err(file_error(&authority::paths(dir).0, why));
     }
-    let expiry = after_days(args.days).min(authority.expiry());
+    let expiry = after_days(args.days).min(authority.expiry);
 
     let out = args.out.as_ref().unwrap_or(dir);
     let file_name = name.to_file_name();
@@ -108,7 +108,7 @@ fn issue(args: &IssueArgs) -> Result<(), Failure> {
         files::write_pair((&certificate_path, &certificate), (&key_path, &key.serialize_pem()))?;
         print_written(&[&certificate_path, &key_path], expiry, Some(serial))?;
     }
-    if expiry == authority.expiry() {
+    if expiry == authority.expiry {
         failure::print_stderr(&format!(
             "warning: valid for less than {} days, because the authority expires on \
              {authority_expiry}",
