@@ -147,7 +147,7 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
             service.validate().map_err(|error| Failure::Usage(error.to_string()))?;
             (client.put("/v1/services", &service), "added")
         }
-        ServiceCommand::Rm(Id { id }) => return remove(id, &args.client),
+        ServiceCommand::Rm(Id { id }) => return services::remove(id, &args.client),
         ServiceCommand::List(selection) => return services::list(selection, &args.client),
         ServiceCommand::Maintenance { service, switch } => {
             let request = MaintenanceRequest { id: service.id.clone(), on: *switch == Switch::On };
@@ -160,9 +160,4 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
     };
     let text = |body: &IdBody| format!("{done} {}", output::printable(&body.id));
     answer?.print(text)
-}
-
-pub(crate) fn remove(id: &str, client: &Client) -> Result<(), Failure> {
-    let answer = client.post("/v1/services/remove", &IdBody { id: id.to_owned() })?;
-    answer.print(|body: &IdBody| format!("removed {}", output::printable(&body.id)))
 }

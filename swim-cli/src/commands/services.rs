@@ -1,10 +1,9 @@
 //! `swim services`: lists the instances on all live members.
 
-use swim_admin::routes::services::{InstanceBody, ServicesBody};
+use swim_admin::routes::services::{IdBody, InstanceBody, ServicesBody};
 use swim_catalog::Status;
 
 use crate::client::Client;
-use crate::commands::service;
 use crate::output::failure::{self, Failure};
 use crate::output::{self, printable};
 
@@ -40,7 +39,7 @@ pub(crate) fn run(Args { selection, object, client }: &Args) -> Result<(), Failu
             list(selection, client)
         }
         (Some("list" | "ls"), _) => list(&all, client),
-        (Some("rm" | "remove" | "delete" | "del"), Some(id)) => service::remove(id, client),
+        (Some("rm" | "remove" | "delete" | "del"), Some(id)) => remove(id, client),
         (_, Some(word)) => Err(Failure::Usage(format!(
             "unexpected argument '{}' found; tip: {TO_CHANGE}",
             printable(word)
@@ -71,6 +70,11 @@ pub(crate) fn list(
         }
         to_text(body)
     })
+}
+
+pub(crate) fn remove(id: &str, client: &Client) -> Result<(), Failure> {
+    let answer = client.post("/v1/services/remove", &IdBody { id: id.to_owned() })?;
+    answer.print(|body: &IdBody| format!("removed {}", output::printable(&body.id)))
 }
 
 fn to_text(body: &ServicesBody) -> String {
