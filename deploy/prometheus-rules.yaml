@@ -378,7 +378,7 @@ groups:
             The agent drops these packets. Check which counter grows. `swim_refused_key_total`: a
             sender encrypts with a key that this agent does not have. The log has the key ID and the
             sender's address. Compare `swim keys list` on both. Copy the keyring file of a member to
-            the agent whose keys are outdated, and send it SIGHUP. `swim_refused_plain_total`: a
+            the agent whose keys are outdated, and run `swim reload`. `swim_refused_plain_total`: a
             sender does not encrypt, but this agent requires it. `swim_refused_sealed_total`: this
             agent has no keyring. `swim_refused_forged_total`: another `cluster` name with the same
             key, damaged packets, or an attack.

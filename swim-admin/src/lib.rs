@@ -14,7 +14,6 @@ mod connection;
 pub mod consul;
 #[doc(hidden)]
 pub mod error;
-mod field_descriptions;
 #[doc(hidden)]
 pub mod flags;
 mod host;

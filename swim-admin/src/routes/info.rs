@@ -5,7 +5,7 @@ use std::time::SystemTime;
 
 use axum::Json;
 use axum::extract::State;
-use schemars::JsonSchema;
+use schemars::{JsonSchema, schema_for};
 use serde::{Deserialize, Serialize};
 use swim_cluster::diagnostics::Coordinate;
 
@@ -16,7 +16,7 @@ use crate::routes::join::UnansweredBody;
 use crate::routes::members::STATES;
 use crate::routes::{health, history};
 use crate::time::{millis, rfc3339};
-use crate::{Admin, ApiError, Shared, field_descriptions, flags, metrics};
+use crate::{Admin, ApiError, Shared, flags, metrics};
 
 /// Maximum number of accusations in the response.
 const MAX_ACCUSATIONS: usize = 8;
@@ -37,35 +37,40 @@ pub struct CertificateBody {
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Info")]
 pub struct InfoBody {
+    /// Name of this member, unique in the cluster.
     pub name: String,
-    /// Advertised address.
+    /// Advertised address, which other members send to.
     pub address: String,
-    /// Address of the sockets.
+    /// Address that the gossip sockets are bound to.
     pub bind_address: String,
-    /// Address of this API. Empty if the API is embedded in a service.
+    /// Address of the HTTP API. Empty if the API is embedded in a service.
     pub http_address: String,
+    /// Cluster name. Packets of other clusters are dropped.
     pub cluster: String,
-    /// Encryption mode: `off`, `accept`, `send` or `require`. It is `unknown` in a service that was
-    /// built without the feature `seal`.
+    /// Encryption mode, or off. accept sends plaintext and accepts both kinds of packets, send
+    /// encrypts and accepts both, require allows encrypted packets only. A service that was built
+    /// without encryption says unknown.
     #[serde(default)]
     pub sealing: String,
-    /// `null` without certificates.
+    /// The earliest end of the certificate and its authorities, and any problem. null without
+    /// certificates.
     #[serde(default)]
     pub certificate: Option<CertificateBody>,
-    /// Version of the program.
+    /// Program version. Agents with the same major version of the wire format are compatible.
     pub version: String,
-    /// `alive`, or `left` after the agent has begun to leave.
+    /// alive, or left after the agent has begun to leave.
     #[schemars(extend("enum" = STATES))]
     pub state: String,
-    /// A decimal number. It grows when the member restarts, changes its metadata or refutes a
+    /// A decimal number. It grows when the agent restarts, changes its metadata or refutes a
     /// suspicion.
     pub incarnation: String,
+    /// Time since the agent started.
     pub uptime_ms: u64,
     /// Start time of the HTTP API. It identifies this run of the agent.
     #[serde(default)]
     #[schemars(extend("format" = "date-time"))]
     pub started: String,
-    /// Result of `GET /readyz`.
+    /// true if the agent has joined its cluster, other members reach it, and it is not leaving.
     #[serde(default)]
     pub ready: bool,
     /// Reason why the agent is not ready.
@@ -74,66 +79,76 @@ pub struct InfoBody {
     /// Why another member does not reach or accept the agent, and what to do.
     #[serde(default)]
     pub unreached: Option<String>,
-    /// Set while the agent receives nothing from other members.
+    /// Set while the agent receives nothing from other members: its network has failed, or all
+    /// others have. It then cannot know which of them run.
     #[serde(default)]
     pub isolated: Option<IsolatedBody>,
-    /// 0 when the agent receives normally, 8 at worst.
+    /// 0 if the agent receives normally, 8 at worst. Above 0 the agent may have network or load
+    /// problems, so it uses longer timeouts.
     pub local_health: u8,
-    /// Current protocol period in milliseconds, including local health and tuning.
+    /// Current protocol period. The agent probes one member in each.
     pub probe_interval_ms: u64,
-    /// Timeout of an unconfirmed suspicion in milliseconds.
+    /// Time until a suspect is marked dead, if no other member confirms the suspicion.
     pub suspicion_timeout_ms: u64,
-    /// A member that is silent for fewer milliseconds than this is not marked dead.
+    /// A member that is silent for less than this is not reported dead.
     #[serde(default)]
     pub tolerate_pause_ms: u64,
+    /// Number of members in each state. Dead members are listed for a day by default.
     pub members: MemberCounts,
-    /// Size of the member table, including tombstones.
+    /// Size of the member table, including dead members that are not removed yet.
     #[serde(default)]
     pub members_held: usize,
-    /// Size limit of the member table.
+    /// Size limit of the member table. When it is full, a new member replaces the one that died or
+    /// left first. If there is none, the new member is rejected.
     #[serde(default)]
     pub max_members: usize,
-    /// Networks that may contain members. An empty list allows all.
+    /// Networks that may contain members. Other addresses are ignored. An empty list allows all.
     #[serde(default)]
     pub allow: Vec<String>,
-    /// Number of queued updates.
+    /// Queued updates. Steadily above some hundreds: updates arrive faster than they can be
+    /// gossiped.
     pub updates_waiting: usize,
-    /// Number of queued user events and queries.
+    /// Queued user events and queries. When the queue is full, new ones are rejected.
     #[serde(default)]
     pub events_waiting: usize,
     /// Old name of `events_waiting`.
     #[serde(default)]
     #[schemars(extend("deprecated" = true))]
     pub notices_waiting: usize,
-    /// Number of open queries of this agent.
+    /// Open queries that this agent sent.
     #[serde(default)]
     pub queries_open: usize,
-    /// Number of open event streams.
+    /// Open event streams of the HTTP API, at most 64.
     #[serde(default)]
     pub streams_open: usize,
-    /// Failed attempts of the current join, or `null` without one.
+    /// Failed attempts of the current join, or null without one.
     pub join_attempts: Option<u32>,
-    /// Seeds that have not answered. Empty once the agent is in a cluster with other members.
+    /// Seeds that have not answered, with reasons. Empty once the agent is in a cluster with other
+    /// members.
     #[serde(default)]
     pub unanswered_seeds: Vec<UnansweredBody>,
-    /// Network coordinate, or `null` if coordinates are disabled.
+    /// Network coordinate: position, height (delay of the agent's own link) and relative error,
+    /// which starts at 1.5. null if coordinates are disabled.
     #[serde(default)]
     pub coordinate: Option<CoordinateBody>,
-    /// Equal for agents with the same view of all live members.
+    /// Hash of all live members. Agents with the same view have the same hash.
     pub view_hash: String,
     /// How updates spread, measured in the traffic of this agent. The values are 0 without data.
     pub convergence: ConvergenceBody,
-    /// The last time that the agent was paused, or `null`.
+    /// Last time that the agent did not run for a second or more: paused, suspended or without CPU
+    /// time. Other members may suspect it after that.
     #[serde(default)]
     pub standstill: Option<StandstillBody>,
-    /// Members that were live before the agent restarted and have not been seen since.
+    /// Members that were live before this agent restarted and have not been seen since. Needs a
+    /// data directory. swim force-leave removes one.
     #[serde(default)]
     pub members_missing: MissingBody,
-    /// The size and the state of the catalog, or `null` without one.
+    /// Services, their instances on live members, and those with a failing check. null without a
+    /// catalog.
     #[cfg(feature = "catalog")]
     #[serde(default)]
     pub services: Option<swim_catalog::Summary>,
-    /// Recent suspicions, and events about the agent itself. The latest comes first.
+    /// Recent suspicions of any member, and events about the agent itself. The latest comes first.
     #[serde(default)]
     pub accusations: Vec<IncidentBody>,
     /// Counters since the start, by name.
@@ -204,11 +219,11 @@ pub struct CoordinateBody {
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Convergence")]
 pub struct ConvergenceBody {
-    /// Mean number of gossip rounds until an update arrives at this agent.
+    /// Gossip rounds until an update arrives here, mean.
     pub avg_rounds_to_converge: f64,
     /// Messages sent per new update.
     pub message_overhead: f64,
-    /// Share of suspicions and deaths that were refuted.
+    /// Share of suspicions and deaths that were refuted. Near 0 on a healthy network.
     pub false_positive_rate: f64,
 }
 
@@ -226,7 +241,7 @@ pub(crate) async fn info(
     let info = admin.node.info().await?;
     let accusations = history::bodies(admin.node.accusations(MAX_ACCUSATIONS).await?);
     let counters = metrics::counters(&admin, &info);
-    let glossary = if explain { Some(field_descriptions::all(&counters)) } else { None };
+    let glossary = explain.then(|| glossary(&counters));
     let members = info.counts;
     let unready = health::detailed_error(&admin, &info);
     Ok(Json(InfoBody {
@@ -317,4 +332,22 @@ fn coordinate_body(coordinate: Coordinate) -> CoordinateBody {
         height_ms: coordinate.height().as_secs_f64() * 1e3,
         error: coordinate.error(),
     }
+}
+
+/// Returns the description of each field and counter. Those of fields are their comments above.
+fn glossary(counters: &BTreeMap<String, metrics::Counter>) -> BTreeMap<String, String> {
+    let counters = counters.iter().map(|(name, it)| (name.clone(), it.description.to_owned()));
+    let mut glossary: BTreeMap<_, _> = counters.collect();
+    let schemas = [("", schema_for!(InfoBody)), ("convergence.", schema_for!(ConvergenceBody))];
+    for (prefix, schema) in schemas {
+        for (name, field) in schema.as_value()["properties"].as_object().into_iter().flatten() {
+            let text = field["description"].as_str().unwrap_or_default();
+            glossary.insert(format!("{prefix}{name}"), text.replace('\n', " "));
+        }
+    }
+    // `swim info` has no line of their own for these.
+    for name in ["started", "unready", "notices_waiting", "convergence", "counters", "glossary"] {
+        glossary.remove(name);
+    }
+    glossary
 }
