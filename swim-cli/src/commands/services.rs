@@ -74,7 +74,7 @@ pub(crate) fn list(
 
 pub(crate) fn remove(id: &str, client: &Client) -> Result<(), Failure> {
     let answer = client.post("/v1/services/remove", &IdBody { id: id.to_owned() })?;
-    answer.print(|body: &IdBody| format!("removed {}", output::printable(&body.id)))
+    answer.print(|body: &IdBody| format!("removed {}", printable(&body.id)))
 }
 
 fn to_text(body: &ServicesBody) -> String {
