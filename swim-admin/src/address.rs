@@ -22,7 +22,8 @@ pub fn with_port(text: &str, port: u16) -> String {
     // `::1:7946` is a valid IP address, but probably one with a port that lacks its brackets.
     let (rest, last) = text.rsplit_once(':').unwrap_or_default();
     let is_rest_ip = rest.split('%').next().is_some_and(|ip| ip.parse::<Ipv6Addr>().is_ok());
-    let may_have_port = is_rest_ip && last.len() >= 4 && last.parse::<u16>().is_ok();
+    let may_have_port = is_rest_ip && (last.len() >= 4 || rest.contains('%'));
+    let may_have_port = may_have_port && last.parse::<u16>().is_ok();
     if ip.parse::<Ipv6Addr>().is_ok() && !may_have_port {
         format!("[{text}]:{port}")
     } else if (text.contains(':') && !text.ends_with(']')) || is_number {
