@@ -1,0 +1,7 @@
+"""Runs real agents under random faults, and checks what their users were promised.
+
+    seed -> plan (sizes, schedule) -> run (in a sandbox) -> history -> checker -> report
+
+Only the run touches agents. A plan depends on nothing but its seed and options, and the checker on
+nothing but a history. `tools/strain --help` lists the options.
+"""

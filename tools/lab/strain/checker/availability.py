@@ -1,0 +1,49 @@
+"""Promise: an agent keeps running, answers its own host, and stops in time."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from lab.strain.checker.facts import SPREAD, Facts
+from lab.strain.checker.spans import Spans
+from lab.strain.checker.violation import Violation
+from lab.strain.history import Answer, Exit, Request
+
+# The manual asks service managers to wait for so many seconds.
+STOP = 10
+
+
+def _doubtful(facts: Facts, agent: str) -> Spans:
+    """After a start, an agent may lack the services while a fault touches any of their members."""
+    troubled = Spans(span for spans in facts.touched.values() for span in spans)
+    starts = (start for start, _ in facts.down[agent])
+    return Spans((at, end) for at in starts for start, end in troubled if start <= at <= end)
+
+
+def check(facts: Facts) -> Iterator[Violation]:
+    hindered = {agent: spans.extended(SPREAD) for agent, spans in facts.hindered.items()}
+    doubtful = {agent: _doubtful(facts, agent) for agent in facts.plan.agents}
+    for request in facts.history.of(Request):
+        agent, time = request.agent, (request.at, request.until)
+        if request.error and request.target != "haproxy" and not hindered[agent].overlaps(*time):
+            text = f"GET {request.target} on {agent} fails: {request.error}"
+            yield Violation("no answer", *time, agent, agent, text, "api")
+    for answer in facts.history.of(Answer):
+        agent, time = answer.agent, (answer.at, answer.until)
+        excused = doubtful[agent] if answer.error == "doubt" else hindered[agent]
+        if answer.error and not excused.overlaps(*time):
+            text = f"the {answer.client} client of {agent} gets an error: {answer.error}"
+            yield Violation("no answer", *time, agent, agent, text, "services")
+    for it in facts.history.of(Exit):
+        # The manual says that an agent does not start on a full disk.
+        is_full = facts.under(it.agent, "full disk").overlaps(it.at, it.at + SPREAD)
+        if not (is_full and "No space left" in it.text):
+            yield Violation("agent ends", it.at, it.at, it.agent, it.agent, it.text)
+    for entry in facts.logged:
+        if "panicked" in entry.message:
+            agent, text = entry.agent, entry.message
+            yield Violation("panic", entry.at, entry.at, agent, agent, text)
+    for down in facts.downs:
+        if down.gone - down.at > STOP + 1:
+            text = f"{down.agent} takes {down.gone - down.at:.1f} s to stop"
+            yield Violation("slow stop", down.at, down.gone, down.agent, down.agent, text)

@@ -1,0 +1,104 @@
+"""Promise: an acknowledged change survives, and a refused one has changed nothing.
+
+Each subject of an agent is a register with one writer. A reading must show a possible value.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+import math
+from collections.abc import Iterator
+
+from lab.strain.checker.facts import SPREAD, Facts
+from lab.strain.checker.spans import Spans
+from lab.strain.checker.violation import Violation
+from lab.strain.history import Change, Reading
+
+# Seconds after which a request without an answer can no longer take effect.
+LATEST_EFFECT = 40
+
+
+def _writes(facts: Facts, agent: str, subject: str) -> list[Change]:
+    """Returns the changes of a subject, after one that stands for its absence at the start."""
+    writes = [Change(-math.inf, -math.inf, agent, subject, None, "acknowledged")]
+    for it in facts.changes.get((agent, subject), ()):
+        # An error is no refusal if the agent may have been unable to answer.
+        is_cut_off = it.outcome == "refused" and facts.hindered[agent].overlaps(it.at, it.until)
+        writes.append(dataclasses.replace(it, outcome="open") if is_cut_off else it)
+    if subject.startswith("key "):
+        for down in (it for it in facts.downs if it.agent == agent):
+            writes.append(Change(down.at, down.started, agent, subject, None, "acknowledged"))
+    return sorted(writes, key=lambda it: it.at)
+
+
+def _visibility(writes: list[Change]) -> list[tuple[Change, float]]:
+    """Returns each change with the time until which its value may show."""
+    visible = []
+    for it in writes:
+        done = it.until + (LATEST_EFFECT if it.outcome == "open" else 0)
+        later = (one.until for one in writes if one.outcome == "acknowledged" and one.at > done)
+        visible.append((it, it.until if it.outcome == "refused" else min(later, default=math.inf)))
+    return visible
+
+
+def certainty(facts: Facts, agent: str, subject: str) -> tuple[Spans, Spans]:
+    """Returns when a subject surely has a value, and when it surely has none.
+
+    A refusal counts as open here. Otherwise one that is applied would also break other promises.
+    """
+    writes = [
+        dataclasses.replace(it, outcome="open") if it.outcome == "refused" else it
+        for it in _writes(facts, agent, subject)
+    ]
+    visible = _visibility(writes)
+    absent = Spans((it.at, end) for it, end in visible if it.value is None)
+    present = Spans((it.at, end) for it, end in visible if it.value is not None)
+    return ~absent, ~present
+
+
+def check(facts: Facts) -> Iterator[Violation]:
+    readings = facts.history.of(Reading)
+    for (agent, subject), own in facts.changes.items():
+        visible = _visibility(_writes(facts, agent, subject))
+        unreliable = facts.hindered[agent].extended(SPREAD)
+        for reading in readings:
+            if reading.agent == agent and not unreliable.overlaps(reading.at, reading.until):
+                yield from _check_reading(reading, subject, visible)
+        for change in own:
+            yield from _check_refusal(facts, change)
+
+
+def _check_reading(
+    reading: Reading, subject: str, visible: list[tuple[Change, float]]
+) -> Iterator[Violation]:
+    value, agent = reading.values.get(subject), reading.agent
+    earlier = [(it, end) for it, end in visible if it.at <= reading.until]
+    if any(it.value == value and reading.at <= end + SPREAD for it, end in earlier):
+        return
+    last = [it for it, _ in earlier if it.outcome == "acknowledged"][-1]
+    refused = [it for it, _ in earlier if it.value == value]
+    if refused and refused[-1].outcome == "refused":
+        kind = "refused change applied"
+        cause = f"that was refused at {refused[-1].until:.1f} s: {refused[-1].text}"
+    else:
+        kind = "acknowledged change lost"
+        cause = f"{last.value} was acknowledged at {last.until:.1f} s"
+    text = f"{subject} of {agent} is {value}, but {cause}"
+    yield Violation(kind, reading.at, reading.until, agent, agent, text, subject)
+
+
+def _check_refusal(facts: Facts, change: Change) -> Iterator[Violation]:
+    """A valid command may be refused only for a fault of the agent or its disk."""
+    agent, kind = change.agent, change.subject.split()[0]
+    excused = facts.hindered[agent] | facts.under(agent, "stalling disk")
+    # Taking an instance out must work on a full disk, because that is when operators need it.
+    if kind != "maintenance":
+        excused |= facts.under(agent, "full disk")
+    if change.outcome != "refused" or excused.extended(SPREAD).overlaps(change.at, change.until):
+        return
+    # A removal may find nothing to remove.
+    exists, _ = certainty(facts, agent, change.subject)
+    if change.value is None and not exists.covers(change.at - 1, change.at):
+        return
+    text = f"{agent} refuses to set {change.subject} to {change.value}: {change.text}"
+    yield Violation("valid change refused", change.at, change.until, agent, agent, text, kind)

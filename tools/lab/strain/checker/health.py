@@ -1,0 +1,100 @@
+"""When an instance must be in the answers, and when it must not. In between, both are right."""
+
+from __future__ import annotations
+
+from lab.strain.checker import changes
+from lab.strain.checker.facts import SETTLE, SPREAD, Facts
+from lab.strain.checker.spans import ALWAYS, Spans
+from lab.strain.history import Report
+from lab.strain.plan import NETWORK_FAULTS, SERVICE_FAULTS, Fault, Instance
+
+# A check that the agent cannot run keeps its status for at least so many intervals.
+KEPT_INTERVALS = 2
+# Seconds beyond `tolerate_pause` in which a silent host must leave the answers.
+DETECTION = 15
+# Seconds that a lookup can still wait after the resolver has returned: two tries of five.
+LOOKUP = 10
+
+
+class Health:
+    def __init__(self, facts: Facts) -> None:
+        self._facts = facts
+        self._reports = facts.history.of(Report)
+        self.gone = {it: self._gone(it) for it in facts.plan.agents}
+
+    def _service_faults(self, instance: Instance) -> list[Fault]:
+        return [
+            it
+            for it in self._facts.faults
+            if it.kind in SERVICE_FAULTS
+            and it.service == instance.service
+            and instance.member in it.hosts
+        ]
+
+    def _registered(self, instance: Instance) -> tuple[Spans, Spans]:
+        """Returns when the operator surely has it in service, and when surely not."""
+        if instance.is_added:
+            return changes.certainty(self._facts, instance.member, f"service {instance.id}")
+        on, off = changes.certainty(self._facts, instance.member, f"maintenance {instance.id}")
+        return off, on
+
+    def _reported(self, instance: Instance) -> tuple[Spans, Spans]:
+        """Returns when a TTL check surely has a valid report that passes, and when surely not."""
+        reports = [it for it in self._reports if it.port == instance.port]
+        ttl, valid, possible = instance.interval, [], []
+        for it in (it for it in reports if it.is_passing):
+            failures = [later for later in reports if later.at > it.at and not later.is_passing]
+            if it.is_acknowledged:
+                valid.append((it.until, min([it.at + ttl - 1, *(one.at for one in failures)])))
+            ends = (one.until for one in failures if one.is_acknowledged)
+            possible.append((it.at, min([it.until + ttl, *ends])))
+        return Spans(valid), ~Spans(possible)
+
+    def required(self, instance: Instance) -> Spans:
+        """Returns when it is healthy, and no fault touches it or its agent."""
+        facts, member = self._facts, instance.member
+        healthy = self._registered(instance)[0].after(SPREAD)
+        touched = facts.down[member] | facts.under(member, *NETWORK_FAULTS, "pause", "little cpu")
+        short = facts.under(member, "few descriptors")
+        if instance.check == "ttl":
+            healthy &= self._reported(instance)[0].after(SPREAD)
+            return healthy - (touched | short).extended(SETTLE)
+        touched |= short.after(KEPT_INTERVALS * instance.interval)
+        to_pass = instance.interval * instance.successes + instance.timeout if instance.check else 0
+        failing = Spans((it.at, it.until) for it in self._service_faults(instance))
+        if instance.needs_resolver:
+            failing |= facts.under(member, "silent resolver").extended(LOOKUP)
+        return healthy - touched.extended(SETTLE + to_pass) - failing.extended(SPREAD + to_pass)
+
+    def forbidden(self, instance: Instance) -> Spans:
+        """Returns when its agent has had the time to find it failed, and to publish that."""
+        untouched = ~self._facts.touched[instance.member]
+        out = self._registered(instance)[1]
+        if instance.check == "ttl":
+            out |= self._reported(instance)[1]
+        faults = [it for it in self._service_faults(instance) if _fails_check(it, instance)]
+        failing = Spans((it.at, it.until) for it in faults) & untouched
+        to_fail = instance.interval * instance.failures + instance.timeout
+        return (out & untouched).after(SPREAD) | failing.after(to_fail + SPREAD)
+
+    def _gone(self, member: str) -> Spans:
+        """Returns when agents that no fault touches must know that the member has failed."""
+        facts = self._facts
+        ended = Spans((it.gone, it.started) for it in facts.downs if it.agent == member)
+        silent = ended | facts.under(member, "pause", "cut").after(1)
+        # The end of a process shows at once, but only if no other fault hides the evidence.
+        calm = ALWAYS - facts.under(member, *NETWORK_FAULTS, "few descriptors").extended(SETTLE)
+        for other in facts.plan.agents:
+            if other != member:
+                calm -= facts.touched[other]
+        evident = Spans(it for it in ended if calm.covers(it[0], it[0] + SPREAD))
+        silent = Spans((start, end - 1) for start, end in silent)
+        return silent.after(facts.plan.tolerate_pause + DETECTION) | evident.after(SPREAD)
+
+
+def _fails_check(fault: Fault, instance: Instance) -> bool:
+    if fault.kind == "service is slow":
+        return instance.check == "http" and fault.level > 1000 * instance.timeout
+    if instance.check == "tcp":
+        return fault.kind == "service restarts"
+    return instance.check in ("http", "command")

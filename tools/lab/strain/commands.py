@@ -1,0 +1,77 @@
+"""The operator: runs the commands of a plan, and reads back what they have changed."""
+
+from __future__ import annotations
+
+import re
+import subprocess
+
+from lab import Agent, Failure
+from lab.strain.history import Change, Reading, Recorder
+from lab.strain.plan import Command
+
+LIMIT = 20
+# An error with these words does not claim that nothing has changed.
+LEFT_OPEN = re.compile(r"not stored")
+
+
+def words(command: Command) -> list[str]:
+    name, value = command.name, command.value
+    match command.kind:
+        case "service" if value:
+            port = name.removeprefix("added-")
+            return ["service", "add", "added", f"--id={name}", f"--port={port}", f"--tag={value}"]
+        case "service":
+            return ["service", "rm", name]
+        case "maintenance":
+            return ["service", "maintenance", name, value or "off"]
+        case "key":
+            return ["kv", "set", name, value] if value else ["kv", "rm", name]
+        case "meta":
+            return ["meta", "set", f"{name}={value}"] if value else ["meta", "rm", name]
+        case "query":
+            return ["query", name, "--timeout=1s"]
+    return [command.kind, name, value or ""]
+
+
+def operate(agent: Agent, commands: list[Command], recorder: Recorder) -> None:
+    """Runs the commands for one agent, one after the other."""
+    for command in commands:
+        recorder.sleep_until(command.at)
+        at = recorder.now()
+        try:
+            done = agent.run(*words(command), limit=LIMIT)
+            outcome = {0: "acknowledged", 1: "refused"}.get(done.returncode, "open")
+            text = done.stderr.strip()
+            if done.returncode == 2:
+                raise Failure(f"swim {' '.join(words(command))}: {text}")
+        except subprocess.TimeoutExpired:
+            outcome, text = "open", f"no result within {LIMIT} s"
+        if LEFT_OPEN.search(text):
+            outcome = "open"
+        if command.kind not in ("event", "query"):
+            subject = f"{command.kind} {command.name}"
+            result = (command.value, outcome, text)
+            recorder.add(Change(at, recorder.now(), agent.name, subject, *result))
+
+
+def read_back(agent: Agent, recorder: Recorder) -> None:
+    """Records the agent's own values, if it answers."""
+    at = recorder.now()
+    try:
+        added = agent.get("/v1/services?name=added", LIMIT)["instances"]
+        unhealthy = agent.get("/v1/services?name=web&healthy=false", LIMIT)["instances"]
+        keys = agent.get("/v1/kv?prefix=op/", LIMIT)["entries"]
+        members = agent.get("/v1/members", LIMIT)["members"]
+    except (OSError, Failure):
+        return
+    values = {f"key {it['key']}": it["value"] for it in keys if it["member"] == agent.name}
+    for it in added:
+        if it["member"] == agent.name:
+            values[f"service {it['id']}"] = it["tags"][0]
+    for it in unhealthy:
+        if it["member"] == agent.name and it["status"] == "maintenance":
+            values[f"maintenance {it['id']}"] = "on"
+    for it in members:
+        if it["name"] == agent.name:
+            values |= {f"meta {key}": value for key, value in it["metadata"].items()}
+    recorder.add(Reading(at, recorder.now(), agent.name, values))

@@ -1,0 +1,295 @@
+"""Each promise fails on a small history, and holds on one that differs only where it matters."""
+
+from __future__ import annotations
+
+import dataclasses
+import unittest
+
+from lab.strain import checker
+from lab.strain.history import (
+    Answer,
+    Change,
+    Down,
+    Exit,
+    History,
+    Logged,
+    Reading,
+    Record,
+    Report,
+    Request,
+    Resources,
+    Stall,
+    View,
+)
+from lab.strain.plan import Fault, Instance, Plan
+
+WEB_A, WEB_B, DB, WORKER, ADDED = range(1, 6)
+PLAN = Plan(
+    seed=1,
+    seconds=100,
+    agents=["a", "b", "c"],
+    instances=[
+        Instance("a", "web", WEB_A, "http"),
+        Instance("b", "web", WEB_B, "http"),
+        Instance("a", "db", DB, "tcp", "db.corp.test"),
+        Instance("a", "worker", WORKER, "ttl", interval=60),
+        Instance("a", "added", ADDED),
+    ],
+)
+AGREED = {f"member {it}": "alive" for it in PLAN.agents}
+AGREED |= {f"handler for {it}": "member-join" for it in PLAN.agents}
+LEVEL = {"threads": 6, "descriptors": 20, "MiB of memory": 20}
+
+
+def kinds(*records: Record, transport: str = "udp") -> list[str]:
+    plan = dataclasses.replace(PLAN, transport=transport)
+    return [it.kind for it in checker.check(History(plan, list(records)))]
+
+
+def answer(at: float, *ports: int, service: str = "web", error: str = "") -> Answer:
+    return Answer(at, at, "c", "dns", service, list(ports), error)
+
+
+def death(at: float) -> Logged:
+    return Logged(at, "c", "INFO", "member died", {"member": "a", "cause": "silent"})
+
+
+def down(at: float, until: float, agent: str = "a") -> Down:
+    return Down(at, until, agent, "crash", gone=at, started=until)
+
+
+def change(at: float, value: str | None, outcome: str, subject: str = "meta m") -> Change:
+    return Change(at, at + 0.1, "a", subject, value, outcome)
+
+
+def reading(at: float, value: str | None, subject: str = "meta m") -> Reading:
+    return Reading(at, at, "a", {subject: value} if value else {})
+
+
+class WholeHistory(unittest.TestCase):
+    def test_clean_history_passes(self) -> None:
+        history: list[Record] = [
+            answer(1, WEB_A, WEB_B),
+            change(2, "v1", "acknowledged"),
+            Fault(10, 30, "crash", ["a"]),
+            down(10, 30),
+            death(11),
+            answer(20, WEB_B),
+            Request(20, 20, "a", "/healthz", "refused"),
+            Request(20, 20, "c", "/healthz"),
+            reading(60, "v1"),
+            answer(60, WEB_A, WEB_B),
+            *(View(70, it, AGREED) for it in PLAN.agents),
+            Resources(70, "a", LEVEL, LEVEL),
+        ]
+        self.assertEqual(kinds(*history), [])
+
+    def test_close_violations_are_one_incident(self) -> None:
+        found = checker.check(History(PLAN, [answer(at, WEB_B) for at in (1, 2, 3, 50)]))
+        self.assertEqual([(it.at, it.until, it.count) for it in found], [(1, 3, 3), (50, 50, 1)])
+
+    def test_circumstances_mark_faults_of_other_hosts(self) -> None:
+        faults = [Fault(1, 9, "full disk", ["a"]), Fault(1, 9, "stalling disk", ["b"])]
+        (found,) = checker.check(History(PLAN, [*faults, answer(5, WEB_B)]))
+        self.assertEqual(found.during, {"udp", "full disk", "stalling disk elsewhere"})
+
+
+class Verdicts(unittest.TestCase):
+    def test_death_without_a_fault_is_false(self) -> None:
+        self.assertEqual(kinds(death(10)), ["false death"])
+
+    def test_only_a_long_silence_justifies_a_death(self) -> None:
+        for kind in ("pause", "cut", "rejects all"):
+            with self.subTest(kind):
+                self.assertEqual(kinds(Fault(10, 13, kind, ["a"]), death(13)), ["false death"])
+                self.assertEqual(kinds(Fault(10, 40, kind, ["a"]), death(12)), ["false death"])
+                self.assertEqual(kinds(Fault(10, 40, kind, ["a"]), death(17)), [])
+
+    def test_silences_in_a_row_add_up(self) -> None:
+        self.assertEqual(
+            kinds(Fault(0, 3, "cut", ["a"]), Fault(3, 7, "pause", ["a"]), death(7)), []
+        )
+
+    def test_gossiped_death_has_the_first_cause(self) -> None:
+        first = Logged(9, "b", "INFO", "member died", {"member": "a", "cause": "crashed"})
+        gossiped = death(10)
+        gossiped.fields["reason"] = "rumor"
+        found = checker.check(History(PLAN, [first, gossiped]))
+        self.assertEqual([(it.cause, it.count) for it in found], [("crashed", 2)])
+
+    def test_old_silence_justifies_nothing(self) -> None:
+        self.assertEqual(kinds(Fault(0, 10, "cut", ["a"]), death(40)), ["false death"])
+
+    def test_blocked_udp_silences_only_quic(self) -> None:
+        history = (Fault(0, 30, "blocked udp", ["a"]), death(20))
+        self.assertEqual(kinds(*history), ["false death"])
+        self.assertEqual(kinds(*history, transport="quic"), [])
+        self.assertEqual(kinds(*history, Fault(0, 30, "blocked tcp", ["a"])), [])
+
+    def test_lack_of_descriptors_is_no_silence(self) -> None:
+        self.assertEqual(kinds(Fault(0, 30, "few descriptors", ["a"]), death(20)), ["false death"])
+
+
+class HealthyInstances(unittest.TestCase):
+    MISSING = ["healthy instance missing"]
+
+    def test_untouched_instance_must_be_in_the_answer(self) -> None:
+        self.assertEqual(kinds(answer(10, WEB_B)), self.MISSING)
+
+    def test_fault_excuses_only_its_own_hosts(self) -> None:
+        for host, expected in (("a", []), ("c", []), ("b", self.MISSING)):
+            self.assertEqual(kinds(Fault(0, 20, "loss", [host]), answer(10, WEB_B)), expected)
+
+    def test_excuse_ends_after_the_fault(self) -> None:
+        self.assertEqual(kinds(Fault(0, 20, "loss", ["a"]), answer(60, WEB_B)), self.MISSING)
+
+    def test_silent_resolver_touches_only_checks_by_name(self) -> None:
+        fault = Fault(0, 20, "silent resolver", ["a"])
+        self.assertEqual(kinds(fault, answer(10, service="db")), [])
+        self.assertEqual(kinds(fault, answer(10, WEB_B)), self.MISSING)
+
+    def test_reload_and_disk_touch_no_instance(self) -> None:
+        for kind in ("reload", "full disk", "stalling disk"):
+            self.assertEqual(kinds(Fault(9, 11, kind, ["a"]), answer(10, WEB_B)), self.MISSING)
+
+    def test_truncated_answer_may_lack_instances(self) -> None:
+        self.assertEqual(kinds(dataclasses.replace(answer(10, WEB_B), is_truncated=True)), [])
+
+    def test_valid_report_outlasts_a_restart(self) -> None:
+        history = (Report(0, 0, WORKER, True, True), down(10, 11))
+        self.assertEqual(kinds(*history, answer(40, service="worker")), self.MISSING)
+        self.assertEqual(kinds(*history, answer(70, service="worker")), [])
+
+    def test_added_instance_must_arrive(self) -> None:
+        added = change(0, "v1", "acknowledged", "service added-5")
+        self.assertEqual(kinds(added, answer(1, service="added")), [])
+        self.assertEqual(kinds(added, answer(10, service="added")), self.MISSING)
+
+    def test_port_of_another_service_is_wrong(self) -> None:
+        self.assertEqual(kinds(answer(10, WEB_A, WEB_B, DB)), ["wrong instance"])
+
+    def test_request_must_succeed_while_all_are_healthy(self) -> None:
+        failed = Request(10, 10, "c", "haproxy", "status 503")
+        self.assertEqual(kinds(failed), ["request fails"])
+        self.assertEqual(kinds(failed, Fault(9, 20, "service fails", ["a"], "web")), [])
+
+
+class FailedInstances(unittest.TestCase):
+    STAYS = ["failed instance stays"]
+
+    def test_failing_instance_leaves_in_time(self) -> None:
+        fault = Fault(0, 60, "service hangs", ["a"], "web")
+        self.assertEqual(kinds(fault, answer(5, WEB_A, WEB_B)), [])
+        self.assertEqual(kinds(fault, answer(15, WEB_A, WEB_B)), self.STAYS)
+
+    def test_tcp_check_sees_only_a_closed_port(self) -> None:
+        for kind, expected in (("service hangs", []), ("service restarts", self.STAYS)):
+            history = (Fault(0, 60, kind, ["a"], "db"), answer(30, DB, service="db"))
+            self.assertEqual(kinds(*history), expected)
+
+    def test_expired_report_takes_the_instance_out(self) -> None:
+        report = Report(0, 0, WORKER, True, True)
+        self.assertEqual(kinds(report, answer(70, WORKER, service="worker")), self.STAYS)
+
+    def test_maintenance_takes_the_instance_out(self) -> None:
+        maintenance = change(0, "on", "acknowledged", "maintenance web-1")
+        self.assertEqual(kinds(maintenance, answer(10, WEB_B)), [])
+        self.assertEqual(kinds(maintenance, answer(10, WEB_A, WEB_B)), self.STAYS)
+
+    def test_crash_shows_sooner_than_silence(self) -> None:
+        cut, stays = Fault(0, 60, "cut", ["a"]), ["failed host stays"]
+        self.assertEqual(kinds(down(0, 60), answer(10, WEB_A, WEB_B)), stays)
+        self.assertEqual(kinds(cut, answer(10, WEB_A, WEB_B)), [])
+        self.assertEqual(kinds(cut, answer(30, WEB_A, WEB_B)), stays)
+
+    def test_restarted_agent_must_not_say_none(self) -> None:
+        self.assertEqual(kinds(down(0, 1, "c"), answer(2)), ["none in doubt"])
+        self.assertEqual(kinds(down(0, 1, "c"), answer(2, error="doubt")), [])
+
+    def test_only_a_partition_may_say_none(self) -> None:
+        self.assertEqual(kinds(Fault(0, 60, "cut", ["c"]), answer(30)), ["none in doubt"])
+        self.assertEqual(kinds(Fault(0, 60, "cut", ["b", "c"]), answer(30)), [])
+
+
+class Changes(unittest.TestCase):
+    def test_acknowledged_change_survives_a_crash(self) -> None:
+        history = (change(0, "v1", "acknowledged"), down(1, 2))
+        self.assertEqual(kinds(*history, reading(20, "v1")), [])
+        self.assertEqual(kinds(*history, reading(20, None)), ["acknowledged change lost"])
+
+    def test_keys_end_with_their_process(self) -> None:
+        history = (change(0, "v1", "acknowledged", "key k"), down(1, 2))
+        self.assertEqual(kinds(*history, reading(20, None, "key k")), [])
+
+    def test_refused_change_has_changed_nothing(self) -> None:
+        history = (Fault(0, 9, "full disk", ["a"]), change(1, "v1", "refused"))
+        self.assertEqual(kinds(*history, reading(20, None)), [])
+        self.assertEqual(kinds(*history, reading(20, "v1")), ["refused change applied"])
+
+    def test_open_outcome_allows_both_values(self) -> None:
+        for value in ("v1", None):
+            self.assertEqual(kinds(change(0, "v1", "open"), reading(20, value)), [])
+
+    def test_refusal_needs_a_reason(self) -> None:
+        self.assertEqual(kinds(change(1, "v1", "refused")), ["valid change refused"])
+        self.assertEqual(kinds(change(1, None, "refused")), [])
+
+    def test_full_disk_must_not_prevent_maintenance(self) -> None:
+        history = (Fault(0, 9, "full disk", ["a"]), change(1, "on", "refused", "maintenance web-1"))
+        self.assertEqual(kinds(*history), ["valid change refused"])
+
+
+class Availability(unittest.TestCase):
+    def test_api_answers_unless_the_process_is_hindered(self) -> None:
+        failed = Request(5, 10, "a", "/healthz", "timed out")
+        self.assertEqual(kinds(failed, Fault(0, 20, "stalling disk", ["a"])), ["no answer"])
+        self.assertEqual(kinds(failed, Fault(0, 20, "pause", ["a"])), [])
+
+    def test_doubt_needs_a_reason(self) -> None:
+        self.assertEqual(kinds(answer(10, error="doubt")), ["no answer"])
+
+    def test_only_a_full_disk_prevents_a_start(self) -> None:
+        failed = Exit(5, "a", "No space left on device")
+        self.assertEqual(kinds(failed), ["agent ends"])
+        self.assertEqual(kinds(failed, Fault(0, 9, "full disk", ["a"])), [])
+
+    def test_panic_is_a_violation(self) -> None:
+        self.assertEqual(kinds(Logged(1, "a", "ERROR", "thread 'main' panicked at")), ["panic"])
+
+    def test_stop_takes_ten_seconds_at_most(self) -> None:
+        self.assertEqual(kinds(Down(0, 16, "a", "restart", gone=15, started=15)), ["slow stop"])
+
+
+class Recovery(unittest.TestCase):
+    def test_views_must_be_equal(self) -> None:
+        views = [View(90, it, AGREED | {"key k of a": "v2"}) for it in "ab"]
+        self.assertEqual(kinds(*views, View(90, "c", AGREED)), ["no agreement"])
+
+    def test_agreement_on_a_death_is_not_enough(self) -> None:
+        views = [View(90, it, AGREED | {"member a": "dead"}) for it in "bc"]
+        self.assertEqual(kinds(*views), ["no agreement"] * 2)
+
+    def test_descriptors_return_to_their_level(self) -> None:
+        leak = Resources(90, "a", LEVEL, LEVEL | {"descriptors": 100})
+        self.assertEqual(kinds(leak), ["resources kept"])
+
+
+class Load(unittest.TestCase):
+    def excuse(self, *records: Record) -> str:
+        (found,) = checker.check(History(PLAN, list(records)))
+        return found.excuse
+
+    def test_stall_is_named_as_the_excuse(self) -> None:
+        self.assertIn("a waiting for 2.0 s", self.excuse(Stall(7, 9, "a", 2), death(10)))
+
+    def test_short_old_or_unrelated_stall_excuses_nothing(self) -> None:
+        for stall in (Stall(48, 49, "a", 0.3), Stall(7, 9, "a", 2), Stall(47, 49, "b", 2)):
+            self.assertEqual(self.excuse(stall, death(50)), "")
+
+    def test_stall_excuses_no_lasting_violation(self) -> None:
+        answers = (answer(at, WEB_B) for at in range(10, 90, 5))
+        self.assertEqual(self.excuse(Stall(7, 9, "a", 2), *answers), "")
+
+    def test_lost_change_is_never_excused(self) -> None:
+        history = (change(0, "v1", "acknowledged"), Stall(15, 19, "run", 4), reading(20, None))
+        self.assertEqual(self.excuse(*history), "")
