@@ -52,7 +52,9 @@ class Injector:
                     raise
                 self._recorder.add(Skipped(at, f"the fault '{planned.kind}': {error}"))
             else:
-                self._recorder.add(dataclasses.replace(planned, at=at, until=self._recorder.now()))
+                until = self._recorder.now()
+                ramp = round(max(0, (until - at) - (planned.until - planned.at)), 3)
+                self._recorder.add(dataclasses.replace(planned, at=at, until=until, ramp=ramp))
 
     def _cause(self, fault: Fault) -> None:
         machines = [self._machines[it] for it in fault.hosts]

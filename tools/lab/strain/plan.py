@@ -63,6 +63,8 @@ class Fault:
     service: str = ""
     # How strong it is, in the unit of `UNITS`.
     level: int = 0
+    # In a history: the time that it took to begin and end it. It was in full effect in between.
+    ramp: float = 0
 
     def __str__(self) -> str:
         level = f" ({UNITS[self.kind].format(self.level)})" if self.kind in UNITS else ""

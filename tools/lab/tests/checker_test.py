@@ -202,9 +202,16 @@ class FailedInstances(unittest.TestCase):
         self.assertEqual(kinds(cut, answer(10, WEB_A, WEB_B)), [])
         self.assertEqual(kinds(cut, answer(30, WEB_A, WEB_B)), stays)
 
+    def test_host_may_return_while_its_cut_ends(self) -> None:
+        self.assertEqual(kinds(Fault(0, 60, "cut", ["a"], ramp=3), answer(58, WEB_A, WEB_B)), [])
+
     def test_restarted_agent_must_not_say_none(self) -> None:
         self.assertEqual(kinds(down(0, 1, "c"), answer(2)), ["none in doubt"])
         self.assertEqual(kinds(down(0, 1, "c"), answer(2, error="doubt")), [])
+
+    def test_isolated_agent_may_lack_a_new_instance(self) -> None:
+        added = change(5, "v1", "acknowledged", "service added-5")
+        self.assertEqual(kinds(Fault(0, 60, "cut", ["c"]), added, answer(30, service="added")), [])
 
     def test_only_a_partition_may_say_none(self) -> None:
         self.assertEqual(kinds(Fault(0, 60, "cut", ["c"]), answer(30)), ["none in doubt"])

@@ -46,7 +46,10 @@ def check(facts: Facts) -> Iterator[Violation]:
         absent = () if answer.is_truncated else sorted(ports[answer.service] - present)
         missing = [instances[it] for it in absent if required[it].covers(*time)]
         if facts.touched[answer.agent].overlaps(*time):
-            others = [it for it in missing if it.member != answer.agent]
+            # The agent cannot know an instance that is newer than its own fault.
+            since = min(start for start, end in facts.touched[answer.agent] if answer.at <= end)
+            known = [it for it in missing if required[it.port].covers(since, answer.until)]
+            others = [it for it in known if it.member != answer.agent]
             if others and not present and not partitioned[answer.agent].overlaps(*time):
                 text = (
                     f"{_source(answer)} has no instance, although {_describe(others[0])} is healthy"
@@ -107,7 +110,10 @@ def _source(answer: Answer) -> str:
 
 
 def _describe(instance: Instance) -> str:
-    return f"{instance.id} of {instance.member} (check: {instance.check or 'none'})"
+    check = instance.check or "none"
+    if check in ("http", "tcp"):
+        check += f" of {instance.target}"
+    return f"{instance.id} of {instance.member} (check: {check})"
 
 
 def _violation(

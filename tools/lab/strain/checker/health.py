@@ -73,7 +73,7 @@ class Health:
         if instance.check == "ttl":
             out |= self._reported(instance)[1]
         faults = [it for it in self._service_faults(instance) if _fails_check(it, instance)]
-        failing = Spans((it.at, it.until) for it in faults) & untouched
+        failing = _in_full_effect(faults) & untouched
         to_fail = instance.interval * instance.failures + instance.timeout
         return (out & untouched).after(SPREAD) | failing.after(to_fail + SPREAD)
 
@@ -81,15 +81,19 @@ class Health:
         """Returns when agents that no fault touches must know that the member has failed."""
         facts = self._facts
         ended = Spans((it.gone, it.started) for it in facts.downs if it.agent == member)
-        silent = ended | facts.under(member, "pause", "cut").after(1)
+        faults = [it for it in facts.faults if it.kind in ("pause", "cut") and member in it.hosts]
+        silent = ended | _in_full_effect(faults)
         # The end of a process shows at once, but only if no other fault hides the evidence.
         calm = ALWAYS - facts.under(member, *NETWORK_FAULTS, "few descriptors").extended(SETTLE)
         for other in facts.plan.agents:
             if other != member:
                 calm -= facts.touched[other]
         evident = Spans(it for it in ended if calm.covers(it[0], it[0] + SPREAD))
-        silent = Spans((start, end - 1) for start, end in silent)
         return silent.after(facts.plan.tolerate_pause + DETECTION) | evident.after(SPREAD)
+
+
+def _in_full_effect(faults: list[Fault]) -> Spans:
+    return Spans((it.at + it.ramp, it.until - it.ramp) for it in faults)
 
 
 def _fails_check(fault: Fault, instance: Instance) -> bool:
