@@ -205,6 +205,11 @@ class FailedInstances(unittest.TestCase):
     def test_host_may_return_while_its_cut_ends(self) -> None:
         self.assertEqual(kinds(Fault(0, 60, "cut", ["a"], ramp=3), answer(58, WEB_A, WEB_B)), [])
 
+    def test_returning_host_may_revive_a_failed_one(self) -> None:
+        cuts = (Fault(0, 30, "cut", ["a", "b"]), Fault(25, 90, "cut", ["a"]))
+        self.assertEqual(kinds(*cuts, answer(32, WEB_A, WEB_B)), [])
+        self.assertEqual(kinds(*cuts, answer(60, WEB_A, WEB_B)), ["failed host stays"])
+
     def test_restarted_agent_must_not_say_none(self) -> None:
         self.assertEqual(kinds(down(0, 1, "c"), answer(2)), ["none in doubt"])
         self.assertEqual(kinds(down(0, 1, "c"), answer(2, error="doubt")), [])

@@ -82,7 +82,11 @@ class Health:
         facts = self._facts
         ended = Spans((it.gone, it.started) for it in facts.downs if it.agent == member)
         faults = [it for it in facts.faults if it.kind in ("pause", "cut") and member in it.hosts]
-        silent = ended | _in_full_effect(faults)
+        # A host that returns from a cut can bring a late refutation, and detection starts again.
+        returns = Spans(
+            (it.until - it.ramp, it.until + 1) for it in facts.faults if it.kind == "cut"
+        )
+        silent = (ended | _in_full_effect(faults)) - returns
         # The end of a process shows at once, but only if no other fault hides the evidence.
         calm = ALWAYS - facts.under(member, *NETWORK_FAULTS, "few descriptors").extended(SETTLE)
         for other in facts.plan.agents:
