@@ -13,8 +13,10 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 
+from lab import sandbox
 from lab.hosts import LOOPBACK, system_call
 from lab.processes import Process
+from lab.waiting import Failure
 
 # From fanotify_init(2) and fanotify_mark(2).
 FAN_CLOEXEC, FAN_CLASS_CONTENT = 0x1, 0x4
@@ -71,6 +73,8 @@ class Disk:
     """A file system in memory. Make it only in a sandbox, whose end unmounts it."""
 
     def __init__(self, path: Path, kib: int) -> None:
+        if not sandbox.is_inside():
+            raise Failure("a disk needs a sandbox, or its mount would outlive the script")
         self.path = path
         path.mkdir(exist_ok=True)
         LOOPBACK.run(f"mount -t tmpfs -o size={kib}k disk '{path}'")

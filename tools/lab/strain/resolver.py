@@ -25,6 +25,9 @@ def use_in_sandbox(folder: Path) -> None:
         (folder / name).write_text(f"{text}\n")
         if Path("/etc", name).exists():
             LOOPBACK.run(f"mount --bind '{folder / name}' /etc/{name}")
+    # The C library asks this cache first, which would look names up outside of the sandbox.
+    if Path("/run/nscd").is_dir():
+        LOOPBACK.run("mount -t tmpfs nscd /run/nscd")
 
 
 class Resolver:

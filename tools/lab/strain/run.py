@@ -14,7 +14,7 @@ import sys
 import time
 from pathlib import Path
 
-from lab import LOOPBACK, Lab, Network, seconds_until
+from lab import LOOPBACK, Lab, Network, sandbox, seconds_until
 from lab.strain import applications, clients, commands, resolver, views
 from lab.strain.checker import recovery
 from lab.strain.checker.facts import SETTLE, SPREAD
@@ -141,6 +141,8 @@ class Run:
 
 
 def main() -> None:
+    if not sandbox.is_inside():
+        sys.exit("error: a run mounts over files of the system, so start it with tools/strain")
     program, old_program, *kept = map(Path, sys.argv[1:])
     plan = History.load(sys.stdin.read()).plan
     _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
