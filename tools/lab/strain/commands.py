@@ -54,8 +54,8 @@ def operate(agent: Agent, commands: list[Command], recorder: Recorder) -> None:
             recorder.add(Change(at, recorder.now(), agent.name, subject, *result))
 
 
-def read_back(agent: Agent, recorder: Recorder) -> None:
-    """Records the agent's own values, if it answers."""
+def read_back(agent: Agent, recorder: Recorder) -> bool:
+    """Records the agent's own values, and returns whether it has answered."""
     at = recorder.now()
     try:
         added = agent.get("/v1/services?name=added", LIMIT)["instances"]
@@ -63,7 +63,7 @@ def read_back(agent: Agent, recorder: Recorder) -> None:
         keys = agent.get("/v1/kv?prefix=op/", LIMIT)["entries"]
         members = agent.get("/v1/members", LIMIT)["members"]
     except (OSError, Failure):
-        return
+        return False
     values = {f"key {it['key']}": it["value"] for it in keys if it["member"] == agent.name}
     for it in added:
         if it["member"] == agent.name:
@@ -75,3 +75,4 @@ def read_back(agent: Agent, recorder: Recorder) -> None:
         if it["name"] == agent.name:
             values |= {f"meta {key}": value for key, value in it["metadata"].items()}
     recorder.add(Reading(at, recorder.now(), agent.name, values))
+    return True

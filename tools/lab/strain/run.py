@@ -123,8 +123,15 @@ class Run:
         tasks.finish()
         time.sleep(SPREAD + 0.1)
         for machine in self.machines:
-            commands.read_back(machine.agent, self.recorder)
-            machine.record_exit()
+            tasks.start(self.read_last_values, machine)
+        tasks.finish()
+
+    def read_last_values(self, machine: Machine) -> None:
+        """Tries again after an error, because the checker requires this reading."""
+        seconds_until(
+            lambda: commands.read_back(machine.agent, self.recorder), AGREEMENT_LIMIT, step=1
+        )
+        machine.record_exit()
 
     def read_logs(self) -> None:
         for agent in self.lab.agents:

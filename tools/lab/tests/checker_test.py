@@ -21,7 +21,7 @@ from lab.strain.history import (
     Stall,
     View,
 )
-from lab.strain.plan import Fault, Instance, Plan
+from lab.strain.plan import Command, Fault, Instance, Plan
 
 WEB_A, WEB_B, DB, WORKER, ADDED = range(1, 6)
 PLAN = Plan(
@@ -239,8 +239,28 @@ class Changes(unittest.TestCase):
         self.assertEqual(kinds(*history, reading(20, "v1")), ["refused change applied"])
 
     def test_open_outcome_allows_both_values(self) -> None:
+        history = (Fault(0, 1, "pause", ["a"]), change(0, "v1", "open"))
         for value in ("v1", None):
-            self.assertEqual(kinds(change(0, "v1", "open"), reading(20, value)), [])
+            self.assertEqual(kinds(*history, reading(20, value)), [])
+
+    def test_open_outcome_needs_a_reason(self) -> None:
+        for host, expected in (("a", []), ("b", ["change left open"])):
+            fault = Fault(0, 9, "stalling disk", [host])
+            self.assertEqual(kinds(fault, change(1, "v1", "open")), expected)
+
+    def test_each_agent_is_read_after_its_start(self) -> None:
+        plan = dataclasses.replace(PLAN, commands=[Command(0, "a", "meta", "m", "v1")])
+
+        def unread(*records: Record) -> list[str]:
+            found = checker.check(History(plan, list(records)))
+            return [it.member for it in found if it.kind == "changes not read"]
+
+        self.assertEqual(unread(), PLAN.agents)
+        history: list[Record] = [*(Reading(5, 5, it, {}) for it in PLAN.agents), down(10, 11)]
+        self.assertEqual(unread(*history), ["a"])
+        # A reading right after the start is not compared with the changes.
+        self.assertEqual(unread(*history, reading(12, None)), ["a"])
+        self.assertEqual(unread(*history, reading(20, None)), [])
 
     def test_refusal_needs_a_reason(self) -> None:
         self.assertEqual(kinds(change(1, "v1", "refused")), ["valid change refused"])

@@ -66,6 +66,29 @@ def check(facts: Facts) -> Iterator[Violation]:
                 yield from _check_reading(reading, subject, visible)
         for change in own:
             yield from _check_refusal(facts, change)
+            yield from _check_open_outcome(facts, change)
+    if facts.plan.commands:
+        for agent in facts.plan.agents:
+            yield from _check_last_reading(facts, agent, readings)
+
+
+def _check_last_reading(facts: Facts, agent: str, readings: list[Reading]) -> Iterator[Violation]:
+    """Only a reading after the last start shows what the disk holds."""
+    since = max((it.until for it in facts.downs if it.agent == agent), default=0)
+    unreliable = facts.hindered[agent].extended(SPREAD)
+    later = (it for it in readings if it.agent == agent and it.at > since)
+    if all(unreliable.overlaps(it.at, it.until) for it in later):
+        at, text = since + SPREAD, f"the values of {agent} were not read after its last start"
+        yield Violation("changes not read", at, at, agent, agent, text)
+
+
+def _check_open_outcome(facts: Facts, change: Change) -> Iterator[Violation]:
+    """An open outcome allows both values, so it needs a fault of the agent or its disk."""
+    agent, time = change.agent, (change.at, change.until)
+    excused = facts.hindered[agent] | facts.under(agent, "stalling disk", "full disk")
+    if change.outcome == "open" and not excused.extended(SPREAD).overlaps(*time):
+        text = f"{agent} leaves open whether {change.subject} is {change.value}: {change.text}"
+        yield Violation("change left open", *time, agent, agent, text, change.subject.split()[0])
 
 
 def _check_reading(
