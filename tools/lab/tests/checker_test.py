@@ -152,8 +152,12 @@ class HealthyInstances(unittest.TestCase):
         for kind in ("reload", "full disk", "stalling disk"):
             self.assertEqual(kinds(Fault(9, 11, kind, ["a"]), answer(10, WEB_B)), self.MISSING)
 
-    def test_truncated_answer_may_lack_instances(self) -> None:
-        self.assertEqual(kinds(dataclasses.replace(answer(10, WEB_B), is_truncated=True)), [])
+    def test_only_a_full_answer_may_be_truncated(self) -> None:
+        plan = dataclasses.replace(PLAN, instances=[Instance("a", "web", it) for it in range(1500)])
+        for count, expected in ((0, self.MISSING), (30, self.MISSING), (1_328, [])):
+            truncated = dataclasses.replace(answer(10, *range(count)), is_truncated=True)
+            found = checker.check(History(plan, [truncated]))
+            self.assertEqual([it.kind for it in found], expected)
 
     def test_valid_report_outlasts_a_restart(self) -> None:
         history = (Report(0, 0, WORKER, True, True), down(10, 11))
@@ -181,6 +185,12 @@ class FailedInstances(unittest.TestCase):
         fault = Fault(0, 60, "service hangs", ["a"], "web")
         self.assertEqual(kinds(fault, answer(5, WEB_A, WEB_B)), [])
         self.assertEqual(kinds(fault, answer(15, WEB_A, WEB_B)), self.STAYS)
+
+    def test_only_an_isolated_agent_may_be_stale(self) -> None:
+        stale = dataclasses.replace(answer(30, WEB_A, WEB_B), is_stale=True)
+        self.assertEqual(kinds(down(0, 60), stale), ["failed host stays"])
+        self.assertEqual(kinds(down(0, 60), down(0, 60, "b"), stale), [])
+        self.assertEqual(kinds(down(0, 60), Fault(0, 60, "cut", ["c"]), stale), [])
 
     def test_tcp_check_sees_only_a_closed_port(self) -> None:
         for kind, expected in (("service hangs", []), ("service restarts", self.STAYS)):

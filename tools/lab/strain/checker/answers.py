@@ -19,6 +19,8 @@ from lab.strain.plan import NETWORK_FAULTS, Instance
 
 # The answer to HAProxy is cut at 8,192 bytes, which always hold so many instances.
 FIT_INTO_ANSWER = 100
+# The DNS client repeats a truncated query by TCP, whose 65,535 bytes always hold so many.
+FIT_INTO_TCP_ANSWER = 1_000
 # The lines of a log that change whether a member's instances are in the answers.
 VERDICTS = {
     "member joined": "",
@@ -43,7 +45,8 @@ def check(facts: Facts) -> Iterator[Violation]:
         if answer.error:
             continue
         time, present = (answer.at, answer.until), set(answer.ports)
-        absent = () if answer.is_truncated else sorted(ports[answer.service] - present)
+        is_full = answer.is_truncated and len(present) >= FIT_INTO_TCP_ANSWER
+        absent = () if is_full else sorted(ports[answer.service] - present)
         missing = [instances[it] for it in absent if required[it].covers(*time)]
         if facts.touched[answer.agent].overlaps(*time):
             # The agent cannot know an instance that is newer than its own fault.
@@ -65,7 +68,8 @@ def check(facts: Facts) -> Iterator[Violation]:
         if unknown := present - ports[answer.service]:
             text = f"{_source(answer)} has the port {min(unknown)}, which is not of this service"
             yield Violation("wrong instance", *time, answer.agent, answer.agent, text)
-        suspects = () if answer.is_stale else sorted(present & forbidden.keys())
+        is_isolated = answer.is_stale and _are_peers_touched(facts, answer)
+        suspects = () if is_isolated else sorted(present & forbidden.keys())
         for it in _one_per_member(
             [instances[it] for it in suspects if forbidden[it].covers(*time)]
         ):
@@ -73,6 +77,12 @@ def check(facts: Facts) -> Iterator[Violation]:
             kind = "failed host stays" if is_gone else "failed instance stays"
             yield _violation(kind, answer, it, f"{_source(answer)} still has {_describe(it)}")
     yield from _check_proxy(facts, health, required)
+
+
+def _are_peers_touched(facts: Facts, answer: Answer) -> bool:
+    """An agent without a fault of its own is isolated only if all others have one."""
+    peers = (it for it in facts.plan.agents if it != answer.agent)
+    return all(facts.touched[it].overlaps(answer.at, answer.until) for it in peers)
 
 
 def _partitioned(facts: Facts, agent: str) -> Spans:
