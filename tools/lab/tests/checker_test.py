@@ -332,6 +332,29 @@ class Load(unittest.TestCase):
         answers = (answer(at, WEB_B) for at in range(10, 90, 5))
         self.assertEqual(self.excuse(Stall(7, 9, "a", 2), *answers), "")
 
+    def test_longer_incident_needs_more_lost_time(self) -> None:
+        answers = [answer(at, WEB_B) for at in range(10, 31, 5)]
+        self.assertEqual(self.excuse(Stall(7, 9, "a", 1.1), *answers), "")
+        self.assertNotEqual(self.excuse(Stall(5, 9, "a", 4), *answers), "")
+        self.assertNotEqual(self.excuse(Stall(7, 9, "a", 1.1), Stall(19, 22, "a", 3), *answers), "")
+
+    def test_slow_check_needs_longer_to_recover(self) -> None:
+        slow = Instance("a", "web", WEB_A, "http", interval=5, successes=3)
+        records: list[Record] = [Stall(7, 9, "a", 1.1), *(answer(at) for at in range(10, 31, 5))]
+        (found,) = checker.check(History(dataclasses.replace(PLAN, instances=[slow]), records))
+        self.assertNotEqual(found.excuse, "")
+
+    def test_cause_other_than_load_is_never_excused(self) -> None:
+        crashed = Logged(10, "c", "INFO", "member died", {"member": "a", "cause": "crashed"})
+        full = Change(10, 10, "a", "meta m", "v1", "refused", "No space left on device")
+        short = Request(10, 10, "a", "/healthz", "status 500: Too many open files")
+        for record in (crashed, full, short):
+            self.assertEqual(self.excuse(Stall(5, 9, "run", 4), record), "")
+
+    def test_stall_of_any_agent_excuses_disagreement(self) -> None:
+        view = View(90, "c", AGREED | {"member a": "suspect"})
+        self.assertIn("a waiting", self.excuse(Stall(85, 89, "a", 4), view))
+
     def test_lost_change_is_never_excused(self) -> None:
         history = (change(0, "v1", "acknowledged"), Stall(15, 19, "run", 4), reading(20, None))
         self.assertEqual(self.excuse(*history), "")

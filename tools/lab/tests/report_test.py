@@ -35,7 +35,7 @@ class Report(unittest.TestCase):
         self.assertTrue(report()[0])
 
     def test_excused_violation_is_printed(self) -> None:
-        has_failed, text = report(Stall(5, 9, "run", 3))
+        has_failed, text = report(Stall(5, 9, "run", 3), cause="silent")
         self.assertFalse(has_failed)
         self.assertIn("not judged, because the machine kept run waiting for 3.0 s", text)
 

@@ -6,8 +6,9 @@ import dataclasses
 
 from lab.strain.checker import answers, availability, changes, recovery, verdicts
 from lab.strain.checker.facts import Facts
-from lab.strain.checker.violation import NEVER_EXCUSED, Violation
+from lab.strain.checker.violation import NEVER_EXCUSED, NOT_FROM_LOAD, Violation
 from lab.strain.history import History, Stall
+from lab.strain.plan import Plan
 
 PROMISES = (verdicts.check, answers.check, changes.check, availability.check, recovery.check)
 # Violations of one kind about one member are one incident, unless this many seconds part them.
@@ -18,6 +19,10 @@ EXCUSING_LOAD = 1.0
 LOAD_WINDOW = 10
 # Seconds after which the slowest check has recovered from load. Load excuses no longer incident.
 LOAD_EFFECT = 45
+# An excused incident lasts at most so many times the lost time, plus the time to recover.
+LOAD_FACTOR = 3
+# Seconds in which requests time out and verdicts are corrected. A check needs its own time too.
+RECOVERY = 10
 
 
 def check(history: History) -> list[Violation]:
@@ -26,7 +31,9 @@ def check(history: History) -> list[Violation]:
     stalls = history.of(Stall)
     incidents = _merge([it for promise in PROMISES for it in promise(facts)])
     return [
-        dataclasses.replace(it, during=facts.circumstances(it), excuse=_excuse(it, stalls))
+        dataclasses.replace(
+            it, during=facts.circumstances(it), excuse=_excuse(it, stalls, facts.plan)
+        )
         for it in incidents
     ]
 
@@ -45,16 +52,35 @@ def _merge(violations: list[Violation]) -> list[Violation]:
     return incidents
 
 
-def _excuse(violation: Violation, stalls: list[Stall]) -> str:
-    if violation.kind in NEVER_EXCUSED:
+def _excuse(violation: Violation, stalls: list[Stall], plan: Plan) -> str:
+    if violation.kind in NEVER_EXCUSED or any(it in violation.text for it in NOT_FROM_LOAD):
         return ""
-    for who in ("run", violation.member, violation.observer):
-        own = [it for it in stalls if it.agent == who]
+    # A view also differs if the agent that it describes is late.
+    agents = (
+        plan.agents if violation.kind == "no agreement" else [violation.member, violation.observer]
+    )
+    involved = {who: [it for it in stalls if it.agent == who] for who in ("run", *agents)}
+    whole = (violation.at - LOAD_WINDOW, violation.until + 1)
+    most = max(_lost(own, *whole) for own in involved.values())
+    if violation.until - violation.at > LOAD_FACTOR * most + _recovery(violation, plan):
+        return ""
+    for who, own in involved.items():
         lost = _lost(own, violation.at - LOAD_WINDOW, violation.at + 1)
         lately = _lost(own, violation.until - LOAD_EFFECT, violation.until + 1)
         if min(lost, lately) >= EXCUSING_LOAD:
             return f"the machine kept {who} waiting for {lost:.1f} s"
     return ""
+
+
+def _recovery(violation: Violation, plan: Plan) -> float:
+    """Returns the seconds for which a violation can outlast the load that caused it."""
+    checks = (
+        it.interval * max(it.successes, it.failures) + it.timeout
+        for it in plan.instances_of(violation.topic)
+        # The interval of a TTL check delays nothing, because a report takes effect at once.
+        if it.member == violation.member and it.check not in ("", "ttl")
+    )
+    return RECOVERY + max(checks, default=0)
 
 
 def _lost(stalls: list[Stall], start: float, end: float) -> float:

@@ -9,6 +9,8 @@ NEVER_EXCUSED = (
     *("acknowledged change lost", "refused change applied"),
     *("wrong instance", "agent ends", "panic"),
 )
+# A slow machine cannot cause a violation with one of these in its text.
+NOT_FROM_LOAD = ("No space left", "Too many open files", "cause crashed")
 # These kinds can show long after their cause.
 LASTING = (*NEVER_EXCUSED, "no agreement", "resources kept")
 
