@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import re
 import tomllib
 from dataclasses import dataclass
@@ -17,12 +18,14 @@ class KnownFailure:
     kinds: list[str]
     during: list[str]
     text: str
+    longest: float = math.inf
 
     def matches(self, violation: Violation) -> bool:
         return (
             violation.kind in self.kinds
             and all(violation.during & set(it.split("|")) for it in self.during)
             and re.search(self.text, violation.text) is not None
+            and violation.until - violation.at <= self.longest
         )
 
 

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import dataclasses
 import unittest
 
 from lab.strain import known_failures
+from lab.strain.checker.violation import Violation
 from lab.strain.history import History, Logged, Record, Request, Stall
 from lab.strain.known_failures import KnownFailure
 from lab.strain.plan import FAULTS, Fault, Plan
@@ -33,6 +35,13 @@ class Report(unittest.TestCase):
         self.assertIn("known: rejected: 1 in 1 seeds: 7", text)
         self.assertTrue(report(rejects, cause="silent")[0])
         self.assertTrue(report()[0])
+
+    def test_known_failure_may_limit_its_duration(self) -> None:
+        during = frozenset(["rejects all"])
+        death = Violation("false death", 10, 40, "a", "b", "cause crashed", during=during)
+        self.assertTrue(KNOWN.matches(death))
+        self.assertTrue(dataclasses.replace(KNOWN, longest=30).matches(death))
+        self.assertFalse(dataclasses.replace(KNOWN, longest=29).matches(death))
 
     def test_excused_violation_is_printed(self) -> None:
         has_failed, text = report(Stall(5, 9, "run", 3), cause="silent")
