@@ -76,24 +76,30 @@ def repeat_command(options: argparse.Namespace, plan: Plan) -> str:
     return shlex.join(map(str, words))
 
 
-def record(options: argparse.Namespace, plan: Plan) -> History:
-    """Runs a plan in a new sandbox. Raises subprocess.SubprocessError if the run breaks."""
+def record(options: argparse.Namespace, plan: Plan) -> tuple[str, str]:
+    """Runs a plan in a new sandbox. Returns its history, if any, and why it broke, if it did."""
     paths = [options.program, options.old]
     folder = options.keep and options.keep / str(plan.seed)
     if folder:
         shutil.rmtree(folder, ignore_errors=True)
         paths.append(folder)
     command = [sys.executable, "-B", "-m", "lab.strain.run", *(str(it.absolute()) for it in paths)]
-    text = subprocess.check_output(
-        sandbox.wrap(command),
-        input=History(plan).dump(),
-        env=os.environ | {"PYTHONPATH": str(Path(__file__).parents[2])},
-        text=True,
-        timeout=plan.seconds + OVERTIME,
-    )
-    if folder:
+    try:
+        done = subprocess.run(
+            sandbox.wrap(command),
+            input=History(plan).dump(),
+            stdout=subprocess.PIPE,
+            env=os.environ | {"PYTHONPATH": str(Path(__file__).parents[2])},
+            text=True,
+            timeout=plan.seconds + OVERTIME,
+        )
+    except subprocess.TimeoutExpired as error:
+        return "", f"no end within {error.timeout:.0f} s"
+    # A run that was killed can have printed a part of a line.
+    text = done.stdout[: done.stdout.rfind("\n") + 1]
+    if folder and text:
         (folder / "history.jsonl").write_text(text)
-    return History.load(text)
+    return text, f"exit code {done.returncode}" if done.returncode or not text else ""
 
 
 def run_seeds(options: argparse.Namespace, summary: Summary) -> None:
@@ -108,14 +114,13 @@ def run_seeds(options: argparse.Namespace, summary: Summary) -> None:
     def work() -> None:
         while plan := next_plan():
             repeat = repeat_command(options, plan)
-            try:
-                history = record(options, plan)
-            except subprocess.SubprocessError as error:
-                summary.broken.append(plan.seed)
-                print(f"seed {plan.seed}: the run broke ({type(error).__name__}): {repeat}")
-                continue
+            text, error = record(options, plan)
             with lock:
-                print(summary.add(history, repeat), flush=True)
+                if error:
+                    summary.broken.append(plan.seed)
+                    print(f"seed {plan.seed}: the run broke ({error}): {repeat}", flush=True)
+                if text:
+                    print(summary.add(History.load(text), repeat), flush=True)
 
     for _ in range(options.jobs):
         jobs.start(work)

@@ -22,6 +22,8 @@ from lab.strain.tasks import Tasks
 Effect = AbstractContextManager[object]
 # These need root or a module of the kernel.
 OPTIONAL = ("stalling disk", "slow link")
+# These act on a running process. A restart does not need one, and starts an ended agent again.
+NEED_PROCESS = ("few descriptors", "pause", "little cpu", "reload")
 
 
 class Injector:
@@ -44,6 +46,10 @@ class Injector:
             if needed := resource(planned):
                 for name in sorted(planned.hosts):
                     locks.enter_context(self._locks[name, needed])
+            if planned.kind in NEED_PROCESS:
+                planned = self._without_ended(planned)
+                if not planned.hosts:
+                    return
             at = self._recorder.now()
             try:
                 self._cause(planned)
@@ -55,6 +61,13 @@ class Injector:
                 until = self._recorder.now()
                 ramp = round(max(0, (until - at) - (planned.until - planned.at)), 3)
                 self._recorder.add(dataclasses.replace(planned, at=at, until=until, ramp=ramp))
+
+    def _without_ended(self, fault: Fault) -> Fault:
+        """Leaves out the agents that have ended by themselves, and records their exits."""
+        for name in fault.hosts:
+            self._machines[name].record_exit()
+        running = [it for it in fault.hosts if self._machines[it].agent.is_running()]
+        return dataclasses.replace(fault, hosts=running)
 
     def _cause(self, fault: Fault) -> None:
         machines = [self._machines[it] for it in fault.hosts]

@@ -97,9 +97,9 @@ class Machine:
                 self.agent.start()
                 return started
             except Failure as failure:
+                self._recorder.add(Exit(started, self.name, str(failure)))
                 if self.agent.is_running() or started > deadline:
                     raise
-                self._recorder.add(Exit(started, self.name, str(failure)))
                 time.sleep(1)
 
     def write_keys(self) -> None:

@@ -14,7 +14,7 @@ import sys
 import time
 from pathlib import Path
 
-from lab import LOOPBACK, Lab, Network, sandbox, seconds_until
+from lab import LOOPBACK, Agent, Lab, Network, sandbox, seconds_until
 from lab.strain import applications, clients, commands, resolver, views
 from lab.strain.checker import recovery
 from lab.strain.checker.facts import SETTLE, SPREAD
@@ -45,7 +45,7 @@ class Run:
         self.applications = applications.start_all(lab, plan)
         self.background = Tasks()
 
-    def run(self) -> History:
+    def run(self) -> None:
         StallMeter(self.lab.agents, self.applications, self.recorder, self.background)
         self.start_cluster()
         before = [views.usage(it) for it in self.machines]
@@ -60,8 +60,6 @@ class Run:
         following.finish()
         self.crash_all()
         self.background.finish()
-        self.read_logs()
-        return self.recorder.history()
 
     def start_cluster(self) -> None:
         for machine in self.machines:
@@ -131,10 +129,17 @@ class Run:
         seconds_until(
             lambda: commands.read_back(machine.agent, self.recorder), AGREEMENT_LIMIT, step=1
         )
-        machine.record_exit()
 
-    def read_logs(self) -> None:
-        for agent in self.lab.agents:
+    def history(self) -> History:
+        """Adds the exits and the logs to what was recorded, also if the run has broken."""
+        started = [it for it in self.machines if it.agent.log.exists()]
+        for machine in started:
+            machine.record_exit()
+        self.read_logs([it.agent for it in started])
+        return self.recorder.history()
+
+    def read_logs(self, agents: list[Agent]) -> None:
+        for agent in agents:
             for entry in agent.log_entries():
                 stamp = datetime.datetime.fromisoformat(entry.pop("timestamp")).timestamp()
                 level, message = entry.pop("level"), entry.pop("message", "")
@@ -157,7 +162,11 @@ def main() -> None:
     if not kept:
         LOOPBACK.run("mount -t tmpfs files /dev/shm")
     with Lab(program, kept[0] if kept else Path("/dev/shm")) as lab:
-        print(Run(lab, plan, old_program).run().dump(), end="", flush=True)
+        run = Run(lab, plan, old_program)
+        try:
+            run.run()
+        finally:
+            print(run.history().dump(), end="", flush=True)
     # The threads of servers and blocking queries never end, and need no orderly shutdown.
     os._exit(0)
 
