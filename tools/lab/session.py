@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import contextlib
 import shutil
 import subprocess
 import tempfile
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from pathlib import Path
 
 from lab.agents import Agent
@@ -48,6 +49,12 @@ class Lab:
         self.agents.append(Agent(self.program, name, self.folder, host, list(flags), bind, http))
         return self.agents[-1]
 
+    def agent_at(self, ip: str, name: str, *flags: str) -> Agent:
+        """Returns an agent with the default ports on a loopback address, not started yet."""
+        agent = self.agent(name, *flags, host=Host(ip))
+        agent.bind, agent.http = f"{ip}:7946", f"{ip}:7373"
+        return agent
+
     def running(self) -> list[Agent]:
         return [it for it in self.agents if it.is_running()]
 
@@ -67,6 +74,17 @@ class Lab:
         """Returns the output of a command that needs no agent, such as `keygen`."""
         command = [self.program, *words]
         return subprocess.check_output(command, cwd=self.folder, env=environment(), text=True)
+
+    @contextlib.contextmanager
+    def logs_on_failure(self, lines: int = 10) -> Iterator[None]:
+        """Prints the end of each log if the block raises an exception."""
+        try:
+            yield
+        except BaseException:
+            for log in sorted(self.folder.glob("*.log")):
+                last = log.read_text(errors="replace").splitlines()[-lines:]
+                print(f"--- the end of {log.name}:", *last, sep="\n", flush=True)
+            raise
 
     def secret_file(self, name: str, text: str) -> Path:
         """Writes a file that only its owner can read."""
