@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from lib.compatibility.agents import Agent, Cluster, step
+from lab import Agent
+from lib.compatibility.cluster import Cluster, step
 
 # More than a datagram holds.
 LARGE = "x" * 20_000
@@ -21,7 +22,9 @@ def try_values(cluster: Cluster) -> None:
 
     def agree(what: str, keys: dict[str, str]) -> None:
         expected = {(agent.name, key): keys[key] for agent in writers for key in keys}
-        cluster.agree(what, among=cluster.running(), condition=lambda it: values(it) == expected)
+        cluster.agree(
+            what, among=cluster.lab.running(), condition=lambda it: values(it) == expected
+        )
 
     with step("keys and values"):
         keys = {"test/small": "1", "test/large": LARGE, "test/removed": "soon"}
@@ -54,7 +57,7 @@ def try_services(cluster: Cluster) -> None:
             return seen == expected
 
         what = f"the services are {status or 'gone'}"
-        cluster.agree(what, among=cluster.running(), condition=has_instances)
+        cluster.agree(what, among=cluster.lab.running(), condition=has_instances)
 
     with step("services"):
         flags = "--id web-1 --port 8080 --tag v2 --meta zone=a --weight 3 --check-ttl 1h"

@@ -8,7 +8,9 @@ import subprocess
 from contextlib import ExitStack
 from pathlib import Path
 
-from lib.compatibility.agents import LIMIT, Cluster, Failure, step, wait
+from lab import Failure, wait
+from lab.waiting import LIMIT
+from lib.compatibility.cluster import Cluster, step
 
 
 def try_examples(cluster: Cluster) -> None:
@@ -32,7 +34,7 @@ def try_examples(cluster: Cluster) -> None:
             raise Failure(f"the counters print {result!r}, and std_net prints {events}")
         states = dict.fromkeys(("std", "counter-1", "counter-20", "counter-300"), "left")
         wait("all have left", lambda: states.items() <= old.states().items())
-        if not re.search(r"^swim_skipped_fields_total 0$", old.get("/metrics"), re.MULTILINE):
+        if not re.search(r"^swim_skipped_fields_total 0$", old.text("/metrics"), re.MULTILINE):
             raise Failure("the old agent has received frames")
 
 
@@ -72,7 +74,7 @@ def try_requests(cluster: Cluster) -> None:
         if cluster.has_quic:
             tls = {"TLS_DIR": str(cluster.place)}
             for name in ("old-shout", "new-shout"):
-                cluster.tls("issue", name)
+                cluster.lab.swim("tls", "issue", name, "--dir", cluster.place)
         old = Shouter(stack, cluster.old.with_name("shout"), "old-shout", **tls)
         new = Shouter(stack, cluster.today.with_name("shout"), "new-shout", SEED=old.address, **tls)
         # The second text needs a stream.

@@ -9,7 +9,8 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from lib.compatibility.agents import Cluster, Failure, step
+from lab import Failure
+from lib.compatibility.cluster import Cluster, step
 
 
 def lost(old: Any, new: Any, path: str) -> Iterator[str]:
@@ -61,7 +62,7 @@ def try_interfaces(cluster: Cluster) -> None:
         # Agents before 0.3.0 show the key that announces the extensions of newer members.
         gone = [path for path in gone if not path.endswith(".metadata.swim.ext")]
         metrics = [
-            set(re.findall(r"^\w+", agent.get("/metrics"), re.MULTILINE)) for agent in (old, new)
+            set(re.findall(r"^\w+", agent.text("/metrics"), re.MULTILINE)) for agent in (old, new)
         ]
         gone += sorted(metrics[0] - metrics[1])
         if gone:

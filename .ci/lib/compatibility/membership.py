@@ -5,7 +5,8 @@ from __future__ import annotations
 import json
 import signal
 
-from lib.compatibility.agents import Agent, Cluster, Failure, step
+from lab import Agent, Failure
+from lib.compatibility.cluster import Cluster, step
 
 
 def try_cluster(cluster: Cluster) -> None:
@@ -29,7 +30,7 @@ def try_cluster(cluster: Cluster) -> None:
         }
 
         def has_metadata(agent: Agent) -> bool:
-            seen = {name: agent.metadata(name) for name in expected}
+            seen = {name: agent.members()[name]["metadata"] for name in expected}
             # Agents before 0.3.0 show the key that announces extensions (docs/upgrading.md).
             showing = {name for name in seen if seen[name].pop("swim.ext", None)}
             new_ones = {name for name in expected if name.startswith("new")}
@@ -40,14 +41,12 @@ def try_cluster(cluster: Cluster) -> None:
     with step("user events"):
         for agent in (old, new):
             agent.swim("event", "deploy", f"<{agent.name}>")
-        cluster.agree(
-            "both events arrive once",
-            among=everybody,
-            condition=lambda agent: (
-                agent.received.exists()
-                and sorted(agent.received.read_text().split(">")) == ["", "<new-a", "<old-a"]
-            ),
-        )
+
+        def has_events(agent: Agent) -> bool:
+            file = cluster.place / f"{agent.name}.received"
+            return file.exists() and sorted(file.read_text().split(">")) == ["", "<new-a", "<old-a"]
+
+        cluster.agree("both events arrive once", among=everybody, condition=has_events)
     with step("queries"):
         for agent in (old, new):
             lines = [

@@ -7,32 +7,33 @@ import signal
 from pathlib import Path
 from typing import Any
 
-from lib.compatibility.agents import Agent, Cluster, Failure, step, wait
+from lab import Failure, wait
+from lib.compatibility.cluster import Cluster, step
 from lib.compatibility.membership import check_keys
 
 
 def try_upgrade(cluster: Cluster) -> None:
     """An agent of today takes over the files of an old one, without seeds."""
     old, new = cluster.agents["old-a"], cluster.agents["new-a"]
+    keyring_file = cluster.place / f"{old.name}.keyring"
+
+    def own_metadata() -> Any:
+        return old.members()[old.name]["metadata"]
+
     with step("files of an old agent"):
-        keyring, metadata = old.keyring.read_bytes(), old.metadata(old.name)
+        keyring, metadata = keyring_file.read_bytes(), own_metadata()
         old.end(signal.SIGTERM)
         new.end(signal.SIGKILL)
-        upgraded = cluster.agents[old.name] = Agent(
-            cluster.today, cluster.old, cluster.place, old.name
-        )
-        upgraded.gossip = old.gossip
-        upgraded.start("--meta", "kind=old")
-        if upgraded.metadata(old.name) != metadata:
-            raise Failure(
-                f"metadata before the upgrade: {metadata}; after: {upgraded.metadata(old.name)}"
-            )
+        old.program = cluster.today
+        upgraded = old.start("--meta", "kind=old")
+        if own_metadata() != metadata:
+            raise Failure(f"metadata before the upgrade: {metadata}; after: {own_metadata()}")
         missing = upgraded.get(f"/v1/members/{new.name}")["missing"]
         if not missing or new.gossip not in json.dumps(missing):
             raise Failure(
                 f"{new.name} at {new.gossip} is not remembered after the upgrade: {missing}"
             )
-        if upgraded.keyring.read_bytes() != keyring:
+        if keyring_file.read_bytes() != keyring:
             raise Failure("the keyring file has changed with the upgrade")
         new.start("--meta", "kind=new")
         both = {old.name: "alive", new.name: "alive"}
@@ -45,14 +46,11 @@ def try_upgrade(cluster: Cluster) -> None:
     with step("a rollback"):
         upgraded.swim("meta", "set", "rolled=back")
         upgraded.end(signal.SIGTERM)
-        former = cluster.agents[old.name] = Agent(cluster.old, cluster.old, cluster.place, old.name)
-        former.gossip = old.gossip
-        former.start("--meta", "kind=old")
+        old.program = cluster.old
+        former = old.start("--meta", "kind=old")
         metadata |= {"rolled": "back"}
-        if former.metadata(old.name) != metadata:
-            raise Failure(
-                f"metadata before the rollback: {metadata}; after: {former.metadata(old.name)}"
-            )
+        if own_metadata() != metadata:
+            raise Failure(f"metadata before the rollback: {metadata}; after: {own_metadata()}")
         cluster.agree(
             "both are alive after the rollback",
             among=(former, new),

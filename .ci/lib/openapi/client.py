@@ -9,8 +9,7 @@ import jsonschema_rs  # type: ignore[import-not-found]
 import schemathesis  # type: ignore[import-not-found]
 from schemathesis.specs.openapi import checks  # type: ignore[import-not-found]
 
-from lib.openapi.agents import TOKEN
-
+TOKEN = "token-of-the-test"
 HEADERS = {"Authorization": f"Bearer {TOKEN}"}
 CHECKS = [
     checks.status_code_conformance,

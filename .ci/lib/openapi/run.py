@@ -2,18 +2,17 @@
 
 from __future__ import annotations
 
-import contextlib
 import os
 import subprocess
 import sys
-import tempfile
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+from lab import Agent, Lab, wait
+from lab.waiting import LIMIT
 from lib.cargo import ROOT
 from lib.openapi import scenario
-from lib.openapi.agents import TIMEOUT, TOKEN, Agent, Agents, wait
-from lib.openapi.client import Client
+from lib.openapi.client import TOKEN, Client
 
 
 def check_manual(client: Client) -> None:
@@ -31,12 +30,21 @@ def run_schemathesis(url: str, peer: Agent, folder: Path, arguments: list[str]) 
     subprocess.run(command, cwd=folder, env=environment, check=True)
 
 
-def run(agents: Agents, threads: ThreadPoolExecutor, arguments: list[str]) -> None:
+def start(lab: Lab, key: str, name: str, *flags: str) -> Agent:
+    """Starts an agent with a token and encryption."""
+    keyring = lab.secret_file(f"{name}.keys", key)
+    agent = lab.agent(name, "--profile=local", f"--keyring-file={keyring}", *flags)
+    agent.token_file = lab.secret_file(f"{name}.token", TOKEN)
+    return agent.start()
+
+
+def run(lab: Lab, threads: ThreadPoolExecutor, arguments: list[str]) -> None:
     """Runs all tests. They end with `POST /v1/leave`, which also ends the event streams."""
-    a = agents.start("a", "--meta=zone=1")
-    b = agents.start("b", f"--join={a.gossip}")
+    key = lab.swim("keygen").strip()
+    a = start(lab, key, "a", "--meta=zone=1")
+    b = start(lab, key, "b", f"--join={a.gossip}")
     # The only agent that runs a command. It is gone before any request is generated.
-    c = agents.start("c", f"--join={a.gossip}", "--event-handler=query:hello=echo hello")
+    c = start(lab, key, "c", f"--join={a.gossip}", "--event-handler=query:hello=echo hello")
     url = f"http://{a.http}/v1/openapi.json"
     client = Client(url)
     check_manual(client)
@@ -47,19 +55,19 @@ def run(agents: Agents, threads: ThreadPoolExecutor, arguments: list[str]) -> No
     wait("both streams are open", lambda: client.json("getInfo")["streams_open"] == 2)
     scenario.use_members(client, b)
     scenario.use_events(client)
-    scenario.use_keys(client, agents.new_key())
+    scenario.use_keys(client, lab.swim("keygen").strip())
     scenario.use_entries(client)
     scenario.use_services(client)
     scenario.lose_member(client, c)
 
-    run_schemathesis(url, b, agents.folder, arguments)
+    run_schemathesis(url, b, lab.folder, arguments)
 
     wait("there is a sample", lambda: client.json("getSeries")["samples"])
     client.json("leave")
-    assert a.process.wait(TIMEOUT) == 0
+    assert a.process.popen.wait(LIMIT) == 0
     for kind in ("joined", "died", "user", "query"):
-        assert f'"type":"{kind}"' in events.result(TIMEOUT), f"no event has the type {kind}"
-    assert '"key":"bytes"' in entries.result(TIMEOUT)
+        assert f'"type":"{kind}"' in events.result(LIMIT), f"no event has the type {kind}"
+    assert '"key":"bytes"' in entries.result(LIMIT)
     untried = client.operations().keys() - client.succeeded - {"streamEvents", "watchEntries"}
     assert not untried, f"scenario.py has no successful request for {sorted(untried)}"
     print(f"all {len(client.operations())} operations match their description")
@@ -67,16 +75,9 @@ def run(agents: Agents, threads: ThreadPoolExecutor, arguments: list[str]) -> No
 
 def main(swim: str, *arguments: str) -> None:
     """Runs the tests in a temporary folder, and prints the logs if they fail."""
-    with contextlib.ExitStack() as stack:
-        folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
-        # The threads end after the agents, whose streams they read.
-        threads = stack.enter_context(ThreadPoolExecutor())
-        try:
-            run(Agents(swim, folder, stack), threads, list(arguments))
-        except BaseException:
-            for log in sorted(folder.glob("*.log")):
-                print(f"--- the end of {log.name}:", *log.read_text().splitlines()[-10:], sep="\n")
-            raise
+    # The threads end after the agents, whose streams they read.
+    with ThreadPoolExecutor() as threads, Lab(swim) as lab, lab.logs_on_failure():
+        run(lab, threads, list(arguments))
 
 
 if __name__ == "__main__":

@@ -5,7 +5,7 @@ The client is that of the agent `a`. The members `b` and `c` have joined it.
 
 from __future__ import annotations
 
-from lib.openapi.agents import Agent, wait
+from lab import Agent, wait
 from lib.openapi.client import Client
 
 
@@ -67,7 +67,7 @@ def use_services(client: Client) -> None:
 
 def lose_member(client: Client, c: Agent) -> None:
     """Kills a member, reads its history and removes it."""
-    c.process.kill()
+    c.end()
     name = {"name": "c"}
     wait(
         "c is dead",
