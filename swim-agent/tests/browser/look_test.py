@@ -88,11 +88,11 @@ class Looks(PageTest):
         a, *others = self.cluster("a", "b", "c", "d" * 200)
         self.open(a)
         until("all members are rows", lambda: len(self.rows()) == 4)
-        others[0].process.kill()
-        others[1].run("leave")
+        others[0].end()
+        others[1].swim("leave")
         long = "x" * 150
-        others[2].run("meta", "set", f"{long}={long}")
-        a.run("event", long, long)
+        others[2].swim("meta", "set", f"{long}={long}")
+        a.swim("event", long, long)
         states = ["dead", "alive", "alive", "left"]
         until("one is dead", lambda: [row.split(":")[1] for row in self.rows()] == states)
         until("plots are drawn", lambda: self.text("svg desc").startswith("Now"))
@@ -159,8 +159,8 @@ class Looks(PageTest):
 
     def test_phone_shows_members_without_scrolling(self) -> None:
         self.full()
-        self.agents[0].run("service", "add", "web", "--port=80", "--check-ttl=1h")
-        self.agents[0].run("service", "fail", "web")
+        self.agents[0].swim("service", "add", "web", "--port=80", "--check-ttl=1h")
+        self.agents[0].swim("service", "fail", "web")
         self.until_headline("failure", "1 member dead, 1 service instance failing")
         until("the services are shown", lambda: self.one("#services").is_displayed())
         box_of = "return document.querySelector(arguments[0]).getBoundingClientRect()"

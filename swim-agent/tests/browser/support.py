@@ -5,9 +5,7 @@ import http.server
 import json
 import os
 import re
-import subprocess
 import threading
-import time
 import unittest
 from pathlib import Path
 
@@ -16,61 +14,23 @@ from selenium.webdriver.chrome.service import Service
 from selenium.webdriver.common.action_chains import ActionChains
 from selenium.webdriver.common.by import By
 
-# Timeout of every wait in seconds, far longer than anything takes on an idle machine.
-TIMEOUT = 60
+import lab
+from lab import wait as until
+
 SWIM = os.environ["SWIM"]
 WEB = Path(__file__).resolve().parents[3] / "swim-admin" / "web"
 
 
-def until(what, is_so):
-    """Waits until `is_so` returns a true value, and returns that value."""
-    end = time.monotonic() + TIMEOUT
-    while True:
-        found = is_so()
-        if found:
-            return found
-        if time.monotonic() > end:
-            raise AssertionError(f"{what}: not within {TIMEOUT} s")
-        time.sleep(0.05)
+class Agent(lab.Agent):
+    """Agent whose name need not be a valid file name."""
 
-
-class Agent:
-    """Running `swim agent`, by default on free ports."""
-
-    def __init__(self, name, *args, bind="127.0.0.1:0", http="127.0.0.1:0"):
-        self.name = name
-        self.command = [SWIM, "agent", "--name", name, "--profile", "local", *args]
-        self.bind, self.http = bind, http
-        self.start()
-
-    def start(self):
-        """Starts the agent and waits for its banner. A restart uses the same addresses."""
-        command = [*self.command, "--bind", self.bind, "--http-addr", self.http]
-        self.process = subprocess.Popen(
-            command, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True)
-        for line in self.process.stdout:
-            key, _, value = line.strip().partition(": ")
-            if key == "advertise":
-                self.bind = value
-            if key == "http":
-                self.http = value
-            if line == "ready\n":
-                return
-        raise AssertionError(f"{self.name} did not start")
+    @property
+    def log(self):
+        return self.folder / f"{id(self)}.log"
 
     @property
     def url(self):
         return f"http://{self.http}/"
-
-    def run(self, *args):
-        """Runs a command that contacts this agent."""
-        environment = {**os.environ, "SWIM_HTTP_ADDR": self.http}
-        subprocess.run([SWIM, *args], env=environment, check=True, capture_output=True)
-
-    def kill(self):
-        self.process.kill()
-        self.process.wait()
-        self.process.stdout.close()
 
 
 class FakeAgent:
@@ -123,7 +83,7 @@ class FakeAgent:
         self.url = "http://127.0.0.1:%d%s/" % (self.server.server_address[1], prefix)
         threading.Thread(target=self.server.serve_forever, daemon=True).start()
 
-    def kill(self):
+    def end(self):
         self.over.set()
         self.server.shutdown()
         self.server.server_close()
@@ -154,6 +114,7 @@ class PageTest(unittest.TestCase):
         cls.driver.quit()
 
     def setUp(self):
+        self.lab = self.enterContext(lab.Lab(SWIM))
         self.agents = []
         # Patterns of expected lines, such as those that the browser logs for failed requests.
         self.expected_lines = []
@@ -164,14 +125,15 @@ class PageTest(unittest.TestCase):
         lines = [entry["message"] for entry in self.driver.get_log("browser")]
         self.driver.get("about:blank")
         for agent in self.agents:
-            agent.kill()
+            agent.end()
         for line in lines:
             if not any(re.search(pattern, line) for pattern in self.expected_lines):
                 self.fail(f"in the console: {line}")
 
-    def agent(self, name, *args, **places):
-        self.agents.append(Agent(name, *args, **places))
-        return self.agents[-1]
+    def agent(self, name, *args):
+        flags, free = ["--profile", "local", *args], "127.0.0.1:0"
+        self.agents.append(Agent(self.lab.program, name, self.lab.folder, lab.LOOPBACK, flags, free, free))
+        return self.agents[-1].start(until="ready")
 
     def cluster(self, *names):
         """Starts agents. The first one is the seed of the others."""
