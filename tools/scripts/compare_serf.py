@@ -9,7 +9,7 @@ their default LAN profile and their own commands. It needs Debian's package `ser
 if permitted. It ends only processes that it has started, by their id.
 
 Figures are the median and the worst of several runs. The time of a command includes its start.
-Linux only; needs Python 3.8 and no packages.
+Linux only; needs Python 3.11 and no packages.
 """
 import argparse
 import json
@@ -21,25 +21,15 @@ import signal
 import statistics
 import subprocess
 import sys
-import tempfile
 import threading
 import time
+from pathlib import Path
 
-from serf_and_swim import STARTED, FinishedCommand, Process, Serf, Swim
+sys.path.append(str(Path(__file__).resolve().parents[1]))
 
+from serf_and_swim import FinishedCommand, Serf, Swim
 
-def until(condition, limit=60, step=0.1):
-    end = time.monotonic() + limit
-    while True:
-        found = condition()
-        if found or time.monotonic() > end:
-            return found
-        time.sleep(step)
-
-
-def require(what, condition, limit=90):
-    if not until(condition, limit):
-        raise RuntimeError(f"{what}: did not happen within {limit} s")
+from lab import Failure, Lab, seconds_until, wait
 
 
 def span(values, unit="s", digits=2):
@@ -73,7 +63,7 @@ class Comparison:
         """Starts an agent, and waits until it and all others know each other."""
         at = time.monotonic()
         self.agents[index] = self.kind.start(index, join, self.marks(index) if handlers is None else handlers)
-        require(f"n{index} has joined", lambda: self.alive(index))
+        wait(f"n{index} has joined", lambda: self.alive(index), step=0.1)
         return time.monotonic() - at
 
     def restart_all(self, handlers=None):
@@ -102,7 +92,7 @@ class Comparison:
         for step in steps:
             try:
                 getattr(self, step)()
-            except (RuntimeError, OSError, ValueError, KeyError, subprocess.TimeoutExpired) as error:
+            except (Failure, OSError, ValueError, KeyError, subprocess.TimeoutExpired) as error:
                 self.row(f"{step} failed", f"{type(error).__name__}: {error}")
 
     def idle(self):
@@ -122,11 +112,11 @@ class Comparison:
         returned, last, reached = [], [], []
         for _ in range(self.times):
             at = time.monotonic()
-            client = Process([self.kind.binary, *self.kind.query, "load"],
-                             {self.kind.variable: f"{self.kind.host(1)}:7373"})
-            client.process.wait(60)
+            client = self.kind.lab.start("query", [self.kind.binary, *self.kind.query, "load"],
+                                         env={self.kind.variable: f"{self.kind.host(1)}:7373"}, timed=True)
+            client.popen.wait(60)
             returned.append(time.monotonic() - at)
-            client.reader.join(10)
+            seconds_until(lambda: client.popen.stdout.closed, 10)
             answers = [when for when, line in client.lines if re.search(r"(?i)0\.7", line)]
             last.append(max(answers) - at if len(answers) == 4 else None)
             reached.append(self.kind.run(self.agents[1], "reachability").took)
@@ -149,16 +139,16 @@ class Comparison:
         had = [len(read(path)) for path in paths]
         at = time.time()
         self.code = self.kind.run(self.agents[1], *self.kind.event, name, payload).code
-        if not until(lambda: all(read(path)[n:].endswith("\n") for path, n in zip(paths, had)), limit, 0.02):
+        if not seconds_until(lambda: all(read(path)[n:].endswith("\n") for path, n in zip(paths, had)), limit, 0.02):
             return None
         return max(float(read(path)[n:].split()[0]) for path, n in zip(paths, had)) - at
 
     def hangup(self):
         count = 0
         for _ in range(self.times):
-            require("metadata set", lambda: self.kind.run(self.agents[2], *self.kind.meta).code == 0)
-            require("metadata known", lambda: "canary" in self.kind.run(self.agents[2], *self.kind.list).text)
-            self.agents[2].process.send_signal(signal.SIGHUP)
+            wait("metadata set", lambda: self.kind.run(self.agents[2], *self.kind.meta).code == 0, step=0.1)
+            wait("metadata known", lambda: "canary" in self.kind.run(self.agents[2], *self.kind.list).text, step=0.1)
+            self.agents[2].send(signal.SIGHUP)
             time.sleep(1)
             count += "canary" in self.kind.run(self.agents[2], *self.kind.list).text
         self.row("SIGHUP: metadata set at run time is kept", f"{count} of {self.times} times")
@@ -170,7 +160,7 @@ class Comparison:
             at = time.monotonic()
             self.end(4)
             died = self.kind.died.format("n4")
-            until(lambda: all(agent.when(died, at) for agent in self.others(4)), 90, 0.1)
+            seconds_until(lambda: all(agent.when(died, at) for agent in self.others(4)), 90, 0.1)
             seen = [agent.when(died, at) for agent in self.others(4)]
             first.append(min((when - at for when in seen if when), default=None))
             everywhere.append(None if None in seen else max(seen) - at)
@@ -179,17 +169,17 @@ class Comparison:
         self.row("kill -9 until dead at all 3 agents", span(everywhere))
 
     def pause(self):
-        died, process = self.kind.died.format("n4"), self.agents[4].process
+        died, process = self.kind.died.format("n4"), self.agents[4]
 
         def stop_until(condition, limit):
             """Stops n4 for a while. Returns the seconds after which each other agent reported it."""
             time.sleep(2)
             at = time.monotonic()
-            process.send_signal(signal.SIGSTOP)
-            until(lambda: condition(at), limit, 0.01)
-            process.send_signal(signal.SIGCONT)
+            process.send(signal.SIGSTOP)
+            seconds_until(lambda: condition(at), limit, 0.01)
+            process.send(signal.SIGCONT)
             time.sleep(1)
-            require("n4 is alive again", lambda: self.alive(4))
+            wait("n4 is alive again", lambda: self.alive(4), step=0.1)
             return [when - at for agent in self.others(4) if (when := agent.when(died, at))]
         for seconds in (3.5, 5):
             reported = sum(bool(stop_until(lambda at: False, seconds)) for _ in range(self.times))
@@ -202,12 +192,12 @@ class Comparison:
         took, codes, seen, known = [], set(), set(), []
         for _ in range(self.times):
             at = time.monotonic()
-            ended, code = self.end(4, signal.SIGTERM)
-            took.append(ended)
-            codes.add(code)
-            state = until(lambda: self.state_of(4, ("left", self.kind.dead)), 60)
+            codes.add(self.end(4, signal.SIGTERM))
+            took.append(time.monotonic() - at)
+            gone = ("left", self.kind.dead)
+            seconds_until(lambda: self.state_of(4, gone), 60, 0.1)
             known.append(time.monotonic() - at)
-            seen.add(str(state))
+            seen.add(str(self.state_of(4, gone)))
             self.launch(4, 1)
         self.row("SIGTERM: exit code", " and ".join(map(str, sorted(codes))))
         self.row("SIGTERM: ended after", span(took))
@@ -226,7 +216,7 @@ class Comparison:
         for _ in range(2 if self.quick else 3):
             at = time.monotonic()
             self.end(4)
-            require("n4 is dead", lambda: all(a.when(self.kind.died.format("n4"), at) for a in self.others(4)))
+            wait("n4 is dead", lambda: all(a.when(self.kind.died.format("n4"), at) for a in self.others(4)), step=0.1)
             done, waits = self.run_while_listing(lambda: self.kind.run(self.agents[1], "force-leave", "n4"))
             took.append(done.took if done.code == 0 else None)
             blocked.append(max(waits))
@@ -247,8 +237,7 @@ class Comparison:
             done, waits = self.run_while_listing(lambda: self.kind.run(self.agents[1], "force-leave", self.kind.prune, "n4"))
             took.append(done.took if done.code == 0 else None)
             blocked.append(max(waits))
-            at = time.monotonic()
-            back.append(time.monotonic() - at if until(lambda: self.alive(4), 30) else None)
+            back.append(seconds_until(lambda: self.alive(4), 30, 0.1))
         self.row("prune of a live member: command returns after", span(took))
         self.row("prune: slowest `members` on the other agents", span(blocked))
         self.row("prune: the member has rejoined by itself after", span(back))
@@ -300,9 +289,7 @@ class Comparison:
         self.row("stuck handler: resident memory", f"{memory(first)[0]:.1f} MiB")
 
     def seen(self, agent, name, state):
-        at = time.monotonic()
-        found = until(lambda: (self.kind.states(agent, 10) or {}).get(name) == state, 30)
-        return time.monotonic() - at if found else None
+        return seconds_until(lambda: (self.kind.states(agent, 10) or {}).get(name) == state, 30, 0.1)
 
     def stop(self):
         took, codes = [], []
@@ -311,8 +298,8 @@ class Comparison:
             time.sleep(2)
             at = time.monotonic()
             for agent in self.agents.values():
-                agent.process.send_signal(signal.SIGINT)
-            codes += [agent.process.wait(60) for agent in self.agents.values()]
+                agent.send(signal.SIGINT)
+            codes += [agent.popen.wait(60) for agent in self.agents.values()]
             took.append(time.monotonic() - at)
             self.agents = {}
         codes_text = ", ".join(f"{codes.count(code)} with {code}" for code in sorted(set(codes)))
@@ -331,7 +318,7 @@ def read(path):
 def cpu(agent):
     """Returns the processor time of all threads so far, in milliseconds."""
     total = 0
-    tasks = f"/proc/{agent.process.pid}/task"
+    tasks = f"/proc/{agent.pid}/task"
     for task in os.listdir(tasks):
         with open(f"{tasks}/{task}/schedstat", encoding="ascii") as f:
             total += int(f.read().split()[0])
@@ -340,7 +327,7 @@ def cpu(agent):
 
 def memory(agent):
     """Returns resident and proportional MiB, and the number of threads."""
-    pid, sizes = agent.process.pid, {}
+    pid, sizes = agent.pid, {}
     for path in (f"/proc/{pid}/smaps_rollup", f"/proc/{pid}/status"):
         with open(path, encoding="ascii", errors="replace") as f:
             for line in f:
@@ -383,18 +370,12 @@ def main():
     if not os.access(args.binary, os.X_OK):
         sys.exit(f"{args.binary} is missing: cargo build --profile dist, or --binary")
     columns = {}
-    with tempfile.TemporaryDirectory() as directory:
-        try:
-            for kind, binary in ((Serf, None), (Swim, os.path.abspath(args.binary))):
-                if args.only in (None, kind.name):
-                    comparison = Comparison(kind(binary or find_serf(), args.base, directory), args.quick)
-                    columns[kind.name] = comparison.column
-                    comparison.run(args.steps)
-        finally:
-            for process in STARTED:
-                if process.poll() is None:
-                    process.kill()
-                process.wait()
+    with Lab(args.binary) as lab:
+        for kind, binary in ((Serf, None), (Swim, lab.program)):
+            if args.only in (None, kind.name):
+                comparison = Comparison(kind(binary or find_serf(), args.base, lab), args.quick)
+                columns[kind.name] = comparison.column
+                comparison.run(args.steps)
     rows = list(dict.fromkeys(row for column in columns.values() for row in column))
     names = {"serf": f"Serf ({package()})" if "serf" in columns else "", "swim": "swim"}
     print(f"\n| 4 agents, {os.cpu_count()} cores | " + " | ".join(names[name] for name in columns) + " |")

@@ -3,28 +3,24 @@
 Each function causes a fault in a cluster of agents. It returns a description of the result and a list
 of errors, or None instead of the list if the case cannot run.
 """
+import functools
 import json
-import os
 import random
 import signal
-import subprocess
-import sys
 import threading
 import time
 
-from figures import wait
 from hosts import faketime_library, run, wait_for_agreement
 
+from lab import seconds_until
+from lab.host_faults import Disk
+
 FALSE_DEATH = "falsely dead"
+until = functools.partial(seconds_until, limit=60, step=0.1)
 
 
 def duration_text(value):
     return "never" if value is None else f"{value:.1f} s"
-
-
-def until(condition, limit=60):
-    began = time.monotonic()
-    return time.monotonic() - began if wait(condition, limit, 0.1) else None
 
 
 def all_report(hosts, others, state):
@@ -117,7 +113,7 @@ def blocked(world, hosts, protocol, duration=60):
     for host in hosts:
         host.set_drop_rules(f"in:{protocol} dport 7946", f"in:{protocol} sport 7946")
     time.sleep(duration)
-    deaths, members, counts = world.events("died"), world[1].members() or {}, world.counts()
+    deaths, members, counts = world.events("died"), world[1].members(), world.counts()
     degraded = [name for name, member in members.items() if member["metadata"].get("swim.degraded")]
     failing = [name for name, member in members.items() if (member["paths"]["stream"] or {}).get("state") == "failing"]
     world.restore()
@@ -140,10 +136,10 @@ def by_streams(world, rules, observation=10):
     others = [other for other in world.hosts if other is not host]
 
     def set_metadata(value):
-        world[2].swim("meta", "set", f"by={value}")
+        world[2].run("meta", "set", f"by={value}")
         return until(lambda: all(members.get("n2", {}).get("metadata", {}).get("by") == value
-                                 for other in others for members in [other.members() or {}]))
-    host.stop()
+                                 for other in others for members in [other.members()]))
+    host.end()
     dead = until(lambda: all_report(others, [host], "dead"))
     updated = set_metadata("stream")
     host.start()
@@ -152,7 +148,7 @@ def by_streams(world, rules, observation=10):
     deaths, counts = [event for event in world.events("died") if event[1] != host.name], world.counts()
     world.restore()
     healed = wait_for_agreement(world.hosts)
-    world[2].swim("meta", "rm", "by")
+    world[2].run("meta", "rm", "by")
     return (f"a crash is known to all after {duration_text(dead)}, metadata after {duration_text(updated)}, a restart after {duration_text(joined)}; "
             f"{counts}; one view after {duration_text(healed)} more", [
                 *([] if dead else ["the crash was not detected"]), *([] if updated else ["the metadata did not reach all agents"]),
@@ -192,14 +188,14 @@ def tcp_all(world):
 
 def verdicts(world):
     """An agent pauses, a host is cut off for as long, a process crashes, and a host falls silent."""
-    world[2].process.send_signal(signal.SIGSTOP)
+    world[2].process.send(signal.SIGSTOP)
     world[3].set_drop_rules("in:meta iifname != lo", "out:meta oifname != lo")
     time.sleep(4.5)
     world.restore()
     time.sleep(3)
     early = world.events("died")
-    world[5].stop()
-    crash = until(lambda: all_report([host for host in world.hosts if host.alive()], [world[5]], "dead"))
+    world[5].end()
+    crash = until(lambda: all_report([host for host in world.hosts if host.is_running()], [world[5]], "dead"))
     world[4].set_drop_rules("in:meta iifname != lo", "out:meta oifname != lo")
     silence = until(lambda: all_report(world.hosts[:3] + world.hosts[5:], [world[4]], "dead"))
     crashed = {event[1] for event in world.events("died") if event[3] == "crashed"}
@@ -227,12 +223,12 @@ def frozen(world, duration):
     """Stops an agent with SIGSTOP for a while. Afterwards it must not accuse the others."""
     host = world[6]
     others = [other for other in world.hosts if other is not host]
-    host.process.send_signal(signal.SIGSTOP)
-    dead = until(lambda: all_report(others, [host], "dead"), duration)
+    host.process.send(signal.SIGSTOP)
+    dead = until(lambda: all_report(others, [host], "dead"), limit=duration)
     time.sleep(max(0, duration - (dead or duration)))
     early = [event for event in world.events("died") if event[1] != host.name]
     world.mark()
-    host.process.send_signal(signal.SIGCONT)
+    host.process.send(signal.SIGCONT)
     healed = wait_for_agreement(world.hosts)
     time.sleep(15)
     accusations = [event for kind in ("suspected", "died") for event in world.events(kind) if host.name in (event[0], event[2])]
@@ -258,7 +254,7 @@ def frozen_60(world):
 
 def clock_offset(host):
     """Returns the offset of the agent's wall clock in seconds, computed from its answers."""
-    stamps = [member["last_seen"] for member in (host.members() or {}).values() if member["last_seen"]]
+    stamps = [member["last_seen"] for member in host.members().values() if member["last_seen"]]
     newest = max(stamps, default="1970-01-01T00:00:00.0Z").split(".")[0].rstrip("Z")
     return time.mktime(time.strptime(newest, "%Y-%m-%dT%H:%M:%S")) - time.mktime(time.gmtime())
 
@@ -270,7 +266,7 @@ def clock(world):
     errors, pair = [], (world[5], world[6])
     for host in pair:
         host.set_clock_offset(0)
-        host.stop()
+        host.end()
         host.start()
     wait_for_agreement(world.hosts)
     world.mark()
@@ -282,7 +278,7 @@ def clock(world):
     accused = world.events("suspected") + world.events("died")
     again = []
     for host in pair:
-        host.stop()
+        host.end()
         host.set_clock_offset(-86400)
         host.start()
         again.append(wait_for_agreement(world.hosts))
@@ -293,8 +289,8 @@ def clock(world):
 def address(world):
     """Changes the addresses of two hosts, one of them while its agent runs."""
     host = world[7]
-    host.stop()
-    host.address("10.77.1.7")
+    host.end()
+    host.host.change_address("10.77.1.7")
     host.start(seeds=())
     at_once = wait_for_agreement(world.hosts)
     # The killed process is dead. An agent whose own connection came too late to be refused takes
@@ -303,9 +299,9 @@ def address(world):
     early = [event for event in world.events("died") if event[1] not in crashed]
     world.mark()
     host = world[8]
-    host.address("10.77.1.8")
+    host.host.change_address("10.77.1.8")
     lost = until(lambda: all_report(world.hosts[:7], [host], "dead"))
-    host.stop()
+    host.end()
     host.start()
     later = wait_for_agreement(world.hosts)
     moved = all(host.members()[f"n{index}"]["address"] == f"10.77.1.{index}:7946"
@@ -320,21 +316,21 @@ def lease(world):
     """Changes the addresses of three hosts. Two agents have chosen theirs, and one has a given one."""
     given, chosen = world[6], {world[7]: "0.0.0.0:7946", world[8]: ""}
     for host, bind in chosen.items():
-        host.stop()
+        host.end()
         host.start(bind=bind)
     wait_for_agreement(world.hosts)
     world.mark()
     for host in chosen:
-        host.address(f"10.77.2.{host.index}")
+        host.host.change_address(f"10.77.2.{host.index}")
     moved = until(lambda: all(other.members()[host.name]["address"] == f"{host.ip}:7946"
                               for other in world.hosts for host in chosen))
     former = given.ip
-    given.address("10.77.2.6")
+    given.host.change_address("10.77.2.6")
     lost = until(lambda: all_report([host for host in world.hosts if host is not given], [given], "dead"))
     time.sleep(8)
     rejoins = [event for event in world.events("joined") if event[1] == given.name]
     is_reported = given.logged("has lost the bound address")
-    given.address(former)
+    given.host.change_address(former)
     back = wait_for_agreement(world.hosts)
     deaths = [event for event in world.events("died") if event[1] != given.name]
     return (f"chosen addresses are known after {duration_text(moved)}; a given one is dead after "
@@ -350,7 +346,7 @@ def kills(world):
     def restart_repeatedly(host):
         draw = random.Random(host.index)
         while time.monotonic() < over:
-            host.stop()
+            host.end()
             counts.append(host.name)
             time.sleep(draw.uniform(0.1, 7))
             host.start()
@@ -368,28 +364,26 @@ def kills(world):
 def disk(world):
     """Fills the disk of a data directory while the agent runs, and again before a start."""
     host, former_directory, errors = world[1], world[1].data, []
-    host.data = os.path.join(world.directory, "small")
-    os.makedirs(host.data, exist_ok=True)
-    run(f"mount -t tmpfs -o size=64k none {host.data}")
+    small = Disk(host.folder / "small", 64)
+    host.data = small.path
     restart(world, host)
-    fill(host.data)
-    state_errors = count(host, "state_errors")
-    for turn in range(100):
-        host.swim("meta", "set", f"full={turn}" + "x" * 200)
-        if count(host, "state_errors") > state_errors:
-            break
-    else:
-        errors.append("the full disk was not reported")
-    live = wait_for_agreement(world.hosts)
-    os.remove(os.path.join(host.data, "full"))
+    with small.full():
+        state_errors = count(host, "state_errors")
+        for turn in range(100):
+            host.run("meta", "set", f"full={turn}" + "x" * 200)
+            if count(host, "state_errors") > state_errors:
+                break
+        else:
+            errors.append("the full disk was not reported")
+        live = wait_for_agreement(world.hosts)
     written = until(lambda: host.logged("is written to the data directory again"))
     healed = restart(world, host)
     metadata = host.members()[host.name]["metadata"].get("full")
-    host.swim("meta", "rm", "full")
-    host.stop()
-    fill(host.data)
-    host.start()
-    code = host.process.wait(60)
+    host.run("meta", "rm", "full")
+    host.end()
+    with small.full():
+        host.start()
+        code = host.process.popen.wait(60)
     run(f"umount {host.data}")
     host.data = former_directory
     host.start()
@@ -406,36 +400,26 @@ def count(host, counter):
 
 def restart(world, host):
     """Kills and starts an agent. Returns the seconds until all views agree."""
-    host.stop()
+    host.end()
     host.start()
     return wait_for_agreement(world.hosts)
 
 
-def fill(directory):
-    with open(os.path.join(directory, "full"), "wb", buffering=0) as f:
-        try:
-            while True:
-                f.write(b"x" * 512)
-        except OSError:
-            pass
-
-
 def connecting(host, to):
     """Returns the round-trip time in ms, the shortest of five TCP handshakes."""
-    code = ("import socket, sys, time\n"
-            "def once():\n"
-            "    at = time.monotonic()\n"
-            "    socket.create_connection((sys.argv[1], 7946), 5).close()\n"
-            "    return time.monotonic() - at\n"
-            "print(min(once() for _ in range(5)) * 1000)")
-    done = subprocess.run(host.inside(sys.executable, "-c", code, to.ip), capture_output=True, text=True, check=True)
-    return float(done.stdout)
+    def once():
+        with host.host.socket() as connection:
+            connection.settimeout(5)
+            at = time.monotonic()
+            connection.connect((to.ip, 7946))
+            return time.monotonic() - at
+    return min(once() for _ in range(5)) * 1000
 
 
 def round_trip(host, *named):
     """Returns the estimate of `swim rtt` by this agent in ms, or None if it has none yet."""
-    code, output = host.swim("rtt", *named, "--format", "json")
-    return None if code else json.loads(output)["round_trip_ms"]
+    done = host.run("rtt", *named, "--format", "json")
+    return None if done.returncode else json.loads(done.stdout)["round_trip_ms"]
 
 
 def latency(world):
@@ -452,7 +436,7 @@ def latency(world):
             estimated[a, b] = round_trip(estimators[a, b], f"n{a}", f"n{b}")
         return all(None not in (measured[pair], estimated[pair]) and measured[pair] > wires[pair] * 0.9
                    and abs(estimated[pair] - measured[pair]) < max(measured[pair] * 0.3, 5) for pair in pairs)
-    good, deaths = until(close, 300), world.events("died")
+    good, deaths = until(close, limit=300), world.events("died")
     counts = world.counts()
     world.restore()
     table = ", ".join(f"{a}-{b} " + " ".join(f"{kind[a, b] or 0:.1f}" for kind in (estimated, measured, wires))

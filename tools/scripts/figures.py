@@ -8,46 +8,33 @@
 The script runs in its own network namespace if that is permitted, because then the loopback
 counters count only the agents. Otherwise it uses the machine's loopback and does not measure bytes.
 It reads member events from the agents' JSON logs, so it does not poll the agents while it measures
-them. It prints one table. Linux only; needs Python 3.8 and no packages.
+them. It prints one table. Linux only; needs Python 3.11, iproute2 and nftables.
 """
 import argparse
 import datetime
-import fcntl
 import json
 import os
 import selectors
 import signal
 import socket
 import statistics
-import struct
-import subprocess
 import sys
-import tempfile
 import threading
 import time
-import urllib.request
+from pathlib import Path
 
-TICKS = os.sysconf("SC_CLK_TCK")
+sys.path.append(str(Path(__file__).resolve().parents[1]))
+
+from lab import Agent, Failure, Host, Lab, sandbox, seconds_until
+
 EPOCH_MAX = 2**64 - 1
 
 
 def isolate():
     """Restarts this script in its own network namespace. Returns True if it runs in one."""
-    if os.environ.get("SWIM_FIGURES_NETNS"):
-        lo_up()
-        return True
-    probe = subprocess.run(["unshare", "-n", "true"], capture_output=True, check=False)
-    if probe.returncode != 0:
-        return False
-    env = dict(os.environ, SWIM_FIGURES_NETNS="1")
-    os.execvpe("unshare", ["unshare", "-n", sys.executable, *sys.argv], env)
-
-
-def lo_up():
-    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as s:
-        request = struct.pack("16sh14x", b"lo", 0)
-        flags = struct.unpack("16sh14x", fcntl.ioctl(s, 0x8913, request))[1]
-        fcntl.ioctl(s, 0x8914, struct.pack("16sh14x", b"lo", flags | 1))
+    if not sandbox.is_inside() and not sandbox.obstacle():
+        sandbox.isolate()
+    return sandbox.is_inside()
 
 
 def lo_bytes():
@@ -61,76 +48,33 @@ def lo_bytes():
     raise RuntimeError("no loopback interface")
 
 
-class Node:
-    """One agent process."""
+class Node(Agent):
+    """One agent process. It starts at once, and nothing waits for it."""
 
-    def __init__(self, binary, directory, index, host=None, join=None, more=()):
-        self.index, self.name = index, f"node-{index:06}"
-        self.host = host or f"127.0.0.{index + 1}"
-        self.address = f"{self.host}:7946"
-        self.http = f"http://{self.host}:7373"
-        self.log = os.path.join(directory, f"{self.name}-{time.monotonic_ns()}.log")
-        command = [binary, "agent", "--name", self.name, "--bind", self.address,
-                   "--http-addr", f"{self.host}:7373", "--log-format", "json", *more]
-        if join:
-            command += ["--join", join]
-        self.started = time.time()
-        with open(self.log, "wb") as log:
-            self.process = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=log)
+    def __init__(self, lab, index, host=None, join=None, more=()):
+        ip = host or f"127.0.0.{index + 1}"
+        super().__init__(lab.program, f"node-{index:06}", lab.folder, Host(ip), ["--log-format", "json", *more],
+                         f"{ip}:7946", f"{ip}:7373")
+        lab.agents.append(self)
+        self.index, self.started = index, time.time()
+        self.start(*(["--join", join] if join else []), until=None)
 
     def events(self):
-        """Returns (time, kind, member) of all events so far."""
-        found = []
-        with open(self.log, encoding="utf-8", errors="replace") as log:
-            for line in log:
-                try:
-                    entry = json.loads(line)
-                except ValueError:
-                    continue
-                fields = entry.get("fields", entry)
-                message = fields.get("message", "")
-                if message.startswith("member "):
-                    stamp = entry["timestamp"].replace("Z", "+00:00")[:26] + "+00:00"
-                    at = datetime.datetime.fromisoformat(stamp).timestamp()
-                    found.append((at, message[7:], fields.get("member")))
-        return found
+        """Returns (time, kind, member) of all events of this process so far."""
+        found = [(seconds_of(entry["timestamp"]), entry["message"][7:], entry.get("member"))
+                 for entry in self.log_entries() if entry.get("message", "").startswith("member ")]
+        return [event for event in found if event[0] >= self.started]
 
-    def get(self, path):
-        with urllib.request.urlopen(self.http + path, timeout=10) as answer:
-            return json.load(answer)
-
-    def post(self, path, body):
-        request = urllib.request.Request(self.http + path, json.dumps(body).encode(),
-                                         {"Content-Type": "application/json"})
-        with urllib.request.urlopen(request, timeout=10) as answer:
-            return json.load(answer)
+    def text(self, path, limit=None):
+        """Waits only 10 s for the answer."""
+        return super().text(path, 10)
 
     def usage(self):
         """Returns the CPU seconds so far, and the resident and anonymous MiB."""
-        with open(f"/proc/{self.process.pid}/stat", encoding="ascii") as f:
-            fields = f.read().rsplit(")", 1)[1].split()
-        sizes = {}
-        with open(f"/proc/{self.process.pid}/status", encoding="ascii") as f:
-            for line in f:
-                if line.startswith(("VmRSS", "RssAnon")):
-                    sizes[line.split(":")[0]] = int(line.split()[1]) / 1024
-        with open(f"/proc/{self.process.pid}/schedstat", encoding="ascii") as f:
-            cpu = int(f.read().split()[0]) / 1e9
-        return cpu or (int(fields[11]) + int(fields[12])) / TICKS, sizes["VmRSS"], sizes["RssAnon"]
-
-    def kill(self):
-        if self.process.poll() is None:
-            self.process.kill()
-        self.process.wait()
-
-
-def wait(condition, limit=60, step=0.05):
-    end = time.time() + limit
-    while time.time() < end:
-        if condition():
-            return True
-        time.sleep(step)
-    return False
+        proc, usage = Path(f"/proc/{self.process.pid}"), self.process.usage()
+        anonymous = int((proc / "status").read_text().partition("RssAnon:")[2].split()[0])
+        cpu = int((proc / "schedstat").read_text().split()[0]) / 1e9
+        return cpu or usage.cpu_seconds, usage.resident_kib / 1024, anonymous / 1024
 
 
 def times_of(nodes, kind, member, after):
@@ -143,7 +87,7 @@ def times_of(nodes, kind, member, after):
 
 
 def all_report(nodes, kind, member, after, limit=60):
-    wait(lambda: None not in times_of(nodes, kind, member, after), limit, 0.25)
+    seconds_until(lambda: None not in times_of(nodes, kind, member, after), limit, 0.25)
     times = times_of(nodes, kind, member, after)
     return [t for t in times if t is not None], times.count(None)
 
@@ -162,11 +106,11 @@ def span(values, unit="s"):
     return f"{statistics.median(values):.2f} {unit} ({min(values):.2f} to {max(values):.2f}, {len(values)} times)"
 
 
-def start_cluster(binary, directory, n):
-    nodes = [Node(binary, directory, 0)]
-    wait(lambda: os.path.getsize(nodes[0].log) > 0)
+def start_cluster(lab, n):
+    nodes = [Node(lab, 0)]
+    nodes[0].wait_for("up")
     for index in range(1, n):
-        nodes.append(Node(binary, directory, index, join=nodes[0].address))
+        nodes.append(Node(lab, index, join=nodes[0].bind))
     last_start = nodes[-1].started
     names = {node.name for node in nodes}
 
@@ -178,7 +122,7 @@ def start_cluster(binary, directory, n):
         missing = names - first.keys() - {node.name}
         return None if missing else max(first.values())
 
-    if not wait(lambda: all(last_joined(node) for node in nodes), 120, 0.5):
+    if not seconds_until(lambda: all(last_joined(node) for node in nodes), 120, 0.5):
         sys.exit("the agents did not join each other")
     return nodes, max(last_joined(node) for node in nodes) - last_start
 
@@ -187,16 +131,16 @@ def stop(nodes):
     """Stops all agents by SIGTERM. Returns the seconds until the last has ended, and exit codes."""
     at = time.time()
     for node in nodes:
-        node.process.send_signal(signal.SIGTERM)
-    codes = sorted({node.process.wait(30) for node in nodes})
+        node.process.send(signal.SIGTERM)
+    codes = sorted({node.process.popen.wait(30) for node in nodes})
     return time.time() - at, codes
 
 
-def measure_starts(binary, directory, n, starts):
+def measure_starts(lab, n, starts):
     """Measures the start of clusters, and returns the last one, which still runs."""
     durations, stopped, codes = [], [], set()
     for round_ in range(starts):
-        nodes, complete = start_cluster(binary, directory, n)
+        nodes, complete = start_cluster(lab, n)
         durations.append(complete)
         if round_ + 1 < starts:
             last, exits = stop(nodes)
@@ -208,16 +152,15 @@ def measure_starts(binary, directory, n, starts):
     return nodes
 
 
-def measure_joiner(binary, directory, nodes, times):
+def measure_joiner(lab, nodes, times):
     reached = []
     for round_ in range(times):
-        joiner = Node(binary, directory, len(nodes) + 100 + round_, host=f"127.0.1.{round_ + 1}",
-                      join=nodes[round_ % len(nodes)].address)
+        joiner = Node(lab, len(nodes) + 100 + round_, host=f"127.0.1.{round_ + 1}",
+                      join=nodes[round_ % len(nodes)].bind)
         known, missing = all_report(nodes, "joined", joiner.name, joiner.started, 30)
         if not missing:
             reached.append(max(known) - joiner.started)
-        joiner.process.send_signal(signal.SIGTERM)
-        joiner.process.wait(10)
+        joiner.end(signal.SIGTERM, 10)
         time.sleep(1)
     row("new member known to all, from its start", "<= 0.50 s", span(reached))
 
@@ -229,8 +172,8 @@ class Streams:
         self.deliveries, self.stopped = {}, threading.Event()
         self.selector = selectors.DefaultSelector()
         for node in nodes:
-            connection = socket.create_connection((node.host, 7373), 10)
-            connection.sendall(f"GET /v1/events HTTP/1.1\r\nHost: {node.host}\r\n\r\n".encode())
+            connection = socket.create_connection((node.host.ip, 7373), 10)
+            connection.sendall(f"GET /v1/events HTTP/1.1\r\nHost: {node.host.ip}\r\n\r\n".encode())
             # The stream misses no event after its response header.
             if b"200 OK" not in connection.recv(4096):
                 sys.exit(f"{node.name} returns no event stream")
@@ -268,8 +211,10 @@ def measure_events(nodes, times):
     for round_ in range(times):
         name, sender = f"event-{round_}", nodes[(round_ * 5) % len(nodes)]
         at = time.time()
-        sender.post("/v1/event", {"name": name, "payload": "abc123"})
-        wait(lambda: len(streams.deliveries.get(name, ())) == len(nodes), 30, 0.1)
+        answer = sender.request("/v1/event", "POST", {"name": name, "payload": "abc123"}, 10)
+        if answer.status != 200:
+            raise Failure(f"{sender.name} rejects an event: {answer.text}")
+        seconds_until(lambda: len(streams.deliveries.get(name, ())) == len(nodes), 30, 0.1)
         received = sorted(streams.deliveries.get(name, {}).values())
         lost += len(nodes) - len(received)
         half.append(received[len(received) // 2] - at)
@@ -280,20 +225,20 @@ def measure_events(nodes, times):
     row("user event received by half", "-", span(half))
 
 
-def measure_kills(binary, directory, nodes, kills):
+def measure_kills(lab, nodes, kills):
     first, everywhere, health = [], [], 0
     for round_ in range(kills):
         victim = nodes[(7 * round_ + 3) % len(nodes)]
         others = [node for node in nodes if node is not victim]
         at = time.time()
-        victim.kill()
+        victim.end()
         died, missing = all_report(others, "died", victim.name, at, 60)
         health = max([health] + [node.get("/v1/info")["local_health"] for node in others])
         if missing:
             sys.exit(f"{missing} agents never detected the crash of {victim.name}")
         first.append(min(died) - at)
         everywhere.append(max(died) - at)
-        nodes[nodes.index(victim)] = Node(binary, directory, victim.index, join=others[0].address)
+        nodes[nodes.index(victim)] = Node(lab, victim.index, join=others[0].bind)
         all_report(others, "joined", victim.name, at, 30)
         time.sleep(3)
     row("kill -9 until the first agent reports it dead", "-", span(first))
@@ -322,15 +267,15 @@ def measure_idle(nodes, seconds, own_network):
         f"{max(u[1] for u in usage2):.1f} MiB, {max(u[2] for u in usage2):.1f} of it not shared")
 
 
-def measure_new_address(binary, directory, nodes):
+def measure_new_address(lab, nodes):
     victim, others = nodes[5], nodes[:5] + nodes[6:]
-    victim.kill()
+    victim.end()
     time.sleep(0.5)
-    moved = Node(binary, directory, victim.index, host="127.0.2.1", join=others[0].address)
-    accepted = lambda: all(any(m["name"] == moved.name and m["address"] == moved.address
+    moved = Node(lab, victim.index, host="127.0.2.1", join=others[0].bind)
+    accepted = lambda: all(any(m["name"] == moved.name and m["address"] == moved.bind
                                and m["state"] == "alive" for m in node.get("/v1/members")["members"])
                            for node in (others[0], others[len(others) // 2], others[-1]))
-    duration = time.time() - moved.started if wait(accepted, 60) else None
+    duration = time.time() - moved.started if seconds_until(accepted, 60) else None
     nodes[5] = moved
     row("member accepted at a new address", "< 2 s", f"{duration:.2f} s" if duration else "never")
 
@@ -364,8 +309,8 @@ def measure_forgery(nodes):
     before = int(next(m["incarnation"] for m in nodes[0].get("/v1/members")["members"]
                       if m["name"] == target.name))
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as s:
-        host, port = nodes[3].address.split(":")
-        s.bind((nodes[4].host, 0))
+        host, port = nodes[3].bind.split(":")
+        s.bind((nodes[4].host.ip, 0))
         at = time.time()
         s.sendto(forged_accusation(target.name), (host, int(port)))
 
@@ -373,7 +318,7 @@ def measure_forgery(nodes):
         return next((m["state"] == "alive" and int(m["incarnation"]) > before
                      for m in node.get("/v1/members")["members"] if m["name"] == target.name), False)
 
-    everywhere = wait(lambda: all(refuted(node) for node in nodes), 30, 0.05)
+    everywhere = seconds_until(lambda: all(refuted(node) for node in nodes), 30, 0.05)
     duration = f"{time.time() - at:.2f} s" if everywhere else "never"
     died = [t for t in times_of(nodes, "died", target.name, at) if t]
     back = [t for t in times_of(nodes, "joined", target.name, at) if t]
@@ -393,24 +338,19 @@ def main():
     parser.add_argument("--events", type=int, default=20)
     parser.add_argument("--only-events", action="store_true", help="measure only user events")
     args = parser.parse_args()
-    nodes = []
-    with tempfile.TemporaryDirectory() as directory:
-        try:
-            print(f"{args.nodes} agents, {os.cpu_count()} cores")
-            if args.only_events:
-                nodes, _ = start_cluster(args.binary, directory, args.nodes)
-                measure_events(nodes, args.events)
-            else:
-                nodes = measure_starts(args.binary, directory, args.nodes, args.starts)
-                measure_idle(nodes, args.idle, own_network)
-                measure_events(nodes, args.events)
-                measure_joiner(args.binary, directory, nodes, 5)
-                measure_kills(args.binary, directory, nodes, args.kills)
-                measure_new_address(args.binary, directory, nodes)
-                measure_forgery(nodes)
-        finally:
-            for node in nodes:
-                node.kill()
+    with Lab(args.binary) as lab:
+        print(f"{args.nodes} agents, {os.cpu_count()} cores")
+        if args.only_events:
+            nodes, _ = start_cluster(lab, args.nodes)
+            measure_events(nodes, args.events)
+        else:
+            nodes = measure_starts(lab, args.nodes, args.starts)
+            measure_idle(nodes, args.idle, own_network)
+            measure_events(nodes, args.events)
+            measure_joiner(lab, nodes, 5)
+            measure_kills(lab, nodes, args.kills)
+            measure_new_address(lab, nodes)
+            measure_forgery(nodes)
     print("\n| measured | goal | reached |\n|---|---|---|")
     for what, goal, reached in ROWS:
         print(f"| {what} | {goal} | {reached} |")

@@ -6,7 +6,7 @@
 
 The script submits an equal share of the events to each agent by HTTP, and reads `/v1/events` of
 each agent. It fails if an event is lost without being counted, if a member is suspected, or if the
-admin endpoint does not answer. Linux only; needs Python 3.8 and no packages.
+admin endpoint does not answer. Linux only; needs Python 3.11 and no packages.
 """
 import argparse
 import json
@@ -15,11 +15,15 @@ import selectors
 import socket
 import statistics
 import sys
-import tempfile
 import threading
 import time
+from pathlib import Path
+
+sys.path.append(str(Path(__file__).resolve().parents[1]))
 
 from figures import ROWS, isolate, row, seconds_of, start_cluster
+
+from lab import Failure, Lab
 
 TICK = 0.01
 
@@ -30,13 +34,13 @@ class Submitter:
     def __init__(self, node):
         self.node, self.submitted, self.accepted, self.rejected = node, 0, 0, 0
         self.out, self.tail = b"", b""
-        self.socket = socket.create_connection((node.host, 7373), 10)
+        self.socket = socket.create_connection((node.host.ip, 7373), 10)
         self.socket.setblocking(False)
 
     def submit(self):
         body = json.dumps({"name": "flood", "payload": f"{self.node.name}:{self.submitted}:{time.time():.4f}"})
         self.submitted += 1
-        head = f"POST /v1/event HTTP/1.1\r\nHost: {self.node.host}\r\nContent-Type: application/json\r\n"
+        head = f"POST /v1/event HTTP/1.1\r\nHost: {self.node.host.ip}\r\nContent-Type: application/json\r\n"
         self.out += f"{head}Content-Length: {len(body)}\r\n\r\n{body}".encode()
 
     def transfer(self):
@@ -68,8 +72,8 @@ class Reader(threading.Thread):
         self.chunks, self.stopped = {node.name: [] for node in nodes}, threading.Event()
         self.selector = selectors.DefaultSelector()
         for node in nodes:
-            connection = socket.create_connection((node.host, 7373), 10)
-            connection.sendall(f"GET /v1/events HTTP/1.1\r\nHost: {node.host}\r\n\r\n".encode())
+            connection = socket.create_connection((node.host.ip, 7373), 10)
+            connection.sendall(f"GET /v1/events HTTP/1.1\r\nHost: {node.host.ip}\r\n\r\n".encode())
             connection.recv(4096)
             self.selector.register(connection, selectors.EVENT_READ, node.name)
 
@@ -115,7 +119,7 @@ class Monitor(threading.Thread):
             try:
                 node.get("/v1/info" if turn % 2 else "/v1/members")
                 self.durations.append((time.monotonic() - at) * 1000)
-            except OSError:
+            except (OSError, Failure):
                 self.failed += 1
             self.resident = max(self.resident, node.usage()[1])
             turn += 1
@@ -183,28 +187,23 @@ def main():
     parser.add_argument("--rate", type=float, default=2000, help="events per second, all agents together")
     parser.add_argument("--seconds", type=float, default=30)
     args = parser.parse_args()
-    nodes = []
-    with tempfile.TemporaryDirectory() as directory:
-        try:
-            print(f"{args.nodes} agents, {os.cpu_count()} cores")
-            nodes, _ = start_cluster(args.binary, directory, args.nodes)
-            reader, monitor, idle = Reader(nodes), Monitor(nodes), max(node.usage()[1] for node in nodes)
-            reader.start()
-            monitor.start()
-            cpu = sum(node.usage()[0] for node in nodes)
-            start = time.monotonic()
-            submitters = submit_all(nodes, args.rate, args.seconds)
-            passed = time.monotonic() - start
-            spent = sum(node.usage()[0] for node in nodes) - cpu
-            wait_until_idle(nodes)
-            monitor.stopped.set()
-            reader.stopped.set()
-            reader.join()
-            monitor.join()
-            errors = report(nodes, submitters, reader, monitor, (idle, spent / passed, passed))
-        finally:
-            for node in nodes:
-                node.kill()
+    with Lab(args.binary) as lab:
+        print(f"{args.nodes} agents, {os.cpu_count()} cores")
+        nodes, _ = start_cluster(lab, args.nodes)
+        reader, monitor, idle = Reader(nodes), Monitor(nodes), max(node.usage()[1] for node in nodes)
+        reader.start()
+        monitor.start()
+        cpu = sum(node.usage()[0] for node in nodes)
+        start = time.monotonic()
+        submitters = submit_all(nodes, args.rate, args.seconds)
+        passed = time.monotonic() - start
+        spent = sum(node.usage()[0] for node in nodes) - cpu
+        wait_until_idle(nodes)
+        monitor.stopped.set()
+        reader.stopped.set()
+        reader.join()
+        monitor.join()
+        errors = report(nodes, submitters, reader, monitor, (idle, spent / passed, passed))
     print("\n| measured | goal | reached |\n|---|---|---|")
     for what, goal, reached in ROWS:
         print(f"| {what} | {goal} | {reached} |")

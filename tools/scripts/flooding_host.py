@@ -10,7 +10,7 @@ each. Then it sends as many as a thread can, with 200 idle streams. Meanwhile it
 starts a new one, and requests the agent's status.
 
 It fails if one of these happens with the rate limits: a live member is declared dead, the killed
-one is not detected, the new one cannot join, or a request fails. Linux only; needs Python 3.8 and
+one is not detected, the new one cannot join, or a request fails. Linux only; needs Python 3.11 and
 no packages.
 """
 import argparse
@@ -18,11 +18,15 @@ import os
 import socket
 import statistics
 import sys
-import tempfile
 import threading
 import time
+from pathlib import Path
 
-from figures import ROWS, Node, all_report, isolate, row, wait
+sys.path.append(str(Path(__file__).resolve().parents[1]))
+
+from figures import ROWS, Node, all_report, isolate, row
+
+from lab import Failure, Lab, seconds_until
 
 # `ping` in swim-wire/testdata/v1.txt
 PING = bytes.fromhex("08011a047377696d220d0a0b08ac0212066e6f64652d31")
@@ -86,7 +90,7 @@ class StatusRequests(threading.Thread):
             try:
                 self.node.get("/v1/info")
                 self.durations.append((time.monotonic() - at) * 1000)
-            except OSError:
+            except (OSError, Failure):
                 self.failed += 1
 
 
@@ -110,52 +114,49 @@ def cost(node, to, args):
     return spent * 1e6 / count, (dropped_now - dropped_before) / count
 
 
-def measure(args, directory, variant, options):
+def measure(args, lab, variant, options):
     nodes, errors = [], []
-    try:
-        for index in range(5):
-            nodes.append(Node(args.binary, directory, index, f"127.43.1.{index + 1}", nodes and nodes[0].address, options))
-        alive = lambda node, count: node.get("/v1/info")["members"]["alive"] == count
-        if not wait(lambda: all(alive(node, 5) for node in nodes)):
-            sys.exit("the agents did not join each other")
-        to = ("127.43.1.1", 7946)
-        each, share = cost(nodes[0], to, args)
-        row(f"{variant}: processor time for each ping of an unknown peer, {args.rate:,.0f} per second", "-",
-            f"{each:.2f} us, {share:.0%} dropped by the rate limiter")
-        flood, requests = Flood(to, args.hosts), StatusRequests(nodes[0])
-        streams = silent_streams(to, 200)
-        flood.start()
-        requests.start()
-        began = time.monotonic()
-        time.sleep(2)
-        killed = time.time()
-        nodes[-1].kill()
-        newcomer = Node(args.binary, directory, 9, "127.43.2.1", nodes[0].address, options)
-        found, missing = all_report(nodes[:-1], "died", nodes[-1].name, killed)
-        joined = wait(lambda: newcomer.get("/v1/info")["ready"], 60)
-        known, unaware = all_report(nodes[:-1], "joined", newcomer.name, newcomer.started)
-        requests.stopped.set()
-        requests.join()
-        flood.stop()
-        passed, sent = time.monotonic() - began, flood.sent
-        for stream in streams:
-            stream.close()
-        died = {event[2] for node in nodes for event in node.events() if event[1] == "died"} - {nodes[-1].name}
-        suspected = sum(event[1] == "suspected" and event[2] != nodes[-1].name for node in nodes for event in node.events())
-        nodes.append(newcomer)
-        row(f"{variant}: with {sent / passed:,.0f} datagrams per second and 200 idle streams, kill -9 until dead for all", "-",
-            f"{max(found) - killed:.2f} s" if found and not missing else "not detected")
-        row(f"{variant}: new member known to all", "-", f"{max(known) - newcomer.started:.2f} s" if known and not unaware else "never")
-        durations = sorted(requests.durations) or [float("nan")]
-        row(f"{variant}: /v1/info meanwhile", "-", f"{statistics.median(durations):.1f} ms, worst {durations[-1]:.1f} ms, {requests.failed} failed")
-        row(f"{variant}: live members suspected, declared dead", "-", f"{suspected}, {len(died)}")
-        for failed, error in [(died, f"declared dead: {sorted(died)}"), (missing, "the killed member was not detected"),
-                              (not joined or unaware, "the new member could not join"), (requests.failed, "status requests failed")]:
-            if failed:
-                errors.append(error)
-    finally:
-        for node in nodes:
-            node.kill()
+    for index in range(5):
+        nodes.append(Node(lab, index, f"127.43.1.{index + 1}", nodes and nodes[0].bind, options))
+        nodes[-1].wait_for("up")
+    alive = lambda node, count: node.get("/v1/info")["members"]["alive"] == count
+    if not seconds_until(lambda: all(alive(node, 5) for node in nodes), 60):
+        sys.exit("the agents did not join each other")
+    to = ("127.43.1.1", 7946)
+    each, share = cost(nodes[0], to, args)
+    row(f"{variant}: processor time for each ping of an unknown peer, {args.rate:,.0f} per second", "-",
+        f"{each:.2f} us, {share:.0%} dropped by the rate limiter")
+    flood, requests = Flood(to, args.hosts), StatusRequests(nodes[0])
+    streams = silent_streams(to, 200)
+    flood.start()
+    requests.start()
+    began = time.monotonic()
+    time.sleep(2)
+    killed = time.time()
+    nodes[-1].end()
+    newcomer = Node(lab, 9, "127.43.2.1", nodes[0].bind, options)
+    found, missing = all_report(nodes[:-1], "died", nodes[-1].name, killed)
+    newcomer.wait_for("up")
+    joined = seconds_until(lambda: newcomer.get("/v1/info")["ready"], 60)
+    known, unaware = all_report(nodes[:-1], "joined", newcomer.name, newcomer.started)
+    requests.stopped.set()
+    requests.join()
+    flood.stop()
+    passed, sent = time.monotonic() - began, flood.sent
+    for stream in streams:
+        stream.close()
+    died = {event[2] for node in nodes for event in node.events() if event[1] == "died"} - {nodes[-1].name}
+    suspected = sum(event[1] == "suspected" and event[2] != nodes[-1].name for node in nodes for event in node.events())
+    row(f"{variant}: with {sent / passed:,.0f} datagrams per second and 200 idle streams, kill -9 until dead for all", "-",
+        f"{max(found) - killed:.2f} s" if found and not missing else "not detected")
+    row(f"{variant}: new member known to all", "-", f"{max(known) - newcomer.started:.2f} s" if known and not unaware else "never")
+    durations = sorted(requests.durations) or [float("nan")]
+    row(f"{variant}: /v1/info meanwhile", "-", f"{statistics.median(durations):.1f} ms, worst {durations[-1]:.1f} ms, {requests.failed} failed")
+    row(f"{variant}: live members suspected, declared dead", "-", f"{suspected}, {len(died)}")
+    for failed, error in [(died, f"declared dead: {sorted(died)}"), (missing, "the killed member was not detected"),
+                          (not joined or unaware, "the new member could not join"), (requests.failed, "status requests failed")]:
+        if failed:
+            errors.append(error)
     return errors
 
 
@@ -168,9 +169,10 @@ def main():
     parser.add_argument("--hosts", type=int, default=1, help="number of source addresses")
     args = parser.parse_args()
     print(f"5 agents, {os.cpu_count()} cores")
-    with tempfile.TemporaryDirectory() as directory:
-        measure(args, directory, "without limits", NO_LIMITS)
-        errors = measure(args, directory, "with limits", ())
+    with Lab(args.binary) as lab:
+        measure(args, lab, "without limits", NO_LIMITS)
+    with Lab(args.binary) as lab:
+        errors = measure(args, lab, "with limits", ())
     print("\n| measured | goal | reached |\n|---|---|---|")
     for what, goal, reached in ROWS:
         print(f"| {what} | {goal} | {reached} |")

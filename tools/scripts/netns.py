@@ -10,20 +10,22 @@ runs through all cases. After each case, all eight views must be equal, no live 
 and no agent may have more threads, descriptors or memory than before.
 
 The script prints one table, and fails if a case fails. `docs/internals/testing.md` describes the
-cases, and `faults.py` contains them. Needs Linux, iproute2, nftables and Python 3.8, but no
+cases, and `faults.py` contains them. Needs Linux, iproute2, nftables and Python 3.11, but no
 packages.
 """
 import argparse
 import os
 import signal
-import subprocess
 import sys
-import tempfile
 import time
+from pathlib import Path
+
+sys.path.append(str(Path(__file__).resolve().parents[1]))
 
 from faults import CASES, FALSE_DEATH, QUICK, count
-from figures import wait
-from hosts import LIMIT, Host, Network, isolate, wait_for_agreement
+from hosts import LIMIT, Host, Network, wait_for_agreement
+
+from lab import Lab, sandbox, seconds_until
 
 KINDS = ("tasks", "threads", "descriptors", "KiB")
 TOLERANCES = (4, 2, 4, 4096)  # tolerance for each after a case
@@ -38,18 +40,17 @@ ROWS = []
 class World:
     """All hosts, and the events of their agents since the start of a case."""
 
-    def __init__(self, binary, directory, kills):
-        self.network, self.kills, self.directory = Network(), kills, directory
-        self.hosts = [Host(self.network, binary, directory, index) for index in range(1, 9)]
+    def __init__(self, session, kills):
+        self.network, self.kills, self.session = Network(), kills, session
+        self.hosts = [Host(self.network, session, index) for index in range(1, 9)]
         self.marks, self.before, self.tolerances = {}, {}, TOLERANCES
 
     def __getitem__(self, index):
         return self.hosts[index - 1]
 
     def use_quic(self):
-        subprocess.run([self[1].binary, "tls", "init", "--dir", self.directory], check=True)
         for host in self.hosts:
-            host.use_quic()
+            host.flags += self.session.quic_flags(host.name)
         self.tolerances = QUIC_TOLERANCES
 
     def start(self):
@@ -87,8 +88,8 @@ class World:
         self.network.remove_delays()
         for host in self.hosts:
             host.set_drop_rules()
-            if host.alive():
-                host.process.send_signal(signal.SIGCONT)
+            if host.is_running():
+                host.process.send(signal.SIGCONT)
             else:
                 host.start()
 
@@ -106,7 +107,7 @@ class World:
                     if new > old + tolerance:
                         more.append(f"{host.name}: {new} {what}, {old} before")
             return more
-        return [] if wait(lambda: not found(), 90, 1) else found()
+        return [] if seconds_until(lambda: not found(), 90, 1) else found()
 
     def resource_use(self):
         """Describes the dropped packets, and the maximum use of each resource by any agent."""
@@ -148,16 +149,14 @@ def main():
     parser.add_argument("--quick", action="store_true", help="run a few cases, in less than three minutes")
     parser.add_argument("--quic", action="store_true", help="connect the agents by QUIC, with certificates")
     parser.add_argument("--kills", type=float, default=60, help="length of the case that kills agents, in seconds")
-    parser.add_argument("--logs", help="directory for the agents' logs, which are deleted otherwise")
+    parser.add_argument("--logs", type=Path, help="directory for the agents' logs, which are deleted otherwise")
     args = parser.parse_args()
     if not os.access(args.binary, os.X_OK):
         sys.exit(f"{args.binary} is not executable: run cargo build --release, or set --binary")
-    isolate()
+    sandbox.isolate()
     cases = [named[name] for name in args.only] if args.only else QUICK if args.quick else CASES
-    with tempfile.TemporaryDirectory() as directory:
-        if args.logs:
-            os.makedirs(args.logs, exist_ok=True)
-        world = World(os.path.realpath(args.binary), args.logs or directory, args.kills)
+    with Lab(args.binary, args.logs) as session:
+        world = World(session, args.kills)
         if args.quic:
             world.use_quic()
         world.start()

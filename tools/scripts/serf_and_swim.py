@@ -2,43 +2,10 @@
 import http.client
 import json
 import os
-import re
-import signal
 import socket
 import subprocess
 import sys
-import threading
 import time
-
-STARTED = []
-
-
-class Process:
-    """Process whose output lines are stored with their time."""
-
-    def __init__(self, command, env=None):
-        self.lines = []
-        self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
-                                        stderr=subprocess.STDOUT, env=dict(os.environ, **(env or {})))
-        STARTED.append(self.process)
-        self.reader = threading.Thread(target=self.read, daemon=True)
-        self.reader.start()
-
-    def read(self):
-        for line in self.process.stdout:
-            self.lines.append((time.monotonic(), line.decode("utf-8", "replace")))
-
-    def when(self, pattern, after=0.0):
-        """Returns the time of the first line that matches, or None."""
-        return next((at for at, line in list(self.lines) if at >= after and re.search(pattern, line)), None)
-
-    def end(self, how=signal.SIGKILL, limit=60):
-        """Sends a signal. Returns the seconds until the process has ended, and its exit code."""
-        at = time.monotonic()
-        if self.process.poll() is None:
-            self.process.send_signal(how)
-        code = self.process.wait(limit)
-        return time.monotonic() - at, code
 
 
 class FinishedCommand:
@@ -58,11 +25,12 @@ class FinishedCommand:
 class Kind:
     """Common part of both kinds of agents."""
 
-    def __init__(self, binary, base, directory):
-        self.binary, self.base, self.directory = binary, base, directory
+    def __init__(self, binary, base, lab):
+        self.binary, self.base, self.lab, self.directory = binary, base, lab, lab.folder
 
     def start(self, index, join=None, handlers=()):
-        agent = Process(self.command(index, self.host(index), join and self.host(join), handlers))
+        command = self.command(index, self.host(index), join and self.host(join), handlers)
+        agent = self.lab.start(f"{self.name}-{index}", command, timed=True)
         agent.index, agent.name = index, f"n{index}"
         return agent
 

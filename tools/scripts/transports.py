@@ -5,85 +5,80 @@
     tools/scripts/transports.py [--nodes 32] [--kills 9] [--idle 60]
 
 For each transport, N agents start at once. A silent host is an agent that is stopped by SIGSTOP.
-Linux only; needs Python 3.8 and no packages.
+Linux only; needs Python 3.11, iproute2 and nftables.
 """
 import argparse
-import os
 import signal
 import statistics
-import subprocess
 import sys
-import tempfile
 import time
 from pathlib import Path
 
-from figures import Node, all_report, isolate, lo_bytes, wait
+sys.path.append(str(Path(__file__).resolve().parents[1]))
+
+from figures import Node, all_report, isolate, lo_bytes
+
+from lab import Lab, sandbox, seconds_until
 
 # Pause before the idle time, in seconds: the gossip about the start ends within it.
 SETTLE = 20
 
 
-def flags(binary: str, directory: str, transport: str, name: str) -> list[str]:
+def flags(lab: Lab, transport: str, name: str) -> list[str]:
     """Returns the flags of one agent."""
     if transport == "udp":
         return []
     if transport == "sealed":
-        return ["--keyring-file", f"{directory}/keyring"]
-    subprocess.run([binary, "tls", "issue", name, "--dir", directory], check=True, capture_output=True)
-    return ["--transport", "quic", "--tls-ca", f"{directory}/ca.pem",
-            "--tls-cert", f"{directory}/{name}.pem", "--tls-key", f"{directory}/{name}.key"]
+        return ["--keyring-file", "keyring"]
+    return lab.quic_flags(name)
 
 
-def measure(binary: str, directory: str, transport: str, args: argparse.Namespace) -> dict[str, str]:
+def measure(lab: Lab, transport: str, args: argparse.Namespace) -> dict[str, str]:
     """Returns the figures of one transport."""
     names = [f"node-{index:06}" for index in range(args.nodes)]
-    more = [flags(binary, directory, transport, name) for name in names]
-    nodes = [Node(binary, directory, 0, more=more[0])]
-    wait(lambda: os.path.getsize(nodes[0].log) > 0)
-    nodes += [Node(binary, directory, index, join=nodes[0].address, more=more[index])
+    more = [flags(lab, transport, name) for name in names]
+    nodes = [Node(lab, 0, more=more[0])]
+    nodes[0].wait_for("up")
+    nodes += [Node(lab, index, join=nodes[0].bind, more=more[index])
               for index in range(1, args.nodes)]
-    try:
-        started = nodes[-1].started
+    started = nodes[-1].started
 
-        def complete(node: Node) -> float | None:
-            joined = {member: at for at, kind, member in node.events() if kind == "joined"}
-            return max(joined.values()) if len(joined) == args.nodes - 1 else None
+    def complete(node: Node) -> float | None:
+        joined = {member: at for at, kind, member in node.events() if kind == "joined"}
+        return max(joined.values()) if len(joined) == args.nodes - 1 else None
 
-        if not wait(lambda: all(complete(node) for node in nodes), 300, 1):
-            sys.exit(f"{transport}: the agents did not join each other")
-        joined = max(complete(node) or 0 for node in nodes) - started
-        time.sleep(SETTLE)
-        usage, (octets, packets), start = [node.usage() for node in nodes], lo_bytes(), time.time()
-        time.sleep(args.idle)
-        passed, (octets2, packets2) = time.time() - start, lo_bytes()
-        usage2 = [node.usage() for node in nodes]
-        cpu = statistics.mean(b[0] - a[0] for a, b in zip(usage, usage2)) / passed * 1000
-        false = sum(kind in ("suspected", "died") for node in nodes for _, kind, _ in node.events())
-        detected = []
-        for victim in nodes[1:args.kills + 1]:
-            others = nodes[:1] + nodes[nodes.index(victim) + 1:]
-            at = time.time()
-            victim.process.send_signal(signal.SIGSTOP)
-            died, missing = all_report(others, "died", victim.name, at, 60)
-            detected.append(max(died) - at if not missing else float("inf"))
-        return {
-            "start of all until all know all": f"{joined:.1f} s",
-            "idle CPU": f"{cpu:.2f} ms/s",
-            "idle traffic, with IP and UDP headers":
-                f"{(octets2 - octets) / passed / args.nodes:.0f} B/s in "
-                f"{(packets2 - packets) / passed / args.nodes:.2f} packets/s",
-            "memory that is not shared": f"{statistics.mean(u[2] for u in usage2):.1f} MiB",
-            "false suspicions and deaths": str(false),
-            "silent host known to all, median": f"{statistics.median(detected):.2f} s",
-        }
-    finally:
-        for node in nodes:
-            node.kill()
+    if not seconds_until(lambda: all(complete(node) for node in nodes), 300, 1):
+        sys.exit(f"{transport}: the agents did not join each other")
+    joined = max(complete(node) or 0 for node in nodes) - started
+    time.sleep(SETTLE)
+    usage, (octets, packets), start = [node.usage() for node in nodes], lo_bytes(), time.time()
+    time.sleep(args.idle)
+    passed, (octets2, packets2) = time.time() - start, lo_bytes()
+    usage2 = [node.usage() for node in nodes]
+    cpu = statistics.mean(b[0] - a[0] for a, b in zip(usage, usage2)) / passed * 1000
+    false = sum(kind in ("suspected", "died") for node in nodes for _, kind, _ in node.events())
+    detected = []
+    for victim in nodes[1:args.kills + 1]:
+        others = nodes[:1] + nodes[nodes.index(victim) + 1:]
+        at = time.time()
+        victim.process.send(signal.SIGSTOP)
+        died, missing = all_report(others, "died", victim.name, at, 60)
+        detected.append(max(died) - at if not missing else float("inf"))
+    return {
+        "start of all until all know all": f"{joined:.1f} s",
+        "idle CPU": f"{cpu:.2f} ms/s",
+        "idle traffic, with IP and UDP headers":
+            f"{(octets2 - octets) / passed / args.nodes:.0f} B/s in "
+            f"{(packets2 - packets) / passed / args.nodes:.2f} packets/s",
+        "memory that is not shared": f"{statistics.mean(u[2] for u in usage2):.1f} MiB",
+        "false suspicions and deaths": str(false),
+        "silent host known to all, median": f"{statistics.median(detected):.2f} s",
+    }
 
 
 def main() -> None:
     if not isolate():
-        sys.exit("needs a network namespace of its own: unshare -n is not permitted")
+        sys.exit(f"needs a network namespace of its own: {sandbox.obstacle()}")
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("--binary", default="target/release/swim")
     parser.add_argument("--nodes", type=int, default=32)
@@ -91,16 +86,12 @@ def main() -> None:
     parser.add_argument("--idle", type=float, default=60)
     parser.add_argument("--only", choices=["udp", "sealed", "quic"])
     args = parser.parse_args()
-    binary = str(Path(args.binary).resolve())
     results = {}
-    with tempfile.TemporaryDirectory() as directory:
-        key = subprocess.run([binary, "keygen", "--out", f"{directory}/keyring"], check=False)
-        authority = subprocess.run([binary, "tls", "init", "--dir", directory], check=False)
-        if key.returncode or authority.returncode:
-            sys.exit("cannot create keys")
-        for transport in [args.only] if args.only else ["udp", "sealed", "quic"]:
-            results[transport] = measure(binary, directory, transport, args)
-            print(transport, results[transport], flush=True)
+    for transport in [args.only] if args.only else ["udp", "sealed", "quic"]:
+        with Lab(args.binary) as lab:
+            lab.swim("keygen", "--out", "keyring")
+            results[transport] = measure(lab, transport, args)
+        print(transport, results[transport], flush=True)
     print(f"\n| {args.nodes} agents | " + " | ".join(results) + " |")
     print("|---" * (len(results) + 1) + "|")
     for what in next(iter(results.values())):
