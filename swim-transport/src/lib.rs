@@ -6,7 +6,7 @@
 //! | type | use |
 //! |---|---|
 //! | [`NetTransport`] | production: UDP and TCP on one port, IPv4 and IPv6 |
-//! | [`MemoryTransport`] of a [`memory::Network`] | tests: counted traffic, links to cut |
+//! | [`MemoryTransport`] of a [`memory::Network`] | tests: cut and slow links, frozen processes |
 //! | [`Faulty`] around another | tests: seeded loss, delay, duplicates, reordering, partitions |
 //! | `Arc<T>` of any of them | one transport for several tasks |
 //!

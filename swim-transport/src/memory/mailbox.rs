@@ -4,10 +4,12 @@ use std::collections::VecDeque;
 use std::sync::{Mutex, PoisonError};
 
 use tokio::sync::Notify;
+use tokio::time::{Instant, timeout_at};
 
 #[derive(Debug)]
 pub(super) struct Mailbox<T> {
-    items: Mutex<VecDeque<T>>,
+    /// In the order of arrival. An item with a time cannot be read before it.
+    items: Mutex<VecDeque<(Option<Instant>, T)>>,
     arrived: Notify,
     capacity: usize,
 }
@@ -18,15 +20,21 @@ impl<T> Mailbox<T> {
         Self { items: Mutex::default(), arrived: Notify::new(), capacity }
     }
 
-    /// Appends `item`, or returns it if the queue is full.
-    pub(super) fn push(&self, item: T) -> Result<(), T> {
+    /// Adds an item that arrives now or at the given time. Returns it if the queue is full.
+    pub(super) fn push(&self, item: T, arrival: Option<Instant>) -> Result<(), T> {
         let mut items = self.items.lock().unwrap_or_else(PoisonError::into_inner);
         if items.len() >= self.capacity {
             return Err(item);
         }
-        items.push_back(item);
+        let is_earlier = |other: Instant| other <= arrival.unwrap_or_else(Instant::now);
+        let previous = items.iter().rposition(|(other, _)| other.is_none_or(is_earlier));
+        items.insert(previous.map_or(0, |index| index + 1), (arrival, item));
         drop(items);
-        self.arrived.notify_one();
+        match arrival {
+            None => self.arrived.notify_one(),
+            // Each reader sets its own timer, because any of them may be cancelled.
+            Some(_) => self.arrived.notify_waiters(),
+        }
         Ok(())
     }
 
@@ -39,15 +47,22 @@ impl<T> Mailbox<T> {
         // would starve the other tasks of its thread.
         tokio::task::consume_budget().await;
         loop {
-            // A push between `take` and the wait leaves a permit, so the wait ends immediately.
-            if let Some(item) = self.take() {
-                return item;
+            // Created first, so that a push between `take` and the wait ends the wait.
+            let pushed = self.arrived.notified();
+            match self.take() {
+                Ok(item) => return item,
+                Err(Some(arrival)) => drop(timeout_at(arrival, pushed).await),
+                Err(None) => pushed.await,
             }
-            self.arrived.notified().await;
         }
     }
 
-    fn take(&self) -> Option<T> {
-        self.items.lock().unwrap_or_else(PoisonError::into_inner).pop_front()
+    /// Removes the oldest item that has arrived. The error is the time of the next arrival.
+    fn take(&self) -> Result<T, Option<Instant>> {
+        let mut items = self.items.lock().unwrap_or_else(PoisonError::into_inner);
+        match items.front() {
+            Some((Some(arrival), _)) if *arrival > Instant::now() => Err(Some(*arrival)),
+            _ => items.pop_front().map(|(_, item)| item).ok_or(None),
+        }
     }
 }

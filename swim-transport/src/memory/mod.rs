@@ -1,8 +1,9 @@
-//! An in-memory network for tests. It counts the traffic of each link and can cut links.
+//! An in-memory network for tests. It counts the traffic of each link, and can cut links, slow
+//! them down and freeze processes.
 //!
-//! It is deterministic in a single-threaded runtime, and works with paused time. Datagrams arrive
-//! immediately and in order, or are lost and counted. For delay, random loss and reordering, wrap
-//! the transport in [`Faulty`](crate::Faulty).
+//! It is deterministic in a single-threaded runtime, and works with paused time. By default,
+//! datagrams arrive immediately and in order, or are lost and counted. For random loss, jitter and
+//! reordering, wrap the transport in [`Faulty`](crate::Faulty).
 //!
 //! ```
 //! use bytes::BytesMut;
@@ -31,12 +32,15 @@
 
 pub(crate) mod link;
 mod mailbox;
+mod process;
 pub(crate) mod stream;
+mod uplink;
 
 use std::collections::{BTreeMap, HashMap};
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 
@@ -44,7 +48,9 @@ use crate::error::{BacklogFull, BindError, Oversize};
 use crate::transport::Transport;
 use link::{Link, Traffic};
 use mailbox::Mailbox;
+use process::Process;
 use stream::MemoryStream;
+use uplink::Uplink;
 
 /// Default of [`Network::with_mtu`]: the maximum of UDP.
 const DEFAULT_MTU: usize = 65_507;
@@ -60,7 +66,7 @@ const FIRST_FREE_PORT: u16 = 49_152;
 
 /// A network of [`MemoryTransport`]s. Clones are handles to the same network.
 ///
-/// Addresses are only names: `0.0.0.0` is not a wildcard. The network keeps about 150 bytes for
+/// Addresses are only names: `0.0.0.0` is not a wildcard. The network keeps about 180 bytes for
 /// each ordered pair of addresses that had traffic or was cut.
 #[derive(Debug, Clone, Default)]
 pub struct Network {
@@ -73,6 +79,8 @@ struct NetworkState {
     /// By sender and receiver. Links outlive their endpoints, so a cut also applies to the next
     /// transport on the address.
     links: BTreeMap<(SocketAddr, SocketAddr), Arc<Link>>,
+    /// By sender. They outlive their endpoints too.
+    uplinks: HashMap<SocketAddr, Arc<Uplink>>,
     mtu: usize,
     queue: usize,
     next_port: u16,
@@ -83,6 +91,7 @@ struct NetworkState {
 struct Endpoint {
     datagrams: Mailbox<(SocketAddr, Bytes)>,
     streams: Mailbox<(SocketAddr, MemoryStream)>,
+    process: Arc<Process>,
 }
 
 impl Default for NetworkState {
@@ -90,6 +99,7 @@ impl Default for NetworkState {
         Self {
             endpoints: HashMap::new(),
             links: BTreeMap::new(),
+            uplinks: HashMap::new(),
             mtu: DEFAULT_MTU,
             queue: DEFAULT_QUEUE,
             next_port: FIRST_FREE_PORT,
@@ -99,7 +109,8 @@ impl Default for NetworkState {
 
 impl NetworkState {
     fn link(&mut self, from: SocketAddr, to: SocketAddr) -> &Arc<Link> {
-        self.links.entry((from, to)).or_default()
+        let link = || Arc::new(Link::new(Arc::clone(self.uplinks.entry(from).or_default())));
+        self.links.entry((from, to)).or_insert_with(link)
     }
 
     /// Returns a free port on `ip`. The search continues after the port that was tried last, so a
@@ -156,6 +167,7 @@ impl Network {
         let endpoint = Arc::new(Endpoint {
             datagrams: Mailbox::new(state.queue),
             streams: Mailbox::new(BACKLOG),
+            process: Arc::default(),
         });
         state.endpoints.insert(local, Arc::clone(&endpoint));
         let mtu = state.mtu;
@@ -184,6 +196,50 @@ impl Network {
     /// Restores every link. O(links).
     pub fn heal_all(&self) {
         self.lock().links.values().for_each(|link| link.set_cut(false));
+    }
+
+    /// Limits the rate at which `from` sends, in bits per second and at least 1. `None`, the
+    /// default, removes the limit. The rate also applies to the next transport on the address.
+    ///
+    /// Datagrams and streams to all peers share one queue. Streams take turns, and their writers
+    /// wait. A datagram that would wait for a second or more is lost, and counted in
+    /// [`Traffic::lost_congested`]. Only payload counts, and queued bytes keep their time.
+    pub fn set_rate(&self, from: SocketAddr, bits_per_second: Option<u64>) {
+        self.lock().uplinks.entry(from).or_default().set_rate(bits_per_second);
+    }
+
+    /// Delays all that `from` sends by at most an hour: datagrams, the bytes of streams and their
+    /// end. The default is zero. The delay also applies to the next transport on the address.
+    ///
+    /// `connect` takes the delays of both ends. A stream has at most 64 KiB on their way, like the
+    /// window of TCP. A datagram is counted when it is sent, and takes its place in the receiver's
+    /// [queue](Self::with_queue) from then on. A later cut does not stop it.
+    pub fn set_delay(&self, from: SocketAddr, delay: Duration) {
+        self.lock().uplinks.entry(from).or_default().set_delay(delay);
+    }
+
+    /// Freezes the process that is bound to `addr`, until [`thaw`](Self::thaw) or until its
+    /// transport is dropped. It has no effect on a free address.
+    ///
+    /// Peers see what SIGSTOP would show them. The host still accepts streams, and buffers their
+    /// bytes and the datagrams up to the usual limits. The process receives, accepts, connects,
+    /// reads and writes nothing: these calls wait. A stream that it drops stays open.
+    ///
+    /// **Its tasks and timers keep running**, unlike after SIGSTOP, because they belong to the
+    /// runtime. So its timeouts expire on time, and a node sees silent peers and no jump of the
+    /// clock. The datagrams that it sends meanwhile are lost, and counted in
+    /// [`Traffic::lost_frozen`].
+    pub fn freeze(&self, addr: SocketAddr) {
+        if let Some(endpoint) = self.lock().endpoints.get(&addr) {
+            endpoint.process.freeze();
+        }
+    }
+
+    /// Lets a [frozen](Self::freeze) process continue. It receives what its host has buffered.
+    pub fn thaw(&self, addr: SocketAddr) {
+        if let Some(endpoint) = self.lock().endpoints.get(&addr) {
+            endpoint.process.thaw();
+        }
     }
 
     /// Returns the traffic from `from` to `to`; all zero if there was none.
@@ -223,6 +279,34 @@ pub struct MemoryTransport {
 impl Drop for MemoryTransport {
     fn drop(&mut self) {
         self.network.lock().endpoints.remove(&self.local);
+        self.endpoint.process.thaw();
+    }
+}
+
+impl MemoryTransport {
+    async fn open(&self, to: SocketAddr) -> io::Result<MemoryStream> {
+        let out = Arc::clone(self.network.lock().link(self.local, to));
+        let back = Arc::clone(self.network.lock().link(to, self.local));
+        let round_trip = out.uplink.delay() + back.uplink.delay();
+        if !round_trip.is_zero() {
+            tokio::time::sleep(round_trip).await;
+        }
+        if out.is_cut() || back.is_cut() {
+            return Err(refused(io::ErrorKind::HostUnreachable, to, "the link is cut"));
+        }
+        let state = self.network.lock();
+        let Some(endpoint) = state.endpoints.get(&to) else {
+            return Err(refused(io::ErrorKind::ConnectionRefused, to, "nobody is bound there"));
+        };
+        let (ours, theirs) = MemoryStream::pair(
+            (Arc::clone(&self.endpoint.process), Arc::clone(&out)),
+            (Arc::clone(&endpoint.process), back),
+        );
+        if endpoint.streams.push((self.local, theirs), None).is_err() {
+            return Err(BacklogFull { to }.into());
+        }
+        out.opened();
+        Ok(ours)
     }
 }
 
@@ -246,13 +330,27 @@ impl Transport for MemoryTransport {
         Oversize::check(datagram.len(), self.mtu)?;
         let mut state = self.network.lock();
         let link = Arc::clone(state.link(self.local, to));
+        link.sent(datagram.len());
+        if self.endpoint.process.is_frozen() {
+            link.lost_frozen();
+            return Ok(());
+        }
+        if link.uplink.is_congested() {
+            link.lost_congested();
+            return Ok(());
+        }
+        let arrival = link.uplink.book(datagram.len()).map(|booking| booking.arrival);
         let Some(endpoint) = state.endpoints.get(&to) else {
             link.lost_nobody();
             return Ok(());
         };
         if link.is_cut() {
             link.lost_cut();
-        } else if endpoint.datagrams.push((self.local, Bytes::copy_from_slice(datagram))).is_ok() {
+        } else if endpoint
+            .datagrams
+            .push((self.local, Bytes::copy_from_slice(datagram)), arrival)
+            .is_ok()
+        {
             link.delivered(datagram.len());
         } else {
             link.lost_full();
@@ -261,34 +359,21 @@ impl Transport for MemoryTransport {
     }
 
     async fn recv_from(&self, buf: &mut BytesMut) -> io::Result<SocketAddr> {
-        let (from, datagram) = self.endpoint.datagrams.pop().await;
+        let (from, datagram) = self.endpoint.process.run(self.endpoint.datagrams.pop()).await;
         buf.clear();
         buf.extend_from_slice(&datagram);
         Ok(from)
     }
 
-    /// Never waits: the stream is open once it is in the queue of the peer.
+    /// Waits only for the [delays](Network::set_delay): the stream is open once it is in the queue
+    /// of the peer.
     async fn connect(&self, to: SocketAddr) -> io::Result<MemoryStream> {
-        let mut state = self.network.lock();
-        let out = Arc::clone(state.link(self.local, to));
-        let back = Arc::clone(state.link(to, self.local));
-        if out.is_cut() || back.is_cut() {
-            return Err(refused(io::ErrorKind::HostUnreachable, to, "the link is cut"));
-        }
-        let Some(endpoint) = state.endpoints.get(&to) else {
-            return Err(refused(io::ErrorKind::ConnectionRefused, to, "nobody is bound there"));
-        };
-        let (ours, theirs) = MemoryStream::pair(Arc::clone(&out), back);
-        if endpoint.streams.push((self.local, theirs)).is_err() {
-            return Err(BacklogFull { to }.into());
-        }
-        out.opened();
-        Ok(ours)
+        self.endpoint.process.run(self.open(to)).await
     }
 
     /// Returns the address to which the peer is bound, including its port.
     async fn accept(&self) -> io::Result<(MemoryStream, SocketAddr)> {
-        let (from, stream) = self.endpoint.streams.pop().await;
+        let (from, stream) = self.endpoint.process.run(self.endpoint.streams.pop()).await;
         Ok((stream, from))
     }
 }

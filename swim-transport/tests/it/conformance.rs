@@ -3,7 +3,7 @@
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 
-use swim_transport::{Faulty, MemoryTransport, NetTransport, Network, conformance};
+use swim_transport::{Faulty, MemoryTransport, NetTransport, Network, Transport, conformance};
 
 use crate::has_ipv6;
 
@@ -52,6 +52,18 @@ async fn memory_conforms_on_several_threads() {
 async fn memory_conforms_with_small_mtu_and_queue() {
     let network = Network::new().with_mtu(512).with_queue(16);
     conformance::run_all(async || memory(&network)).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn memory_conforms_with_rate_and_delay() {
+    let network = Network::new();
+    conformance::run_all(async || {
+        let transport = memory(&network);
+        network.set_rate(transport.local_addr(), Some(100_000_000));
+        network.set_delay(transport.local_addr(), std::time::Duration::from_millis(3));
+        transport
+    })
+    .await;
 }
 
 #[tokio::test(start_paused = true)]

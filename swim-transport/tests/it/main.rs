@@ -6,6 +6,7 @@ mod conformance;
 mod conformance_rejects;
 mod faulty;
 mod memory;
+mod memory_timing;
 mod net;
 #[cfg(feature = "conformance")]
 mod quic_like;

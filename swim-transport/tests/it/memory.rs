@@ -8,15 +8,15 @@ use bytes::BytesMut;
 use swim_transport::{BacklogFull, BindError, MemoryTransport, Network, Transport};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-fn addr(last: u8) -> SocketAddr {
+pub(crate) fn addr(last: u8) -> SocketAddr {
     SocketAddr::from(([10, 0, 0, last], 7946))
 }
 
-fn pair(network: &Network) -> (MemoryTransport, MemoryTransport) {
+pub(crate) fn pair(network: &Network) -> (MemoryTransport, MemoryTransport) {
     (network.bind(addr(1)).expect("it is free"), network.bind(addr(2)).expect("it is free"))
 }
 
-async fn received(transport: &MemoryTransport) -> Vec<u8> {
+pub(crate) async fn received(transport: &MemoryTransport) -> Vec<u8> {
     let mut buf = BytesMut::new();
     transport.recv_from(&mut buf).await.expect("memory does not fail");
     buf.to_vec()
@@ -62,6 +62,7 @@ async fn cut_link_loses_datagrams_until_healed() {
     b.send_to(addr(1), b"lost").expect("loss is no error");
     assert_eq!(network.total_traffic().lost_cut, 2);
     assert_eq!(network.total_traffic().lost(), 2);
+    assert_eq!(network.total_traffic().sent_bytes, 8);
 
     network.heal(addr(1), addr(2));
     a.send_to(addr(2), b"there").expect("sent");
