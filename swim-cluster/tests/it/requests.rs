@@ -222,3 +222,24 @@ async fn requests_pass_loss_duplicates_and_blocked_udp() {
         assert_eq!(calls.load(Relaxed), 60);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn lost_answer_of_slow_handler_comes_by_stream() {
+    for (len, work) in [(10, 2 * SECOND), (10, 4 * SECOND), (5_000, 4 * SECOND)] {
+        let network = Network::new();
+        let transport = Faulty::new(network.bind(addr(1)).unwrap(), 1);
+        let faults = transport.faults();
+        let server = over(transport, 1).spawn().await.unwrap();
+        let client = builder(&network, 2).spawn().await.unwrap();
+        alive(&client, 2).await;
+        server.on_request("get", move |_| {
+            let faults = faults.clone();
+            async move {
+                sleep(work).await;
+                faults.set_loss(1.0);
+                Ok(vec![1])
+            }
+        });
+        assert_eq!(client.request("n1", "get", vec![0; len]).await, Ok(vec![1]), "{len} {work:?}");
+    }
+}

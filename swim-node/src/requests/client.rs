@@ -32,9 +32,11 @@ struct Open {
     /// Its entry in `Client::timers`.
     due: Instant,
     sent: u32,
+    /// When the next repetition is due if the member confirms the last one.
+    next_repetition: Instant,
     /// Whether it takes a place in the window of its member.
     is_in_window: bool,
-    /// Whether the member has confirmed that the handler runs.
+    /// Whether the member has answered the last repetition: the handler runs.
     is_running: bool,
 }
 
@@ -87,6 +89,7 @@ impl Client {
             deadline,
             due: deadline,
             sent: 0,
+            next_repetition: deadline,
             is_in_window: false,
             is_running: false,
         };
@@ -163,7 +166,11 @@ impl Client {
         let first = if is_large { STREAM_RETRY } else { DATAGRAM_RETRY };
         let retry = (first * 2_u32.pow(request.sent.min(8))).min(MAX_RETRY);
         (request.sent, request.is_in_window) = (request.sent + 1, true);
-        self.set_timer(cx, id, cx.now() + retry);
+        request.next_repetition = cx.now() + retry;
+        // Without a new confirmation, the answer may have been lost, and a stream soon asks for it.
+        let was_running = std::mem::take(&mut request.is_running);
+        let wait = if was_running { retry.min(STREAM_RETRY) } else { retry };
+        self.set_timer(cx, id, cx.now() + wait);
         Some(true)
     }
 
@@ -212,8 +219,14 @@ impl Client {
 
     /// Notes that the handler runs. A slow handler then delays no other request.
     pub(super) fn record_running(&mut self, cx: &mut Context<'_>, id: u64) {
+        let Some(request) = self.open.get_mut(&id) else { return };
+        request.is_running = true;
+        // Outside of the window, it has been confirmed already or waits for its next repetition.
+        if request.is_in_window {
+            let at = request.next_repetition;
+            self.set_timer(cx, id, at);
+        }
         let Some(to) = self.leave_window(id) else { return };
-        self.open.entry(id).and_modify(|request| request.is_running = true);
         self.send_waiting(cx, &to);
     }
 
