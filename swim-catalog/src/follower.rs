@@ -33,7 +33,8 @@ pub(crate) async fn run(node: Node, index: watch::Sender<Index>) {
     loop {
         let mut has_new_members = false;
         tokio::select! {
-            update = keys.next() => if update.is_none() { return },
+            // In a fixed order, so that equal seeds give equal runs.
+            biased;
             changed = members.changed() => match changed {
                 Ok(()) => has_new_members = true,
                 Err(_) => return,
@@ -44,6 +45,7 @@ pub(crate) async fn run(node: Node, index: watch::Sender<Index>) {
                 Ok(()) => is_synced = true,
                 Err(error) => return tracing::debug!("the catalog ends: {error}"),
             },
+            update = keys.next() => if update.is_none() { return },
         }
         index.send_if_modified(|index| {
             let before = (index.version, index.is_synced);
