@@ -1,0 +1,84 @@
+//! The answers of untouched members have the healthy instances, and lose the failed ones in time.
+
+use super::load::Load;
+use crate::history::{Event, History, Record, Violation};
+use crate::plan::{END, Kind, Member, Millis, SECOND, STRAIN};
+
+/// Time to notice and spread a death, beyond the tolerated pause.
+const DETECTION: Millis = 10 * SECOND;
+
+/// Returns the last report of a running member's check, and its time.
+fn health(history: &History, member: Member, at: Millis) -> Option<(bool, Millis)> {
+    history.before(member, at).find_map(|record| match record.event {
+        Event::Reported { is_healthy } => Some((is_healthy, record.at)),
+        _ => None,
+    })
+}
+
+pub(super) fn check(history: &History, load: &Load<'_>, found: &mut Vec<Violation>) {
+    for observer in 0..history.plan.members {
+        let is_answer = |it: &&Record| matches!(it.event, Event::Instances { .. });
+        let own = history.records.iter().filter(|it| it.member == observer);
+        let answers: Vec<_> = own.filter(is_answer).collect();
+        for (index, answer) in answers.iter().enumerate() {
+            // An answer is most overdue just before the next one.
+            let at = answers.get(index + 1).map_or(END, |next| next.at - 1);
+            if at >= STRAIN.start && history.faults_on(&[observer], &(at..at)).next().is_none() {
+                check_answer(history, load, answer, at, found);
+            }
+        }
+    }
+}
+
+fn check_answer(
+    history: &History,
+    load: &Load<'_>,
+    answer: &Record,
+    at: Millis,
+    found: &mut Vec<Violation>,
+) {
+    let Event::Instances { healthy, count, is_stale } = &answer.event else { return };
+    let (plan, observer) = (&history.plan, answer.member);
+    let mut expected_count = 0;
+    for member in 0..plan.members {
+        let pair = [member, observer];
+        let is_touched = history.faults_on(&[member], &(at..at)).next().is_some();
+        let (is_healthy, since) = match health(history, member, at) {
+            Some((is_healthy, since)) => {
+                expected_count += 1 + if member == 0 { plan.more_services } else { 0 };
+                let is_due = load.deadline(pair, since).is_some_and(|deadline| deadline <= at);
+                if (!is_due || is_touched) && at < END {
+                    continue;
+                }
+                (is_healthy, since)
+            }
+            None => {
+                let is_stop = |it: &&Record| it.member == member && it.event == Event::Stopped;
+                let stops = history.records.iter().filter(is_stop);
+                let since = stops.map(|it| it.at).rfind(|since| *since <= at).unwrap_or(0);
+                let has_outage = history.faults_on(&[observer], &(since..at)).any(Kind::is_outage);
+                if (at < since + plan.tolerate_pause + DETECTION || has_outage) && at < END {
+                    continue;
+                }
+                (false, since)
+            }
+        };
+        if healthy.contains(&member) != is_healthy {
+            let kind =
+                if is_healthy { "healthy instance missing" } else { "failed instance stays" };
+            let stale = if *is_stale { "stale " } else { "" };
+            let text =
+                format!("the {stale}answer of n{observer} is {healthy:?}, wrong for n{member}");
+            found.push(Violation { kind, time: since..at, members: pair.into(), text });
+        }
+    }
+    if at == END && !is_stale && *count != expected_count {
+        let text = format!("n{observer} has {count} instances at the end, not {expected_count}");
+        found.push(Violation {
+            kind: "no agreement",
+            time: answer.at..at,
+            members: vec![observer],
+            text,
+        });
+    }
+}

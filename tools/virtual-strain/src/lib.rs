@@ -1,0 +1,76 @@
+//! Tests keys, requests and services under random faults, on virtual time.
+//!
+//! A seed gives a `Plan`. Running it gives a `History`, and the checks read only that. The test has
+//! a crate of its own, because no package of a shipped crate has the list of known failures.
+#![cfg(test)]
+
+mod checks;
+mod history;
+mod known_failures;
+mod payload;
+mod plan;
+mod report;
+mod run;
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+use plan::Plan;
+
+/// Together, these show every known failure.
+const FIXED_SEEDS: [u64; 6] = [10, 6, 26, 46, 308, 374];
+
+/// Reads `SWIM_SEEDS`, which is a seed or a range such as `100..200`.
+fn selected_seeds() -> Option<Range<u64>> {
+    let text = std::env::var("SWIM_SEEDS").ok()?;
+    let number = |part: &str| part.parse::<u64>().ok();
+    let seeds = match text.split_once("..") {
+        Some((start, end)) => number(start).zip(number(end)).map(|(start, end)| start..end),
+        None => number(&text).map(|seed| seed..seed.saturating_add(1)),
+    };
+    let seeds = seeds.filter(|seeds| !seeds.is_empty());
+    assert!(seeds.is_some(), "SWIM_SEEDS={text} is neither a seed nor a range such as 100..200");
+    seeds
+}
+
+#[test]
+fn promises_hold_under_random_faults() {
+    let (known, selected) = (known_failures::load(), selected_seeds());
+    let seeds: Box<dyn Iterator<Item = u64>> = match selected.clone() {
+        Some(range) => Box::new(range),
+        None => Box::new(FIXED_SEEDS.into_iter()),
+    };
+    let (mut failed, mut occurred) = (Vec::new(), BTreeSet::new());
+    for seed in seeds {
+        let history = run::run(Plan::new(seed));
+        let (mut names, mut kinds) = (BTreeSet::new(), BTreeSet::new());
+        for violation in checks::check(&history) {
+            let circumstances = history.circumstances(&violation);
+            match known.iter().find(|(_, entry)| entry.matches(&violation, &circumstances)) {
+                Some((name, _)) => drop(names.insert(name)),
+                // Later violations of a kind mostly have the same cause.
+                None if kinds.insert(violation.kind) => report::print(&history, &violation),
+                None => {}
+            }
+        }
+        println!("seed {seed}: violations {kinds:?}, known failures {names:?}");
+        failed.extend((!kinds.is_empty()).then_some(seed));
+        occurred.extend(names);
+    }
+    assert!(failed.is_empty(), "promises are broken with the seeds {failed:?}");
+    let missing: Vec<_> = known.keys().filter(|name| !occurred.contains(name)).collect();
+    assert!(
+        selected.is_some() || missing.is_empty(),
+        "the known failures {missing:?} no longer occur: remove them from {}, or if they are not \
+         fixed, add a seed that shows them to FIXED_SEEDS",
+        known_failures::PATH
+    );
+}
+
+#[test]
+fn equal_seeds_give_equal_runs() {
+    let [first, second] = [FIXED_SEEDS[0]; 2].map(|seed| run::run(Plan::new(seed)));
+    let difference = first.records.iter().zip(&second.records).find(|(one, other)| one != other);
+    assert_eq!(difference, None);
+    assert_eq!((first.records.len(), first.traffic), (second.records.len(), second.traffic));
+}
