@@ -176,7 +176,7 @@ def main():
     print("\n| measured | goal | reached |\n|---|---|---|")
     for what, goal, reached in ROWS:
         print(f"| {what} | {goal} | {reached} |")
-    sys.exit("\n".join(errors))
+    sys.exit("\n".join(errors) or None)
 
 
 if __name__ == "__main__":
