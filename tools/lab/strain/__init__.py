@@ -3,5 +3,5 @@
     seed -> plan (sizes, schedule) -> run (in a sandbox) -> history -> checker -> report
 
 Only the run touches agents. A plan depends on nothing but its seed and options, and the checker on
-nothing but a history. `tools/strain --help` lists the options.
+nothing but a history. `tools/strain.py --help` lists the options.
 """

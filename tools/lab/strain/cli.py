@@ -69,7 +69,7 @@ def plans(options: argparse.Namespace) -> Iterator[Plan]:
 
 
 def repeat_command(options: argparse.Namespace, plan: Plan) -> str:
-    words = ["tools/strain", "--program", options.program, "--old", options.old]
+    words = ["tools/strain.py", "--program", options.program, "--old", options.old]
     words += ["--seed", plan.seed, "--seconds", plan.seconds]
     words += [] if plan.faults else ["--no-faults"]
     words += ["--ignore-known"] if options.ignore_known else []

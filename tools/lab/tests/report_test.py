@@ -55,6 +55,9 @@ class Report(unittest.TestCase):
 
     def test_known_failures_name_real_circumstances(self) -> None:
         for entry in known_failures.load():
+            # The test on virtual time shares the list, and has circumstances of its own.
+            if "virtual time" in entry.during:
+                continue
             words = {
                 word.removesuffix(" elsewhere") for it in entry.during for word in it.split("|")
             }
