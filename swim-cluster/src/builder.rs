@@ -17,12 +17,10 @@ use crate::discovery::{Resolver, Seed};
 use crate::driver::BoundTransport;
 use crate::driver::address_watch::Rebind;
 use crate::error::SpawnError;
+use crate::internal::DEFAULT_PORT;
 #[cfg(feature = "seal")]
 use crate::keys::{Keys, Mode};
 use crate::queries::{Pattern, Patterns};
-
-/// Default port for datagrams and streams.
-pub const DEFAULT_PORT: u16 = 7946;
 
 /// Settings of a node. Everything has a default.
 ///

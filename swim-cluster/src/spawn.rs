@@ -11,8 +11,7 @@ use swim_wire::Codec;
 use tokio::time::{Instant, sleep};
 
 use crate::builder::{
-    DEFAULT_PORT, GivenKeys, MakeCodec, MakeTransport, NodeBuilder, Settings, check_seeds,
-    missing_feature,
+    GivenKeys, MakeCodec, MakeTransport, NodeBuilder, Settings, check_seeds, missing_feature,
 };
 use crate::diagnostics::meter::Meter;
 use crate::discovery::host::{host_name, is_local};
@@ -21,6 +20,7 @@ use crate::driver::address_watch::AddressWatch;
 use crate::driver::dyn_transport::{BoxFuture, DynTransport};
 use crate::driver::{self, BoundTransport, Setup};
 use crate::error::SpawnError;
+use crate::internal::DEFAULT_PORT;
 use crate::keys::Keyholder;
 use crate::node::Node;
 use crate::panics::{catch, catch_future};

@@ -8,8 +8,10 @@ pub mod shell;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-pub use crate::builder::DEFAULT_PORT;
 pub use crate::discovery::host::host_name;
+
+/// Default port for datagrams and streams.
+pub const DEFAULT_PORT: u16 = 7946;
 
 /// Locks a mutex. No code panics while it holds a lock, so poisoning is ignored.
 pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
