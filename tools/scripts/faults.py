@@ -293,6 +293,9 @@ def address(world):
     host.host.change_address("10.77.1.7")
     host.start(seeds=())
     at_once = wait_for_agreement(world.hosts)
+    # A log can lag behind the member list. The death of the old process precedes the return in it.
+    until(lambda: all(world.events("joined", other) or other.logged("has a new address")
+                      for other in world.hosts if other is not host), limit=10)
     # The killed process is dead. An agent whose own connection came too late to be refused takes
     # the verdict from the others.
     crashed = {event[1] for event in world.events("died") if event[3] == "crashed"} & {"n7"}
