@@ -30,7 +30,7 @@ pub enum Seq {
     Cookie(u64),
 }
 
-/// Bits of a sequence number below the three that tell its kind.
+/// Bits of a sequence number below the three that encode its kind.
 const NUMBER_BITS: u32 = 61;
 
 impl Seq {

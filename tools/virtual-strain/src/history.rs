@@ -1,4 +1,4 @@
-//! What a run has recorded, and the questions about faults that the checks share.
+//! The records of a run, and the questions about faults that the checks share.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;

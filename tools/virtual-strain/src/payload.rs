@@ -1,4 +1,4 @@
-//! Bytes that name their origin, so that a receiver can tell whether they are intact.
+//! Bytes that name their origin, so that a receiver can check whether they are intact.
 
 /// A prime, so that bytes which have moved by the size of a buffer differ.
 const PERIOD: usize = 251;
