@@ -10,7 +10,7 @@ use swim_cluster::kv::KvError;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use crate::checks::{Outcome, Runner, Verdict};
+use crate::checks::{Capacity, Outcome, Runner, Verdict};
 use crate::error::CatalogError;
 use crate::instance::{KEY_PREFIX, encode};
 use crate::service::Service;
@@ -50,6 +50,7 @@ struct State {
 #[derive(Debug)]
 pub(crate) struct Registry {
     node: Node,
+    pub(crate) capacity: Arc<Capacity>,
     state: Mutex<State>,
     /// Held from reading the state until it is published, so that no older state comes last.
     publishing: tokio::sync::Mutex<()>,
@@ -69,7 +70,12 @@ impl State {
 
 impl Registry {
     pub(crate) fn new(node: Node) -> Arc<Self> {
-        Arc::new(Self { node, state: Mutex::default(), publishing: tokio::sync::Mutex::default() })
+        Arc::new(Self {
+            node,
+            capacity: Arc::default(),
+            state: Mutex::default(),
+            publishing: tokio::sync::Mutex::default(),
+        })
     }
 
     /// Runs and publishes exactly these services. Those whose checks are unchanged keep their
@@ -101,7 +107,8 @@ impl Registry {
         let verdicts: Vec<Arc<Mutex<Verdict>>> =
             service.checks.iter().map(|_| Arc::default()).collect();
         for (check, verdict) in service.checks.iter().zip(&verdicts) {
-            let runner = Runner::new(check.clone(), reports.subscribe());
+            let runner =
+                Runner::new(check.clone(), reports.subscribe(), Arc::clone(&self.capacity));
             let run = run_check(
                 Arc::downgrade(self),
                 service.id().to_owned(),

@@ -2,20 +2,22 @@
 //!
 //! A new kind needs a field of [`Check`], a line in `Check::kinds`, and an arm in `Runner::probe`.
 
+mod capacity;
 mod command;
 mod http;
+mod schedule;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use tokio::net::TcpStream;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::timeout;
 
 use crate::status::Status;
+pub(crate) use capacity::Capacity;
+use schedule::Schedule;
 
-const DEFAULT_INTERVAL: Duration = Duration::from_secs(10);
-const DEFAULT_TIMEOUT: Duration = Duration::from_secs(5);
 const MIN_TIME: Duration = Duration::from_millis(10);
 const MAX_TIME: Duration = Duration::from_secs(86_400);
 const MAX_THRESHOLD: u8 = 100;
@@ -131,12 +133,16 @@ impl Check {
 pub(crate) struct Runner {
     pub(crate) check: Check,
     reports: watch::Receiver<Outcome>,
-    next_start: Instant,
+    schedule: Schedule,
 }
 
 impl Runner {
-    pub(crate) fn new(check: Check, reports: watch::Receiver<Outcome>) -> Self {
-        Self { check, reports, next_start: Instant::now() }
+    pub(crate) fn new(
+        check: Check,
+        reports: watch::Receiver<Outcome>,
+        capacity: Arc<Capacity>,
+    ) -> Self {
+        Self { check, reports, schedule: Schedule::new(capacity) }
     }
 
     /// Waits for the next result.
@@ -149,26 +155,7 @@ impl Runner {
                 Err(_) => Err(format!("no report for {ttl:?}")),
             };
         }
-        let interval = self.check.interval.unwrap_or(DEFAULT_INTERVAL);
-        let limit = self.check.timeout.unwrap_or(interval.min(DEFAULT_TIMEOUT));
-        sleep_until(self.next_start).await;
-        self.next_start = Instant::now() + interval;
-        // An idle task should not have the memory of a TLS connection.
-        let probed = timeout(limit, Box::pin(self.probe())).await;
-        probed.unwrap_or_else(|_| Err(format!("no result within {limit:?}")))
-    }
-
-    async fn probe(&self) -> Outcome {
-        match &self.check {
-            Check { http: Some(url), tls_skip_verify, .. } => {
-                http::get(url, *tls_skip_verify).await
-            }
-            Check { command: Some(command), .. } => command::run(command).await,
-            Check { tcp, .. } => {
-                let connected = TcpStream::connect(tcp.as_deref().unwrap_or_default()).await;
-                connected.map(|_| "connected".to_owned()).map_err(|error| error.to_string())
-            }
-        }
+        self.schedule.next(&self.check).await
     }
 }
 
