@@ -112,6 +112,14 @@ impl Node {
         std::mem::take(&mut lock(&self.context.stored_members))
     }
 
+    /// Returns a number that stays across restarts, but changes after a release before 0.4.0 has
+    /// used the data directory. A file that such a release does not know may be outdated then.
+    /// Returns `None` if the node has started without its stored state.
+    #[doc(hidden)]
+    pub fn series(&self) -> Option<u32> {
+        self.context.series
+    }
+
     /// Returns a snapshot of all members. Until the node has [joined](Self::joined), it knows only
     /// itself. After the node has stopped, this is its last snapshot. O(1).
     pub fn members(&self) -> Members {

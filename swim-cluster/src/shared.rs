@@ -22,6 +22,7 @@ pub(crate) struct NodeContext {
     #[cfg(feature = "kv")]
     pub(crate) copies: tokio::sync::watch::Receiver<swim_kv::Copies>,
     pub(crate) stored_members: Mutex<Vec<(String, SocketAddr)>>,
+    pub(crate) series: Option<u32>,
     pub(crate) allow: Vec<Subnet>,
     pub(crate) max_members: usize,
     pub(crate) started_at: Instant,

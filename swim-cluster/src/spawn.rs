@@ -85,6 +85,7 @@ async fn start(
         Some(path) => Some(restore(path, &mut config, has_default_name, Arc::clone(&meter)).await?),
         None => None,
     };
+    let series = opening.as_ref().and_then(|opening| opening.series);
 
     let found_seeds = match settings.bind {
         Some(bind) if !bind.ip().is_unspecified() || settings.advertise.is_some() => Vec::new(),
@@ -133,6 +134,7 @@ async fn start(
         stored_members: Mutex::new(stored_members(config.stored.as_ref())),
         #[cfg(feature = "kv")]
         copies,
+        series,
         allow: config.allow.clone(),
         max_members: config.max_members,
         started_at: Instant::now(),

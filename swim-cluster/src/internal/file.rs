@@ -31,24 +31,33 @@ pub fn read(path: &Path, mebibytes: u64) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
+/// The cause of an error after which a file has its new contents, but may lose them with the power.
+#[derive(Debug, thiserror::Error)]
+#[error("the file is written, but the disk does not confirm that: {0}")]
+struct Unconfirmed(io::Error);
+
+/// Returns true if the file is replaced in spite of this error of [`replace`].
+pub fn is_unconfirmed(error: &io::Error) -> bool {
+    error.get_ref().is_some_and(|cause| cause.is::<Unconfirmed>())
+}
+
 /// Replaces or creates a file, and syncs it and its directory. A symbolic link is itself replaced.
 ///
 /// # Errors
-/// Returns the error of the system. The file is unchanged.
+/// Returns the error of the system. The file is unchanged, unless the error [`is_unconfirmed`].
 pub fn replace(path: &Path, bytes: &[u8], readers: Readers) -> io::Result<()> {
     let new = NewFile::write(path, bytes, readers)?;
     // A directory that cannot be synced is an error while the old file is still in place.
-    sync_directory_of(path)?;
+    let sync = directory_sync(path)?;
+    sync()?;
     new.rename()?;
-    // The file is already replaced, so an error must not be returned.
-    let _ = sync_directory_of(path);
-    Ok(())
+    sync().map_err(|error| io::Error::new(error.kind(), Unconfirmed(error)))
 }
 
 /// Like [`replace`], but replaces the target of a symbolic link. For paths that users choose.
 ///
 /// # Errors
-/// Returns the error of the system. The file is unchanged.
+/// As [`replace`].
 pub fn replace_target(path: &Path, bytes: &[u8], readers: Readers) -> io::Result<()> {
     match fs::canonicalize(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => replace(path, bytes, readers),
@@ -116,10 +125,26 @@ fn create(path: &Path, readers: Readers) -> io::Result<File> {
 
 /// Stores the name of a file on disk. Only Unix needs this step.
 pub(crate) fn sync_directory_of(path: &Path) -> io::Result<()> {
-    if cfg!(unix) {
-        File::open(path.with_file_name("."))?.sync_all()?;
-    }
-    Ok(())
+    directory_sync(path)?()
+}
+
+/// Returns a function that syncs the directory of a file, and needs no further descriptor.
+fn directory_sync(path: &Path) -> io::Result<impl Fn() -> io::Result<()>> {
+    let directory = if cfg!(unix) { Some(File::open(path.with_file_name("."))?) } else { None };
+    Ok(move || directory.as_ref().map_or(Ok(()), File::sync_all))
+}
+
+/// Creates a directory with its parents, and stores their names on disk. Without that, a power
+/// failure could take the directory with all its synced files.
+pub(crate) fn create_directory(path: &Path) -> io::Result<()> {
+    let is_missing = |path: &&Path| path.file_name().is_some() && !path.exists();
+    let missing: Vec<&Path> = path.ancestors().take_while(is_missing).collect();
+    fs::create_dir_all(path)?;
+    missing.into_iter().try_for_each(|created| match sync_directory_of(created) {
+        // A parent may allow its users to write, but not to read.
+        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Ok(()),
+        synced => synced,
+    })
 }
 
 #[cfg(all(test, unix))]
@@ -194,6 +219,16 @@ mod tests {
         replace(&link, b"third", Readers::All).unwrap();
         assert!(!link.is_symlink());
         assert_eq!(fs::read(target).unwrap(), b"second");
+        fs::remove_dir_all(place).unwrap();
+    }
+
+    #[test]
+    fn directory_is_created_with_its_parents() {
+        let place = place("parents");
+        for _ in 0..2 {
+            create_directory(&place.join("a/b/")).unwrap();
+            assert!(place.join("a/b").is_dir());
+        }
         fs::remove_dir_all(place).unwrap();
     }
 

@@ -55,7 +55,7 @@ fn is_mounted_secret(file: &File, metadata: &std::fs::Metadata) -> io::Result<bo
 /// can access the new file. If `path` is a symbolic link, its target is replaced.
 ///
 /// # Errors
-/// Returns the error of the system. The file is unchanged.
+/// Returns the error of the system. The file is unchanged, unless the error says otherwise.
 pub fn write_private(path: &Path, text: &[u8]) -> io::Result<()> {
     file::replace_target(path, text, Readers::Owner)
 }

@@ -6,9 +6,10 @@ use std::sync::Arc;
 
 use swim_wire::seal::{Keyring, KeyringError, Mode, Seal, SealError};
 use tokio::runtime;
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, OwnedMutexGuard};
 use tokio::task::{self, JoinHandle};
 
+use crate::internal::file::is_unconfirmed;
 use crate::internal::lock;
 use crate::keys::error::KeysError;
 use crate::keys::messages::{MemberKeys, Request};
@@ -20,7 +21,7 @@ pub(crate) struct Keyholder {
     seal: Arc<Seal>,
     file: Option<PathBuf>,
     /// Locked during a change, so that changes run one after another.
-    change_lock: Mutex<()>,
+    change_lock: Arc<Mutex<()>>,
     /// Task of the last request by a member.
     last_request: std::sync::Mutex<Option<JoinHandle<()>>>,
 }
@@ -33,7 +34,7 @@ impl Keyholder {
         Ok(Self {
             seal,
             file,
-            change_lock: Mutex::new(()),
+            change_lock: Arc::default(),
             last_request: std::sync::Mutex::default(),
         })
     }
@@ -110,8 +111,12 @@ impl Keyholder {
                 if is_edited(&path, [&current, &text]) {
                     return Err(KeysError::Edited { path });
                 }
-                file::write_private(&path, text.as_bytes())
-                    .map_err(|why| KeysError::Write { path, why })
+                let written = file::write_private(&path, text.as_bytes());
+                if written.as_ref().is_err_and(is_unconfirmed) {
+                    // The keys in use stay, so the file must not keep the new ones.
+                    let _ = file::write_private(&path, current.as_bytes());
+                }
+                written.map_err(|why| KeysError::Write { path, why })
             };
             task::spawn_blocking(write).await.map_err(|_| crate::error::Stopped)??;
         }
@@ -119,12 +124,35 @@ impl Keyholder {
         Ok(true)
     }
 
-    /// Reads the keyring file again, if there is one, and sets the mode.
-    pub(crate) async fn reload(&self, mode: Mode) -> Result<(), KeysError> {
-        let _guard = self.change_lock.lock().await;
-        if let Some(path) = self.file.clone() {
-            let read = task::spawn_blocking(move || crate::keys::ring(&path));
-            self.seal.set_keyring(read.await.map_err(|_| crate::error::Stopped)??)?;
+    /// Reads the keyring file again, if there is one. That changes nothing yet.
+    pub(crate) async fn read(&self) -> Result<ReadKeys, KeysError> {
+        let guard = Arc::clone(&self.change_lock).lock_owned().await;
+        let (path, seal) = (self.file.clone(), Arc::clone(&self.seal));
+        // The thread has the lock, so a disk that hangs blocks one thread however often this runs.
+        let read = task::spawn_blocking(move || {
+            let ring = path.as_deref().map(crate::keys::ring).transpose()?;
+            Ok(ReadKeys { seal, ring, _guard: guard })
+        });
+        read.await.map_err(|_| crate::error::Stopped)?
+    }
+}
+
+/// Keys that were read from their file and are not in use yet. Other changes wait meanwhile.
+#[derive(Debug)]
+pub struct ReadKeys {
+    seal: Arc<Seal>,
+    ring: Option<Keyring>,
+    _guard: OwnedMutexGuard<()>,
+}
+
+impl ReadKeys {
+    /// Puts the keys into use, and sets the mode.
+    ///
+    /// # Errors
+    /// The system has no random numbers. Nothing has changed.
+    pub fn apply(self, mode: Mode) -> Result<(), KeysError> {
+        if let Some(ring) = self.ring {
+            self.seal.set_keyring(ring)?;
         }
         self.seal.set_mode(mode);
         Ok(())

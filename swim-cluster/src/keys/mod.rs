@@ -39,6 +39,8 @@ use std::path::{Path, PathBuf};
 
 pub use error::KeysError;
 pub use file::{read_private, write_private};
+#[doc(hidden)]
+pub use local_keys::ReadKeys;
 pub use messages::MemberKeys;
 pub use report::KeyReport;
 #[doc(no_inline)]

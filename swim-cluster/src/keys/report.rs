@@ -8,7 +8,7 @@ use swim_core::{Decline, MemberState};
 use swim_wire::seal::{Key, KeyId, KeyringError, Mode};
 
 use crate::keys::error::KeysError;
-use crate::keys::local_keys::Keyholder;
+use crate::keys::local_keys::{Keyholder, ReadKeys};
 use crate::keys::messages::{MemberKeys, Request};
 use crate::node::Node;
 use crate::queries::{Query, Reply};
@@ -115,9 +115,14 @@ impl Node {
     /// The node has no keys, or the file is invalid or accessible to other users. Nothing has
     /// changed.
     pub async fn reload_keys(&self, mode: Mode) -> Result<(), KeysError> {
+        self.read_keys().await?.apply(mode)
+    }
+
+    /// The first half of [`reload_keys`](Self::reload_keys), for a reload of several settings.
+    #[doc(hidden)]
+    pub async fn read_keys(&self) -> Result<ReadKeys, KeysError> {
         let holder = Arc::clone(self.holder()?);
-        crate::tasks::run_on(&self.context.runtime, async move { holder.reload(mode).await })
-            .await?
+        crate::tasks::run_on(&self.context.runtime, async move { holder.read().await }).await?
     }
 
     /// Returns the mode of encryption; `None` without keys.

@@ -21,6 +21,7 @@
 //! | 3 | metadata | keys set and removed at run time |
 //! | 4 | member | name, address, state (live, dead, left or removed), and time of the last change |
 //! | 5 | clock | Lamport clock of user events |
+//! | 6 | series | epoch of the first start since a release without this record has run |
 //!
 //! Unknown kinds and fields are skipped, so that older releases can read files of newer ones. A
 //! file with another major version in its header is rejected.

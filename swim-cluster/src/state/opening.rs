@@ -58,6 +58,7 @@ pub(crate) struct Opening {
     writer: StateWriter,
     path: PathBuf,
     has_state: bool,
+    pub(crate) series: Option<u32>,
 }
 
 impl Opening {
@@ -73,9 +74,11 @@ impl Opening {
         let path = request.path.clone();
         let open = move |disk: &Disk| open(&request, disk, &progress, &claims);
         let writer = StateWriter::start(&path, meter, open)?;
-        let mut opening = Self { claim, steps: Some(steps), writer, path, has_state: false };
+        let mut opening =
+            Self { claim, steps: Some(steps), writer, path, has_state: false, series: None };
         let state = opening.wait().await?;
         opening.has_state = state.is_some();
+        opening.series = state.as_ref().and_then(|state| state.series);
         Ok((opening, state))
     }
 

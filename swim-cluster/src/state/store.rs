@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use fs4::TryLockError;
 
-use crate::internal::file::{NewFile, Readers, sync_directory_of};
+use crate::internal::file::{NewFile, Readers, create_directory, sync_directory_of};
 use crate::state::error::StateError;
 use crate::state::frame::{self, Damage, HEADER};
 use crate::state::model::State;
@@ -70,7 +70,7 @@ impl Store {
     ) -> Result<Self, StateError> {
         let failed = |path: PathBuf| move |source| StateError::Io { path, source };
         check_path(directory)?;
-        fs::create_dir_all(directory).map_err(failed(directory.to_owned()))?;
+        create_directory(directory).map_err(failed(directory.to_owned()))?;
         let lock = lock(directory)?;
         let path = directory.join(FILE);
         let (mut state, damage) = read(&path)?;
@@ -88,6 +88,7 @@ impl Store {
         }
         let epoch = state.epoch.saturating_add(1).max(epoch).min(MAX_EPOCH);
         state.apply(Record::Epoch(epoch));
+        state.series.get_or_insert(epoch);
         on_read(&state);
         let (new, file, length) = write_new_file(&path, &state).map_err(failed(path.clone()))?;
         new.rename().and_then(|()| sync_directory_of(&path)).map_err(failed(path))?;
@@ -135,7 +136,7 @@ impl Store {
         // Stays true after an error.
         let was_broken = std::mem::replace(&mut self.broken, true);
         if !is_at_path(&self.lock, &self.directory.join(LOCK_FILE))? {
-            fs::create_dir_all(&self.directory)?;
+            create_directory(&self.directory)?;
             self.lock = lock(&self.directory).map_err(io::Error::other)?;
         }
         self.broken = was_broken || !is_at_path(&self.file, &self.directory.join(FILE))?;
