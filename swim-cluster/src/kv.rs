@@ -113,6 +113,12 @@ impl Kv {
         Ok(self.call(|replicator, cx| replicator.write(cx, batch)).await??)
     }
 
+    /// Returns the error that [`update`](Self::update) would return now, and changes no key.
+    #[doc(hidden)]
+    pub async fn check(&self, batch: Batch) -> Result<(), KvError> {
+        Ok(self.call(move |replicator, cx| replicator.check(cx, &batch)).await??)
+    }
+
     /// Returns the data of a member, or `None` if it has written nothing. The data of a member that
     /// has died or left stays until the member restarts or is reaped.
     pub fn of(&self, member: &str) -> Option<Snapshot> {

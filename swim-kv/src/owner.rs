@@ -66,6 +66,14 @@ impl Owner {
         Ok(stamp.version)
     }
 
+    /// Returns the error that [`write`](Self::write) would return, and changes no key.
+    pub(crate) fn check(name: &str, store: &mut Store, batch: &Batch) -> Result<(), WriteError> {
+        let before = store.get(name).map(|own| own.snapshot.clone()).unwrap_or_default();
+        let changes = batch.effect_on(&before).inspect_err(|error| store.stats.count(*error))?;
+        let size = before.apply(&changes, before.version()).size();
+        store.find_room((name, name), size).map(drop)
+    }
+
     fn publish_soon(&mut self, now: Instant) {
         self.next_publication = Some(self.next_allowed.map_or(now, |allowed| allowed.max(now)));
     }

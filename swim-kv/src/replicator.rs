@@ -64,6 +64,12 @@ impl Replicator {
         Ok(version)
     }
 
+    /// Returns the error that [`write`](Self::write) would return now, and changes no key.
+    #[doc(hidden)]
+    pub fn check(&mut self, cx: &Context<'_>, batch: &Batch) -> Result<(), WriteError> {
+        Owner::check(cx.name().as_str(), &mut self.store, batch)
+    }
+
     /// Returns the data of all members.
     pub fn copies(&self) -> &Copies {
         &self.store.copies
