@@ -6,6 +6,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -43,7 +46,8 @@ pub(super) struct KnownMembers {
     gone: BTreeSet<String>,
     /// The members that have caused an event, until the former ones are compared with them.
     seen: Option<BTreeSet<String>>,
-    has_changed: bool,
+    /// A write that fails sets it again.
+    has_changed: Arc<AtomicBool>,
     writing: Option<JoinHandle<()>>,
 }
 
@@ -66,14 +70,14 @@ impl KnownMembers {
         }
         let member = Member { address: change.address, metadata: change.metadata.clone() };
         self.members.insert(name.clone(), member);
-        self.has_changed = true;
+        self.has_changed.store(true, Relaxed);
     }
 
     /// Forgets the members that went, because no member event waits or runs any more.
     pub(super) fn settle(&mut self) {
         for name in std::mem::take(&mut self.gone) {
             self.members.remove(&name);
-            self.has_changed = true;
+            self.has_changed.store(true, Relaxed);
         }
     }
 
@@ -126,16 +130,22 @@ impl KnownMembers {
     /// Starts to write the file, unless it is current, still needed, or the last write hangs.
     pub(super) fn save(&mut self) {
         let is_busy = self.writing.as_ref().is_some_and(|task| !task.is_finished());
-        let Some(path) = self.path.clone().filter(|_| self.has_changed && !is_busy) else { return };
+        let Some(path) = self.path.clone().filter(|_| !is_busy) else { return };
+        if !self.has_changed.load(Relaxed) {
+            return;
+        }
         let (mut members, is_compared) = (self.members.clone(), self.is_compared());
-        self.has_changed = !is_compared;
+        let has_changed = Arc::clone(&self.has_changed);
+        has_changed.store(!is_compared, Relaxed);
         self.writing = Some(spawn_blocking(move || {
             if !is_compared {
                 members = read(&path).unwrap_or_default().into_iter().chain(members).collect();
             }
             let text = serde_json::to_vec(&members).unwrap_or_default();
             // The node reports a disk that cannot be written.
-            let _ = file::replace(&path, &text, Readers::ByUmask);
+            if file::replace(&path, &text, Readers::ByUmask).is_err() {
+                has_changed.store(true, Relaxed);
+            }
         }));
     }
 
@@ -150,7 +160,38 @@ impl KnownMembers {
     }
 }
 
-/// Returns `None` for a missing or damaged file. The state of the node then serves alone.
+/// Skips bad entries, and returns `None` for a missing or damaged file. The state of the node then
+/// serves alone.
 fn read(path: &Path) -> Option<BTreeMap<String, Member>> {
-    serde_json::from_slice(&file::read(path, MAX_MEBIBYTES).ok()?).ok()
+    let entries: BTreeMap<String, serde_json::Value> =
+        serde_json::from_slice(&file::read(path, MAX_MEBIBYTES).ok()?).ok()?;
+    let parse = |(name, entry)| Some((name, Member::deserialize(entry).ok()?));
+    Some(entries.into_iter().filter_map(parse).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn bad_entry_and_failed_write_lose_no_member() {
+        let place = std::env::temp_dir().join(format!("swim-handlers-{}", std::process::id()));
+        let (path, blocked) = (place.join(FILE), place.join("handlers.json.new"));
+        fs::create_dir_all(&blocked).unwrap();
+        fs::write(&path, r#"{"bad": 1, "good": {"address": "127.0.0.1:1", "metadata": {}}}"#)
+            .unwrap();
+        let mut known = KnownMembers::new(Some(&place));
+        known.members = read(&path).unwrap();
+        assert!(known.members.keys().eq(["good"]));
+        known.compare(Vec::new());
+        known.gone.insert("good".to_owned());
+        known.settle();
+        known.flush().await;
+        fs::remove_dir(blocked).unwrap();
+        known.flush().await;
+        assert_eq!(fs::read(path).unwrap(), b"{}");
+        fs::remove_dir_all(place).unwrap();
+    }
 }
