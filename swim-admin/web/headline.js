@@ -26,6 +26,11 @@ function findProblems(info, counts) {
   if (failing > 0) {
     failure(`${format.count(failing, 'service instance')} failing`, { link: '#services' });
   }
+  const stored = info.services?.storage_problems ?? 0;
+  if (stored > 0) {
+    const note = '`swim services` on this agent lists them';
+    failure(`${format.count(stored, 'problem')} with stored services`, { note });
+  }
   if (counts.suspect > 0) warning(`${format.count(counts.suspect, 'member')} suspect`);
   const missing = info.members_missing;
   if (missing?.count > 0) {

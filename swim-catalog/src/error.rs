@@ -2,7 +2,8 @@
 
 use swim_cluster::kv::KvError;
 
-/// Why the services of this member have not changed.
+/// Why a change of this member's services is not complete. Nothing has changed, except after
+/// [`OutcomeOpen`](Self::OutcomeOpen) and [`NotStored`](Self::NotStored).
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum CatalogError {
@@ -21,4 +22,11 @@ pub enum CatalogError {
     /// The services exceed a limit of the keys and values, or the node has stopped.
     #[error(transparent)]
     Keys(#[from] KvError),
+    /// The disk has not completed the write in time. If it does later, the change applies then.
+    /// Repeating the change is safe.
+    #[error("the outcome is open: {0}. The change is not stored yet, and applies only when it is")]
+    OutcomeOpen(String),
+    /// The change applies, but a restart would lose it. The catalog tries again to store it.
+    #[error("changed, but not stored yet: {0}")]
+    NotStored(String),
 }

@@ -84,6 +84,16 @@ impl Service {
         self.id.as_deref().unwrap_or(&self.name)
     }
 
+    /// Checks a service that does not come from the configuration, and so must run no command.
+    pub(crate) fn validate_registration(&self) -> Result<(), CatalogError> {
+        self.validate()?;
+        if self.checks.iter().any(|check| check.command.is_some()) {
+            let why = "a check with a command is allowed only in the configuration file";
+            return Err(CatalogError::Invalid(why.to_owned()));
+        }
+        Ok(())
+    }
+
     /// Checks all fields.
     ///
     /// # Errors

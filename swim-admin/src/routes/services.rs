@@ -4,11 +4,12 @@ use std::sync::Arc;
 
 use axum::Json;
 use axum::extract::State;
+use axum::http::StatusCode;
 use axum::response::Response;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use swim_catalog::prometheus::Target;
-use swim_catalog::{Catalog, CatalogError, CheckState, Instance, Service};
+use swim_catalog::{Catalog, CatalogError, CheckState, Instance, Service, Summary};
 
 use crate::body::{LargeBody, Parameters, RequestBody};
 use crate::openapi::Operation;
@@ -19,6 +20,11 @@ use crate::{Admin, ApiError, Shared};
 const UNKNOWN: &str = "This agent has no service with this ID.";
 const CONFIGURED: &str = "The service is in the configuration file, and can be changed only there.";
 const NOT_STORED: &str = "The data directory cannot be written. Nothing has changed.";
+const OPEN: &str = "The outcome is open: the change applies if the disk completes its write. \
+                    Repeating the request is safe.";
+
+/// Maximum number of problems in a list of services.
+const MAX_PROBLEMS: usize = 100;
 
 /// An instance, with its checks if it is one of this agent.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
@@ -50,6 +56,9 @@ pub struct ServicesBody {
     pub synced: bool,
     /// Whether the agent is isolated. The list is then the one from before.
     pub stale: bool,
+    /// The first 100 problems with the stored services of this agent.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub storage_problems: Vec<String>,
 }
 
 /// The ID of a service, as the answer to each change.
@@ -57,6 +66,15 @@ pub struct ServicesBody {
 #[schemars(rename = "ServiceId")]
 pub struct IdBody {
     pub id: String,
+    /// Why a change of maintenance is not stored yet. It applies, and the agent tries again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub not_stored: Option<String>,
+}
+
+impl IdBody {
+    pub fn new(id: String) -> Self {
+        Self { id, not_stored: None }
+    }
 }
 
 /// Body of `POST /v1/services/remove`.
@@ -156,7 +174,10 @@ pub(crate) async fn list(
         let selected =
             found.into_iter().filter(|it| healthy.is_none_or(|is| is == it.is_healthy()));
         let instances = selected.take(limit.unwrap_or(usize::MAX)).map(body).collect();
-        ServicesBody { services, instances, synced: summary.synced, stale: summary.stale }
+        let mut storage_problems = catalog.storage_problems();
+        storage_problems.truncate(MAX_PROBLEMS);
+        let Summary { synced, stale, .. } = summary;
+        ServicesBody { services, instances, synced, stale, storage_problems }
     })
     .await
 }
@@ -174,6 +195,7 @@ pub(crate) fn describe_register() -> Operation {
         .error(409, CONFIGURED)
         .error(409, "The services would exceed `kv_member_limit` or `kv_total_limit`.")
         .error(503, NOT_STORED)
+        .error(504, OPEN)
 }
 
 pub(crate) async fn register(
@@ -182,7 +204,7 @@ pub(crate) async fn register(
 ) -> Result<Json<IdBody>, ApiError> {
     let id = service.id().to_owned();
     catalog(&admin)?.register(service).await?;
-    Ok(Json(IdBody { id }))
+    Ok(Json(IdBody::new(id)))
 }
 
 pub(crate) fn describe_remove() -> Operation {
@@ -192,6 +214,7 @@ pub(crate) fn describe_remove() -> Operation {
         .error(404, UNKNOWN)
         .error(409, CONFIGURED)
         .error(503, NOT_STORED)
+        .error(504, OPEN)
 }
 
 pub(crate) async fn remove(
@@ -199,24 +222,28 @@ pub(crate) async fn remove(
     RequestBody(RemoveRequest { id }): RequestBody<RemoveRequest>,
 ) -> Result<Json<IdBody>, ApiError> {
     catalog(&admin)?.deregister(&id).await?;
-    Ok(Json(IdBody { id }))
+    Ok(Json(IdBody::new(id)))
 }
 
 pub(crate) fn describe_maintenance() -> Operation {
     Operation::new("services", "setMaintenance", "Start or end the maintenance of a service")
         .details("An instance in maintenance is not healthy, so clients do not use it.")
         .body::<MaintenanceRequest>()
-        .json::<IdBody>("The change is applied.")
+        .json::<IdBody>("The change applies, even if it is not stored yet.")
         .error(404, UNKNOWN)
-        .error(503, NOT_STORED)
+        .error(503, "The service is unknown, and the stored ones cannot be read.")
 }
 
 pub(crate) async fn maintenance(
     State(admin): Shared,
     RequestBody(MaintenanceRequest { id, on }): RequestBody<MaintenanceRequest>,
 ) -> Result<Json<IdBody>, ApiError> {
-    catalog(&admin)?.set_maintenance(&id, on).await?;
-    Ok(Json(IdBody { id }))
+    let not_stored = match catalog(&admin)?.set_maintenance(&id, on).await {
+        Ok(()) => None,
+        Err(CatalogError::NotStored(why)) => Some(why),
+        Err(error) => return Err(error.into()),
+    };
+    Ok(Json(IdBody { id, not_stored }))
 }
 
 pub(crate) fn describe_report() -> Operation {
@@ -232,7 +259,7 @@ pub(crate) async fn report(
     RequestBody(ReportRequest { id, passing, output }): RequestBody<ReportRequest>,
 ) -> Result<Json<IdBody>, ApiError> {
     catalog(&admin)?.report(&id, if passing { Ok(output) } else { Err(output) })?;
-    Ok(Json(IdBody { id }))
+    Ok(Json(IdBody::new(id)))
 }
 
 pub(crate) fn describe_targets() -> Operation {
@@ -277,6 +304,9 @@ impl From<CatalogError> for ApiError {
             CatalogError::Invalid(why) => Self::bad_request(why),
             CatalogError::Unknown(_) => Self::not_found(error.to_string()),
             CatalogError::Configured(_) => Self::conflict(error.to_string()),
+            CatalogError::OutcomeOpen(_) => {
+                Self::new(StatusCode::GATEWAY_TIMEOUT, error.to_string())
+            }
             // Only the program has a catalog.
             CatalogError::Keys(error) => super::kv::api_error(&error, true),
             _ => Self::unavailable(error.to_string()),

@@ -20,6 +20,8 @@ use tracing::error;
 
 use crate::settings::Settings;
 
+/// Time limit for the last write.
+const SAVE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Time limit for killing the commands of checks.
 const STOP_TIMEOUT: Duration = Duration::from_millis(200);
 /// Maximum number of threads that resolve the names in checks, or wait for the disk.
@@ -95,8 +97,10 @@ impl Services {
         let failed = cannot("start the catalog");
         let (runtime, checks) = spawn_thread("checks").map_err(failed)?;
         let (node, data_dir) = (node.clone(), settings.data_dir.clone());
-        let started =
-            runtime.spawn(async move { Catalog::start(&node, data_dir.as_deref()).await });
+        let services = settings.services.clone();
+        let started = runtime.spawn(async move {
+            Catalog::start_before(&node, data_dir.as_deref(), &services).await
+        });
         let catalog = started.await.map_err(|error| failed(error.into()))?;
         let configured = catalog.configure(settings.services.clone()).await;
         configured.map_err(|error| Failure::Usage(format!("services: {error}")))?;
@@ -105,8 +109,10 @@ impl Services {
         Ok(Self { catalog, checks, _servers: servers })
     }
 
-    /// Kills the commands of the checks.
+    /// Stores the latest reports, and kills the commands of the checks.
     pub(crate) async fn stop(self) {
+        // The catalog logs a disk that fails.
+        let _ = timeout(SAVE_TIMEOUT, self.catalog.save()).await;
         drop(self.checks.stop);
         let _ = timeout(STOP_TIMEOUT, self.checks.is_dead).await;
     }

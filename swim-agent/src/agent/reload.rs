@@ -22,6 +22,9 @@ use crate::settings::{self, Certificates, Flags, Loaded, Rejected, Scope, Settin
 
 /// Time limit for reading the files. It is shorter than commands wait for an answer.
 const READ_TIMEOUT: Duration = Duration::from_secs(20);
+/// Time limit for reading the keyring again, after the changes of keys that are under way.
+const KEYS_TIMEOUT: Duration = Duration::from_secs(5);
+const NO_RESPONSE: &str = "the files do not respond: is their disk stuck?";
 /// Number of errors that a rejected reload lists.
 const MAX_ERRORS: usize = 10;
 
@@ -105,16 +108,15 @@ impl Reload {
 
     /// Reads the settings on another thread, because a disk that hangs must not stop the agent.
     async fn read(&mut self) -> Result<Loaded, String> {
-        let no_response = "the files do not respond: is their disk stuck?";
         if self.stuck.as_ref().is_some_and(|reading| !reading.is_finished()) {
-            return Err(no_response.to_owned());
+            return Err(NO_RESPONSE.to_owned());
         }
         let (flags, start) = (self.flags.clone(), Arc::clone(&self.start));
         let mut reading =
             task::spawn_blocking(move || settings::load(&flags, Scope::Reload(&start)));
         let Ok(read) = timeout(READ_TIMEOUT, &mut reading).await else {
             self.stuck = Some(reading);
-            return Err(no_response.to_owned());
+            return Err(NO_RESPONSE.to_owned());
         };
         read.map_err(|error| error.to_string())?.map_err(|Rejected { report, .. }| {
             let mut lines = report.lines(report.errors().iter().take(MAX_ERRORS));
@@ -126,31 +128,43 @@ impl Reload {
     }
 
     /// Applies the settings that can be refused, because they may be too large together with what
-    /// was set at run time. After an error, the former ones hold again.
+    /// was set at run time.
+    ///
+    /// All is tested before the first change. An undo would not bring back the status of a check,
+    /// or metadata that was set at run time.
     async fn configure_node(&self, settings: &Settings) -> Result<(), String> {
         let node = &self.targets.node;
+        let mut keys = None;
+        if settings.keyring_file.is_some() && node.sealing().is_some() {
+            let read = timeout(KEYS_TIMEOUT, node.read_keys()).await.map_err(|_| NO_RESPONSE)?;
+            keys = Some(read.map_err(|error| error.to_string())?);
+        }
+        #[cfg(feature = "catalog")]
+        if let Err(error) = self.targets.catalog.check_configuration(&settings.services).await {
+            return Err(format!("services: {error}"));
+        }
         let configured = async {
             self.configure_data(settings).await?;
-            if settings.keyring_file.is_some() && node.sealing().is_some() {
-                node.reload_keys(settings.sealing.into()).await.map_err(|it| it.to_string())?;
-            }
-            Ok(())
+            let applied = keys.map_or(Ok(()), |keys| keys.apply(settings.sealing.into()));
+            applied.map_err(|error| error.to_string())
         };
         let result = configured.await;
         if result.is_err() {
-            // These settings did fit a moment ago. The first error is the one to report.
+            // This has an effect only if other keys have taken the room since the test.
             let _ = self.configure_data(&self.applied).await;
         }
         result
     }
 
+    /// The metadata comes first, because it has no test of its own.
     async fn configure_data(&self, settings: &Settings) -> Result<(), String> {
+        let configured = self.targets.node.configure_metadata(settings.metadata.clone()).await;
+        configured.map_err(|error| error.to_string())?;
         #[cfg(feature = "catalog")]
         if let Err(error) = self.targets.catalog.configure(settings.services.clone()).await {
             return Err(format!("services: {error}"));
         }
-        let configured = self.targets.node.configure_metadata(settings.metadata.clone()).await;
-        configured.map(drop).map_err(|error| error.to_string())
+        Ok(())
     }
 }
 

@@ -45,6 +45,8 @@ mod round_trip;
 #[cfg(feature = "catalog")]
 mod services;
 mod start;
+#[cfg(feature = "catalog")]
+mod stored_services;
 mod systemd;
 mod time_limits;
 mod tips;

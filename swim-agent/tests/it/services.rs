@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use crate::common::{Agent, assert_fails, directory, file, run, until};
 
-fn statuses(agent: &Agent) -> Vec<String> {
+pub(crate) fn statuses(agent: &Agent) -> Vec<String> {
     let body = agent.get("/v1/services");
     let show =
         |it: &Value| format!("{} {}", it["id"].as_str().unwrap(), it["status"].as_str().unwrap());

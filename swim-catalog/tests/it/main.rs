@@ -2,6 +2,8 @@
 
 mod checks;
 mod dns;
+mod edits;
 mod replication;
+mod reports;
 mod storage;
 mod support;

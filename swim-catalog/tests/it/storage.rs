@@ -2,13 +2,20 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::sync::mpsc;
+use std::time::Duration;
 
-use swim_catalog::{Catalog, CatalogError, Check, Service};
+use serde_json::{Value, json};
+use swim_catalog::{Catalog, CatalogError, Check, Service, Status};
+use swim_cluster::Node;
+use swim_cluster::kv::Limits;
 use swim_cluster::swim_transport::Network;
+use tokio::task::{spawn_blocking, yield_now};
+use tokio::time::{advance, sleep};
 
-use crate::support::{node, until};
+use crate::support::{SECOND, address, node, until};
 
-fn directory(name: &str) -> PathBuf {
+pub(crate) fn directory(name: &str) -> PathBuf {
     let path =
         Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("{name}-{}", std::process::id()));
     let _ = fs::remove_dir_all(&path);
@@ -16,11 +23,11 @@ fn directory(name: &str) -> PathBuf {
     path
 }
 
-async fn start(directory: &Path) -> Catalog {
+pub(crate) async fn start(directory: &Path) -> Catalog {
     Catalog::start(&node(&Network::new(), 1, "n1").await, Some(directory)).await
 }
 
-fn shown(catalog: &Catalog) -> Vec<String> {
+pub(crate) fn shown(catalog: &Catalog) -> Vec<String> {
     catalog.all().iter().map(|it| format!("{} {}", it.id, it.status)).collect()
 }
 
@@ -59,4 +66,221 @@ async fn refused_registration_changes_nothing() {
     assert!(matches!(refused, Err(CatalogError::Storage(_))), "{refused:?}");
     until(|| shown(&catalog) == ["web passing"]).await;
     assert_eq!(catalog.all()[0].address.port(), 1);
+}
+
+fn read(path: PathBuf) -> Value {
+    serde_json::from_slice(&fs::read(path).unwrap()).unwrap()
+}
+
+/// Makes each write of `services.json` fail until the returned directory is removed.
+fn block_writes(directory: &Path) -> PathBuf {
+    let blocked = directory.join(".services.json.new");
+    fs::create_dir(&blocked).unwrap();
+    blocked
+}
+
+async fn restarted(directory: &Path) -> Vec<String> {
+    let catalog = start(directory).await;
+    sleep(SECOND).await;
+    shown(&catalog)
+}
+
+#[tokio::test(start_paused = true)]
+async fn refused_change_is_never_published() {
+    let (directory, node) = (directory("unpublished"), node(&Network::new(), 1, "n1").await);
+    let (catalog, mut web) =
+        (Catalog::start(&node, Some(&directory)).await, Service::new("web", 1));
+    web.checks.push(Check::ttl(60 * SECOND));
+    catalog.register(web.clone()).await.unwrap();
+    catalog.report("web", Ok(String::new())).unwrap();
+    until(|| shown(&catalog) == ["web passing"]).await;
+    let version = node.kv().of("n1").unwrap().version();
+
+    let mut large = Service::new("web", 1);
+    large.metadata = (0..64).map(|key| (format!("{key:512}"), "x".repeat(512))).collect();
+    assert!(matches!(catalog.register(large.clone()).await, Err(CatalogError::Keys(_))));
+    large.name = "large".to_owned();
+    assert!(matches!(catalog.configure(vec![large]).await, Err(CatalogError::Keys(_))));
+    block_writes(&directory);
+    assert!(matches!(catalog.deregister("web").await, Err(CatalogError::Storage(_))));
+    assert!(matches!(
+        catalog.register(Service::new("web", 2)).await,
+        Err(CatalogError::Storage(_))
+    ));
+    assert_eq!(catalog.register(web).await, Ok(()), "the disk has it already");
+    sleep(5 * SECOND).await;
+    assert_eq!(node.kv().of("n1").unwrap().version(), version);
+    assert!(catalog.storage_problems().is_empty());
+    assert_eq!(restarted(&directory).await, ["web passing"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn maintenance_applies_before_it_can_be_stored() {
+    let directory = directory("full");
+    let catalog = start(&directory).await;
+    catalog.register(Service::new("web", 1)).await.unwrap();
+    let blocked = block_writes(&directory);
+    for _ in 0..2 {
+        let result = catalog.set_maintenance("web", true).await;
+        assert!(matches!(result, Err(CatalogError::NotStored(_))), "{result:?}");
+    }
+    until(|| shown(&catalog) == ["web maintenance"]).await;
+    assert_eq!(catalog.summary().storage_problems, 1);
+    fs::remove_dir(blocked).unwrap();
+    until(|| catalog.storage_problems().is_empty()).await;
+    assert_eq!(restarted(&directory).await, ["web maintenance"]);
+}
+
+/// Runs the clock until `work` is done. It stands by itself while a thread is blocked.
+async fn with_clock<R>(work: impl Future<Output = R>) -> R {
+    let clock = async {
+        loop {
+            advance(Duration::from_millis(10)).await;
+        }
+    };
+    tokio::select! { result = work => result, never = clock => never }
+}
+
+#[test]
+fn memory_and_disk_agree_after_a_hang() {
+    let mut runtime = tokio::runtime::Builder::new_current_thread();
+    let runtime = runtime.enable_all().start_paused(true).max_blocking_threads(1).build();
+    runtime.unwrap().block_on(async {
+        let directory = directory("hang");
+        let (catalog, mut web) = (start(&directory).await, Service::new("web", 1));
+        web.checks.push(Check::ttl(600 * SECOND));
+        catalog.register(web).await.unwrap();
+        // With the only thread taken, each access to the disk waits.
+        let (release, released) = mpsc::channel::<()>();
+        spawn_blocking(move || released.recv());
+        with_clock(async {
+            let open = catalog.register(Service::new("open", 1)).await;
+            assert!(matches!(open, Err(CatalogError::OutcomeOpen(_))), "{open:?}");
+            let refused = catalog.register(Service::new("refused", 1)).await;
+            assert!(matches!(refused, Err(CatalogError::Storage(_))), "{refused:?}");
+            catalog.report("web", Ok(String::new())).unwrap();
+            catalog.configure(vec![Service::new("file", 1)]).await.unwrap();
+            let applied = catalog.set_maintenance("file", true).await;
+            assert!(matches!(applied, Err(CatalogError::NotStored(_))), "{applied:?}");
+            until(|| shown(&catalog) == ["file maintenance", "web passing"]).await;
+            assert_eq!(catalog.summary().storage_problems, 1);
+        })
+        .await;
+        drop(release);
+        sleep(SECOND).await;
+        let expected = ["file maintenance", "open passing", "web passing"];
+        assert_eq!(shown(&catalog), expected);
+        let second = start(&directory).await;
+        second.configure(vec![Service::new("file", 1)]).await.unwrap();
+        until(|| shown(&second) == expected).await;
+    });
+}
+
+#[tokio::test(start_paused = true)]
+async fn abandoned_change_is_completed() {
+    let directory = directory("abandoned");
+    let catalog = start(&directory).await;
+    tokio::select! {
+        biased;
+        _ = catalog.register(Service::new("web", 1)) => panic!("it needs the disk"),
+        () = yield_now() => {}
+    }
+    until(|| shown(&catalog) == ["web passing"]).await;
+    assert_eq!(restarted(&directory).await, ["web passing"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn bad_entry_costs_only_itself() {
+    let (directory, ran) = (directory("bad"), "echo > ran");
+    let services = json!({
+        "good": {"name": "good", "port": 1},
+        "field": {"name": "field", "port": 1, "later": 1},
+        "value": {"name": "value", "port": "secret"},
+        "command": {"name": "command", "port": 1, "checks": [{"command": ran}]},
+        "other": {"name": "good", "port": 2},
+        "null": null,
+    });
+    let file = json!({"services": services, "maintenance": ["good"], "later": 1});
+    fs::write(directory.join("services.json"), file.to_string()).unwrap();
+    let catalog = start(&directory).await;
+    until(|| shown(&catalog) == ["good maintenance"]).await;
+    let problems = catalog.storage_problems();
+    assert_eq!(problems.len(), 5, "{problems:?}");
+    assert!(problems[0].contains("only in the configuration") && problems[1].contains("`later`"));
+    assert!(!problems.concat().contains("secret"), "{problems:?}");
+
+    catalog.deregister("null").await.unwrap();
+    catalog.register(Service::new("value", 1)).await.unwrap();
+    let main = read(directory.join("services.json"));
+    assert!(main["services"].as_object().unwrap().keys().eq(["good", "value"]));
+    let extended = read(directory.join("services.extended.json"));
+    assert_eq!(extended["services"]["field"][0]["service"], services["field"]);
+    assert_eq!(start(&directory).await.storage_problems().len(), 3);
+    assert_eq!(restarted(&directory).await, ["good maintenance", "value passing"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn damaged_bytes_cost_only_their_entry() {
+    let directory = directory("damaged");
+    let catalog = start(&directory).await;
+    for name in ["a", "b", "c", "d"] {
+        catalog.register(Service::new(name, 1)).await.unwrap();
+    }
+    catalog.set_maintenance("c", true).await.unwrap();
+    let text = fs::read_to_string(directory.join("services.json")).unwrap();
+    let damaged = text[..text.len() - 20].replace(r#""name": "b""#, "\0\0");
+    fs::write(directory.join("services.json"), &damaged).unwrap();
+    let second = start(&directory).await;
+    sleep(SECOND).await;
+    assert_eq!(shown(&second), ["a passing", "c maintenance"]);
+    assert!(second.storage_problems()[0].contains("services.damaged"));
+    assert_eq!(fs::read_to_string(directory.join("services.damaged")).unwrap(), damaged);
+    assert_eq!(read(directory.join("services.json"))["maintenance"], json!(["c"]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn unreadable_file_is_read_later() {
+    let directory = directory("unreadable");
+    let file = directory.join("services.json");
+    fs::create_dir(&file).unwrap();
+    let catalog = start(&directory).await;
+    catalog.configure(vec![Service::new("on", 1), Service::new("off", 1)]).await.unwrap();
+    assert!(matches!(catalog.register(Service::new("a", 1)).await, Err(CatalogError::Storage(_))));
+    for (id, is_on) in [("on", true), ("off", false)] {
+        assert!(matches!(
+            catalog.set_maintenance(id, is_on).await,
+            Err(CatalogError::NotStored(_))
+        ));
+    }
+    assert_eq!(catalog.summary().storage_problems, 1);
+    // No attempt is under way after this, so none finds the file missing.
+    sleep(SECOND).await;
+    fs::remove_dir(&file).unwrap();
+    let stored = json!({"services": {"web": Service::new("web", 1)}, "maintenance": ["off"]});
+    fs::write(&file, stored.to_string()).unwrap();
+    until(|| shown(&catalog) == ["off passing", "on maintenance", "web passing"]).await;
+    until(|| read(file.clone())["maintenance"] == json!(["on"])).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn stored_services_wait_for_room() {
+    let directory = directory("room");
+    let first = start(&directory).await;
+    for number in 0..20 {
+        first.register(Service::new(format!("web{number:02}"), 1)).await.unwrap();
+    }
+    let transport = Network::new().bind(address(1)).unwrap();
+    let small = Node::builder().name("n1").transport(transport);
+    let small = small.kv(Limits::default().per_member(1_000)).spawn().await.unwrap();
+    let configured = vec![Service::new("a-long-name-from-the-file", 1)];
+    let second = Catalog::start_before(&small, Some(&directory), &configured).await;
+    second.configure(configured).await.unwrap();
+    sleep(SECOND).await;
+    let (running, waiting) = (second.all().len(), second.storage_problems());
+    assert!(running > 5 && running + waiting.len() == 21, "{waiting:?}");
+    assert!(waiting[0].contains("limit of 1000"), "{waiting:?}");
+    assert!(second.all().iter().all(|it| it.status == Status::Passing));
+    second.deregister("web00").await.unwrap();
+    until(|| second.storage_problems().len() == waiting.len() - 1).await;
+    assert_eq!(restarted(&directory).await.len(), 19);
 }

@@ -11,7 +11,7 @@ use swim_cluster::internal::duration;
 use crate::client::Client;
 use crate::commands::{meta, services};
 use crate::output;
-use crate::output::failure::Failure;
+use crate::output::failure::{self, Failure};
 
 /// Add, remove and list services. Changes apply to this agent.
 #[derive(clap::Args)]
@@ -159,5 +159,14 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
         ServiceCommand::Fail(failed) => (report(failed, false), "reported a failure of"),
     };
     let text = |body: &IdBody| format!("{done} {}", output::printable(&body.id));
-    answer?.print(text)
+    let answer = answer?;
+    answer.print(text)?;
+    if let Some(why) = answer.parse::<IdBody>()?.not_stored {
+        let why = output::printable(&why);
+        failure::print_stderr(&format!(
+            "warning: changed, but not stored yet: {why}. The agent tries again, and loses the \
+             change if it restarts before that succeeds"
+        ));
+    }
+    Ok(())
 }

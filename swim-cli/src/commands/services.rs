@@ -73,7 +73,7 @@ pub(crate) fn list(
 }
 
 pub(crate) fn remove(id: &str, client: &Client) -> Result<(), Failure> {
-    let answer = client.post("/v1/services/remove", &IdBody { id: id.to_owned() })?;
+    let answer = client.post("/v1/services/remove", &IdBody::new(id.to_owned()))?;
     answer.print(|body: &IdBody| format!("removed {}", printable(&body.id)))
 }
 
@@ -82,6 +82,9 @@ fn to_text(body: &ServicesBody) -> String {
         failure::print_stderr("warning: the agent is isolated, so the instances of others are old");
     } else if !body.synced {
         failure::print_stderr("warning: the agent has not fetched the services of the others yet");
+    }
+    for problem in &body.storage_problems {
+        failure::print_stderr(&format!("warning: {}", printable(problem)));
     }
     let header = ["SERVICE", "ID", "MEMBER", "ADDRESS", "STATUS", "TAGS", "FAILURE"];
     output::table(header, body.instances.iter().map(row).collect())

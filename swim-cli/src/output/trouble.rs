@@ -41,6 +41,11 @@ pub(crate) fn problems(info: &InfoBody) -> Vec<Problem> {
     if let Some(summary) = info.services.filter(|summary| summary.failing > 0) {
         problems.push(failure(format!("{} failing", count(summary.failing, "service instance"))));
     }
+    #[cfg(feature = "catalog")]
+    if let Some(summary) = info.services.filter(|summary| summary.storage_problems > 0) {
+        let number = count(summary.storage_problems, "problem");
+        problems.push(failure(format!("{number} with stored services")));
+    }
     if info.members.suspect > 0 {
         problems.push(warning(format!("{} suspect", count(info.members.suspect, "member"))));
     }
@@ -120,5 +125,8 @@ mod tests {
         summary.failing = 1;
         let info = InfoBody { services: Some(summary), ..cluster(0, 0, 0) };
         assert_problems(&info, &[(Failure, "1 service instance failing")]);
+        (summary.failing, summary.storage_problems) = (0, 2);
+        let info = InfoBody { services: Some(summary), ..cluster(0, 0, 0) };
+        assert_problems(&info, &[(Failure, "2 problems with stored services")]);
     }
 }

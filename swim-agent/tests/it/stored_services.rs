@@ -1,0 +1,75 @@
+//! Tests of services in the data directory, and of changes that are refused.
+#![cfg(unix)]
+
+use std::fs;
+
+use rustix::process::Signal;
+use serde_json::json;
+
+use crate::common::{Agent, assert_fails, directory, file, until};
+use crate::services::statuses;
+
+#[test]
+fn report_survives_a_stop_and_a_crash() {
+    let place = directory("report-restart");
+    let args = ["--data-dir", place.to_str().unwrap()];
+    let mut agent = Agent::start("a", &args);
+    agent.ok(&["service", "add", "worker", "--port=1", "--check-ttl=1h"]);
+    agent.ok(&["service", "pass", "worker"]);
+    agent.process.signal(Signal::TERM);
+    assert!(agent.process.wait().success());
+    let mut agent = Agent::start("a", &args);
+    until("it passes", || statuses(&agent) == ["worker passing"]);
+    agent.ok(&["service", "fail", "worker"]);
+    let log = place.join("reports.jsonl");
+    until("it is written", || fs::read_to_string(&log).unwrap().contains("critical"));
+    agent.process.kill();
+    let agent = Agent::start("a", &args);
+    until("it fails", || statuses(&agent) == ["worker critical"]);
+}
+
+#[test]
+fn only_maintenance_applies_while_writes_fail() {
+    let place = directory("services-unwritable");
+    let agent = Agent::start("a", &["--data-dir", place.to_str().unwrap()]);
+    agent.ok(&["service", "add", "db", "--port=1"]);
+    fs::create_dir(place.join(".services.json.new")).unwrap();
+    assert_fails(&agent.run(&["service", "rm", "db"]), 1, "cannot be stored");
+    let ran = agent.run(&["service", "maintenance", "db", "on"]);
+    let warning = String::from_utf8(ran.stderr).unwrap();
+    assert!(ran.status.success() && warning.contains("not stored yet"), "{warning}");
+    until("it applies", || statuses(&agent) == ["db maintenance"]);
+    assert!(agent.ok(&["info"]).contains("1 problem with stored services"));
+}
+
+#[test]
+fn stored_services_above_a_new_limit_are_problems() {
+    let (place, tag) = (directory("services-limit"), "x".repeat(500));
+    let service = |name| json!({"name": name, "port": 1, "tags": [tag]});
+    let stored = json!({"services": {"a": service("a"), "b": service("b"), "c": 1}});
+    fs::write(place.join("services.json"), stored.to_string()).unwrap();
+    let text = format!("kv_member_limit = 1500\n[[services]]\nname='z'\nport=1\ntags=['{tag}']\n");
+    let config = file("services-limit.toml", &text);
+    let agent = Agent::start("a", &["--config", &config, "--data-dir", place.to_str().unwrap()]);
+    until("those run that fit", || statuses(&agent) == ["a passing", "z passing"]);
+    let warnings = String::from_utf8(agent.run(&["services"]).stderr).unwrap();
+    assert!(warnings.contains("\"b\" does not run") && warnings.contains("\"c\""), "{warnings}");
+    agent.ok(&["reload"]);
+    agent.ok(&["service", "rm", "a"]);
+    until("the other one runs", || statuses(&agent) == ["b passing", "z passing"]);
+}
+
+#[test]
+fn refused_reload_keeps_reports_and_metadata() {
+    let worker = "[[services]]\nname = 'worker'\nport = 1\nchecks = [{ ttl = '1h' }]\n";
+    let config = file("refused.toml", &format!("{worker}[metadata]\nrole = 'web'\n"));
+    let agent = Agent::start("a", &["--config", &config]);
+    agent.ok(&["service", "pass", "worker"]);
+    agent.ok(&["meta", "set", &format!("large={}", "x".repeat(300))]);
+    until("it passes", || statuses(&agent) == ["worker passing"]);
+    // The service is gone from this file, whose metadata is too large only with the other pair.
+    file("refused.toml", &format!("[metadata]\nrole = '{}'\n", "x".repeat(300)));
+    assert_fails(&agent.run(&["reload"]), 1, "nothing was changed");
+    assert_eq!(agent.get("/v1/services")["instances"][0]["checks"][0]["status"], "passing");
+    assert_eq!(agent.members()["a"]["metadata"]["role"], "web");
+}

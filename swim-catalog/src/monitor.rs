@@ -1,0 +1,169 @@
+//! [`Monitor`]: one check of a service with its status, which outlasts an edit.
+
+use std::sync::{Arc, Mutex, OnceLock, Weak};
+use std::time::Duration;
+
+use swim_cluster::internal::lock;
+use tokio::task::AbortHandle;
+use tokio::time::{Instant, sleep, sleep_until};
+
+use crate::checks::{Capacity, Check, Outcome, Runner, Verdict};
+use crate::status::Status;
+use crate::storage::Report;
+
+/// A timer that is this late shows that the agent did not run. Waiting reports then get this long.
+const STANDSTILL: Duration = Duration::from_secs(1);
+
+/// Receives each result that changes the status of a check.
+pub(crate) type Listener = Box<dyn Fn(Outcome) + Send + Sync>;
+
+/// One check of a service. It runs from [`start`](Self::start) until it is dropped.
+pub(crate) struct Monitor {
+    pub(crate) check: Check,
+    health: Mutex<Health>,
+    running: OnceLock<(AbortHandle, Listener)>,
+}
+
+#[derive(Clone)]
+struct Health {
+    verdict: Verdict,
+    /// When a TTL check fails without a report.
+    deadline: Instant,
+    /// Whether the status is not of this target. The first failure then needs no threshold.
+    is_borrowed: bool,
+}
+
+impl Monitor {
+    /// Creates a check without a result. A TTL check continues a report that is still valid.
+    pub(crate) fn new(check: &Check, report: Option<&Report>) -> Arc<Self> {
+        let (mut verdict, mut time_left) = (Verdict::default(), check.ttl.unwrap_or_default());
+        if let Some((report, age)) = report.map(|report| (report, report.age()))
+            && age < time_left
+        {
+            (verdict.status, verdict.output) = (report.status, report.output.clone());
+            time_left -= age;
+        }
+        let deadline = Instant::now() + time_left;
+        Self::with_health(check, Health { verdict, deadline, is_borrowed: false })
+    }
+
+    fn with_health(check: &Check, health: Health) -> Arc<Self> {
+        Arc::new(Self {
+            check: check.clone(),
+            health: Mutex::new(health),
+            running: OnceLock::new(),
+        })
+    }
+
+    /// Returns the monitors of an edited service. They keep the status of the former ones.
+    pub(crate) fn inherit(checks: &[Check], former: &[Arc<Self>]) -> Vec<Arc<Self>> {
+        // From the most similar former check to any.
+        let relations: [fn(&Check, &Check) -> bool; 4] =
+            [Check::eq, has_same_target, |a, b| a.kind() == b.kind(), |_, _| true];
+        let mut unused: Vec<&Arc<Self>> = former.iter().collect();
+        unused.sort_by_key(|monitor| monitor.status() == Status::Passing);
+        let mut origins = vec![None; checks.len()];
+        for is_related in relations {
+            for (check, origin) in checks.iter().zip(&mut origins).filter(|it| it.1.is_none()) {
+                let found = unused.iter().position(|old| is_related(&old.check, check));
+                *origin = found.map(|position| unused.remove(position));
+            }
+        }
+        let passes = former.iter().all(|monitor| monitor.status() == Status::Passing);
+        let monitor = |(check, origin): (&Check, Option<&Arc<Self>>)| match origin {
+            Some(old) if old.check == *check => Arc::clone(old),
+            Some(old) if has_same_target(&old.check, check) => old.with_settings_of(check),
+            Some(old) => Self::borrowing(check, old.status()),
+            None if passes => Self::borrowing(check, Status::Passing),
+            None => Self::new(check, None),
+        };
+        checks.iter().zip(origins).map(monitor).collect()
+    }
+
+    fn with_settings_of(&self, check: &Check) -> Arc<Self> {
+        let mut health = lock(&self.health).clone();
+        if let (Some(old), Some(new)) = (self.check.ttl, check.ttl) {
+            // A shorter TTL counts from now, because the service could not know it before.
+            health.deadline = (health.deadline + new.saturating_sub(old)).min(Instant::now() + new);
+        }
+        Self::with_health(check, health)
+    }
+
+    fn borrowing(check: &Check, status: Status) -> Arc<Self> {
+        let mut verdict = Verdict::default();
+        (verdict.status, verdict.output) = (status, "no result since the edit".to_owned());
+        let deadline = Instant::now() + check.ttl.unwrap_or_default();
+        Self::with_health(check, Health { verdict, deadline, is_borrowed: true })
+    }
+
+    /// Runs the check on the current runtime, unless it runs already.
+    pub(crate) fn start(self: &Arc<Self>, capacity: &Arc<Capacity>, listener: Listener) {
+        self.running.get_or_init(|| {
+            let monitor = Arc::downgrade(self);
+            let task = match self.check.ttl {
+                Some(ttl) => tokio::spawn(expire(monitor, ttl)),
+                None => tokio::spawn(probe(monitor, self.check.clone(), Arc::clone(capacity))),
+            };
+            (task.abort_handle(), listener)
+        });
+    }
+
+    pub(crate) fn status(&self) -> Status {
+        lock(&self.health).verdict.status
+    }
+
+    pub(crate) fn verdict(&self) -> Verdict {
+        lock(&self.health).verdict.clone()
+    }
+
+    /// Counts a result. For a TTL check, the time begins anew.
+    pub(crate) fn record(&self, outcome: Outcome) {
+        let mut health = lock(&self.health);
+        if std::mem::take(&mut health.is_borrowed) && outcome.is_err() {
+            health.verdict = Verdict::default();
+        }
+        health.deadline = Instant::now() + self.check.ttl.unwrap_or_default();
+        let changed = health.verdict.record(&self.check, outcome);
+        drop(health);
+        if let (Some(outcome), Some((_, listener))) = (changed, self.running.get()) {
+            listener(outcome);
+        }
+    }
+}
+
+impl Drop for Monitor {
+    fn drop(&mut self) {
+        if let Some((task, _)) = self.running.get() {
+            task.abort();
+        }
+    }
+}
+
+fn has_same_target(a: &Check, b: &Check) -> bool {
+    (a.kind(), &a.http, &a.tcp, &a.command) == (b.kind(), &b.http, &b.tcp, &b.command)
+}
+
+async fn probe(monitor: Weak<Monitor>, check: Check, capacity: Arc<Capacity>) {
+    let mut runner = Runner::new(check, tokio::sync::watch::channel(Ok(String::new())).1, capacity);
+    loop {
+        let outcome = runner.next().await;
+        let Some(monitor) = monitor.upgrade() else { return };
+        monitor.record(outcome);
+    }
+}
+
+/// Counts a failure for each TTL without a report. A report only moves the deadline.
+async fn expire(monitor: Weak<Monitor>, ttl: Duration) {
+    let deadline = || monitor.upgrade().map(|monitor| lock(&monitor.health).deadline);
+    while let Some(awaited) = deadline() {
+        sleep_until(awaited).await;
+        if awaited.elapsed() >= STANDSTILL {
+            sleep(STANDSTILL).await;
+        }
+        if deadline() == Some(awaited)
+            && let Some(monitor) = monitor.upgrade()
+        {
+            monitor.record(Err(format!("no report for {ttl:?}")));
+        }
+    }
+}

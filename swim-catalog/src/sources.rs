@@ -1,0 +1,354 @@
+//! Decides which services this member has, from its configuration and its data directory.
+//!
+//! A registration is tested against the limits, then stored, and only then applied. So a refusal
+//! has nothing to undo. Maintenance is applied first, because operators need it most when the disk
+//! fails. Only the storing waits for the disk.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use swim_cluster::internal::file::is_unconfirmed;
+use swim_cluster::internal::lock;
+use tokio::sync::Notify;
+use tokio::time::timeout;
+
+use crate::error::CatalogError;
+use crate::instance::encode;
+use crate::registry::{Registry, Wanted};
+use crate::service::Service;
+use crate::status::Status;
+use crate::storage::{Disk, Entry, Stored, Turn};
+
+/// Maximum number of services of one member, of each source.
+const MAX_SERVICES: usize = 4_096;
+/// Pause before the disk is tried again, or a service that did not fit.
+const RETRY_PAUSE: Duration = Duration::from_secs(2);
+const NO_RESPONSE: &str = "the data directory does not respond";
+
+pub(crate) fn check_count(services: usize) -> Result<(), CatalogError> {
+    match services {
+        ..=MAX_SERVICES => Ok(()),
+        _ => Err(CatalogError::Invalid(format!("an agent has at most {MAX_SERVICES} services"))),
+    }
+}
+
+/// The services of this member. The async methods need the catalog's runtime, and must not be
+/// cancelled.
+pub(crate) struct Sources {
+    pub(crate) registry: Registry,
+    disk: Disk,
+    lists: Mutex<Lists>,
+    /// Held while the lists and the registry change. Never held during an access to the disk.
+    applying: tokio::sync::Mutex<()>,
+    needs_repair: Notify,
+}
+
+#[derive(Default)]
+struct Lists {
+    /// As it was given.
+    configuration: Vec<Arc<Service>>,
+    configured: BTreeMap<String, Arc<Service>>,
+    stored: Stored,
+    /// Why the files are not read yet. They must not be overwritten then.
+    unread: Option<String>,
+    /// The maintenance that was ended meanwhile, and so overrides the files.
+    ended: BTreeSet<String>,
+    /// Why the files lack a change of maintenance.
+    unwritten: Option<String>,
+    damage: Vec<String>,
+    /// The stored services that do not run because of a size limit, and that limit.
+    unfit: BTreeSet<String>,
+    limit: String,
+}
+
+impl Lists {
+    fn set_configuration(&mut self, services: Vec<Arc<Service>>) -> Vec<Arc<Service>> {
+        self.configured = services.iter().map(|it| (it.id().to_owned(), Arc::clone(it))).collect();
+        self.unfit.retain(|id| !self.configured.contains_key(id));
+        std::mem::replace(&mut self.configuration, services)
+    }
+
+    /// Adds, replaces or removes a registered service in a copy of the stored ones.
+    fn edited(&self, id: &str, entry: Option<&Arc<Entry>>) -> Stored {
+        let mut stored = self.stored.clone();
+        let is_replaced = match entry {
+            Some(entry) => stored.services.insert(id.to_owned(), Arc::clone(entry)).is_some(),
+            None => {
+                stored.services.remove(id);
+                false
+            }
+        };
+        // A new service does not inherit the maintenance of one that is no longer configured.
+        if !is_replaced && !self.configured.contains_key(id) {
+            stored.maintenance.remove(id);
+        }
+        stored
+    }
+
+    /// A configured service hides a stored one with its ID.
+    fn wanted(&self, id: &str) -> Wanted {
+        wanted(id, self.configured.get(id), &self.stored)
+    }
+}
+
+fn wanted(id: &str, configured: Option<&Arc<Service>>, stored: &Stored) -> Wanted {
+    let registered = || stored.services.get(id)?.service.as_ref().ok();
+    let service = configured.or_else(registered).cloned();
+    Wanted { id: id.to_owned(), service, is_in_maintenance: stored.maintenance.contains(id) }
+}
+
+impl Sources {
+    /// Nothing runs until the files are read, or until [`configure`](Self::configure).
+    pub(crate) fn new(registry: Registry, data_dir: Option<&Path>, services: &[Service]) -> Self {
+        let mut lists = Lists { unread: Some(NO_RESPONSE.to_owned()), ..Lists::default() };
+        lists.set_configuration(services.iter().cloned().map(Arc::new).collect());
+        let (lists, (applying, needs_repair)) = (Mutex::new(lists), Default::default());
+        Self { registry, disk: Disk::new(data_dir), lists, applying, needs_repair }
+    }
+
+    /// Returns the changes that lead to another configuration.
+    fn changes_for(&self, services: &[Arc<Service>]) -> Vec<Wanted> {
+        let lists = lock(&self.lists);
+        let mut all: BTreeMap<&str, _> = lists.configured.keys().map(|id| (&**id, None)).collect();
+        all.extend(services.iter().map(|service| (service.id(), Some(service))));
+        all.into_iter().map(|(id, service)| wanted(id, service, &lists.stored)).collect()
+    }
+
+    pub(crate) async fn check_configuration(
+        &self,
+        services: &[Service],
+    ) -> Result<(), CatalogError> {
+        let services: Vec<_> = services.iter().cloned().map(Arc::new).collect();
+        Ok(self.registry.check(&self.changes_for(&services)).await?)
+    }
+
+    /// Replaces the configured services, and returns the former ones.
+    pub(crate) async fn configure(
+        &self,
+        services: Vec<Service>,
+    ) -> Result<Vec<Service>, CatalogError> {
+        let services: Vec<_> = services.into_iter().map(Arc::new).collect();
+        let _applying = self.applying.lock().await;
+        self.registry.apply(&self.changes_for(&services)).await?;
+        let former = lock(&self.lists).set_configuration(services);
+        Ok(former.into_iter().map(Arc::unwrap_or_clone).collect())
+    }
+
+    /// Adds, replaces or removes a registered service.
+    pub(crate) async fn change(
+        self: Arc<Self>,
+        id: String,
+        service: Option<Service>,
+    ) -> Result<(), CatalogError> {
+        if lock(&self.lists).configured.contains_key(&id) {
+            return Err(CatalogError::Configured(id));
+        }
+        let entry = service.map(|service| Arc::new(Entry::new(service)));
+        let turn = self.disk.unless_hanging(self.disk.turn()).await;
+        let turn = turn.ok_or_else(|| CatalogError::Storage(NO_RESPONSE.to_owned()))?;
+        // The task goes on when the disk answers, so that memory then agrees with it.
+        let sources = Arc::clone(&self);
+        let commit = tokio::spawn(async move {
+            let committed = sources.commit(turn, &id, entry.as_ref()).await;
+            sources.needs_repair.notify_one();
+            committed
+        });
+        match self.disk.unless_hanging(commit).await {
+            Some(Ok(result)) => result,
+            _ => Err(CatalogError::OutcomeOpen(NO_RESPONSE.to_owned())),
+        }
+    }
+
+    async fn commit(
+        &self,
+        mut turn: Turn,
+        id: &str,
+        entry: Option<&Arc<Entry>>,
+    ) -> Result<(), CatalogError> {
+        let next = {
+            let lists = lock(&self.lists);
+            if let Some(why) = &lists.unread {
+                return Err(CatalogError::Storage(why.clone()));
+            }
+            if !lists.stored.services.contains_key(id) {
+                entry.ok_or_else(|| CatalogError::Unknown(id.to_owned()))?;
+                check_count(lists.stored.services.len() + 1)?;
+            }
+            lists.edited(id, entry)
+        };
+        self.registry.check(&[wanted(id, None, &next)]).await?;
+        turn.write(next).await.map_err(|error| match is_unconfirmed(&error) {
+            true => CatalogError::OutcomeOpen(error.to_string()),
+            false => CatalogError::Storage(error.to_string()),
+        })?;
+        let _applying = self.applying.lock().await;
+        let wanted = {
+            // Edited again, because maintenance may have changed during the write.
+            let mut lists = lock(&self.lists);
+            lists.stored = lists.edited(id, entry);
+            lists.unfit.remove(id);
+            lists.wanted(id)
+        };
+        // Other keys may have taken the room meanwhile. The service is stored, so it waits.
+        if let Err(error) = self.registry.apply(&[wanted]).await {
+            let mut lists = lock(&self.lists);
+            lists.unfit.insert(id.to_owned());
+            lists.limit = error.to_string();
+        }
+        Ok(())
+    }
+
+    /// Starts or ends a maintenance, and then stores that.
+    pub(crate) async fn set_maintenance(
+        self: Arc<Self>,
+        id: String,
+        is_on: bool,
+    ) -> Result<(), CatalogError> {
+        {
+            let _applying = self.applying.lock().await;
+            let service = self.registry.service(&id);
+            if service.is_none() {
+                let Lists { stored, unread, .. } = &*lock(&self.lists);
+                if !stored.services.contains_key(&id) && !stored.maintenance.contains(&id) {
+                    return Err(unread
+                        .clone()
+                        .map_or(CatalogError::Unknown(id), CatalogError::Storage));
+                }
+            }
+            let wanted = Wanted { id: id.clone(), service, is_in_maintenance: is_on };
+            self.registry.apply(&[wanted]).await?;
+            let mut lists = lock(&self.lists);
+            if is_on {
+                lists.stored.maintenance.insert(id);
+            } else {
+                lists.stored.maintenance.remove(&id);
+                if lists.unread.is_some() {
+                    lists.ended.insert(id);
+                }
+            }
+        }
+        self.save().await.map_err(CatalogError::NotStored)
+    }
+
+    /// Writes what the files lack. After an error, [`repair`](Self::repair) tries again.
+    pub(crate) async fn save(self: Arc<Self>) -> Result<(), String> {
+        let mut saved = None;
+        if let Some(mut turn) = self.disk.unless_hanging(self.disk.turn()).await {
+            let sources = Arc::clone(&self);
+            let write = tokio::spawn(async move { sources.write(&mut turn).await });
+            saved = self.disk.unless_hanging(write).await.and_then(Result::ok);
+        }
+        let saved = saved.unwrap_or_else(|| Err(NO_RESPONSE.to_owned()));
+        saved.inspect_err(|_| self.needs_repair.notify_one())
+    }
+
+    async fn write(&self, turn: &mut Turn) -> Result<(), String> {
+        let stored = {
+            let lists = lock(&self.lists);
+            lists.unread.clone().map_or_else(|| Ok(lists.stored.clone()), Err)?
+        };
+        let written = turn.write(stored).await.map_err(|error| error.to_string());
+        let before = std::mem::replace(&mut lock(&self.lists).unwritten, written.clone().err());
+        match (&written, before) {
+            (Err(why), None) => tracing::error!("changes of services are not stored yet: {why}"),
+            (Ok(()), Some(_)) => tracing::info!("all changes of services are stored now"),
+            _ => {}
+        }
+        written
+    }
+
+    /// Reads the files unless that is done, and runs their services.
+    pub(crate) async fn restore(&self) {
+        let mut turn = self.disk.turn().await;
+        if lock(&self.lists).unread.is_none() {
+            return;
+        }
+        let (mut stored, damage) = match turn.read().await {
+            Ok(read) => read,
+            Err(error) => {
+                if lock(&self.lists).unread.replace(error.to_string()) != Some(error.to_string()) {
+                    tracing::error!("the stored services are not restored yet: {error}");
+                }
+                return;
+            }
+        };
+        let _applying = self.applying.lock().await;
+        let configuration = {
+            let mut lists = lock(&self.lists);
+            stored.maintenance.retain(|id| !lists.ended.contains(id));
+            stored.maintenance.append(&mut lists.stored.maintenance);
+            let is_shown = |id: &&String| !lists.configured.contains_key(*id);
+            lists.unfit = stored.services.keys().filter(is_shown).cloned().collect();
+            (lists.stored, lists.damage, lists.unread) = (stored, damage, None);
+            lists.configuration.clone()
+        };
+        // The configuration gets its room first. `configure` reports if it has none.
+        let _ = self.registry.apply(&self.changes_for(&configuration)).await;
+        self.admit().await;
+        self.problems().iter().for_each(|it| tracing::error!("{}", it.escape_debug()));
+    }
+
+    /// Runs as many of the unfit services as the limits allow, the smallest first.
+    async fn admit(&self) {
+        let mut waiting: Vec<Wanted> = {
+            let lists = lock(&self.lists);
+            lists.unfit.iter().map(|id| lists.wanted(id)).collect()
+        };
+        let size = |it: &Service| encode(it, Status::Passing).len() + it.id().len();
+        waiting.sort_by_cached_key(|wanted| wanted.service.as_deref().map(size));
+        let (mut rest, mut step) = (&waiting[..], waiting.len());
+        while step > 0 && !rest.is_empty() {
+            let (next, after) = rest.split_at(step.min(rest.len()));
+            let applied = self.registry.apply(next).await;
+            let mut lists = lock(&self.lists);
+            match applied {
+                Ok(()) => {
+                    next.iter().for_each(|wanted| _ = lists.unfit.remove(&wanted.id));
+                    rest = after;
+                }
+                Err(error) => (step, lists.limit) = (next.len() / 2, error.to_string()),
+            }
+        }
+    }
+
+    /// Makes the files and the running services agree with the lists. Never returns.
+    pub(crate) async fn repair(&self) {
+        loop {
+            {
+                let _applying = self.applying.lock().await;
+                self.admit().await;
+            }
+            let is_written = self.write(&mut self.disk.turn().await).await.is_ok();
+            if is_written && lock(&self.lists).unfit.is_empty() {
+                self.needs_repair.notified().await;
+            } else {
+                let _ = timeout(RETRY_PAUSE, self.needs_repair.notified()).await;
+                self.restore().await;
+            }
+        }
+    }
+
+    pub(crate) fn problems(&self) -> Vec<String> {
+        let lists = lock(&self.lists);
+        let unwritten =
+            self.disk.is_hanging().then_some(NO_RESPONSE).or(lists.unwritten.as_deref());
+        let mut problems = Vec::from_iter(match (&lists.unread, unwritten) {
+            (Some(why), _) => Some(format!("the stored services are not restored yet: {why}")),
+            (None, why) => why.map(|why| format!("changes of services are not stored yet: {why}")),
+        });
+        problems.extend_from_slice(&lists.damage);
+        for (id, entry) in &lists.stored.services {
+            let why = match &entry.service {
+                Err(why) => why,
+                Ok(_) if lists.unfit.contains(id) => &lists.limit,
+                Ok(_) => continue,
+            };
+            if !lists.configured.contains_key(id) {
+                problems.push(format!("the stored service {id:?} does not run: {why}"));
+            }
+        }
+        problems
+    }
+}

@@ -1,0 +1,92 @@
+//! Gives the files of services to one task at a time, and ends the waiting when the disk hangs.
+
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::{Mutex, OwnedMutexGuard, watch};
+use tokio::task::spawn_blocking;
+use tokio::time::{Instant, sleep_until};
+
+use super::services::{Files, Stored};
+
+/// The files of services. Without a data directory, they are empty and each write succeeds.
+#[derive(Debug)]
+pub(crate) struct Disk {
+    files: Arc<Mutex<Option<Files>>>,
+    /// The start of the access that is under way.
+    access: watch::Sender<Option<Instant>>,
+}
+
+/// The right to access the files.
+pub(crate) struct Turn {
+    /// `None` while a blocking thread has it.
+    files: Option<OwnedMutexGuard<Option<Files>>>,
+    access: watch::Sender<Option<Instant>>,
+}
+
+impl Disk {
+    /// Time of one access after which the disk counts as hanging.
+    pub(crate) const HANG: Duration = Duration::from_secs(3);
+
+    pub(crate) fn new(data_dir: Option<&Path>) -> Self {
+        let files = Arc::new(Mutex::new(data_dir.map(Files::new)));
+        Self { files, access: watch::Sender::new(None) }
+    }
+
+    pub(crate) async fn turn(&self) -> Turn {
+        let files = Some(Arc::clone(&self.files).lock_owned().await);
+        Turn { files, access: self.access.clone() }
+    }
+
+    pub(crate) fn is_hanging(&self) -> bool {
+        self.access.borrow().is_some_and(|since| since.elapsed() >= Self::HANG)
+    }
+
+    /// Waits for `work`, or returns `None` when the disk hangs. A long queue is no hang.
+    pub(crate) async fn unless_hanging<R>(&self, work: impl Future<Output = R>) -> Option<R> {
+        let (mut work, mut access) = (std::pin::pin!(work), self.access.subscribe());
+        loop {
+            let limit = access.borrow_and_update().map(|since| since + Self::HANG);
+            tokio::select! {
+                biased;
+                result = &mut work => return Some(result),
+                _ = access.changed() => {}
+                () = sleep_until(limit.unwrap_or_else(Instant::now)), if limit.is_some() => {
+                    return None;
+                }
+            }
+        }
+    }
+}
+
+impl Turn {
+    /// Returns the contents, and a problem for each file that was damaged.
+    pub(crate) async fn read(&mut self) -> io::Result<(Stored, Vec<String>)> {
+        self.access(Files::read).await
+    }
+
+    /// Replaces the contents, unless the files have them already.
+    pub(crate) async fn write(&mut self, stored: Stored) -> io::Result<()> {
+        match self.files.as_deref() {
+            Some(Some(files)) if files.has(&stored) => Ok(()),
+            _ => self.access(|files| files.write(stored)).await,
+        }
+    }
+
+    async fn access<R: Default + Send + 'static>(
+        &mut self,
+        access: impl FnOnce(&mut Files) -> io::Result<R> + Send + 'static,
+    ) -> io::Result<R> {
+        let Some(mut files) = self.files.take_if(|files| files.is_some()) else {
+            return Ok(R::default());
+        };
+        self.access.send_replace(Some(Instant::now()));
+        let done = spawn_blocking(move || (files.as_mut().map(access), files)).await;
+        self.access.send_replace(None);
+        let (result, files) = done?;
+        self.files = Some(files);
+        result.unwrap_or_else(|| Ok(R::default()))
+    }
+}

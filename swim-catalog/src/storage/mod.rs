@@ -1,0 +1,17 @@
+//! The files of the catalog in the data directory.
+//!
+//! | file | module | contents |
+//! |---|---|---|
+//! | `services.json` | `services` | registered services and maintenance, as 0.3.0 accepts them |
+//! | `services.extended.json` | `services` | the services that 0.3.0 would refuse |
+//! | `reports.jsonl` | `reports` | the last report to each TTL check |
+
+mod disk;
+mod document;
+mod format1;
+mod reports;
+mod services;
+
+pub(crate) use disk::{Disk, Turn};
+pub(crate) use reports::{Report, Reports};
+pub(crate) use services::{Entry, Stored};

@@ -1,0 +1,265 @@
+//! Keeps the last report to each TTL check in `reports.jsonl`, so that it survives a restart.
+//!
+//! A report only marks its service in memory. A task appends a line of JSON for each marked
+//! service, and the last line of a service counts. So reports never wait for the disk, and merge
+//! while it is slow.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, File};
+use std::io::{self, Write as _};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use serde::{Deserialize, Serialize};
+use swim_cluster::internal::file::{self, Readers};
+use swim_cluster::internal::lock;
+use tokio::sync::Notify;
+use tokio::task::spawn_blocking;
+use tokio::time::{sleep, timeout};
+
+use crate::status::Status;
+
+/// Size limit of the file, in MiB. It is above that of the most services with the longest outputs.
+const MAX_MEBIBYTES: u64 = 64;
+/// Bytes by which the file may exceed twice its compacted size.
+const SLACK: usize = 1 << 20;
+/// Least pause between two writes.
+const PAUSE: Duration = Duration::from_millis(10);
+/// Further pause for each written byte, so that renewals write at most 100 kB a second. A change of
+/// a status ends this pause.
+const PAUSE_PER_BYTE: Duration = Duration::from_micros(10);
+/// Pause after a failed write.
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+/// The longest TTL.
+const MAX_AGE: Duration = Duration::from_secs(86_400);
+
+/// The last report to the TTL checks of a service.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Report {
+    id: String,
+    /// Unix time in milliseconds.
+    at: u64,
+    /// The status after the thresholds. `starting` stands for no report.
+    pub(crate) status: Status,
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub(crate) output: String,
+}
+
+impl Report {
+    pub(crate) fn age(&self) -> Duration {
+        Duration::from_millis(now().saturating_sub(self.at))
+    }
+}
+
+fn now() -> u64 {
+    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |time| time.as_millis() as u64)
+}
+
+/// The first line of the file.
+#[derive(PartialEq, Serialize, Deserialize)]
+struct Header {
+    /// Shows whether a release that stores no reports has run since: see `Node::series`.
+    series: Option<u32>,
+}
+
+/// The reports of all services. Without a data directory, none is kept.
+#[derive(Debug)]
+pub(crate) struct Reports {
+    pending: Mutex<Pending>,
+    /// `None` without a data directory.
+    log: Option<Arc<tokio::sync::Mutex<Log>>>,
+    renewed: Notify,
+    status_changed: Notify,
+}
+
+#[derive(Debug, Default)]
+struct Pending {
+    latest: BTreeMap<String, Report>,
+    unwritten: BTreeSet<String>,
+    /// Whether one of those has a new status.
+    has_change: bool,
+    /// Whether the file has a passing report of one of those that no longer passes.
+    has_revocation: bool,
+}
+
+#[derive(Debug)]
+struct Log {
+    path: PathBuf,
+    series: Option<u32>,
+    /// Whether the file was read. It must not be replaced before.
+    is_read: bool,
+    /// Bytes that may be appended until the file is compacted.
+    room: usize,
+}
+
+impl Reports {
+    pub(crate) fn new(data_dir: Option<&Path>, series: Option<u32>) -> Self {
+        let log = data_dir.map(|directory| {
+            let log =
+                Log { path: directory.join("reports.jsonl"), series, is_read: false, room: 0 };
+            Arc::new(tokio::sync::Mutex::new(log))
+        });
+        let (pending, renewed, status_changed) = Default::default();
+        Self { pending, log, renewed, status_changed }
+    }
+
+    pub(crate) fn latest(&self, id: &str) -> Option<Report> {
+        lock(&self.pending).latest.get(id).filter(|it| it.status != Status::Starting).cloned()
+    }
+
+    pub(crate) fn record(&self, id: &str, status: Status, output: String) {
+        if self.log.is_none() {
+            return;
+        }
+        let mut pending = lock(&self.pending);
+        let report = Report { id: id.to_owned(), at: now(), status, output };
+        let before = pending.latest.insert(id.to_owned(), report).map(|it| it.status);
+        pending.unwritten.insert(id.to_owned());
+        if before != Some(status) {
+            pending.has_change = true;
+            pending.has_revocation |= before == Some(Status::Passing);
+            self.status_changed.notify_one();
+        }
+        self.renewed.notify_one();
+    }
+
+    /// Removes the report of a service, so that a later one with its ID does not inherit it.
+    pub(crate) fn remove(&self, id: &str) {
+        self.record(id, Status::Starting, String::new());
+    }
+
+    /// Reads the file. Reports that have arrived since the start override it.
+    pub(crate) async fn read(&self) {
+        let Some(log) = &self.log else { return };
+        let mut log = log.lock().await;
+        let (path, header) = (log.path.clone(), Header { series: log.series });
+        let read = spawn_blocking(move || read(&path, &header)).await;
+        match read.map_err(io::Error::from).and_then(|read| read) {
+            Ok(mut reports) => {
+                let latest = &mut lock(&self.pending).latest;
+                reports.append(latest);
+                *latest = reports;
+            }
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+            Err(error) => tracing::warn!("{} is ignored: {error}", log.path.display()),
+        }
+        log.is_read = true;
+    }
+
+    /// Writes the reports as they arrive. Never returns.
+    pub(crate) async fn run(&self) {
+        let mut has_failed = false;
+        loop {
+            self.renewed.notified().await;
+            match self.write().await {
+                Ok(bytes) => {
+                    has_failed = false;
+                    sleep(PAUSE).await;
+                    let pause = PAUSE_PER_BYTE * bytes as u32;
+                    let _ = timeout(pause, self.status_changed.notified()).await;
+                }
+                Err(error) => {
+                    if !std::mem::replace(&mut has_failed, true) {
+                        tracing::warn!("the reports to TTL checks are not stored: {error}");
+                    }
+                    sleep(PAUSE).await;
+                    let _ = timeout(RETRY_PAUSE, self.status_changed.notified()).await;
+                    self.renewed.notify_one();
+                }
+            }
+        }
+    }
+
+    /// Writes the reports so far. Returns the bytes of their lines.
+    pub(crate) async fn write(&self) -> io::Result<usize> {
+        let Some(log) = &self.log else { return Ok(0) };
+        let mut log = Arc::clone(log).lock_owned().await;
+        let (reports, is_whole, has_change, has_revocation) = {
+            let mut pending = lock(&self.pending);
+            if pending.unwritten.is_empty() && log.room > 0 || pending.latest.is_empty() {
+                return Ok(0);
+            }
+            if !log.is_read {
+                return Err(io::Error::other("the former reports are not read yet"));
+            }
+            let is_whole = log.room == 0;
+            let has_change = std::mem::take(&mut pending.has_change);
+            let has_revocation = std::mem::take(&mut pending.has_revocation);
+            (pending.take(is_whole), is_whole, has_change, has_revocation)
+        };
+        let written = spawn_blocking(move || {
+            let written = match is_whole {
+                true => log.replace(&reports),
+                false => log.append(&reports, has_change),
+            };
+            written.inspect_err(|_| {
+                log.room = 0;
+                // A restart must not bring back an instance that has failed. This needs no room.
+                if has_revocation {
+                    let _ = fs::remove_file(&log.path);
+                }
+            })
+        });
+        written.await?
+    }
+}
+
+impl Pending {
+    /// Returns the unwritten reports, or all that a new file needs.
+    fn take(&mut self, is_whole: bool) -> Vec<Report> {
+        let unwritten = std::mem::take(&mut self.unwritten);
+        if is_whole {
+            self.latest.retain(|id, it| it.status != Status::Starting || unwritten.contains(id));
+            return self.latest.values().cloned().collect();
+        }
+        unwritten.iter().filter_map(|id| self.latest.get(id)).cloned().collect()
+    }
+}
+
+impl Log {
+    fn replace(&mut self, reports: &[Report]) -> io::Result<usize> {
+        let mut bytes = lines(&[Header { series: self.series }])?;
+        bytes.append(&mut lines(reports)?);
+        file::replace(&self.path, &bytes, Readers::Owner)?;
+        self.room = bytes.len() + SLACK;
+        Ok(bytes.len())
+    }
+
+    /// A renewal is not synced. A loss of power then only shortens the time of a report.
+    fn append(&mut self, reports: &[Report], needs_sync: bool) -> io::Result<usize> {
+        let (bytes, mut file) = (lines(reports)?, File::options().append(true).open(&self.path)?);
+        file.write_all(&bytes)?;
+        if needs_sync {
+            file.sync_data()?;
+        }
+        self.room = self.room.saturating_sub(bytes.len());
+        Ok(bytes.len())
+    }
+}
+
+fn lines(values: &[impl Serialize]) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    for value in values {
+        serde_json::to_writer(&mut bytes, value)?;
+        bytes.push(b'\n');
+    }
+    Ok(bytes)
+}
+
+/// Returns the reports that may still be valid. A damaged line costs only itself.
+fn read(path: &Path, own: &Header) -> io::Result<BTreeMap<String, Report>> {
+    let (bytes, mut reports) = (file::read(path, MAX_MEBIBYTES)?, BTreeMap::new());
+    for line in bytes.split(|byte| *byte == b'\n') {
+        if let Ok(report) = serde_json::from_slice::<Report>(line) {
+            // A clock that was set back must not make a report last longer than its TTL.
+            reports.insert(report.id.clone(), Report { at: report.at.min(now()), ..report });
+        } else if let Ok(Header { series: Some(series) }) = serde_json::from_slice(line)
+            && own.series.is_some_and(|own| own != series)
+        {
+            return Err(io::Error::other("an older release has run since, and stored no reports"));
+        }
+    }
+    reports.retain(|_, report| report.age() < MAX_AGE);
+    Ok(reports)
+}

@@ -1,0 +1,277 @@
+//! Keeps the registered services and the maintenance, so that a rollback to 0.3.0 finds them too.
+//!
+//! A service that 0.3.0 would refuse is an [`Extension`] in `services.extended.json`, and
+//! `services.json` has its reduced form or nothing. An extension applies only while `services.json`
+//! has exactly that. So a change by 0.3.0 wins, and one rename decides each change of a service.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value, json};
+use swim_cluster::internal::file::is_unconfirmed;
+
+use super::document::{self, Document};
+use super::format1;
+use crate::service::Service;
+
+/// Characters of a parser's error that are kept.
+const MAX_ERROR: usize = 200;
+
+/// The part of a member's services that survives a restart.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub(crate) struct Stored {
+    /// The services that were registered at run time, by ID.
+    pub(crate) services: BTreeMap<String, Arc<Entry>>,
+    /// The IDs in maintenance, also those of configured services.
+    pub(crate) maintenance: BTreeSet<String>,
+}
+
+/// A stored service.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Entry {
+    /// The service, or why it cannot run. Such an entry is kept for a later release.
+    pub(crate) service: Result<Arc<Service>, String>,
+    extension: Option<Extension>,
+}
+
+/// A service that `services.json` cannot hold as it is.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+struct Extension {
+    service: Value,
+    /// Its entry in `services.json`.
+    reduced: Option<Value>,
+}
+
+/// By ID. During a change, an ID has the old extension and the new one.
+type Extensions = BTreeMap<String, Vec<Extension>>;
+
+/// An entry of `services.json`.
+#[derive(Serialize)]
+#[serde(untagged)]
+enum Form<'a> {
+    Whole(&'a Service),
+    Reduced(&'a Value),
+}
+
+impl Entry {
+    pub(crate) fn new(service: Service) -> Self {
+        let whole = json!(service);
+        let reduced = format1::reduce(&whole);
+        let is_whole = reduced.as_ref() == Some(&whole);
+        let extension = (!is_whole).then_some(Extension { service: whole, reduced });
+        Self { service: Ok(Arc::new(service)), extension }
+    }
+
+    fn from_json(id: &str, json: Value) -> Self {
+        match parse(id, &json) {
+            Ok(service) => Self::new(service),
+            Err(_) => Self::from_extension(id, Extension { service: json, reduced: None }),
+        }
+    }
+
+    fn from_extension(id: &str, extension: Extension) -> Self {
+        Self { service: parse(id, &extension.service).map(Arc::new), extension: Some(extension) }
+    }
+
+    fn form(&self) -> Option<Form<'_>> {
+        match &self.extension {
+            Some(extension) => extension.reduced.as_ref().map(Form::Reduced),
+            None => self.service.as_deref().ok().map(Form::Whole),
+        }
+    }
+}
+
+/// Applies the rules of a registration, because the file is trusted no more than a client.
+fn parse(id: &str, json: &Value) -> Result<Service, String> {
+    let service = Service::deserialize(json).map_err(|error| {
+        let why = error.to_string();
+        // Such an error quotes the value, which may be a secret.
+        let expected = why.rsplit_once(", expected ").filter(|_| why.starts_with("invalid "));
+        match expected {
+            Some((_, expected)) => format!("a field is not {expected}"),
+            None => why.chars().take(MAX_ERROR).collect(),
+        }
+    })?;
+    service.validate_registration().map_err(|error| error.to_string())?;
+    if service.id() != id {
+        return Err(format!("it has the other ID {:?}", service.id()));
+    }
+    Ok(service)
+}
+
+impl Stored {
+    fn extension(&self, id: &str) -> Option<&Extension> {
+        self.services.get(id)?.extension.as_ref()
+    }
+
+    fn extensions(&self) -> Extensions {
+        let of = |(id, entry): (&String, &Arc<Entry>)| {
+            entry.extension.as_ref().map(|extension| (id.clone(), vec![extension.clone()]))
+        };
+        self.services.iter().filter_map(of).collect()
+    }
+
+    fn form(&self, id: &str) -> Value {
+        json!(self.services.get(id).and_then(|entry| entry.form()))
+    }
+}
+
+/// The two files. All methods block.
+#[derive(Debug)]
+pub(crate) struct Files {
+    main: PathBuf,
+    extended: PathBuf,
+    /// The contents after the last write that has succeeded.
+    stored: Stored,
+    /// The extensions in their file, also those that no longer apply.
+    extensions: Extensions,
+    /// The keys that later releases have at the top of that file.
+    later_keys: Map<String, Value>,
+    /// Whether the files may differ from the fields above.
+    is_in_doubt: bool,
+}
+
+impl Files {
+    pub(super) fn new(data_dir: &Path) -> Self {
+        Self {
+            main: data_dir.join("services.json"),
+            extended: data_dir.join("services.extended.json"),
+            stored: Stored::default(),
+            extensions: Extensions::new(),
+            later_keys: Map::new(),
+            is_in_doubt: false,
+        }
+    }
+
+    /// Returns the contents, and a problem for each file that was damaged.
+    pub(super) fn read(&mut self) -> io::Result<(Stored, Vec<String>)> {
+        let (mut main, mut extended) =
+            (Document::read(&self.main)?, Document::read(&self.extended)?);
+        let (mut services, mut extensions) = (BTreeMap::new(), Extensions::new());
+        for (id, list) in std::mem::take(&mut extended.services) {
+            let Ok(list) = Vec::<Extension>::deserialize(list) else {
+                extended.damage = Some("an entry is no list of services".to_owned());
+                continue;
+            };
+            if let Some(it) = list.iter().find(|it| it.reduced.as_ref() == main.services.get(&id)) {
+                main.services.remove(&id);
+                services.insert(id.clone(), Arc::new(Entry::from_extension(&id, it.clone())));
+            }
+            extensions.insert(id, list);
+        }
+        let damage = [main.keep_if_damaged(&self.main)?, extended.keep_if_damaged(&self.extended)?];
+        for (id, json) in main.services {
+            let entry = Entry::from_json(&id, json);
+            services.insert(id, Arc::new(entry));
+        }
+        self.stored = Stored { services, maintenance: main.maintenance.into_iter().collect() };
+        (self.extensions, self.later_keys) = (extensions, extended.rest);
+        self.is_in_doubt = damage.iter().any(Option::is_some);
+        Ok((self.stored.clone(), damage.into_iter().flatten().collect()))
+    }
+
+    /// Returns true if the files have these contents.
+    pub(super) fn has(&self, stored: &Stored) -> bool {
+        !self.is_in_doubt && self.stored == *stored
+    }
+
+    /// Replaces the contents. After an error, the services are unchanged unless it is unconfirmed.
+    pub(super) fn write(&mut self, next: Stored) -> io::Result<()> {
+        let (mut both, mut is_decided_last) = (self.stored.extensions(), false);
+        let after = next.extensions();
+        let ids: BTreeSet<String> = both.keys().chain(after.keys()).cloned().collect();
+        for id in ids {
+            if self.stored.extension(&id) == next.extension(&id) {
+                continue;
+            }
+            if self.stored.form(&id) == next.form(&id) {
+                is_decided_last = true;
+            } else if let Some(extension) = next.extension(&id) {
+                both.entry(id).or_default().push(extension.clone());
+            }
+        }
+        let written = self.write_extensions(both).and_then(|()| self.write_main(&next));
+        written.inspect_err(|error| self.is_in_doubt |= is_unconfirmed(error))?;
+        self.is_in_doubt = false;
+        if let Err(error) = self.write_extensions(after) {
+            self.is_in_doubt = true;
+            if is_decided_last {
+                return Err(error);
+            }
+        }
+        self.stored = next;
+        Ok(())
+    }
+
+    fn write_main(&self, stored: &Stored) -> io::Result<()> {
+        #[derive(Serialize)]
+        struct Main<'a> {
+            // First, so that a file without its end still has it.
+            maintenance: &'a BTreeSet<String>,
+            services: BTreeMap<&'a String, Form<'a>>,
+        }
+        let forms = stored.services.iter().filter_map(|(id, entry)| Some((id, entry.form()?)));
+        let main = Main { maintenance: &stored.maintenance, services: forms.collect() };
+        document::write(&self.main, &main)
+    }
+
+    fn write_extensions(&mut self, extensions: Extensions) -> io::Result<()> {
+        let is_current = match self.extended.exists() {
+            true => extensions == self.extensions && !self.is_in_doubt,
+            false => extensions.is_empty(),
+        };
+        if !is_current {
+            let mut top = self.later_keys.clone();
+            top.insert("services".to_owned(), json!(extensions));
+            document::write(&self.extended, &top)?;
+        }
+        self.extensions = extensions;
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    /// Returns each way in which a service can be stored, as a later release would store it.
+    fn ways() -> Vec<Stored> {
+        let extended = |port: u16, later: u8| {
+            let service = json!({"name": "web", "port": port, "later": later});
+            let reduced = (port > 0).then(|| json!(Service::new("web", port)));
+            Entry::from_extension("web", Extension { service, reduced })
+        };
+        let entries = [(1, 1), (1, 2), (2, 1), (0, 1), (0, 2)].map(|(a, b)| extended(a, b));
+        let stored = |entry| Stored {
+            services: [("web".to_owned(), Arc::new(entry))].into(),
+            ..Stored::default()
+        };
+        let entries = entries.into_iter().chain([Entry::new(Service::new("web", 1))]);
+        entries.map(stored).chain([Stored::default()]).collect()
+    }
+
+    #[test]
+    fn failed_write_of_either_file_changes_nothing() {
+        let place = std::env::temp_dir().join(format!("swim-services-{}", std::process::id()));
+        fs::create_dir_all(&place).unwrap();
+        let mut files = Files::new(&place);
+        let read = || Files::new(&place).read().unwrap().0;
+        for (old, new) in ways().iter().flat_map(|old| ways().into_iter().map(move |it| (old, it)))
+        {
+            for blocked in [".services.json.new", ".services.extended.json.new"] {
+                files.write(old.clone()).unwrap();
+                assert_eq!(read(), *old);
+                fs::create_dir(place.join(blocked)).unwrap();
+                let expected = if files.write(new.clone()).is_ok() { &new } else { old };
+                assert_eq!(read(), *expected, "{blocked}");
+                fs::remove_dir(place.join(blocked)).unwrap();
+            }
+        }
+        fs::remove_dir_all(place).unwrap();
+    }
+}

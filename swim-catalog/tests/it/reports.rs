@@ -1,0 +1,101 @@
+//! Reports to TTL checks across restarts.
+
+use std::fs;
+use std::path::Path;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use serde_json::json;
+use swim_catalog::{Catalog, Check, Service};
+use tokio::time::sleep;
+
+use crate::storage::{directory, shown, start};
+use crate::support::{SECOND, until};
+
+fn worker(id: &str) -> Service {
+    let mut worker = Service::new(id, 1);
+    worker.checks.push(Check::ttl(60 * SECOND));
+    worker
+}
+
+/// Starts a catalog with these workers in its configuration.
+async fn with_workers(directory: &Path, ids: &[&str]) -> Catalog {
+    let catalog = start(directory).await;
+    catalog.configure(ids.iter().map(|id| worker(id)).collect()).await.unwrap();
+    sleep(SECOND).await;
+    catalog
+}
+
+#[tokio::test(start_paused = true)]
+async fn last_report_survives_a_restart() {
+    let directory = directory("reports");
+    let first = with_workers(&directory, &["file", "silent"]).await;
+    for id in ["failed", "passed", "renewed"] {
+        first.register(worker(id)).await.unwrap();
+        first.report(id, Ok(String::new())).unwrap();
+    }
+    first.report("file", Ok(String::new())).unwrap();
+    sleep(SECOND).await;
+    first.report("failed", Err("broken".to_owned())).unwrap();
+    first.deregister("renewed").await.unwrap();
+    first.register(worker("renewed")).await.unwrap();
+    first.save().await.unwrap();
+    drop(first);
+    for _ in 0..2 {
+        let next = with_workers(&directory, &["file", "silent"]).await;
+        let expected =
+            "failed critical, file passing, passed passing, renewed starting, silent starting";
+        assert_eq!(shown(&next).join(", "), expected);
+        assert_eq!(next.checks("failed")[0].output, "broken");
+        next.save().await.unwrap();
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn restart_does_not_extend_a_report() {
+    let (directory, now) = (directory("ages"), SystemTime::now());
+    let line = |id, at: SystemTime| {
+        let at = at.duration_since(UNIX_EPOCH).unwrap().as_millis() as u64;
+        json!({"id": id, "at": at, "status": "passing"}).to_string()
+    };
+    let lines = [
+        line("expired", now - 61 * SECOND),
+        "{damaged".to_owned(),
+        line("future", now + 600 * SECOND),
+        line("valid", now - 20 * SECOND),
+    ];
+    fs::write(directory.join("reports.jsonl"), lines.join("\n")).unwrap();
+    let catalog = with_workers(&directory, &["expired", "future", "valid"]).await;
+    assert_eq!(shown(&catalog), ["expired starting", "future passing", "valid passing"]);
+    assert!(until(|| shown(&catalog)[2] == "valid critical").await < 40 * SECOND);
+    sleep(60 * SECOND).await;
+    assert_eq!(shown(&catalog)[1], "future critical");
+}
+
+#[tokio::test(start_paused = true)]
+async fn failure_that_cannot_be_stored_revokes_the_report() {
+    let directory = directory("revoked");
+    let first = with_workers(&directory, &["web"]).await;
+    first.report("web", Ok(String::new())).unwrap();
+    first.save().await.unwrap();
+    drop(first);
+    fs::create_dir(directory.join(".reports.jsonl.new")).unwrap();
+    let second = with_workers(&directory, &["web"]).await;
+    assert_eq!(shown(&second), ["web passing"]);
+    second.report("web", Err(String::new())).unwrap();
+    sleep(SECOND).await;
+    assert_eq!(shown(&with_workers(&directory, &["web"]).await), ["web starting"]);
+    fs::remove_dir(directory.join(".reports.jsonl.new")).unwrap();
+    sleep(5 * SECOND).await;
+    assert_eq!(shown(&with_workers(&directory, &["web"]).await), ["web critical"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn frequent_renewals_are_merged() {
+    let directory = directory("renewals");
+    let (catalog, output) = (with_workers(&directory, &["web"]).await, "x".repeat(500));
+    for _ in 0..1_000 {
+        catalog.report("web", Ok(output.clone())).unwrap();
+        sleep(SECOND / 1_000).await;
+    }
+    assert!(fs::metadata(directory.join("reports.jsonl")).unwrap().len() < 100_000);
+}
