@@ -11,7 +11,7 @@ from lab.strain.plan import Command
 
 LIMIT = 20
 # An error with these words does not claim that nothing has changed.
-LEFT_OPEN = re.compile(r"not stored")
+LEFT_OPEN = re.compile(r"not stored|the outcome is open")
 
 
 def words(command: Command) -> list[str]:

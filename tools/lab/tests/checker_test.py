@@ -164,6 +164,11 @@ class HealthyInstances(unittest.TestCase):
         self.assertEqual(kinds(*history, answer(40, service="worker")), self.MISSING)
         self.assertEqual(kinds(*history, answer(70, service="worker")), [])
 
+    def test_report_needs_a_disk_to_outlast_a_restart(self) -> None:
+        history = (Report(1, 1, WORKER, True, True), down(10, 11), answer(40, service="worker"))
+        self.assertEqual(kinds(Fault(0, 10, "full disk", ["a"]), *history), [])
+        self.assertEqual(kinds(Fault(0, 2, "full disk", ["a"]), *history), self.MISSING)
+
     def test_added_instance_must_arrive(self) -> None:
         added = change(0, "v1", "acknowledged", "service added-5")
         self.assertEqual(kinds(added, answer(1, service="added")), [])
@@ -252,6 +257,17 @@ class Changes(unittest.TestCase):
         history = (Fault(0, 1, "pause", ["a"]), change(0, "v1", "open"))
         for value in ("v1", None):
             self.assertEqual(kinds(*history, reading(20, value)), [])
+
+    def test_only_a_restart_undoes_unstored_maintenance(self) -> None:
+        subject, lost = "maintenance web-1", ["acknowledged change lost"]
+        history = (
+            Fault(0, 9, "full disk", ["a"]),
+            Change(1, 1, "a", subject, "on", "open", "warning: changed, but not stored yet"),
+            reading(50, None, subject),
+        )
+        self.assertEqual(kinds(*history), lost)
+        self.assertEqual(kinds(*history, down(8, 10)), [])
+        self.assertEqual(kinds(*history, down(20, 21)), lost)
 
     def test_open_outcome_needs_a_reason(self) -> None:
         for host, expected in (("a", []), ("b", ["change left open"])):

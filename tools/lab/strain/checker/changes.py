@@ -16,12 +16,17 @@ from lab.strain.history import Change, Reading
 
 # Seconds after which a request without an answer can no longer take effect.
 LATEST_EFFECT = 40
+# The answer to a change of maintenance that applies at once, but that a restart may undo.
+NOT_STORED_YET = "changed, but not stored yet"
 
 
 def _writes(facts: Facts, agent: str, subject: str) -> list[Change]:
     """Returns the changes of a subject, after one that stands for its absence at the start."""
     writes = [Change(-math.inf, -math.inf, agent, subject, None, "acknowledged")]
     for it in facts.changes.get((agent, subject), ()):
+        if NOT_STORED_YET in it.text:
+            writes += _undone_by_restart(facts, it, writes)
+            it = dataclasses.replace(it, outcome="acknowledged")
         # An error is no refusal if the agent may have been unable to answer.
         is_cut_off = it.outcome == "refused" and facts.hindered[agent].overlaps(it.at, it.until)
         writes.append(dataclasses.replace(it, outcome="open") if is_cut_off else it)
@@ -29,6 +34,18 @@ def _writes(facts: Facts, agent: str, subject: str) -> list[Change]:
         for down in (it for it in facts.downs if it.agent == agent):
             writes.append(Change(down.at, down.started, agent, subject, None, "acknowledged"))
     return sorted(writes, key=lambda it: it.at)
+
+
+def _undone_by_restart(facts: Facts, change: Change, earlier: list[Change]) -> list[Change]:
+    """Returns the values that may return at the next start, if the disk has failed until then."""
+    faults = facts.under(change.agent, "stalling disk", "full disk").extended(SPREAD)
+    return [
+        Change(down.at, down.started, change.agent, change.subject, value, "open")
+        for down in facts.downs
+        if down.agent == change.agent and change.at <= down.at
+        if faults.covers(change.until, down.at)
+        for value in {it.value for it in earlier}
+    ]
 
 
 def _visibility(writes: list[Change]) -> list[tuple[Change, float]]:

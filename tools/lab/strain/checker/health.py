@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import math
+
 from lab.strain.checker import changes
 from lab.strain.checker.facts import SETTLE, SPREAD, Facts
 from lab.strain.checker.spans import ALWAYS, Spans
@@ -14,6 +16,8 @@ KEPT_INTERVALS = 2
 DETECTION = 15
 # Seconds that a lookup can still wait after the resolver has returned: two tries of five.
 LOOKUP = 10
+# Seconds after its answer in which a report is written.
+WRITE = 0.5
 
 
 class Health:
@@ -45,10 +49,21 @@ class Health:
         for it in (it for it in reports if it.is_passing):
             failures = [later for later in reports if later.at > it.at and not later.is_passing]
             if it.is_acknowledged:
-                valid.append((it.until, min([it.at + ttl - 1, *(one.at for one in failures)])))
-            ends = (one.until for one in failures if one.is_acknowledged)
+                end = min(it.at + ttl - 1, self._lost_at(instance, it))
+                valid.append((it.until, min([end, *(one.at for one in failures)])))
+            stored = (one for one in failures if self._lost_at(instance, one) == math.inf)
+            ends = (one.until for one in stored if one.is_acknowledged)
             possible.append((it.at, min([it.until + ttl, *ends])))
         return Spans(valid), ~Spans(possible)
+
+    def _lost_at(self, instance: Instance, report: Report) -> float:
+        """Returns when the agent has ended before it could store a report, or infinity."""
+        unstored = self._facts.under(instance.member, "stalling disk", "full disk").extended(SPREAD)
+        for down in (it for it in self._facts.downs if it.agent == instance.member):
+            is_sudden = down.kind == "crash" and down.at < report.until + WRITE
+            if report.at <= down.gone and (is_sudden or unstored.covers(report.until, down.at)):
+                return down.at
+        return math.inf
 
     def required(self, instance: Instance) -> Spans:
         """Returns when it is healthy, and no fault touches it or its agent."""
