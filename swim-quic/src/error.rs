@@ -65,7 +65,9 @@ pub(crate) fn problem(error: &webpki::Error) -> &'static str {
         }
         Why::UnsupportedCriticalExtension => "has an unknown critical extension",
         Why::CaUsedAsEndEntity => "is that of an authority (CA:TRUE): get one for a member",
-        Why::EndEntityUsedAsCa => "is from an issuer that is no authority (CA:FALSE)",
+        Why::EndEntityUsedAsCa => {
+            "is from an issuer that is no authority (CA:FALSE, or a key usage without keyCertSign)"
+        }
         Why::UnsupportedCertVersion => {
             "has version 1 and so no name: get one with a subject alternative name"
         }

@@ -72,6 +72,11 @@ fn errors_name_file_subject_and_cause() {
             "a.pem: the certificate \"CN=a\" does not allow client",
         ),
         ("issue a sub $P256 $SAN", "a.pem: the certificate \"CN=a\" is from \"CN=sub\""),
+        (
+            "issue bad ca $P256 $CA -addext keyUsage=cRLSign; issue a bad $P256 $SAN; \
+             cat bad.pem >> a.pem",
+            "has a key usage without keyCertSign",
+        ),
         ("@ -sha512", "\"CN=a\" is signed with the algorithm ECDSA with SHA-512"),
         ("@ -addext certificatePolicies=critical,1.2.3", "unknown critical extension 2.5.29.32"),
         ("@ $CA", "\"CN=a\" is that of an authority"),

@@ -55,6 +55,8 @@ pub(crate) struct Link {
     pub(super) serial: Serial,
     /// Whether it says `CA:FALSE`.
     pub(super) is_end_entity: bool,
+    /// Whether it has a key usage without `keyCertSign` (RFC 5280, section 4.2.1.3).
+    pub(super) lacks_cert_sign: bool,
     /// Start and end of the validity, as Unix time.
     pub(super) start: Duration,
     pub(super) end: Duration,
@@ -109,10 +111,18 @@ impl Link {
             issuer: AuthorityId::of_issuer(certificate.issuer().as_raw(), extensions),
             issuer_text: normalized(certificate.issuer()),
             is_end_entity: matches!(certificate.basic_constraints(), Ok(Some(it)) if !it.value.ca),
+            lacks_cert_sign: match certificate.key_usage() {
+                Ok(usage) => usage.is_some_and(|it| !it.value.key_cert_sign()),
+                Err(_) => true,
+            },
             serial: Serial::from_bytes(certificate.raw_serial()),
             start: since_epoch(certificate.validity().not_before),
             end: since_epoch(certificate.validity().not_after),
         })
+    }
+
+    pub(super) fn can_issue(&self) -> bool {
+        !self.is_end_entity && !self.lacks_cert_sign
     }
 
     pub(super) fn is_root(&self) -> bool {
@@ -179,6 +189,7 @@ mod tests {
             issuer: id.clone(),
             issuer_text: String::new(),
             is_end_entity: true,
+            lacks_cert_sign: false,
             serial: Serial::from_bytes(&[1]),
             start: Duration::ZERO,
             end: Duration::from_secs(60 * minutes),

@@ -11,7 +11,7 @@ use x509_parser::public_key::PublicKey;
 use super::certificate::{self, Certificates, Link, quoted};
 use super::flaw::{IdentityFlaw, IdentityPart};
 use super::pem::Block;
-use super::trust::Usage;
+use super::trust::{MAX_CHAIN, Usage};
 use crate::error::{IdentityError, length, problem};
 
 const SUPPORTED_KEYS: &str = "P-256, P-384, Ed25519, or RSA with 2,048 to 4,096 bits";
@@ -40,6 +40,7 @@ const RSA_PSS: &str = "1.2.840.113549.1.1.10";
 const KNOWN_EXTENSIONS: [&str; 6] =
     ["2.5.29.15", "2.5.29.17", "2.5.29.19", "2.5.29.30", "2.5.29.31", "2.5.29.37"];
 const POLICIES: &str = "2.5.29.32";
+const NO_CERT_SIGN: &str = "has a key usage without keyCertSign";
 
 fn unsupported_key(der: &[u8]) -> Option<&'static str> {
     let has = |id: &[u8]| der.windows(id.len()).any(|bytes| bytes == id);
@@ -54,6 +55,18 @@ pub(super) fn of_key(block: &Block, subject: &str) -> String {
         None => "a size, curve or algorithm",
     };
     format!("the key of {subject} has {kind} that is not supported: use {SUPPORTED_KEYS}")
+}
+
+/// Returns a warning for each of the authorities that may not issue certificates. The certificate
+/// of a member may be among them, and is trusted as itself.
+pub(super) fn of_authorities(authorities: &Certificates) -> Vec<String> {
+    let useless = authorities.iter().filter(|(der, link)| {
+        link.lacks_cert_sign && certificate::parse(der).is_some_and(|it| it.is_ca())
+    });
+    let warning = |(_, link): &(_, Link)| {
+        format!("the authority {} {NO_CERT_SIGN}, so its certificates are rejected", link.label)
+    };
+    useless.map(warning).collect()
 }
 
 /// The certificates of a node and of its authorities.
@@ -73,7 +86,7 @@ pub(super) fn of_chain(
         all.iter().filter_map(|(der, link)| Some((certificate::parse(der)?, link))).collect()
     }
     let chain = Chain { own: parse(own), authorities: parse(authorities) };
-    if let Some(flaw) = chain.of_time(&error, now) {
+    if let Some(flaw) = chain.of_time(&error, now).or_else(|| chain.of_non_issuer(&error)) {
         return flaw;
     }
     let text = match &error {
@@ -119,6 +132,27 @@ impl Chain<'_> {
             _ => return None,
         };
         Some(IdentityFlaw::new(part, text).of_kind(kind))
+    }
+
+    /// Finds the issuer that may not issue certificates.
+    fn of_non_issuer(&self, error: &Error) -> Option<IdentityFlaw> {
+        if *error != Error::EndEntityUsedAsCa {
+            return None;
+        }
+        let own = self.own.iter().map(|(_, link)| (IdentityPart::Certificate, *link));
+        let above = self.authorities.iter().map(|(_, link)| (IdentityPart::Authorities, *link));
+        let links = own.chain(above);
+        let issuer_of = |(_, link): &(IdentityPart, &Link)| {
+            links.clone().find(|(_, it)| it != link && it.subject.may_be(&link.issuer))
+        };
+        let path = std::iter::successors(links.clone().next(), issuer_of);
+        let (part, link) = path.skip(1).take(2 * MAX_CHAIN).find(|(_, it)| !it.can_issue())?;
+        let why = if link.is_end_entity { "says CA:FALSE" } else { NO_CERT_SIGN };
+        let text = format!(
+            "{} {why}, so it may not issue certificates: get one with CA:TRUE and keyCertSign",
+            self.name(link)
+        );
+        Some(IdentityFlaw::new(part, text).of_kind(IdentityError::Unverified(error.clone())))
     }
 
     fn of_purpose(&self, usage: Usage) -> Option<String> {

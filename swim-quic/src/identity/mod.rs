@@ -38,7 +38,7 @@ pub struct Identity {
     pub(crate) own: Arc<Certificate>,
     /// The private key, from which the transport derives other keys.
     pub(crate) secret: Arc<[u8]>,
-    list_warnings: Arc<[String]>,
+    file_warnings: Arc<[String]>,
 }
 
 impl Identity {
@@ -91,14 +91,15 @@ impl Identity {
         let lists =
             lists.chain(own_lists.into_iter().map(|it| (IdentityPart::Certificate, it.der)));
         let separate = separate.into_iter().flatten().map(|it| (IdentityPart::RevocationLists, it));
-        let (known, mut warnings) = ([trusted, given].concat(), Vec::new());
+        let mut warnings = explanation::of_authorities(&trusted);
+        let known = [trusted, given].concat();
         for (part, list) in lists.chain(separate) {
             let added = rules.revocations.add_list(&list, &known);
             warnings.extend(added.map_err(|why| IdentityFlaw::new(part, why))?);
         }
         let (trust, own) = (Arc::new(Trust::new(rules)), Arc::new(own));
-        let (certified, list_warnings) = (Arc::new(certified), warnings.into());
-        Self { trust, certified, own, secret, list_warnings }.with_rules(|_| {}).check()
+        let (certified, file_warnings) = (Arc::new(certified), warnings.into());
+        Self { trust, certified, own, secret, file_warnings }.with_rules(|_| {}).check()
     }
 
     /// Checks that the certificate has a name, and is short enough to go with signatures.
@@ -236,7 +237,7 @@ impl Identity {
 
     /// Returns sentences about settings that work, but may not do what was meant.
     pub fn warnings(&self) -> Vec<String> {
-        let (names, mut warnings) = (&self.trust.rules.names, self.list_warnings.to_vec());
+        let (names, mut warnings) = (&self.trust.rules.names, self.file_warnings.to_vec());
         if names.rule == NameRule::Shared {
             let text = "member names are not proved: members that share an identity can act as \
                         each other";

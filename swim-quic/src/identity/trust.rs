@@ -56,7 +56,7 @@ impl Authorities {
         let parent = |link: &Link| {
             let named = by_name.get(&*link.issuer.name).filter(|_| !link.is_root())?;
             let issuers = named.iter().filter(|at| links[**at].subject.may_be(&link.issuer));
-            issuers.copied().max_by_key(|at| links[*at].end)
+            issuers.copied().max_by_key(|at| (links[*at].can_issue(), links[*at].end))
         };
         let parents = links.iter().map(parent).collect();
         Self { anchors, links, parents }
@@ -168,7 +168,7 @@ impl Rules {
         found.take().ok_or(error.unwrap_or(Error::UnknownIssuer))
     }
 
-    /// Checks what the library does not: revocations, and the time of the authorities.
+    /// Checks what the library does not: revocations, key usages, and the authorities themselves.
     fn check_path(
         &self,
         first: &CertificateDer<'_>,
@@ -181,7 +181,7 @@ impl Rules {
         let mut path = links.collect::<Option<Vec<_>>>().ok_or(Error::BadDer)?;
         // A self-signed certificate is its own authority.
         path.dedup();
-        if path.iter().skip(1).any(|link| link.is_end_entity) {
+        if path.iter().skip(1).any(|link| !link.can_issue()) {
             return Err(Error::EndEntityUsedAsCa);
         }
         let full_names = full_names(first);

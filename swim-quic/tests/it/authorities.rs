@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use rcgen::CertificateParams;
+use rcgen::{CertificateParams, KeyUsagePurpose};
 use swim_quic::{Identity, IdentityFlaw, IdentityPart};
 use swim_transport::{CertificateProblem, Network, Transport};
 use tokio::time::sleep;
@@ -224,4 +224,62 @@ fn member_among_the_authorities_issues_nothing() {
     let pinned = Authority::named("pinned", |it| it.is_ca = rcgen::IsCa::ExplicitNoCa);
     let [own, key] = pinned.issue("admin", |_| {});
     assert!(read(text(&pinned), &[&own], &key).unwrap_err().to_string().contains("CA:FALSE"));
+}
+
+fn usage(purpose: KeyUsagePurpose) -> impl FnOnce(&mut CertificateParams) {
+    move |params| params.key_usages = vec![KeyUsagePurpose::DigitalSignature, purpose]
+}
+
+#[test]
+fn own_issuer_without_key_cert_sign_is_named() {
+    let root = Authority::named("root", usage(KeyUsagePurpose::KeyCertSign));
+    let bad_root = Authority::named("bad", usage(KeyUsagePurpose::CrlSign));
+    let bad = root.intermediate("bad", usage(KeyUsagePurpose::CrlSign));
+    let (below_bad, below_root) =
+        (bad.intermediate("low", |_| {}), bad_root.intermediate("low", |_| {}));
+    for (trusted, intermediates, issuer, part) in [
+        (&[&root][..], &[&bad][..], &bad, IdentityPart::Certificate),
+        (&[&root], &[&below_bad, &bad], &below_bad, IdentityPart::Certificate),
+        (&[&bad], &[], &bad, IdentityPart::Authorities),
+        (&[&root, &bad_root], &[], &bad_root, IdentityPart::Authorities),
+        (&[&bad_root, &below_root], &[], &below_root, IdentityPart::Authorities),
+    ] {
+        let [trusted, intermediates] =
+            [trusted, intermediates].map(|all| all.iter().map(|it| text(it)).collect::<String>());
+        let [own, key] = issuer.issue("a", |_| {});
+        let flaw = read(&trusted, &[&own, &intermediates], &key).unwrap_err();
+        let cause = "\"CN=bad\" of the certificate \"CN=a\" has a key usage without keyCertSign";
+        assert!(flaw.to_string().contains(cause) && flaw.part() == part, "{flaw}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn peer_needs_issuers_with_key_cert_sign() {
+    let root = Authority::new();
+    let [judge, judge_key] = root.issue("b", |_| {});
+    for (purpose, is_accepted) in
+        [(KeyUsagePurpose::KeyCertSign, true), (KeyUsagePurpose::CrlSign, false)]
+    {
+        // The peer trusts another certificate for the key of its issuer, without a key usage.
+        let issuing = root.intermediate("issuing", usage(purpose));
+        let trusted = [text(&root), &root.cross_sign("issuing", &issuing)].concat();
+        let [own, key] = issuing.issue("a", |_| {});
+        let peer = read(&trusted, &[&own, text(&issuing)], &key).unwrap();
+        assert_eq!(accepts(root.identity("b"), peer).await, is_accepted);
+
+        let trusting =
+            read(&[text(&root), text(&issuing)].concat(), &[&judge], &judge_key).unwrap();
+        let is_warned = trusting.warnings().concat().contains("\"CN=issuing\" has a key usage");
+        assert_eq!(is_warned, !is_accepted);
+        assert_eq!(accepts(trusting, read(&trusted, &[&own], &key).unwrap()).await, is_accepted);
+    }
+}
+
+#[test]
+fn trusted_certificate_of_a_member_needs_no_key_cert_sign() {
+    let key = rcgen::KeyPair::generate().unwrap();
+    let mut params = CertificateParams::new(["a".to_owned()]).unwrap();
+    params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
+    let own = params.self_signed(&key).unwrap().pem();
+    assert!(read(&own, &[&own], &key.serialize_pem()).unwrap().warnings().is_empty());
 }
