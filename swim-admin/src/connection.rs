@@ -5,15 +5,16 @@
 
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
-use std::task::Waker;
+use std::task::{Poll, Waker};
 use std::time::Duration;
 
-use axum::body::HttpBody as _;
+use axum::body::{Body, HttpBody as _};
 use axum::extract::{ConnectInfo, Request};
 use axum::http::HeaderValue;
 use axum::http::header::CONNECTION;
 use axum::middleware::Next;
 use axum::response::Response;
+use futures_util::{StreamExt as _, stream};
 use swim_cluster::internal::lock;
 use tokio::time::Instant;
 
@@ -161,11 +162,14 @@ pub(crate) async fn record_progress(
         // Otherwise, a client that sends request after request would keep the connection.
         response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
     }
-    let is_stream = response.body().size_hint().exact().is_none();
-    if is_stream {
-        progress.on_request();
-    } else {
+    if response.body().size_hint().exact().is_some() {
         progress.on_response();
+        return response;
     }
-    response
+    progress.on_request();
+    let end = stream::poll_fn(move |_| {
+        progress.on_response();
+        Poll::Ready(None)
+    });
+    response.map(|body| Body::from_stream(body.into_data_stream().chain(end)))
 }

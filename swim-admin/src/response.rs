@@ -8,6 +8,8 @@ use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse as _, Response};
 use futures_util::{Stream, StreamExt as _};
 use serde::Serialize;
+#[cfg(any(feature = "kv", feature = "catalog"))]
+use swim_cluster::internal::json::JsonText;
 use tokio::task::spawn_blocking;
 
 use crate::error::ApiError;
@@ -27,6 +29,33 @@ pub(crate) async fn large_json<B: Serialize>(
     body: impl FnOnce() -> B + Send + 'static,
 ) -> Result<Response, ApiError> {
     off_thread(move || Json(body()).into_response()).await
+}
+
+/// Returns a list whose items are made only when they are written.
+#[cfg(any(feature = "kv", feature = "catalog"))]
+pub(crate) fn json_list(items: impl Iterator<Item: Serialize> + Send + 'static) -> JsonText {
+    JsonText::list(items.map(|it| JsonText::raw(serde_json::to_vec(&it).expect("keys are text"))))
+}
+
+/// Writes a text on another thread. A short one is sent whole, and a long one while the client
+/// reads it.
+#[cfg(any(feature = "kv", feature = "catalog"))]
+pub(crate) async fn chunked_json(text: JsonText) -> Result<Response, ApiError> {
+    use axum::body::Body;
+    use futures_util::stream;
+
+    let body = match off_thread(|| text.write()).await? {
+        (whole, None) => Body::from(whole),
+        (first, rest) => {
+            let rest = stream::try_unfold(rest, |rest| async {
+                let Some(rest) = rest else { return Ok(None) };
+                let written = off_thread(|| rest.write()).await;
+                written.map(Some).map_err(|_| "the next chunk cannot be written")
+            });
+            Body::from_stream(stream::iter([Ok(first)]).chain(rest))
+        }
+    };
+    Ok(([("content-type", "application/json")], body).into_response())
 }
 
 /// Responds with server-sent events until the stream ends.

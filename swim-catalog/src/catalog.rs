@@ -18,6 +18,7 @@ use crate::error::CatalogError;
 use crate::follower;
 use crate::index::Index;
 use crate::instance::{Instance, KEY_PREFIX, encode};
+use crate::listing::Listings;
 use crate::registry::{CheckState, Registry};
 use crate::service::Service;
 use crate::sources::{Sources, check_count};
@@ -224,13 +225,21 @@ impl Catalog {
     }
 
     /// Returns the instances of a service on live members, healthy or not, sorted by member and ID.
+    /// Each call decodes them, so [`watch`](Self::watch) is better than frequent calls.
     pub fn instances(&self, service: &str) -> Vec<Arc<Instance>> {
-        self.index().instances(&service.to_ascii_lowercase()).cloned().collect()
+        self.listings(Some(service)).map(|it| Arc::new(it.instance())).collect()
     }
 
     /// Returns the instances of all services, sorted by service.
     pub fn all(&self) -> Vec<Arc<Instance>> {
-        self.index().all().cloned().collect()
+        self.listings(None).map(|it| Arc::new(it.instance())).collect()
+    }
+
+    /// Returns the instances of one service or of all, without decoding them.
+    #[doc(hidden)]
+    pub fn listings(&self, service: Option<&str>) -> Listings {
+        let index = self.index();
+        service.map_or_else(|| index.all(), |name| index.instances(&name.to_ascii_lowercase()))
     }
 
     /// Returns the instances that exist, and then their changes.
@@ -243,9 +252,9 @@ impl Catalog {
         let storage_problems = self.storage_problems().len();
         let index = self.index();
         Summary {
-            services: index.services.len(),
-            instances: index.services.values().map(|entry| entry.instances.len()).sum(),
-            failing: index.all().filter(|instance| instance.status == Status::Critical).count(),
+            services: index.services,
+            instances: index.list.len(),
+            failing: index.failing,
             synced: index.is_synced,
             stale: index.is_stale,
             storage_problems,
@@ -255,10 +264,10 @@ impl Catalog {
     /// Returns the metrics, for exporters.
     pub fn metrics(&self) -> Vec<Metric> {
         let Summary { services, instances, failing, stale, storage_problems, .. } = self.summary();
-        let index = self.index();
-        let own = index.all().filter(|it| it.member == self.0.node.name());
+        let all = self.listings(None);
+        let own = all.iter().filter(|it| *it.host.name == *self.0.node.name());
         let own_failing = own.filter(|instance| instance.status == Status::Critical).count();
-        let down = index.services.values().filter(|entry| entry.healthy("").is_none()).count();
+        let down = all.count_services_down();
         vec![
             Metric::size("services", services, "Services with an instance on a live member."),
             Metric::size("services_down", down, "Those of them without a healthy instance."),

@@ -1,16 +1,18 @@
 //! Keeps the index equal to the keys of the live members.
 
-use std::collections::HashMap;
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
-use swim_cluster::kv::Copies;
-use swim_cluster::{Members, Node};
+use swim_cluster::kv::{Copies, Snapshot};
+use swim_cluster::{MemberInfo, Members, Node};
+use swim_kv::internal::{SharedList, pairs};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
 use crate::index::Index;
-use crate::instance::{Instance, KEY_PREFIX};
+use crate::instance::KEY_PREFIX;
+use crate::listing::{Host, Listing};
 
 /// Time after an isolation in which the others can refute the deaths that this member has declared.
 const RETURN_TIME: Duration = Duration::from_secs(3);
@@ -19,8 +21,8 @@ const RETURN_TIME: Duration = Duration::from_secs(3);
 #[derive(Default)]
 struct Shown {
     copies: Copies,
-    /// The address of each member with instances; `None` while it is not live.
-    addresses: HashMap<String, Option<IpAddr>>,
+    /// The members with instances and their keys, sorted by name.
+    hosts: SharedList<(Arc<Host>, Snapshot)>,
     /// When the old answers end at the latest, after an isolation.
     stale_until: Option<Instant>,
 }
@@ -28,7 +30,8 @@ struct Shown {
 /// Follows the node until it stops.
 pub(crate) async fn run(node: Node, index: watch::Sender<Index>) {
     let (kv, mut members, mut shown) = (node.kv(), node.watch(), Shown::default());
-    let (mut keys, mut is_synced) = (kv.watch(KEY_PREFIX), false);
+    let (mut keys, mut is_synced) = (kv.subscribe(), false);
+    members.mark_changed();
     let mut synced = std::pin::pin!(kv.synced());
     loop {
         let mut has_new_members = false;
@@ -42,10 +45,11 @@ pub(crate) async fn run(node: Node, index: watch::Sender<Index>) {
             () = sleep_until(shown.stale_until.unwrap_or_else(Instant::now)),
                 if shown.stale_until.is_some() => {}
             result = &mut synced, if !is_synced => match result {
-                Ok(()) => is_synced = true,
+                // The channel of members may lag behind the keys that are fetched by now.
+                Ok(()) => (is_synced, has_new_members) = (true, true),
                 Err(error) => return tracing::debug!("the catalog ends: {error}"),
             },
-            update = keys.next() => if update.is_none() { return },
+            changed = keys.changed() => if changed.is_err() { return },
         }
         index.send_if_modified(|index| {
             let before = (index.version, index.is_synced);
@@ -56,8 +60,8 @@ pub(crate) async fn run(node: Node, index: watch::Sender<Index>) {
     }
 }
 
-fn live_address(members: &Members, name: &str) -> Option<IpAddr> {
-    members.get(name).filter(|it| it.state.is_live()).map(|it| it.address.ip().to_canonical())
+fn live_address(member: Option<&MemberInfo>) -> Option<IpAddr> {
+    member.filter(|it| it.state.is_live()).map(|it| it.address.ip().to_canonical())
 }
 
 impl Shown {
@@ -68,54 +72,72 @@ impl Shown {
         if members.is_isolated() || !was_stale {
             return members.is_isolated();
         }
-        let mut shown = self.addresses.iter().filter(|(_, address)| address.is_some());
-        let lacks_one = shown.any(|(member, _)| live_address(members, member).is_none());
+        let mut shown = self.hosts.iter();
+        let lacks_one = shown.any(|(host, _)| live_address(members.get(&host.name)).is_none());
         self.stale_until = Some(until).filter(|until| lacks_one && Instant::now() < *until);
         self.stale_until.is_some()
     }
 
     fn update(&mut self, index: &mut Index, (copies, members): (Copies, Members), are_new: bool) {
-        let own = members.local().name.clone();
         let was_stale = index.is_stale;
         index.is_stale = self.keeps_answers(&members, was_stale);
-        for update in copies.updates_since(&self.copies, KEY_PREFIX) {
-            let member = update.member;
-            if index.is_stale && member != own {
-                continue;
-            }
-            let address = self.addresses.entry(member.clone());
-            let Some(ip) = *address.or_insert_with(|| live_address(&members, &member)) else {
-                continue;
-            };
-            for change in update.changes {
-                let decode = |value| Instance::decode((&member, ip), change.key(), value);
-                index.set(
-                    &member,
-                    &change.key()[KEY_PREFIX.len()..],
-                    change.value().and_then(decode),
-                );
-            }
+        if index.is_stale {
+            return self.follow(index, &copies, &members.local().name);
         }
-        self.copies = copies;
-        if index.is_stale || !are_new && !was_stale {
-            return;
-        }
-        if was_stale {
-            self.addresses.extend(self.copies.iter().map(|(member, _)| (member.to_owned(), None)));
-        }
-        self.addresses.retain(|member, shown| {
-            let (address, snapshot) = (live_address(&members, member), self.copies.of(member));
-            if std::mem::replace(shown, address) != address || was_stale {
-                index.remove_member(member);
-                for (ip, snapshot) in address.into_iter().zip(snapshot) {
-                    for (key, value) in snapshot.prefix(KEY_PREFIX) {
-                        let instance = Instance::decode((member, ip), key, value);
-                        index.set(member, &key[KEY_PREFIX.len()..], instance);
-                    }
+        if are_new || was_stale {
+            let before = index.members.clone();
+            index.set_members(members.clone());
+            for (old, new) in pairs(before.iter(), members.iter(), |a, b| a.name.cmp(&b.name)) {
+                if let Some(member) = old.or(new)
+                    && live_address(old) != live_address(new)
+                {
+                    self.follow(index, &copies, &member.name);
                 }
             }
-            snapshot.is_some()
+        }
+        let before = std::mem::replace(&mut self.copies, copies.clone());
+        for member in copies.changed_since(&before) {
+            self.follow(index, &copies, member);
+        }
+    }
+
+    /// Makes the instances of one member equal to its keys, or removes them if it is not live.
+    fn follow(&mut self, index: &mut Index, copies: &Copies, member: &str) {
+        let place = self.hosts.search(|(host, _)| (*host.name).cmp(member));
+        let old = place.ok().and_then(|at| self.hosts.get(at)).cloned();
+        let keys = copies.of(member).filter(|keys| keys.prefix(KEY_PREFIX).next().is_some());
+        let new = live_address(index.members.get(member)).zip(keys).map(|(address, keys)| {
+            let host = match &old {
+                Some((host, _)) if host.address == address => Arc::clone(host),
+                _ => Arc::new(Host { name: member.into(), address }),
+            };
+            (host, keys.clone())
         });
-        index.set_members(members);
+        replace_instances(index, old.as_ref(), new.as_ref());
+        match (place, new) {
+            (Ok(at), Some(new)) => *self.hosts.get_mut(at) = new,
+            (Ok(at), None) => drop(self.hosts.remove(at)),
+            (Err(at), Some(new)) => self.hosts.insert(at, new),
+            (Err(_), None) => {}
+        }
+    }
+}
+
+fn replace_instances(
+    index: &mut Index,
+    old: Option<&(Arc<Host>, Snapshot)>,
+    new: Option<&(Arc<Host>, Snapshot)>,
+) {
+    // A new address changes the instances whose keys are the same, too.
+    if old.zip(new).is_some_and(|(old, new)| old.0 != new.0) {
+        replace_instances(index, old, None);
+        return replace_instances(index, None, new);
+    }
+    let Some((host, _)) = old.or(new) else { return };
+    let none = Snapshot::default();
+    let [old, new] = [old, new].map(|side| side.map_or(&none, |(_, keys)| keys));
+    for (old, new) in new.written_since(old, KEY_PREFIX) {
+        let [old, new] = [old, new].map(|entry| Listing::read(host, entry?));
+        index.replace(old, new);
     }
 }

@@ -1,61 +1,27 @@
-//! The instances of all live members, arranged so that a lookup takes time only for its answer.
+//! The instances of all live members, in one sorted list.
+//!
+//! A service is a range of that list, and has no memory of its own. So a lookup takes time only for
+//! the instances of its service, and many small services cost no more than a large one.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::HashMap;
 use std::net::IpAddr;
-use std::sync::{Arc, OnceLock};
+use std::sync::OnceLock;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use swim_cluster::Members;
+use swim_kv::internal::{Position, SharedList};
 
-use crate::instance::Instance;
-
-/// Healthy instances, and their distinct addresses.
-#[derive(Debug, Default)]
-pub(crate) struct Group {
-    pub(crate) instances: Vec<Arc<Instance>>,
-    pub(crate) v4: Vec<IpAddr>,
-    pub(crate) v6: Vec<IpAddr>,
-}
-
-/// The instances of one service.
-#[derive(Debug, Default)]
-pub(crate) struct Entry {
-    /// By member and ID.
-    pub(crate) instances: BTreeMap<(String, String), Arc<Instance>>,
-    /// The version of the index at the last change.
-    pub(crate) version: u64,
-    /// The healthy ones by tag in lower case, and all under the empty tag. The first lookup after a
-    /// change makes them.
-    groups: OnceLock<HashMap<String, Group>>,
-}
-
-impl Entry {
-    pub(crate) fn healthy(&self, tag: &str) -> Option<&Group> {
-        self.groups.get_or_init(|| self.group()).get(tag)
-    }
-
-    fn group(&self) -> HashMap<String, Group> {
-        let mut groups: HashMap<String, Group> = HashMap::new();
-        for instance in self.instances.values().filter(|instance| instance.is_healthy()) {
-            let tags = instance.tags.iter().map(|tag| tag.to_ascii_lowercase());
-            for tag in tags.chain([String::new()]).collect::<BTreeSet<_>>() {
-                groups.entry(tag).or_default().instances.push(Arc::clone(instance));
-            }
-        }
-        for group in groups.values_mut() {
-            let addresses: BTreeSet<_> = group.instances.iter().map(|it| it.address.ip()).collect();
-            (group.v4, group.v6) = addresses.into_iter().partition(IpAddr::is_ipv4);
-        }
-        groups
-    }
-}
+use crate::listing::{Listing, Listings};
+use crate::status::Status;
 
 /// All that lookups read.
 #[derive(Debug)]
 pub(crate) struct Index {
-    pub(crate) services: BTreeMap<String, Entry>,
-    /// The instances of each member, by ID.
-    by_member: HashMap<String, BTreeMap<String, Arc<Instance>>>,
+    /// Sorted by service, member and ID.
+    pub(crate) list: SharedList<Listing>,
+    /// The number of services, and of instances with a failing check.
+    pub(crate) services: usize,
+    pub(crate) failing: usize,
     /// Rises with each change. It starts at the time in microseconds, so also with each restart.
     pub(crate) version: u64,
     /// The version at which the last service has disappeared, and at which names or tags changed.
@@ -74,8 +40,9 @@ impl Index {
         let version =
             SystemTime::now().duration_since(UNIX_EPOCH).map_or(1, |it| it.as_micros() as u64);
         Self {
-            services: BTreeMap::new(),
-            by_member: HashMap::new(),
+            list: SharedList::default(),
+            services: 0,
+            failing: 0,
             version,
             removal_version: version,
             names_version: version,
@@ -101,65 +68,119 @@ impl Index {
 
     /// Returns the version at which the answer for a service has last changed.
     pub(crate) fn version_of(&self, service: &str) -> u64 {
-        self.services.get(service).map_or(self.removal_version, |entry| entry.version)
+        let first = self.first_of(service).and_then(|at| self.list.get(at));
+        first.map_or(self.removal_version, |first| first.version)
     }
 
-    pub(crate) fn instances(
-        &self,
-        service: &str,
-    ) -> impl Iterator<Item = &Arc<Instance>> + use<'_> {
-        self.services.get(service).into_iter().flat_map(|entry| entry.instances.values())
+    /// Returns the instances of a service, by its name in lower case.
+    pub(crate) fn instances(&self, service: &str) -> Listings {
+        Listings::of(&self.list, service)
     }
 
-    pub(crate) fn all(&self) -> impl Iterator<Item = &Arc<Instance>> {
-        self.services.values().flat_map(|entry| entry.instances.values())
+    pub(crate) fn all(&self) -> Listings {
+        Listings::all(&self.list)
     }
 
-    /// Replaces or removes the instance of a member with this ID.
-    pub(crate) fn set(&mut self, member: &str, id: &str, instance: Option<Instance>) {
-        let own = self.by_member.entry(member.to_owned()).or_default();
-        let new = instance.map(Arc::new);
-        let old = match &new {
-            Some(new) => own.insert(id.to_owned(), Arc::clone(new)),
-            None => own.remove(id),
+    /// Replaces the old form of an instance by the new one.
+    pub(crate) fn replace(&mut self, old: Option<Listing>, new: Option<Listing>) {
+        let (is_same, has_same_labels) = match (&old, &new) {
+            (None, None) => return,
+            (Some(old), Some(new)) => (old.has_instance_of(new), old.labels == new.labels),
+            _ => (false, false),
         };
-        if own.is_empty() {
-            self.by_member.remove(member);
-        }
-        if old == new {
+        if let Some(new) = new.as_ref().filter(|_| is_same)
+            && let Ok(at) = self.list.search(|it| it.compare(new))
+        {
+            // The listing must not keep bytes alive that the copy of the keys has dropped.
+            let listed = self.list.get_mut(at);
+            listed.version = std::mem::replace(listed, new.clone()).version;
             return;
         }
         self.version += 1;
-        let names = |it: &Option<Arc<Instance>>| {
-            it.as_ref().map(|it| (it.service.clone(), it.tags.clone()))
-        };
-        if names(&old) != names(&new) {
+        if !has_same_labels {
             self.names_version = self.version;
         }
-        let key = (member.to_owned(), id.to_owned());
-        if let Some(old) = old {
-            let entry = self.touch(&old.service);
-            entry.instances.remove(&key);
-            if entry.instances.is_empty() {
-                self.services.remove(&old.service);
+        let is_replaced = old.as_ref().zip(new.as_ref()).is_some_and(|(a, b)| a.compare(b).is_eq());
+        if let Some(old) = old.filter(|_| !is_replaced) {
+            self.remove(&old);
+        }
+        if let Some(new) = new {
+            self.put(new);
+        }
+    }
+
+    fn put(&mut self, new: Listing) {
+        self.failing += usize::from(new.status == Status::Critical);
+        self.services += usize::from(self.first_of(new.service()).is_none());
+        match self.list.search(|it| it.compare(&new)) {
+            Ok(at) => {
+                let old = std::mem::replace(self.list.get_mut(at), new.clone());
+                self.failing -= usize::from(old.status == Status::Critical);
+            }
+            Err(at) => self.list.insert(at, new.clone()),
+        }
+        self.note_change(new.service());
+    }
+
+    fn remove(&mut self, old: &Listing) {
+        let Ok(at) = self.list.search(|it| it.compare(old)) else { return };
+        self.failing -= usize::from(self.list.remove(at).status == Status::Critical);
+        self.note_change(old.service());
+    }
+
+    /// Notes that a service has changed or has disappeared.
+    fn note_change(&mut self, service: &str) {
+        match self.first_of(service) {
+            Some(at) => self.list.get_mut(at).version = self.version,
+            None => {
+                self.services -= 1;
                 self.removal_version = self.version;
             }
         }
-        if let Some(new) = new {
-            self.touch(&new.service).instances.insert(key, Arc::clone(&new));
-        }
     }
 
-    pub(crate) fn remove_member(&mut self, member: &str) {
-        let ids = self.by_member.get(member).into_iter().flat_map(BTreeMap::keys);
-        for id in ids.cloned().collect::<Vec<_>>() {
-            self.set(member, &id, None);
-        }
+    fn first_of(&self, service: &str) -> Option<Position> {
+        self.list.search(|it| it.service().cmp(service)).ok()
     }
+}
 
-    fn touch(&mut self, service: &str) -> &mut Entry {
-        let entry = self.services.entry(service.to_owned()).or_default();
-        (entry.version, entry.groups) = (self.version, OnceLock::new());
-        entry
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use swim_cluster::Node;
+    use swim_cluster::swim_transport::Network;
+
+    use crate::{Catalog, KEY_PREFIX};
+
+    #[tokio::test(start_paused = true)]
+    async fn version_changes_only_with_its_service() {
+        let transport = Network::new().bind(([10, 0, 0, 1], 7946).into()).unwrap();
+        let node = Node::builder().name("a").transport(transport).spawn().await.unwrap();
+        let catalog = Catalog::start(&node, None).await;
+        let versions = || {
+            let index = catalog.index();
+            [index.version_of("web"), index.names_version]
+        };
+        for (id, fields, are_changed) in [
+            ("2", r#""name":"web","port":1"#, [true, true]),
+            ("3", r#""name":"web","port":1"#, [true, true]),
+            ("3", r#""name":"web","port":2"#, [true, false]),
+            ("2", r#""name":"WEB","port":1,"later":1"#, [false, false]),
+            ("4", r#""name":"db","port":1"#, [false, true]),
+            ("4", r#""name":"www","port":1"#, [false, true]),
+            ("1", r#""name":"web","port":1,"tags":["a"]"#, [true, true]),
+            ("1", r#""name":"db","port":1"#, [true, true]),
+            ("3", "", [true, true]),
+            ("2", "", [true, true]),
+        ] {
+            let before = versions();
+            let value = format!(r#"{{"status":"passing","weight":1,{fields}}}"#);
+            node.kv().set(format!("{KEY_PREFIX}{id}"), value).await.unwrap();
+            tokio::time::sleep(Duration::from_millis(10)).await;
+            let after = versions();
+            assert_eq!([0, 1].map(|at| after[at] != before[at]), are_changed, "{id} {fields}");
+            assert!(after[0] >= before[0]);
+        }
     }
 }

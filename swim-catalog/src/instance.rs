@@ -65,6 +65,10 @@ impl Instance {
     /// Reads a key of a member. Returns `None` unless it is a valid service.
     pub(crate) fn decode((member, ip): (&str, IpAddr), key: &str, value: &[u8]) -> Option<Self> {
         let id = key.strip_prefix(KEY_PREFIX)?.to_owned();
+        // serde would also take the fields from a list, which is too short to count for its memory.
+        if !value.trim_ascii_start().starts_with(b"{") {
+            return None;
+        }
         let Record { name, port, status, weight, address, tags, metadata } =
             serde_json::from_slice(value).ok()?;
         let checks = Vec::new();
@@ -86,9 +90,5 @@ impl Instance {
     /// Returns true if clients should use the instance.
     pub fn is_healthy(&self) -> bool {
         self.status == Status::Passing
-    }
-
-    pub(crate) fn has_tag(&self, tag: &str) -> bool {
-        self.tags.iter().any(|it| it.eq_ignore_ascii_case(tag))
     }
 }

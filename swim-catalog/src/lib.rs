@@ -33,9 +33,12 @@ mod error;
 mod follower;
 mod index;
 mod instance;
+mod labels;
+mod listing;
 mod monitor;
 pub mod prometheus;
 mod registry;
+mod selection;
 mod service;
 mod sources;
 mod status;
@@ -51,3 +54,9 @@ pub use registry::CheckState;
 pub use service::Service;
 pub use status::Status;
 pub use watch::{Change, Watch};
+
+/// For the other crates of swim only. This module is not part of the public API.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::listing::{Listing, Listings};
+}

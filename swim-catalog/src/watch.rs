@@ -1,12 +1,13 @@
 //! [`Watch`]: the changes of all instances.
 
-use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
+use swim_kv::internal::{Comparison, SharedList};
 use tokio::sync::watch;
 
 use crate::index::Index;
 use crate::instance::Instance;
+use crate::listing::Listing;
 
 /// An instance that is new, has changed or is gone.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -18,51 +19,54 @@ pub struct Change {
     pub is_gone: bool,
 }
 
-type Instances = BTreeMap<(String, String), Arc<Instance>>;
-
 /// The instances that exist, and then their changes; from
 /// [`Catalog::watch`](crate::Catalog::watch). The changes that a slow reader has not read are
 /// merged.
 #[derive(Debug)]
 pub struct Watch {
     index: watch::Receiver<Index>,
-    /// The version and the instances of each service, as the changes so far have shown them.
-    seen: BTreeMap<String, (u64, Instances)>,
-    ready: VecDeque<Change>,
+    /// The next changes lead from the first of these versions to the second.
+    old: SharedList<Listing>,
+    new: SharedList<Listing>,
+    removals: Comparison,
+    others: Comparison,
 }
 
 impl Watch {
     pub(crate) fn new(mut index: watch::Receiver<Index>) -> Self {
         index.mark_changed();
-        Self { index, seen: BTreeMap::new(), ready: VecDeque::new() }
+        let (old, new, removals, others) = Default::default();
+        Self { index, old, new, removals, others }
     }
 
     /// Returns the next change, or `None` when the catalog has ended. Cancel safe.
     pub async fn next(&mut self) -> Option<Change> {
-        while self.ready.is_empty() {
+        loop {
+            if let Some((listing, is_gone)) = self.next_difference() {
+                return Some(Change { instance: Arc::new(listing.instance()), is_gone });
+            }
+            self.old = self.new.clone();
+            (self.removals, self.others) = Default::default();
             self.index.changed().await.ok()?;
-            let index = self.index.borrow_and_update();
-            let change = |it: &Arc<Instance>, is_gone| Change { instance: Arc::clone(it), is_gone };
-            // Removals come first, because an ID can move to another service.
-            self.seen.retain(|name, (version, old)| {
-                let entry = index.services.get(name);
-                if entry.is_none_or(|entry| entry.version != *version) {
-                    let is_gone =
-                        |key| entry.is_none_or(|entry| !entry.instances.contains_key(key));
-                    let gone = old.iter().filter(|(key, _)| is_gone(*key));
-                    self.ready.extend(gone.map(|(_, instance)| change(instance, true)));
-                }
-                entry.is_some()
-            });
-            for (name, entry) in &index.services {
-                let (version, old) = self.seen.entry(name.clone()).or_default();
-                if std::mem::replace(version, entry.version) != entry.version {
-                    let new = entry.instances.iter().filter(|(key, it)| old.get(*key) != Some(*it));
-                    self.ready.extend(new.map(|(_, instance)| change(instance, false)));
-                    old.clone_from(&entry.instances);
-                }
+            self.new = self.index.borrow_and_update().list.clone();
+        }
+    }
+
+    /// Returns the next listing that has changed, and whether it is gone.
+    fn next_difference(&mut self) -> Option<(&Listing, bool)> {
+        let lists = (&self.old, &self.new);
+        // Removals come first, because an ID can move to another service.
+        while let Some(pair) = self.removals.next(lists, Listing::compare) {
+            if let (Some(old), None) = pair {
+                return Some((old, true));
             }
         }
-        self.ready.pop_front()
+        loop {
+            if let (old, Some(new)) = self.others.next(lists, Listing::compare)?
+                && !old.is_some_and(|old| old.has_instance_of(new))
+            {
+                return Some((new, false));
+            }
+        }
     }
 }

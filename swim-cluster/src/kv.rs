@@ -146,6 +146,12 @@ impl Kv {
         Watch { copies, prefix: prefix.into(), seen: Copies::default(), ready: VecDeque::new() }
     }
 
+    /// Returns the channel of [`all`](Self::all), for a reader that finds the changes itself.
+    #[doc(hidden)]
+    pub fn subscribe(&self) -> watch::Receiver<Copies> {
+        self.node.context.copies.clone()
+    }
+
     /// Waits until the node has joined, and has fetched the data that another member had then.
     ///
     /// # Errors

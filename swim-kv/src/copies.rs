@@ -3,13 +3,12 @@
 use std::fmt;
 use std::sync::Arc;
 
-use rpds::RedBlackTreeMapSync;
-
+use crate::list::{Comparison, Position, SharedList};
 use crate::snapshot::{Change, Snapshot};
 
 /// The data of all members at one moment. It never changes, and is cheap to clone.
-#[derive(Clone, Default, PartialEq, Eq)]
-pub struct Copies(pub(crate) RedBlackTreeMapSync<Arc<str>, Snapshot>);
+#[derive(Clone, Default)]
+pub struct Copies(SharedList<(Arc<str>, Snapshot)>);
 
 /// The changes from one version of a member's data to a later one.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -26,7 +25,7 @@ pub struct Update {
 impl Copies {
     /// Returns the data of a member, or `None` if it has written nothing.
     pub fn of(&self, member: &str) -> Option<&Snapshot> {
-        self.0.get(member)
+        self.0.get(self.search(member).ok()?).map(|(_, snapshot)| snapshot)
     }
 
     /// Returns all members that have written something, sorted by name.
@@ -35,19 +34,61 @@ impl Copies {
     }
 
     /// Returns an update for each member whose keys with this prefix differ from `older`.
-    /// O(members, and the keys of those that have written).
+    /// Its time depends mostly on the keys of the members that have written since.
     pub fn updates_since(&self, older: &Self, prefix: &str) -> Vec<Update> {
         let none = Snapshot::default();
-        let gone = older.iter().filter(|(member, _)| self.of(member).is_none());
-        let all = gone.map(|(member, _)| (member, &none)).chain(self.iter());
-        let update = |(member, snapshot): (&str, &Snapshot)| {
+        let update = |member: &str| {
+            let snapshot = self.of(member).unwrap_or(&none);
             let changes = snapshot.changes_since(older.of(member).unwrap_or(&none), prefix);
             let version = snapshot.version();
             (!changes.is_empty()).then(|| Update { member: member.to_owned(), version, changes })
         };
-        all.filter_map(update).collect()
+        let mut updates: Vec<_> = self.changed_since(older).filter_map(update).collect();
+        // Data that is gone comes first.
+        updates.sort_by_key(|update| update.version != 0);
+        updates
+    }
+
+    /// Returns the members whose data was written or dropped since `older`, sorted by name.
+    #[doc(hidden)]
+    pub fn changed_since<'a>(&'a self, older: &'a Self) -> impl Iterator<Item = &'a str> {
+        let mut comparison = Comparison::default();
+        let next = move || comparison.next((&older.0, &self.0), |old, new| old.0.cmp(&new.0));
+        std::iter::from_fn(next).filter_map(|pair| match pair {
+            (Some(old), Some(new)) if old.1.has_memory_of(&new.1) => None,
+            (old, new) => old.or(new).map(|(member, _)| &**member),
+        })
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.0.len()
+    }
+
+    pub(crate) fn insert(&mut self, member: Arc<str>, snapshot: Snapshot) {
+        match self.search(&member) {
+            Ok(at) => *self.0.get_mut(at) = (member, snapshot),
+            Err(at) => self.0.insert(at, (member, snapshot)),
+        }
+    }
+
+    pub(crate) fn remove(&mut self, member: &str) {
+        if let Ok(at) = self.search(member) {
+            self.0.remove(at);
+        }
+    }
+
+    fn search(&self, member: &str) -> Result<Position, Position> {
+        self.0.search(|(name, _)| (**name).cmp(member))
     }
 }
+
+impl PartialEq for Copies {
+    fn eq(&self, other: &Self) -> bool {
+        self.changed_since(other).all(|member| self.of(member) == other.of(member))
+    }
+}
+
+impl Eq for Copies {}
 
 impl fmt::Debug for Copies {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -25,6 +25,8 @@ use crate::snapshot::{self, ChangeRef};
 pub(crate) const MAX_BUCKETS: usize = 192;
 /// Versions stay below this, so that they can always rise.
 const MAX_VERSION: u64 = 1 << 63;
+/// Bytes of the shortest change.
+const MIN_CHANGE: usize = 3;
 
 const HAS_HEADER: u8 = 1;
 const HAS_RANGE: u8 = 2;
@@ -201,8 +203,9 @@ impl<'a> Item<'a> {
         }
         if flags & HAS_BODY != 0 {
             let base = version.checked_sub(from.number()?)?;
-            let mut changes: Vec<ChangeRef<'a>> = Vec::new();
-            for _ in 0..from.number()? {
+            let count = from.length().filter(|count| *count <= from.0.len() / MIN_CHANGE)?;
+            let mut changes: Vec<ChangeRef<'a>> = Vec::with_capacity(count);
+            for _ in 0..count {
                 let key = from.text()?;
                 let value = match from.length()? {
                     0 => None,

@@ -50,6 +50,7 @@ mod copies;
 mod fetch;
 mod frame;
 mod limits;
+mod list;
 mod owner;
 mod repair;
 mod replica;
@@ -65,3 +66,10 @@ pub use limits::{Limits, MAX_KEY, MAX_VALUE, WriteError};
 pub use replicator::Replicator;
 pub use snapshot::{Batch, Change, Snapshot};
 pub use stats::Stats;
+
+/// For the other crates of swim only. This module is not part of the public API.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::list::{Comparison, Position, SharedList, pairs};
+    pub use crate::snapshot::Entry;
+}

@@ -1,15 +1,14 @@
 //! The copy of one member's data, with the log from which other members catch up.
 
-use std::collections::BTreeMap;
-
 use crate::frame::{Body, Header, Item};
 use crate::snapshot::{ChangeRef, Snapshot};
 
-/// Bytes that the log may have besides a quarter of the map. A member that lacks more is served
-/// better by the whole map, and the changes of the largest map still fit into a frame.
+/// Bytes that the log may have besides a quarter of the map, if the map has as many. A member that
+/// lacks more is served better by the whole map, and the changes of the largest map still fit into
+/// a frame.
 const MIN_LOG: usize = 2_048;
-/// Bytes that each key of the log counts besides its own.
-const LOG_ENTRY: usize = 8;
+/// Bytes of memory that each key of the log takes besides its own.
+const LOG_ENTRY: usize = 24;
 
 /// Identifies a version of a member's data, and orders all of them.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -30,8 +29,8 @@ pub(crate) struct Replica {
     /// Empty without certificates.
     pub(crate) signature: Box<[u8]>,
     /// All keys that were set or removed after `log_start`, each with a version that has the
-    /// change.
-    log: BTreeMap<Box<str>, u64>,
+    /// change. Sorted by key.
+    log: Vec<(Box<str>, u64)>,
     log_start: u64,
 }
 
@@ -50,16 +49,22 @@ impl Replica {
     pub(crate) fn advance(&mut self, snapshot: Snapshot, changes: &[ChangeRef<'_>]) {
         self.stamp.version = snapshot.version();
         (self.snapshot, self.signature) = (snapshot, Box::default());
+        self.log.reserve_exact(changes.len());
+        self.log.retain(|(key, _)| changes.binary_search_by(|(it, _)| (*it).cmp(key)).is_err());
         self.log.extend(changes.iter().map(|(key, _)| ((*key).into(), self.stamp.version)));
-        while self.log_size() > MIN_LOG + self.snapshot.size() / 4 {
-            let mut versions: Vec<u64> = self.log.values().copied().collect();
+        // This merges the two sorted runs in linear time.
+        self.log.sort();
+        let size = self.snapshot.size();
+        while self.log_size() > MIN_LOG.min(size) + size / 4 {
+            let mut versions: Vec<u64> = self.log.iter().map(|(_, version)| *version).collect();
             self.log_start = *versions.select_nth_unstable(self.log.len() / 2).1;
-            self.log.retain(|_, version| *version > self.log_start);
+            self.log.retain(|(_, version)| *version > self.log_start);
         }
+        self.log.shrink_to_fit();
     }
 
     fn log_size(&self) -> usize {
-        self.log.keys().map(|key| key.len() + LOG_ENTRY).sum()
+        self.log.iter().map(|(key, _)| key.len() + LOG_ENTRY).sum()
     }
 
     /// Returns the announcement of this version.
@@ -77,7 +82,7 @@ impl Replica {
             let changes = self.snapshot.iter().map(|(key, value)| (key, Some(value))).collect();
             return Item { body: Some(Body { base: 0, changes, signature }), ..item };
         }
-        let keys = self.log.iter().filter(|(_, version)| **version > base);
+        let keys = self.log.iter().filter(|(_, version)| *version > base);
         let changes = keys.map(|(key, _)| (&**key, self.snapshot.get(key))).collect();
         // The receiver knows the history. With signatures, another member may have copied its
         // number.
@@ -125,6 +130,16 @@ mod tests {
         write(&mut owner, (1, 5), Some(b"x"));
         write(&mut owner, (17_000, 255), None);
         assert!(owner.item_since("a", 1).max_len() < owner.snapshot.size());
+    }
+
+    #[test]
+    fn removed_keys_leave_no_log_above_the_map() {
+        let mut owner = Replica::default();
+        for len in 1..40 {
+            write(&mut owner, (1, len), Some(b""));
+            write(&mut owner, (1, len), None);
+        }
+        assert_eq!(owner.log.capacity(), 0);
     }
 
     proptest! {

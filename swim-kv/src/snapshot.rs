@@ -1,11 +1,12 @@
 //! One version of one member's map, and the changes that lead to another.
 
-use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::fmt;
+use std::ops::Range;
 use std::sync::Arc;
 
 use crate::limits::{Limits, MAX_KEY, MAX_VALUE, WriteError};
+use crate::list::pairs;
 
 /// Least bytes that an entry counts. It takes that much memory besides its key and value.
 const MIN_SIZE: usize = 32;
@@ -14,8 +15,8 @@ const MIN_SIZE: usize = 32;
 pub(crate) type ChangeRef<'a> = (&'a str, Option<&'a [u8]>);
 
 /// The length of a key in one byte, the key and the value, in one allocation.
-#[derive(Clone, PartialEq, Eq)]
-struct Entry(Arc<[u8]>);
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Entry(Arc<[u8]>);
 
 impl Entry {
     fn new(key: &str, value: &[u8]) -> Self {
@@ -26,8 +27,14 @@ impl Entry {
         self.0[1..].split_at(self.0[0].into())
     }
 
-    fn key(&self) -> &str {
+    /// Returns the key.
+    pub fn key(&self) -> &str {
         str::from_utf8(self.parts().0).expect("it was made from text")
+    }
+
+    /// Returns the value.
+    pub fn value(&self) -> &[u8] {
+        self.parts().1
     }
 
     fn size(&self) -> usize {
@@ -84,10 +91,21 @@ impl Snapshot {
         self.size
     }
 
+    /// Like [`prefix`](Self::prefix), but does not borrow the snapshot.
+    #[doc(hidden)]
+    pub fn entries(&self, prefix: &str) -> impl ExactSizeIterator<Item = Entry> + use<> {
+        let entries = Arc::clone(&self.entries);
+        self.positions(prefix).map(move |at| entries[at].clone())
+    }
+
     fn range(&self, prefix: &str) -> &[Entry] {
+        &self.entries[self.positions(prefix)]
+    }
+
+    fn positions(&self, prefix: &str) -> Range<usize> {
         let prefix = prefix.as_bytes();
-        let rest = &self.entries[self.entries.partition_point(|it| it.parts().0 < prefix)..];
-        &rest[..rest.partition_point(|it| it.parts().0.starts_with(prefix))]
+        let start = self.entries.partition_point(|it| it.parts().0 < prefix);
+        start..start + self.entries[start..].partition_point(|it| it.parts().0.starts_with(prefix))
     }
 
     pub(crate) fn with_version(&self, version: u64) -> Self {
@@ -112,27 +130,31 @@ impl Snapshot {
         Self { entries: entries.into(), version, size }
     }
 
+    pub(crate) fn has_memory_of(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.entries, &other.entries)
+    }
+
+    /// Returns the old and the new entry of each key with this prefix that was written since
+    /// `older`, perhaps with the same value.
+    #[doc(hidden)]
+    pub fn written_since<'a>(
+        &'a self,
+        older: &'a Self,
+        prefix: &str,
+    ) -> impl Iterator<Item = (Option<&'a Entry>, Option<&'a Entry>)> + use<'a> {
+        let (old, new) = (older.range(prefix).iter(), self.range(prefix).iter());
+        pairs(old, new, |old, new| old.parts().0.cmp(new.parts().0))
+            .filter(|pair| !matches!(pair, (Some(old), Some(new)) if Arc::ptr_eq(&old.0, &new.0)))
+    }
+
     /// Returns the differences from an older snapshot, among the keys with this prefix.
     pub(crate) fn changes_since(&self, older: &Self, prefix: &str) -> Vec<Change> {
-        let mut changes = Vec::new();
-        if Arc::ptr_eq(&self.entries, &older.entries) {
-            return changes;
-        }
-        let (mut old, mut new) = (older.range(prefix), self.range(prefix));
-        loop {
-            let order = match (old.first(), new.first()) {
-                (None, None) => return changes,
-                (Some(old), Some(new)) => old.parts().0.cmp(new.parts().0),
-                (Some(_), None) => Ordering::Less,
-                (None, Some(_)) => Ordering::Greater,
-            };
-            if order.is_lt() {
-                changes.push(Change { entry: Entry::new(old[0].key(), &[]), is_removed: true });
-            } else if order.is_gt() || !Arc::ptr_eq(&old[0].0, &new[0].0) && old[0] != new[0] {
-                changes.push(Change { entry: new[0].clone(), is_removed: false });
-            }
-            (old, new) = (&old[usize::from(order.is_le())..], &new[usize::from(order.is_ge())..]);
-        }
+        let change = |(old, new): (Option<&Entry>, Option<&Entry>)| match new {
+            _ if old == new => None,
+            Some(new) => Some(Change { entry: new.clone(), is_removed: false }),
+            None => Some(Change { entry: Entry::new(old?.key(), &[]), is_removed: true }),
+        };
+        self.written_since(older, prefix).filter_map(change).collect()
     }
 }
 

@@ -174,9 +174,9 @@ impl Store {
         self.stats.keys += replica.snapshot.len();
         self.by_history.insert(stamp.history, Arc::clone(&name));
         self.by_size.insert((replica.snapshot.size(), Arc::clone(&name)));
-        self.copies.0.insert_mut(Arc::clone(&name), replica.snapshot.clone());
+        self.copies.insert(Arc::clone(&name), replica.snapshot.clone());
         self.replicas.insert(name, replica);
-        debug_assert_eq!([self.by_size.len(), self.copies.0.size()], [self.replicas.len(); 2]);
+        debug_assert_eq!([self.by_size.len(), self.copies.len()], [self.replicas.len(); 2]);
         // A member can copy the number of another one's history.
         debug_assert!(self.by_history.len() <= self.replicas.len());
         debug_assert!(self.stats.bytes <= self.limits.total, "`find_room` comes first");
@@ -217,7 +217,7 @@ impl Store {
 
     fn remove(&mut self, member: &str) {
         let Some((name, replica)) = self.take(member) else { return };
-        self.copies.0.remove_mut(member);
+        self.copies.remove(member);
         self.has_changed = true;
         let (floors, order) = &mut self.floors;
         if floors.insert(Arc::clone(&name), replica.stamp).is_none() {

@@ -12,12 +12,13 @@ use futures_util::{StreamExt as _, stream};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use swim_cluster::internal::json::JsonText;
 use swim_cluster::kv::{Copies, KvError, MAX_KEY, MAX_VALUE, Update, WriteError};
 
 use crate::body::{LargeBody, Parameters};
 use crate::openapi::Operation;
 use crate::payload::PayloadBody;
-use crate::response::{event_stream, large_json};
+use crate::response::{chunked_json, event_stream, json_list, off_thread};
 use crate::routes::events::too_many_streams;
 use crate::{ApiError, Shared};
 
@@ -136,20 +137,23 @@ pub(crate) async fn list(
     Parameters(selection): Parameters<Selection>,
 ) -> Result<Response, ApiError> {
     let copies = admin.node.kv().all();
-    large_json(move || entries(&copies, &selection)).await
+    chunked_json(off_thread(move || entries(&copies, selection)).await?).await
 }
 
-fn entries(copies: &Copies, selection: &Selection) -> EntriesBody {
-    let mut body = EntriesBody { entries: Vec::new(), total: 0 };
-    for (member, snapshot) in copies.iter().filter(|(member, _)| selection.has(member)) {
-        for (key, value) in snapshot.prefix(&selection.prefix) {
-            body.total += 1;
-            if selection.limit.is_none_or(|limit| body.total <= limit) {
-                body.entries.push(EntryBody::new(member, snapshot.version(), (key, Some(value))));
-            }
-        }
-    }
-    body
+/// Returns the text of an [`EntriesBody`].
+fn entries(copies: &Copies, selection: Selection) -> JsonText {
+    let selected = copies.iter().filter(|(member, _)| selection.has(member));
+    let members: Vec<_> = selected.map(|(name, keys)| (name.to_owned(), keys.clone())).collect();
+    let Selection { prefix, limit, .. } = selection;
+    let total: usize = members.iter().map(|(_, keys)| keys.entries(&prefix).len()).sum();
+    let entries = members.into_iter().flat_map(move |(member, keys)| {
+        let entries = keys.entries(&prefix);
+        entries.map(move |it| EntryBody::new(&member, keys.version(), (it.key(), Some(it.value()))))
+    });
+    let entries = json_list(entries.take(limit.unwrap_or(usize::MAX)));
+    JsonText::object(
+        [("entries", entries), ("total", JsonText::raw(total.to_string()))].into_iter(),
+    )
 }
 
 pub(crate) fn describe_value() -> Operation {

@@ -8,12 +8,14 @@ use axum::http::StatusCode;
 use axum::response::Response;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use swim_catalog::internal::{Listing, Listings};
 use swim_catalog::prometheus::Target;
-use swim_catalog::{Catalog, CatalogError, CheckState, Instance, Service, Summary};
+use swim_catalog::{Catalog, CatalogError, CheckState, Instance, Service};
+use swim_cluster::internal::json::JsonText;
 
 use crate::body::{LargeBody, Parameters, RequestBody};
 use crate::openapi::Operation;
-use crate::response::large_json;
+use crate::response::{chunked_json, json_list, large_json};
 use crate::{Admin, ApiError, Shared};
 
 // Causes of errors in the descriptions.
@@ -143,10 +145,6 @@ fn catalog(admin: &Admin) -> Result<&Catalog, ApiError> {
         .ok_or_else(|| ApiError::not_found("this agent has no catalog of services"))
 }
 
-fn instances(catalog: &Catalog, service: Option<&str>) -> Vec<Arc<Instance>> {
-    service.map_or_else(|| catalog.all(), |name| catalog.instances(name))
-}
-
 pub(crate) fn describe_list() -> Operation {
     Operation::new("services", "listServices", "List the services of all live members")
         .query::<Selection>()
@@ -158,28 +156,31 @@ pub(crate) async fn list(
     Parameters(Selection { name, healthy, limit }): Parameters<Selection>,
 ) -> Result<Response, ApiError> {
     let catalog = catalog(&admin)?.clone();
-    large_json(move || {
-        let (summary, found) = (catalog.summary(), instances(&catalog, name.as_deref()));
-        let count = |all: &[Arc<Instance>]| ServiceCount {
-            name: all[0].service.clone(),
-            instances: all.len(),
-            healthy: all.iter().filter(|it| it.is_healthy()).count(),
-        };
-        let services = found.chunk_by(|a, b| a.service == b.service).map(count).collect();
-        let body = |instance: Arc<Instance>| {
-            let is_own = instance.member == admin.node.name();
-            let checks = if is_own { catalog.checks(&instance.id) } else { Vec::new() };
-            InstanceBody { instance, checks }
-        };
-        let selected =
-            found.into_iter().filter(|it| healthy.is_none_or(|is| is == it.is_healthy()));
-        let instances = selected.take(limit.unwrap_or(usize::MAX)).map(body).collect();
-        let mut storage_problems = catalog.storage_problems();
-        storage_problems.truncate(MAX_PROBLEMS);
-        let Summary { synced, stale, .. } = summary;
-        ServicesBody { services, instances, synced, stale, storage_problems }
-    })
-    .await
+    let (summary, found) = (catalog.summary(), catalog.listings(name.as_deref()));
+    let mut problems = catalog.storage_problems();
+    problems.truncate(MAX_PROBLEMS);
+    let count = |(name, all): (String, Listings)| ServiceCount {
+        name,
+        instances: all.iter().count(),
+        healthy: all.iter().filter(|it| it.is_healthy()).count(),
+    };
+    let body = move |listing: Listing| {
+        let instance = Arc::new(listing.instance());
+        let is_own = instance.member == admin.node.name();
+        let checks = if is_own { catalog.checks(&instance.id) } else { Vec::new() };
+        InstanceBody { instance, checks }
+    };
+    let selected = found.clone().filter(move |it| healthy.is_none_or(|is| is == it.is_healthy()));
+    // The fields of `ServicesBody`.
+    let fields = [
+        ("services", json_list(found.by_service().map(count))),
+        ("instances", json_list(selected.take(limit.unwrap_or(usize::MAX)).map(body))),
+        ("synced", JsonText::raw(summary.synced.to_string())),
+        ("stale", JsonText::raw(summary.stale.to_string())),
+    ];
+    let problems =
+        (!problems.is_empty()).then(|| ("storage_problems", json_list(problems.into_iter())));
+    chunked_json(JsonText::object(fields.into_iter().chain(problems))).await
 }
 
 pub(crate) fn describe_register() -> Operation {
@@ -290,12 +291,9 @@ pub(crate) async fn targets(
             port.ok_or_else(|| ApiError::bad_request("port: this agent has none, so set it"))?;
         return large_json(move || Target::of_members(&admin.node.members(), port)).await;
     }
-    large_json(move || {
-        let found = instances(&catalog, service.as_deref());
-        let selected = found.iter().filter(|instance| all || instance.is_healthy());
-        selected.map(|instance| Target::of_instance(instance)).collect::<Vec<_>>()
-    })
-    .await
+    let selected = catalog.listings(service.as_deref()).filter(move |it| all || it.is_healthy());
+    let targets = selected.map(|it| Target::of_instance(&it.instance()));
+    chunked_json(json_list(targets)).await
 }
 
 impl From<CatalogError> for ApiError {

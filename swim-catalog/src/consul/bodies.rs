@@ -1,13 +1,19 @@
 //! Instances in the JSON of Consul.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use serde_json::{Value, json};
 use swim_cluster::Node;
+use swim_cluster::internal::json::JsonText;
 
 use crate::instance::Instance;
+use crate::listing::{Listing, Listings};
 use crate::status::Status;
+
+fn list(values: impl Iterator<Item = Value> + Send + 'static) -> JsonText {
+    JsonText::list(values.map(|value| JsonText::raw(value.to_string())))
+}
 
 /// Returns an ID in the form of a UUID. Traefik takes members with equal IDs for one.
 fn node_id(name: &str) -> String {
@@ -31,16 +37,19 @@ pub(super) fn agent(node: &Node) -> Value {
 }
 
 /// Returns each service with the tags of all its instances.
-pub(super) fn services(all: &[Arc<Instance>]) -> BTreeMap<String, BTreeSet<String>> {
-    let mut services: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-    for instance in all {
-        services.entry(instance.service.clone()).or_default().extend(instance.tags.iter().cloned());
-    }
-    services
+pub(super) fn services(all: Listings) -> JsonText {
+    JsonText::object(
+        all.by_service().map(|(name, found)| (name, list(found.tags().map(Value::from)))),
+    )
 }
 
-pub(super) fn entries(found: &[Arc<Instance>], datacenter: &str) -> Vec<Value> {
-    let entry = |it: &Arc<Instance>| {
+pub(super) fn entries(
+    found: impl Iterator<Item = Listing> + Send + 'static,
+    datacenter: &str,
+) -> JsonText {
+    let datacenter = datacenter.to_owned();
+    let entry = move |listing: Listing| {
+        let it = &listing.instance();
         json!({
             "Node": {
                 "ID": node_id(&it.member), "Node": it.member, "Address": it.member_address,
@@ -54,15 +63,18 @@ pub(super) fn entries(found: &[Arc<Instance>], datacenter: &str) -> Vec<Value> {
             "Checks": [member_check(&it.member), service_check(it)],
         })
     };
-    found.iter().map(entry).collect()
+    list(found.map(entry))
 }
 
 /// Returns the checks in this state, of all instances and their members.
-pub(super) fn checks(all: &[Arc<Instance>], state: &str) -> Vec<Value> {
-    let members: BTreeSet<&str> = all.iter().map(|instance| instance.member.as_str()).collect();
-    let checks =
-        members.into_iter().map(member_check).chain(all.iter().map(|it| service_check(it)));
-    checks.filter(|check| state == "any" || check["Status"] == state).collect()
+pub(super) fn checks(all: Listings, state: &str) -> JsonText {
+    let has = |status: &str| state == "any" || state == status;
+    let (has_passing, has_critical) = (has("passing"), has("critical"));
+    let mut hosts = BTreeSet::new();
+    hosts.extend(all.iter().filter(|_| has_passing).map(|it| Arc::clone(&it.host)));
+    let of_members = hosts.into_iter().map(|host| member_check(&host.name));
+    let found = all.filter(move |it| if it.is_healthy() { has_passing } else { has_critical });
+    list(of_members.chain(found.map(|it| service_check(&it.instance()))))
 }
 
 /// Only live members have instances, so this check always passes.

@@ -6,19 +6,22 @@
 mod bodies;
 mod parameters;
 
-use std::sync::Arc;
+use std::convert::Infallible;
 
+use axum::body::Body;
 use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, Method, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum::{Json, Router};
-use serde::Serialize;
+use futures_util::{StreamExt as _, stream};
+use swim_cluster::internal::json::JsonText;
+use tokio::task::yield_now;
 use tokio::time::timeout;
 
 use crate::catalog::Catalog;
 use crate::index::Index;
-use crate::instance::Instance;
+use crate::listing::{Listing, Listings};
 use parameters::Parameters;
 
 const SUPPORTED: &str = "GET /v1/agent/self, /v1/catalog/services, /v1/health/service/NAME and \
@@ -62,8 +65,7 @@ async fn agent(State(catalog): State<Catalog>, uri: Uri) -> Result<Response, Ref
 
 async fn services(State(catalog): State<Catalog>, uri: Uri) -> Result<Response, Refusal> {
     let parameters = Parameters::read(&uri, catalog.node().cluster(), &[])?;
-    let select = |index: &Index| index.all().cloned().collect();
-    answer(&catalog, &parameters, |index| index.names_version, select, bodies::services).await
+    answer(&catalog, &parameters, |index| index.names_version, Index::all, bodies::services).await
 }
 
 async fn service(
@@ -73,13 +75,15 @@ async fn service(
 ) -> Result<Response, Refusal> {
     let (node, name) = (catalog.node(), name.to_ascii_lowercase());
     let parameters = Parameters::read(&uri, node.cluster(), &["passing", "tag", "near"])?;
-    let select = |index: &Index| {
-        let mut found: Vec<_> =
-            index.instances(&name).filter(|it| parameters.selects(it)).cloned().collect();
-        found.sort_by_key(|instance| parameters.prefers_own && instance.member != node.name());
-        found
+    let select = |index: &Index| index.instances(&name);
+    let body = |all: Listings| {
+        let selection = parameters.selection.clone();
+        let found = all.filter(move |it| selection.selects(it));
+        let preferred = parameters.prefers_own.then(|| node.name().to_owned());
+        let is_first = move |it: &Listing| preferred.as_deref() == Some(&it.host.name);
+        let first = found.clone().filter(is_first.clone());
+        bodies::entries(first.chain(found.filter(move |it| !is_first(it))), node.cluster())
     };
-    let body = |found: &[Arc<Instance>]| bodies::entries(found, node.cluster());
     answer(&catalog, &parameters, |index| index.version_of(&name), select, body).await
 }
 
@@ -93,18 +97,17 @@ async fn checks(
         let why = "the state must be any, passing, warning or critical\n";
         return Err((StatusCode::BAD_REQUEST, why.to_owned()));
     }
-    let select = |index: &Index| index.all().cloned().collect();
-    let body = |all: &[Arc<Instance>]| bodies::checks(all, &state);
-    answer(&catalog, &parameters, |index| index.version, select, body).await
+    let body = |all| bodies::checks(all, &state);
+    answer(&catalog, &parameters, |index| index.version, Index::all, body).await
 }
 
 /// Answers a query. A blocking one first waits until `version` differs from the client's.
-async fn answer<B: Serialize>(
+async fn answer(
     catalog: &Catalog,
     parameters: &Parameters,
     version: impl Fn(&Index) -> u64,
-    select: impl FnOnce(&Index) -> Vec<Arc<Instance>>,
-    body: impl FnOnce(&[Arc<Instance>]) -> B,
+    select: impl FnOnce(&Index) -> Listings,
+    body: impl FnOnce(Listings) -> JsonText,
 ) -> Result<Response, Refusal> {
     if let Some(known) = parameters.index {
         let mut index = catalog.subscribe();
@@ -121,9 +124,25 @@ async fn answer<B: Serialize>(
         (version(&index), index.is_stale, select(&index))
     };
     let headers = [
+        ("content-type", "application/json".to_owned()),
         ("x-consul-index", version.to_string()),
         ("x-consul-knownleader", (!is_stale).to_string()),
         ("x-consul-lastcontact", "0".to_owned()),
     ];
-    Ok((headers, Json(body(&found))).into_response())
+    Ok((headers, chunks(body(found))).into_response())
+}
+
+/// Returns a short text whole, and a long one while the client reads it.
+fn chunks(text: JsonText) -> Body {
+    let (first, rest) = text.write();
+    if rest.is_none() {
+        return first.into();
+    }
+    let rest = stream::unfold(rest, |rest| async {
+        let rest = rest?;
+        // DNS may share this thread.
+        yield_now().await;
+        Some(rest.write())
+    });
+    Body::from_stream(stream::iter([first]).chain(rest).map(Ok::<_, Infallible>))
 }

@@ -6,7 +6,7 @@ use axum::extract::Query;
 use axum::http::{StatusCode, Uri};
 use swim_cluster::internal::duration;
 
-use crate::instance::Instance;
+use crate::selection::Selection;
 
 /// Longest wait of a blocking query. Consul allows ten minutes, but may answer earlier too, and
 /// proxies close a connection that is silent for a minute.
@@ -22,8 +22,7 @@ pub(super) struct Parameters {
     pub(super) wait: Duration,
     /// Whether the instances of this member come first.
     pub(super) prefers_own: bool,
-    only_passing: bool,
-    tags: Vec<String>,
+    pub(super) selection: Selection,
 }
 
 impl Parameters {
@@ -61,23 +60,18 @@ impl Parameters {
                     return Err(invalid(&format!("only {datacenter:?}")));
                 }
                 ("passing", _) => {
-                    parameters.only_passing = match value.to_ascii_lowercase().as_str() {
+                    parameters.selection.only_healthy = match value.to_ascii_lowercase().as_str() {
                         "" | "1" | "true" => true,
                         "0" | "false" => false,
                         _ => return Err(invalid("true and false")),
                     };
                 }
-                ("tag", _) => parameters.tags.push(value),
+                ("tag", _) => parameters.selection.tags.push(value),
                 ("near", "_agent") => parameters.prefers_own = true,
                 ("near", _) => return Err(invalid("only _agent")),
                 _ => {}
             }
         }
         Ok(parameters)
-    }
-
-    pub(super) fn selects(&self, instance: &Instance) -> bool {
-        (instance.is_healthy() || !self.only_passing)
-            && self.tags.iter().all(|tag| instance.has_tag(tag))
     }
 }

@@ -7,7 +7,7 @@ use std::str::FromStr;
 use hickory_proto::rr::Name;
 
 use crate::error::CatalogError;
-use crate::instance::Instance;
+use crate::listing::Listing;
 use crate::service::is_label;
 
 /// Maximum bytes of a domain, and of a member's name in a target. Both fit into one DNS name.
@@ -93,13 +93,13 @@ impl Domain {
 
     /// Returns the name that leads to the address of an instance. That is its member's name if DNS
     /// can carry it, and if no other member can have it in another case.
-    pub(super) fn target(&self, instance: &Instance) -> Name {
-        let (member, ip) = (&instance.member, instance.address.ip());
+    pub(super) fn target(&self, instance: &Listing) -> Name {
+        let (member, ip) = (&instance.host.name, instance.address().ip());
         let is_plain = member.len() <= MAX_MEMBER
             && member.split('.').all(is_label)
             && !member.bytes().any(|byte| byte.is_ascii_uppercase());
         self.name(&match ip {
-            _ if is_plain && ip == instance.member_address => format!("{member}.node"),
+            _ if is_plain && ip == instance.host.address => format!("{member}.node"),
             IpAddr::V4(ip) => format!("{:08x}.addr", ip.to_bits()),
             IpAddr::V6(ip) => format!("{:032x}.addr", ip.to_bits()),
         })

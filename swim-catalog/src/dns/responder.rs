@@ -1,19 +1,22 @@
 //! Answers one DNS message, without I/O.
 
 use std::collections::HashSet;
+use std::hash::Hash;
 use std::net::IpAddr;
 
 use hickory_proto::op::{Edns, Message, MessageType, OpCode, Query, ResponseCode};
 use hickory_proto::rr::rdata::opt::EdnsOption;
 use hickory_proto::rr::rdata::{NS, SOA, SRV};
 use hickory_proto::rr::{DNSClass, Name, RData, Record, RecordType};
-use rand::seq::index;
+use rand::seq::SliceRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
 use rand_pcg::Pcg64;
 
 use super::names::{Domain, Subject};
 use crate::catalog::Catalog;
-use crate::index::{Group, Index};
+use crate::index::Index;
+use crate::listing::Listing;
+use crate::selection::Selection;
 
 const HEADER: usize = 12;
 /// Bytes of a record besides its name and its data.
@@ -146,15 +149,19 @@ impl Answer<'_> {
             }
             Subject::Branch => true,
             Subject::Service { name, tag } => {
+                let tags = if tag.is_empty() { Vec::new() } else { vec![tag] };
+                let (selection, all) =
+                    (Selection { only_healthy: true, tags }, index.instances(&name));
+                let mut found: Vec<_> = all.iter().filter(|it| selection.selects(it)).collect();
+                self.add_instances(domain, &mut found);
                 // HAProxy takes an empty answer for a fault of the server, and keeps its last one.
-                let group = index.services.get(&name).and_then(|entry| entry.healthy(&tag));
-                group.map(|group| self.add_group(domain, group)).is_some()
+                !found.is_empty()
             }
             Subject::Member(name) => {
-                index.address_of(&name).map(|ip| self.add_addresses(&[ip])).is_some()
+                index.address_of(&name).map(|ip| self.add_address(ip)).is_some()
             }
             Subject::Address(ip) => {
-                self.add_addresses(&[ip]);
+                self.add_address(ip);
                 true
             }
             Subject::Nothing => false,
@@ -177,43 +184,61 @@ impl Answer<'_> {
         true
     }
 
-    /// Returns positions in a list in random order, a few more than can fit. O(result).
-    fn shuffled(&mut self, length: usize) -> index::IndexVec {
-        index::sample(self.random, length, length.min(self.room / (POINTER + RECORD + 4) + 1))
+    /// Returns instances with distinct keys in random order, a few more than can fit. It skips those
+    /// without a key.
+    fn draw<'a, K: Eq + Hash>(
+        &mut self,
+        found: &mut [&'a Listing],
+        key: impl Fn(&Listing) -> Option<K>,
+    ) -> Vec<&'a Listing> {
+        let most = found.len().min(self.room / (POINTER + RECORD + 4) + 1);
+        let (mut keys, mut drawn) = (HashSet::with_capacity(most), Vec::with_capacity(most));
+        for at in 0..found.len() {
+            if drawn.len() == most {
+                break;
+            }
+            found.swap(at, self.random.random_range(at..found.len()));
+            if key(found[at]).is_some_and(|key| keys.insert(key)) {
+                drawn.push(found[at]);
+            }
+        }
+        // A key that many instances have is drawn early.
+        drawn.shuffle(self.random);
+        drawn
     }
 
-    /// Adds addresses of one family, if the question is for it.
-    fn add_addresses(&mut self, addresses: &[IpAddr]) {
-        let kind = if addresses.first().is_some_and(IpAddr::is_ipv4) {
-            RecordType::A
-        } else {
-            RecordType::AAAA
-        };
-        if [kind, RecordType::ANY].contains(&self.query.query_type()) {
-            for at in self.shuffled(addresses.len()) {
-                let (data, len) = address_data(addresses[at]);
-                self.add(data, len);
-            }
+    fn is_for(&self, kind: RecordType) -> bool {
+        [kind, RecordType::ANY].contains(&self.query.query_type())
+    }
+
+    /// Adds an address, if the question is for its family.
+    fn add_address(&mut self, ip: IpAddr) {
+        let (data, len) = address_data(ip);
+        if self.is_for(data.record_type()) {
+            self.add(data, len);
         }
     }
 
-    fn add_group(&mut self, domain: &Domain, group: &Group) {
+    fn add_instances(&mut self, domain: &Domain, found: &mut [&Listing]) {
+        for (kind, is_v4) in [(RecordType::A, true), (RecordType::AAAA, false)] {
+            if self.is_for(kind) {
+                let ip = |it: &Listing| Some(it.address().ip()).filter(|ip| ip.is_ipv4() == is_v4);
+                for instance in self.draw(found, ip) {
+                    self.add_address(instance.address().ip());
+                }
+            }
+        }
         if self.query.query_type() != RecordType::SRV {
-            self.add_addresses(&group.v4);
-            return self.add_addresses(&group.v6);
+            return;
         }
-        let (mut endpoints, mut targets) = (HashSet::new(), Vec::new());
-        for at in self.shuffled(group.instances.len()) {
-            let instance = &group.instances[at];
-            if !endpoints.insert(instance.address) {
-                continue;
-            }
+        let mut targets = Vec::new();
+        for instance in self.draw(found, |it| Some(it.address())) {
             let target = domain.target(instance);
-            let data = SRV::new(1, instance.weight, instance.address.port(), target.clone());
+            let data = SRV::new(1, instance.weight, instance.address().port(), target.clone());
             if !self.add(RData::SRV(data), 6 + name_len(&target)) {
                 break;
             }
-            targets.push((target, instance.address.ip()));
+            targets.push((target, instance.address().ip()));
         }
         // A client asks for the addresses that are missing here.
         let mut added = HashSet::new();

@@ -3,6 +3,7 @@
 mod checks;
 mod dns;
 mod edits;
+mod index;
 mod replication;
 mod reports;
 mod storage;

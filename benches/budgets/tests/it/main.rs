@@ -6,3 +6,4 @@ mod allocations;
 mod memory;
 mod profiles;
 mod seal_allocations;
+mod services;

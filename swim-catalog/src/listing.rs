@@ -1,0 +1,155 @@
+//! The compact form of an instance, in which the index keeps it.
+//!
+//! An [`Instance`] can take fifty times the memory of its key and value. So a listing shares those
+//! bytes with the copy of its member's keys, and has beside them only the fields that select it.
+
+use std::cmp::Ordering;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+
+use swim_kv::internal::{Entry, Position, SharedList};
+
+use crate::instance::Instance;
+use crate::labels::{self, Labels};
+use crate::status::Status;
+
+/// A live member with instances.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Host {
+    pub(crate) name: Box<str>,
+    pub(crate) address: IpAddr,
+}
+
+/// One instance. It is cheap to clone.
+#[derive(Debug, Clone)]
+pub struct Listing {
+    entry: Entry,
+    pub(crate) host: Arc<Host>,
+    pub(crate) labels: Labels,
+    /// A `SocketAddr` would take 13 bytes more than these two.
+    ip: IpAddr,
+    port: u16,
+    pub(crate) weight: u16,
+    pub(crate) status: Status,
+    /// In the first listing of a service: the version of the index at the service's last change.
+    pub(crate) version: u64,
+}
+
+impl Listing {
+    /// Reads a key of a member. Returns `None` unless it is a valid service.
+    pub(crate) fn read(host: &Arc<Host>, entry: &Entry) -> Option<Self> {
+        let Instance { service, address, tags, weight, status, .. } = decode(host, entry)?;
+        Some(Self {
+            entry: entry.clone(),
+            host: Arc::clone(host),
+            labels: Labels::new(&service, tags),
+            ip: address.ip(),
+            port: address.port(),
+            weight,
+            status,
+            version: 0,
+        })
+    }
+
+    /// Decodes all fields.
+    pub fn instance(&self) -> Instance {
+        decode(&self.host, &self.entry).expect("`read` has decoded these bytes")
+    }
+
+    /// Returns the name of the service, in lower case.
+    pub fn service(&self) -> &str {
+        self.labels.service()
+    }
+
+    /// Returns true if clients should use the instance.
+    pub fn is_healthy(&self) -> bool {
+        self.status == Status::Passing
+    }
+
+    pub(crate) fn address(&self) -> SocketAddr {
+        (self.ip, self.port).into()
+    }
+
+    /// Returns true if both decode to the same instance.
+    pub(crate) fn has_instance_of(&self, other: &Self) -> bool {
+        self.host == other.host
+            && self.status == other.status
+            && (self.entry == other.entry || self.instance() == other.instance())
+    }
+
+    /// Compares by service, member and ID.
+    pub(crate) fn compare(&self, other: &Self) -> Ordering {
+        let order = (self.service(), &self.host.name).cmp(&(other.service(), &other.host.name));
+        order.then_with(|| self.entry.key().cmp(other.entry.key()))
+    }
+}
+
+fn decode(host: &Host, entry: &Entry) -> Option<Instance> {
+    Instance::decode((&host.name, host.address), entry.key(), entry.value())
+}
+
+/// Listings of one moment, sorted by service, member and ID. They share their memory with the
+/// index, and do not delay its changes. A clone is O(1).
+#[derive(Debug, Clone)]
+pub struct Listings {
+    list: SharedList<Listing>,
+    start: Position,
+    end: Position,
+}
+
+impl Listings {
+    pub(crate) fn all(list: &SharedList<Listing>) -> Self {
+        Self { list: list.clone(), start: Position::default(), end: list.end() }
+    }
+
+    /// Returns those of a service, by its name in lower case.
+    pub(crate) fn of(list: &SharedList<Listing>, service: &str) -> Self {
+        let start = list.partition_point(|it| it.service() < service);
+        let end = list.partition_point(|it| it.service() <= service);
+        Self { list: list.clone(), start, end }
+    }
+
+    /// Borrows the listings.
+    pub fn iter(&self) -> impl Iterator<Item = &Listing> + Clone {
+        self.list.range(self.start, self.end)
+    }
+
+    /// Returns each service with its listings.
+    pub fn by_service(mut self) -> impl Iterator<Item = (String, Self)> {
+        std::iter::from_fn(move || {
+            let service = self.iter().next()?.service().to_owned();
+            let end = self.list.partition_point(|it| it.service() <= service.as_str());
+            let first = Self { end, ..self.clone() };
+            self.start = end;
+            Some((service, first))
+        })
+    }
+
+    /// Counts the services without a healthy instance, in one pass.
+    pub(crate) fn count_services_down(&self) -> usize {
+        let (mut down, mut last, mut is_down) = (0, "", false);
+        for listing in self.iter() {
+            if listing.service() != last {
+                down += usize::from(is_down);
+                (last, is_down) = (listing.service(), true);
+            }
+            is_down &= !listing.is_healthy();
+        }
+        down + usize::from(is_down)
+    }
+
+    /// Returns the distinct tags in order.
+    pub(crate) fn tags(&self) -> impl Iterator<Item = String> + use<> {
+        labels::merge_tags(self.iter().map(|it| &it.labels))
+    }
+}
+
+impl Iterator for Listings {
+    type Item = Listing;
+
+    fn next(&mut self) -> Option<Listing> {
+        let listing = self.iter().next()?.clone();
+        self.start = self.list.after(self.start);
+        Some(listing)
+    }
+}
