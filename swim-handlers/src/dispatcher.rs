@@ -1,7 +1,8 @@
 //! Passes events to the queues of the handlers, starts their commands, and ends them at a stop.
 
-use std::collections::BTreeMap;
+use std::future::poll_fn;
 use std::sync::Arc;
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use swim_cluster::kv::Copies;
@@ -17,7 +18,7 @@ use crate::missed::MissedEvents;
 use crate::queue::Queue;
 use crate::restart::KnownMembers;
 use crate::stderr::{MAX_BACKGROUND, Quota};
-use crate::trigger::{ServiceChange, Trigger};
+use crate::trigger::{ServiceChange, Subscription, Trigger};
 
 /// Time after a stop in which waiting member events still start.
 const DRAIN_TIME: Duration = Duration::from_secs(2);
@@ -35,13 +36,14 @@ struct Runner {
     queue: Queue,
     missed: MissedEvents,
     quota: Quota,
+    /// The changes of instances, if the handler wants them.
+    services: Option<mpsc::Receiver<ServiceChange>>,
 }
 
 /// The inputs of the dispatcher.
 pub(super) struct Sources {
     pub(super) events: EventStream,
     pub(super) queries: QueryStream,
-    pub(super) services: mpsc::Receiver<ServiceChange>,
     pub(super) lists: watch::Receiver<Vec<Handler>>,
 }
 
@@ -54,8 +56,7 @@ pub(super) struct Dispatcher {
     known: KnownMembers,
     /// The keys as they were last sent to the runners.
     keys: Copies,
-    /// The instances as they were last sent to the runners, by member and ID.
-    instances: BTreeMap<(String, String), ServiceChange>,
+    subscriptions: mpsc::UnboundedSender<Subscription>,
     /// Each command returns the ID of its runner, and whether it was for a member event.
     commands: JoinSet<(u64, bool)>,
     /// The last number of a runner or an event.
@@ -65,9 +66,25 @@ pub(super) struct Dispatcher {
     background: Arc<Semaphore>,
 }
 
+/// Returns the next change of an instance, with the ID of a runner that has room for it.
+fn poll_services(runners: &mut [Runner], cx: &mut Context<'_>) -> Poll<(u64, ServiceChange)> {
+    for runner in runners.iter_mut().filter(|runner| runner.queue.has_room_for_service()) {
+        if let Some(services) = &mut runner.services
+            && let Poll::Ready(Some(change)) = services.poll_recv(cx)
+        {
+            return Poll::Ready((runner.id, change));
+        }
+    }
+    Poll::Pending
+}
+
 impl Dispatcher {
-    pub(super) fn new(surroundings: Surroundings, missed: MissedEvents) -> Self {
-        let (runners, keys, instances, commands, terminate) = Default::default();
+    pub(super) fn new(
+        surroundings: Surroundings,
+        missed: MissedEvents,
+        subscriptions: mpsc::UnboundedSender<Subscription>,
+    ) -> Self {
+        let (runners, keys, commands, terminate) = Default::default();
         let known = KnownMembers::new(surroundings.data_dir.as_deref());
         let surroundings = Arc::new(surroundings);
         Self {
@@ -76,7 +93,7 @@ impl Dispatcher {
             runners,
             known,
             keys,
-            instances,
+            subscriptions,
             commands,
             last_number: 0,
             terminate,
@@ -86,7 +103,7 @@ impl Dispatcher {
 
     /// Runs commands until the node has stopped. Cancel safe.
     pub(super) async fn run(&mut self, sources: Sources) {
-        let Sources { mut events, mut queries, mut services, mut lists } = sources;
+        let Sources { mut events, mut queries, mut lists } = sources;
         let node = self.surroundings.node.clone();
         let mut former = std::pin::pin!(self.known.former(node.clone()));
         let mut keys = node.kv().watch("");
@@ -119,8 +136,8 @@ impl Dispatcher {
                     None => return,
                 },
                 Some(_) = keys.next(), if self.wants("kv") => self.pass_keys(None),
-                Some(change) = services.recv(), if self.follows_instances() => {
-                    self.pass_instance(change);
+                (id, change) = poll_fn(|cx| poll_services(&mut self.runners, cx)) => {
+                    self.dispatch_to(Trigger::Service(Box::new(change)), |it| it.id == id);
                 }
                 former = &mut former, if !self.known.is_compared() => {
                     self.known.compare(former).into_iter().for_each(|it| self.dispatch(it));
@@ -137,18 +154,11 @@ impl Dispatcher {
         self.runners.iter().any(|runner| runner.handler.wants(kind))
     }
 
-    /// Returns true if a runner wants the instances, or if those in `instances` would get old.
-    fn follows_instances(&self) -> bool {
-        self.wants("service") || !self.instances.is_empty()
-    }
-
-    fn pass_instance(&mut self, change: ServiceChange) {
-        let key = (change.member.clone(), change.id.clone());
-        match change.status {
-            "gone" => self.instances.remove(&key),
-            _ => self.instances.insert(key, change.clone()),
-        };
-        self.dispatch(Trigger::Service(Box::new(change)));
+    fn subscribe(&self) -> mpsc::Receiver<ServiceChange> {
+        let (sender, changes) = mpsc::channel(1);
+        // Without a catalog, no change arrives.
+        let _ = self.subscriptions.send(sender);
+        changes
     }
 
     /// Passes the changed keys to the runners. Those with an ID above `last_old` get all keys.
@@ -194,15 +204,13 @@ impl Dispatcher {
                     self.last_number += 1;
                     let (id, missed) = (self.last_number, self.missed.for_handler());
                     let (queue, quota) = (Queue::default(), Quota::new(&self.background));
-                    Runner { id, handler: Arc::new(handler), queue, missed, quota }
+                    let services = handler.wants("service").then(|| self.subscribe());
+                    Runner { id, handler: Arc::new(handler), queue, missed, quota, services }
                 }
             };
             self.runners.push(runner);
         }
         self.pass_keys(Some(last_old));
-        for instance in self.instances.clone().into_values() {
-            self.dispatch_to(Trigger::Service(Box::new(instance)), |it| it.id > last_old);
-        }
         if added + previous.len() > 0 {
             info!("event handlers: {added} added, {} removed", previous.len());
         }

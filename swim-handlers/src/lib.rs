@@ -39,7 +39,7 @@ pub use command::Surroundings;
 use dispatcher::{Dispatcher, Sources};
 use filter::Handler;
 use missed::MissedEvents;
-pub use trigger::ServiceChange;
+pub use trigger::{ServiceChange, Subscription};
 
 /// Time limit for the end of the commands. It is a little longer than the dispatcher takes.
 const STOP_TIMEOUT: Duration = Duration::from_millis(7_200);
@@ -85,15 +85,15 @@ impl Handlers {
     pub fn start(
         surroundings: Surroundings,
         handlers: Vec<Handler>,
-        services: mpsc::Receiver<ServiceChange>,
+        services: mpsc::UnboundedSender<Subscription>,
     ) -> io::Result<Self> {
         let (lists, list) = watch::channel(handlers);
         let dropped = Arc::default();
         // Subscribed before the thread runs, so that no event is lost.
         let node = &surroundings.node;
-        let sources =
-            Sources { events: node.events(), queries: node.queries(), services, lists: list };
-        let mut dispatcher = Dispatcher::new(surroundings, MissedEvents::new(Arc::clone(&dropped)));
+        let sources = Sources { events: node.events(), queries: node.queries(), lists: list };
+        let mut dispatcher =
+            Dispatcher::new(surroundings, MissedEvents::new(Arc::clone(&dropped)), services);
         let ((stop, stopped), (kill, killed)) = (oneshot::channel(), oneshot::channel());
         let (alive, ended) = watch::channel(());
         let run = async move {

@@ -18,6 +18,9 @@ const MAX_WAITING: usize = 256;
 const LONG_QUEUE: usize = 4_096;
 /// Maximum number of member events that wait. They take about 100 MB.
 const MAX_MEMBER_EVENTS: usize = 131_072;
+/// Maximum number of waiting changes of instances. Further ones wait in the catalog, where they
+/// take no memory.
+const MAX_SERVICE_EVENTS: usize = 256;
 
 /// The waiting events of one handler.
 #[derive(Debug, Default)]
@@ -27,6 +30,7 @@ pub(super) struct Queue {
     /// The number of the last waiting event of each member and kind.
     last: HashMap<(String, String), u64>,
     others: VecDeque<Arc<Trigger>>,
+    waiting_services: usize,
     running_member_events: usize,
     running_others: usize,
 }
@@ -60,6 +64,7 @@ impl Queue {
             self.member_events.insert(*earlier, Arc::clone(trigger));
             return true;
         }
+        self.waiting_services += usize::from(matches!(**trigger, Trigger::Service(_)));
         let waiting = self.member_events.len();
         self.member_events.insert(number, Arc::clone(trigger));
         match self.last.insert(key, number) {
@@ -69,8 +74,13 @@ impl Queue {
         }
     }
 
+    pub(super) fn has_room_for_service(&self) -> bool {
+        self.waiting_services < MAX_SERVICE_EVENTS
+    }
+
     fn pop_member_event(&mut self) -> Option<Arc<Trigger>> {
         let (number, trigger) = self.member_events.pop_first()?;
+        self.waiting_services -= usize::from(matches!(*trigger, Trigger::Service(_)));
         let key = key(&trigger)?;
         if self.last.get(&key) == Some(&number) {
             self.last.remove(&key);
@@ -126,6 +136,7 @@ impl Queue {
     /// Drops all waiting events. Returns their number.
     pub(super) fn drop_all(&mut self) -> u64 {
         self.last.clear();
+        self.waiting_services = 0;
         std::mem::take(&mut self.member_events).len() as u64 + self.drop_others()
     }
 }

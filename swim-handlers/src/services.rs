@@ -1,13 +1,25 @@
 //! Turns the changes of the catalog into events for handlers.
 
-use swim_catalog::{Catalog, Change};
+use swim_catalog::{Catalog, Change, Watch};
 use tokio::sync::mpsc;
 
-use crate::trigger::ServiceChange;
+use crate::trigger::{ServiceChange, Subscription};
 
-/// Passes the changes to the handlers. While they take none, the changes merge.
-pub async fn forward(catalog: Catalog, changes: mpsc::Sender<ServiceChange>) {
-    let mut watch = catalog.watch();
+/// Passes all instances, and then their changes, to each handler that subscribes.
+pub async fn forward(catalog: Catalog, mut subscriptions: mpsc::UnboundedReceiver<Subscription>) {
+    while let Some(changes) = subscriptions.recv().await {
+        let watch = catalog.watch();
+        tokio::spawn(async move {
+            tokio::select! {
+                () = send_changes(watch, &changes) => {}
+                () = changes.closed() => {}
+            }
+        });
+    }
+}
+
+/// Sends the changes to one handler. While it takes none, the changes merge.
+async fn send_changes(mut watch: Watch, changes: &Subscription) {
     while let Ok(permit) = changes.reserve().await
         && let Some(Change { instance, is_gone, .. }) = watch.next().await
     {

@@ -52,6 +52,9 @@ pub struct ServiceChange {
     pub(crate) json: String,
 }
 
+/// The channel on which one handler receives the instances and their changes.
+pub type Subscription = tokio::sync::mpsc::Sender<ServiceChange>;
+
 impl MemberChange {
     pub(super) fn is_live(&self) -> bool {
         matches!(self.body.state.as_deref(), Some("alive" | "suspect"))

@@ -12,7 +12,7 @@ use swim_catalog::Catalog;
 use swim_catalog::dns::{self, Responder};
 use swim_cli::output::failure::{Failure, cannot};
 use swim_cluster::Node;
-use swim_handlers::ServiceChange;
+use swim_handlers::Subscription;
 use tokio::runtime::{self, Handle};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
@@ -88,11 +88,11 @@ pub(crate) struct Services {
 }
 
 impl Services {
-    /// Starts the checks and the servers. The changes of all instances go to `changes`.
+    /// Starts the checks and the servers. Handlers subscribe to instances by `changes`.
     pub(crate) async fn start(
         (node, settings): (&Node, &Settings),
         ports: Ports,
-        changes: mpsc::Sender<ServiceChange>,
+        changes: mpsc::UnboundedReceiver<Subscription>,
     ) -> Result<Self, Failure> {
         let failed = cannot("start the catalog");
         let (runtime, checks) = spawn_thread("checks").map_err(failed)?;

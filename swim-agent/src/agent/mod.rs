@@ -113,7 +113,7 @@ async fn serve(
         data_dir: settings.data_dir.clone(),
     };
     // No member has joined yet, so handlers receive every event.
-    let (changes, services) = mpsc::channel(1);
+    let (services, changes) = mpsc::unbounded_channel();
     let mut handlers = Handlers::start(surroundings, settings.handlers(), services)
         .map_err(cannot("start event handlers"))?;
     #[cfg(feature = "catalog")]

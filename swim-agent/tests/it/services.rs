@@ -80,6 +80,50 @@ fn services_reach_other_agents_and_their_handlers() {
 }
 
 #[test]
+fn long_answers_and_a_late_handler_get_every_instance() {
+    // More than fit into one chunk of an answer, and into the queue of a handler.
+    const COUNT: usize = 300;
+    let table = |number| {
+        let tags = format!("['all', 't{}', 'all']", number % 3);
+        format!(
+            "[[services]]\nname = 's{}'\nid = '{number}'\nport = 1\ntags = {tags}\n",
+            number % 2
+        )
+    };
+    let tables: String = (0..COUNT).map(table).collect();
+    let config = file("services-many", &tables);
+    let agent = Agent::start("a", &["--config", &config, "--consul-listen=127.0.0.1:0"]);
+    until("all are listed", || statuses(&agent).len() == COUNT);
+    until("it has synced", || agent.get("/v1/services")["synced"] == true);
+    let count = |name| json!({"name": name, "instances": COUNT / 2, "healthy": COUNT / 2});
+    let some = agent.get("/v1/services?limit=1");
+    assert_eq!(some["services"], json!([count("s0"), count("s1")]));
+    let length = |list: &Value| list.as_array().unwrap().len();
+    assert_eq!(length(&some["instances"]), 1);
+    assert_eq!(length(&agent.get("/v1/sd/prometheus")), COUNT);
+    assert_eq!(length(&agent.get("/v1/kv")["entries"]), COUNT);
+    assert_eq!(agent.ok(&["services"]).lines().count(), 1 + COUNT);
+
+    let banner = agent.process.stdout();
+    let address = banner.lines().find_map(|line| line.strip_prefix("consul: ")).unwrap();
+    let consul = |path: &str| -> Value {
+        let request = ureq::get(format!("http://{address}{path}")).config().proxy(None).build();
+        serde_json::from_reader(request.call().unwrap().into_body().into_reader()).unwrap()
+    };
+    let tags = ["all", "t0", "t1", "t2"];
+    assert_eq!(consul("/v1/catalog/services"), json!({"s0": tags, "s1": tags}));
+    assert_eq!(length(&consul("/v1/health/service/s0?tag=T1&near=_agent")), COUNT / 6);
+    assert_eq!(length(&consul("/v1/health/state/passing")), 1 + COUNT);
+    assert_eq!(consul("/v1/health/state/critical"), json!([]));
+
+    let log = directory("services-many-log").join("log");
+    let handler = format!("[[event_handlers]]\nfilter = 'service'\ncommand = 'echo >> {log:?}'\n");
+    fs::write(&config, tables + &handler).unwrap();
+    agent.ok(&["reload"]);
+    until("all are handled", || fs::read(&log).is_ok_and(|lines| lines.len() == COUNT));
+}
+
+#[test]
 fn reload_replaces_the_services_of_the_file() {
     let table = |name, command| {
         format!(
