@@ -33,7 +33,7 @@ fn sorted(records: &[Record]) -> String {
 
 #[tokio::test(start_paused = true)]
 async fn each_name_gets_its_records_and_its_code() {
-    use RecordType::{A, AAAA, SRV, TXT};
+    use RecordType::{A, AAAA, AXFR, SRV, TXT};
     use ResponseCode::{NXDomain, NoError, Refused};
     let (_, catalogs) = cluster(&Network::new(), 2).await;
     let mut v6 = Service::new("web", 81);
@@ -60,6 +60,7 @@ async fn each_name_gets_its_records_and_its_code() {
         ("db.service.consul.", A, NXDomain, ""),
         ("n3.node.consul.", A, NXDomain, ""),
         ("web.service.swim.", A, Refused, ""),
+        ("consul.", AXFR, Refused, ""),
     ] {
         let answer = ask(&mut responder(&catalogs[0]), name, kind);
         assert_eq!(

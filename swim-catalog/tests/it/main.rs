@@ -6,5 +6,6 @@ mod edits;
 mod index;
 mod replication;
 mod reports;
+mod security;
 mod storage;
 mod support;
