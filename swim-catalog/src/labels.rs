@@ -51,6 +51,11 @@ impl Labels {
         self.word(0)
     }
 
+    pub(crate) fn tags(&self) -> impl Iterator<Item = &str> {
+        let words = str::from_utf8(self.bytes()).expect("it was made from text");
+        words.split_terminator(char::from(END)).skip(1)
+    }
+
     /// Returns true if one of the tags is this one, in any case. It must not be empty.
     pub(crate) fn has_tag(&self, tag: &str) -> bool {
         let mut tags = self.bytes().split(|byte| *byte == END).skip(1);

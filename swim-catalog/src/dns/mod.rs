@@ -6,10 +6,15 @@
 //! | `_NAME._tcp.service.swim` | the same |
 //! | `MEMBER.node.swim` | A or AAAA of a live member |
 //! | `HEX.addr.swim` | the address with these digits, as the target of an SRV record |
+//! | `ns.swim` | the address at which the server was asked |
 
+mod instances;
 mod names;
+mod rate_limit;
+mod reply;
 mod responder;
 mod server;
+mod socket;
 
 pub use names::Domain;
 pub use responder::{Carrier, Responder};

@@ -13,6 +13,8 @@ use crate::service::is_label;
 /// Maximum bytes of a domain, and of a member's name in a target. Both fit into one DNS name.
 const MAX_DOMAIN: usize = 100;
 const MAX_MEMBER: usize = 140;
+/// The label of the zone's name server.
+pub(super) const NAME_SERVER: &str = "ns";
 
 /// The domain of all names. Default: `swim`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -48,6 +50,7 @@ impl fmt::Display for Domain {
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Subject {
     Apex,
+    NameServer,
     /// A name that only has names below it. A resolver that asks label by label must go on.
     Branch,
     /// The tag is empty for all instances.
@@ -70,6 +73,7 @@ impl Domain {
         }
         let Some(kind) = labels.pop() else { return Some(Subject::Apex) };
         Some(match (kind.as_str(), &labels[..]) {
+            (NAME_SERVER, []) => Subject::NameServer,
             ("service" | "node" | "addr", []) => Subject::Branch,
             ("service", [protocol]) if protocol.starts_with('_') => Subject::Branch,
             ("service", [name, tag]) if name.starts_with('_') && tag.starts_with('_') => {
@@ -85,15 +89,26 @@ impl Domain {
         })
     }
 
-    /// Returns a name of the zone. The labels must be valid.
-    pub(super) fn name(&self, labels: &str) -> Name {
-        let labels = labels.split('.').chain(self.0.split('.')).filter(|label| !label.is_empty());
-        Name::from_labels(labels.map(str::as_bytes)).unwrap_or_else(|_| Name::root())
+    /// Returns a name of the zone, as a message has it without compression. The labels must be
+    /// valid.
+    pub(super) fn name(&self, labels: &str) -> Vec<u8> {
+        let mut name = Vec::with_capacity(labels.len() + 1 + self.encoded_len());
+        for label in labels.split('.').chain(self.0.split('.')) {
+            name.push(label.len() as u8);
+            name.extend_from_slice(label.as_bytes());
+        }
+        name.push(0);
+        name
+    }
+
+    /// Returns the bytes that the domain takes at the end of a name.
+    pub(super) fn encoded_len(&self) -> usize {
+        self.0.len() + 2
     }
 
     /// Returns the name that leads to the address of an instance. That is its member's name if DNS
     /// can carry it, and if no other member can have it in another case.
-    pub(super) fn target(&self, instance: &Listing) -> Name {
+    pub(super) fn target(&self, instance: &Listing) -> Vec<u8> {
         let (member, ip) = (&instance.host.name, instance.address().ip());
         let is_plain = member.len() <= MAX_MEMBER
             && member.split('.').all(is_label)
@@ -104,6 +119,13 @@ impl Domain {
             IpAddr::V6(ip) => format!("{:032x}.addr", ip.to_bits()),
         })
     }
+}
+
+/// Returns true if the name has further labels before these, in any case.
+pub(super) fn is_below(name: &str, labels: &str) -> bool {
+    let Some(dot) = name.len().checked_sub(labels.len() + 1) else { return false };
+    let name = name.as_bytes();
+    name[dot] == b'.' && name[dot + 1..].eq_ignore_ascii_case(labels.as_bytes())
 }
 
 fn address(digits: &str) -> Option<IpAddr> {

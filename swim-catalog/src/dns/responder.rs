@@ -1,34 +1,28 @@
 //! Answers one DNS message, without I/O.
 
-use std::collections::HashSet;
-use std::hash::Hash;
+use std::hash::{DefaultHasher, Hash as _};
 use std::net::IpAddr;
+use std::time::{SystemTime, UNIX_EPOCH};
 
-use hickory_proto::op::{Edns, Message, MessageType, OpCode, Query, ResponseCode};
-use hickory_proto::rr::rdata::opt::EdnsOption;
-use hickory_proto::rr::rdata::{NS, SOA, SRV};
-use hickory_proto::rr::{DNSClass, Name, RData, Record, RecordType};
-use rand::seq::SliceRandom as _;
+use hickory_proto::op::{Message, OpCode, ResponseCode};
+use hickory_proto::rr::{DNSClass, RecordType};
 use rand::{RngExt as _, SeedableRng as _};
 use rand_pcg::Pcg64;
 
-use super::names::{Domain, Subject};
+use super::instances::Instances;
+use super::names::{Domain, NAME_SERVER, Subject, is_below};
+use super::reply::{HEADER, QUESTION, RESPONSE, Reply, Section, address_type, pointer};
 use crate::catalog::Catalog;
 use crate::index::Index;
 use crate::listing::Listing;
 use crate::selection::Selection;
 
-const HEADER: usize = 12;
-/// Bytes of a record besides its name and its data.
-const RECORD: usize = 10;
-/// Bytes of a name that points to the question.
-const POINTER: usize = 2;
-/// Bytes of the OPT record with its one option.
-const EDNS: usize = 17;
-/// Size limit of an answer by UDP: without EDNS, and with it. HAProxy asks for the second.
-const UDP_LIMITS: (usize, usize) = (512, 8_192);
-/// The option for extended errors, and the error "stale answer" (RFC 8914).
-const STALE: (u16, [u8; 2]) = (15, [0, 3]);
+/// Size limit of an answer by UDP: without EDNS, and the most that IPv4 carries.
+const UDP_LIMITS: (usize, usize) = (512, 65_507);
+/// The EDNS option 15 for extended errors, with the error 3, "stale answer" (RFC 8914).
+const STALE: &[u8] = &[0, 15, 0, 2, 0, 3];
+/// The refresh, retry, expiry and negative TTL of the SOA record, in seconds.
+const SOA_TIMES: [u32; 4] = [3_600, 600, 86_400, 0];
 
 /// How a question has arrived, which limits the size of its answer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -40,32 +34,32 @@ pub enum Carrier {
     Stream,
 }
 
+/// The way of a question.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Origin {
+    carrier: Carrier,
+    /// The client, unless it runs on our own host.
+    pub(super) other_host: Option<IpAddr>,
+    /// The address that was asked.
+    server: IpAddr,
+    /// Whether the client gets no records, and must ask again by TCP.
+    pub(super) is_over_rate: bool,
+}
+
+impl Origin {
+    pub(super) fn new(carrier: Carrier, client: IpAddr, server: IpAddr) -> Self {
+        let (client, server) = (client.to_canonical(), server.to_canonical());
+        let other_host = (!client.is_loopback() && client != server).then_some(client);
+        Self { carrier, other_host, server, is_over_rate: false }
+    }
+}
+
 /// Answers DNS messages from a catalog.
 #[derive(Debug, Clone)]
 pub struct Responder {
     catalog: Catalog,
     domain: Domain,
     random: Pcg64,
-}
-
-/// An answer, and the bytes that are left for its records.
-struct Answer<'a> {
-    message: Message,
-    room: usize,
-    query: &'a Query,
-    random: &'a mut Pcg64,
-}
-
-fn address_data(ip: IpAddr) -> (RData, usize) {
-    match ip {
-        IpAddr::V4(ip) => (RData::A(ip.into()), 4),
-        IpAddr::V6(ip) => (RData::AAAA(ip.into()), 16),
-    }
-}
-
-/// Returns the bytes of a name without compression.
-fn name_len(name: &Name) -> usize {
-    name.iter().map(|label| label.len() + 1).sum::<usize>() + 1
 }
 
 impl Responder {
@@ -80,175 +74,186 @@ impl Responder {
         Self { random: Pcg64::seed_from_u64(self.random.random()), ..self.clone() }
     }
 
-    /// Returns the answer to a message, or `None` if the bytes are no question.
+    /// Returns the answer to a message, or `None` if the bytes are no question. It answers as to a
+    /// client on the member's own host, and limits no rate. [`Server`](super::Server) does that.
     pub fn answer(&mut self, bytes: &[u8], carrier: Carrier) -> Option<Vec<u8>> {
-        let header = bytes.first_chunk::<HEADER>().filter(|header| header[2] & 0x80 == 0)?;
-        let id = u16::from_be_bytes([header[0], header[1]]);
+        let own = self.catalog.node().advertise_addr().ip();
+        self.answer_from(bytes, Origin::new(carrier, own, own))
+    }
+
+    pub(super) fn answer_from(&mut self, bytes: &[u8], origin: Origin) -> Option<Vec<u8>> {
+        let header = bytes.first_chunk::<HEADER>().filter(|header| header[2] & RESPONSE == 0)?;
         let Ok(request) = Message::from_vec(bytes) else {
-            return Message::error_msg(id, OpCode::Query, ResponseCode::FormErr).to_vec().ok();
+            return Some(Reply::new(header, UDP_LIMITS.0, None).finish(ResponseCode::FormErr));
         };
-        let mut message = Message::new(id, MessageType::Response, request.metadata.op_code);
-        message.metadata.recursion_desired = request.metadata.recursion_desired;
-        let index = self.catalog.index();
-        message.edns = request.edns.as_ref().map(|_| {
-            let mut edns = Edns::new();
-            edns.set_max_payload(1_232);
-            if index.is_stale {
-                edns.options_mut().insert(EdnsOption::Unknown(STALE.0, STALE.1.into()));
-            }
-            edns
-        });
-        let [query] = &request.queries[..] else {
-            message.metadata.response_code = ResponseCode::FormErr;
-            return message.to_vec().ok();
-        };
-        message.queries.push(query.clone());
-        let limit = match carrier {
+        let limit = match origin.carrier {
             Carrier::Datagram => {
                 usize::from(request.max_payload()).clamp(UDP_LIMITS.0, UDP_LIMITS.1)
             }
             Carrier::Stream => u16::MAX.into(),
         };
-        let used =
-            HEADER + name_len(query.name()) + 4 + if request.edns.is_some() { EDNS } else { 0 };
-        let mut answer = Answer { message, room: limit - used, query, random: &mut self.random };
-        let is_transfer = matches!(query.query_type(), RecordType::AXFR | RecordType::IXFR);
+        let index = self.catalog.index();
+        let options = if index.is_stale && !origin.is_over_rate { STALE } else { &[] };
+        let mut reply = Reply::new(header, limit, request.edns.as_ref().map(|_| options));
+        let [query] = &request.queries[..] else {
+            return Some(reply.finish(ResponseCode::FormErr));
+        };
+        let name_end = reply.add_question(query);
+        let kind = query.query_type();
+        let is_transfer = matches!(kind, RecordType::AXFR | RecordType::IXFR);
         let is_internet = matches!(query.query_class(), DNSClass::IN | DNSClass::ANY);
         let code = match self.domain.subject(query.name()) {
             _ if request.metadata.op_code != OpCode::Query => ResponseCode::NotImp,
             _ if request.version() > 0 => ResponseCode::BADVERS,
             Some(subject) if is_internet && !is_transfer => {
-                answer.fill(&index, &self.domain, subject)
+                let answer = Answer {
+                    reply: &mut reply,
+                    kind,
+                    origin,
+                    index: &index,
+                    member: self.catalog.node().name(),
+                    domain: &self.domain,
+                    apex: pointer(name_end - self.domain.encoded_len()),
+                    random: &mut self.random,
+                };
+                answer.fill(subject)
             }
             _ => ResponseCode::Refused,
         };
-        drop(index);
-        answer.message.metadata.response_code = code;
-        answer.message.to_vec().ok()
+        Some(reply.finish(code))
     }
 }
 
+/// The answer to a question for a name in the zone.
+struct Answer<'a> {
+    reply: &'a mut Reply,
+    kind: RecordType,
+    origin: Origin,
+    index: &'a Index,
+    /// Our own name.
+    member: &'a str,
+    domain: &'a Domain,
+    /// Points to the domain in the question.
+    apex: [u8; 2],
+    random: &'a mut Pcg64,
+}
+
 impl Answer<'_> {
-    fn fill(&mut self, index: &Index, domain: &Domain, subject: Subject) -> ResponseCode {
+    fn fill(mut self, subject: Subject) -> ResponseCode {
+        if self.origin.is_over_rate {
+            // With some of the records, a load balancer would drop the servers of the others.
+            self.reply.set_truncated();
+            return ResponseCode::NoError;
+        }
         // An empty answer would make a load balancer drop all of its servers.
-        if !index.is_synced {
+        if !self.index.is_synced && matches!(subject, Subject::Service { .. } | Subject::Member(_))
+        {
             return ResponseCode::ServFail;
         }
-        let soa = || {
-            let (server, contact) = (domain.name("ns"), domain.name("hostmaster"));
-            RData::SOA(SOA::new(server, contact, index.version as u32, 3_600, 600, 86_400, 0))
-        };
+        // NXDOMAIN also says that no name below this one exists (RFC 8020).
         let exists = match subject {
             Subject::Apex => {
-                match self.query.query_type() {
-                    RecordType::SOA => self.add(soa(), 0),
-                    RecordType::NS => self.add(RData::NS(NS(domain.name("ns"))), 0),
-                    _ => false,
-                };
+                self.add_apex();
                 true
             }
-            Subject::Branch => true,
-            Subject::Service { name, tag } => {
-                let tags = if tag.is_empty() { Vec::new() } else { vec![tag] };
-                let (selection, all) =
-                    (Selection { only_healthy: true, tags }, index.instances(&name));
-                let mut found: Vec<_> = all.iter().filter(|it| selection.selects(it)).collect();
-                self.add_instances(domain, &mut found);
-                // HAProxy takes an empty answer for a fault of the server, and keeps its last one.
-                !found.is_empty()
-            }
-            Subject::Member(name) => {
-                index.address_of(&name).map(|ip| self.add_address(ip)).is_some()
+            Subject::NameServer => {
+                self.add_address(self.origin.server);
+                true
             }
             Subject::Address(ip) => {
                 self.add_address(ip);
                 true
             }
+            Subject::Service { name, tag } => self.add_service(&name, &tag),
+            Subject::Member(name) => self.add_member(&name),
+            Subject::Branch => true,
             Subject::Nothing => false,
         };
-        self.message.metadata.authoritative = true;
-        if self.message.answers.is_empty() && !self.message.metadata.truncation {
-            self.message.authorities.push(Record::from_rdata(domain.name(""), 0, soa()));
+        self.reply.set_authoritative();
+        if !self.reply.has_answers() {
+            self.add_soa(Section::Authority);
         }
         if exists { ResponseCode::NoError } else { ResponseCode::NXDomain }
     }
 
-    /// Adds a record with `len` bytes of data. Returns false if it does not fit.
-    fn add(&mut self, data: RData, len: usize) -> bool {
-        let Some(room) = self.room.checked_sub(POINTER + RECORD + len) else {
-            self.message.metadata.truncation = true;
-            return false;
-        };
-        self.room = room;
-        self.message.answers.push(Record::from_rdata(self.query.name().clone(), 0, data));
-        true
-    }
-
-    /// Returns instances with distinct keys in random order, a few more than can fit. It skips those
-    /// without a key.
-    fn draw<'a, K: Eq + Hash>(
-        &mut self,
-        found: &mut [&'a Listing],
-        key: impl Fn(&Listing) -> Option<K>,
-    ) -> Vec<&'a Listing> {
-        let most = found.len().min(self.room / (POINTER + RECORD + 4) + 1);
-        let (mut keys, mut drawn) = (HashSet::with_capacity(most), Vec::with_capacity(most));
-        for at in 0..found.len() {
-            if drawn.len() == most {
-                break;
-            }
-            found.swap(at, self.random.random_range(at..found.len()));
-            if key(found[at]).is_some_and(|key| keys.insert(key)) {
-                drawn.push(found[at]);
-            }
-        }
-        // A key that many instances have is drawn early.
-        drawn.shuffle(self.random);
-        drawn
-    }
-
     fn is_for(&self, kind: RecordType) -> bool {
-        [kind, RecordType::ANY].contains(&self.query.query_type())
+        self.kind == kind || self.kind == RecordType::ANY
+    }
+
+    /// Returns the name with this label before the domain.
+    fn child(&self, label: &str) -> Vec<u8> {
+        [&[label.len() as u8], label.as_bytes(), &self.apex].concat()
+    }
+
+    fn add_apex(&mut self) {
+        if self.is_for(RecordType::SOA) {
+            self.add_soa(Section::Answer);
+        }
+        if self.is_for(RecordType::NS) {
+            let server = self.child(NAME_SERVER);
+            self.reply.add(Section::Answer, &QUESTION, RecordType::NS, &server);
+            self.reply.add_address(Section::Additional, &server, self.origin.server);
+        }
+    }
+
+    fn add_soa(&mut self, section: Section) {
+        // The time is a serial that no restart lowers. BIND lets a stub zone expire otherwise.
+        let serial =
+            SystemTime::now().duration_since(UNIX_EPOCH).map_or(1, |it| it.as_secs() as u32);
+        let mut data = [self.child(NAME_SERVER), self.child("hostmaster")].concat();
+        data.extend([serial].into_iter().chain(SOA_TIMES).flat_map(u32::to_be_bytes));
+        self.reply.add(section, &self.apex, RecordType::SOA, &data);
     }
 
     /// Adds an address, if the question is for its family.
     fn add_address(&mut self, ip: IpAddr) {
-        let (data, len) = address_data(ip);
-        if self.is_for(data.record_type()) {
-            self.add(data, len);
+        if self.is_for(address_type(ip)) {
+            self.reply.add_address(Section::Answer, &QUESTION, ip);
         }
     }
 
-    fn add_instances(&mut self, domain: &Domain, found: &mut [&Listing]) {
-        for (kind, is_v4) in [(RecordType::A, true), (RecordType::AAAA, false)] {
-            if self.is_for(kind) {
-                let ip = |it: &Listing| Some(it.address().ip()).filter(|ip| ip.is_ipv4() == is_v4);
-                for instance in self.draw(found, ip) {
-                    self.add_address(instance.address().ip());
-                }
-            }
+    /// Returns whether the name or one below it exists.
+    fn add_member(&mut self, name: &str) -> bool {
+        let Some(ip) = self.index.address_of(name) else {
+            return self.index.members.live().any(|it| is_below(&it.name, name));
+        };
+        self.add_address(ip);
+        true
+    }
+
+    /// Returns whether the name or one below it exists.
+    fn add_service(&mut self, name: &str, tag: &str) -> bool {
+        let tags = if tag.is_empty() { Vec::new() } else { vec![tag.to_owned()] };
+        let (selection, all) = (Selection { only_healthy: true, tags }, self.index.instances(name));
+        let found: Vec<_> = all.iter().filter(|it| selection.selects(it)).collect();
+        if found.is_empty() {
+            // HAProxy takes an empty answer for a fault of the server, and keeps its last one. So
+            // a name without instances does not exist, unless it ends a tag with dots.
+            let has_longer_tag = |it: &Listing| it.labels.tags().any(|own| is_below(own, tag));
+            return !tag.is_empty() && all.iter().any(|it| it.is_healthy() && has_longer_tag(it));
         }
-        if self.query.query_type() != RecordType::SRV {
-            return;
+        self.add_instances(&found);
+        true
+    }
+
+    fn add_instances(&mut self, found: &[&Listing]) {
+        let mut client = DefaultHasher::new();
+        match self.origin.other_host {
+            Some(ip) => ip.hash(&mut client),
+            // Local clients have the same address on all hosts.
+            None => self.member.hash(&mut client),
         }
-        let mut targets = Vec::new();
-        for instance in self.draw(found, |it| Some(it.address())) {
-            let target = domain.target(instance);
-            let data = SRV::new(1, instance.weight, instance.address().port(), target.clone());
-            if !self.add(RData::SRV(data), 6 + name_len(&target)) {
-                break;
-            }
-            targets.push((target, instance.address().ip()));
+        let families = [RecordType::A, RecordType::AAAA].map(|kind| (kind, self.is_for(kind)));
+        let mut instances = Instances { found, client, random: self.random };
+        let mut is_complete = true;
+        for (kind, _) in families.into_iter().filter(|(_, is_asked)| *is_asked) {
+            is_complete &= instances.add_addresses(self.reply, kind);
         }
-        // A client asks for the addresses that are missing here.
-        let mut added = HashSet::new();
-        for (target, ip) in targets {
-            let (data, len) = address_data(ip);
-            let Some(room) = self.room.checked_sub(name_len(&target) + RECORD + len) else { break };
-            if added.insert(target.clone()) {
-                self.room = room;
-                self.message.additionals.push(Record::from_rdata(target, 0, data));
-            }
+        if self.kind == RecordType::SRV {
+            is_complete = instances.add_targets(self.reply, self.domain);
+        }
+        if !is_complete {
+            self.reply.set_truncated();
         }
     }
 }

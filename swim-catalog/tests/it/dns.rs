@@ -1,10 +1,10 @@
-//! The answers of DNS, without sockets. Virtual time.
+//! The answers of DNS. Virtual time, except for the test with sockets.
 
 use std::collections::BTreeSet;
 
 use hickory_proto::op::{Edns, Message, Query, ResponseCode};
 use hickory_proto::rr::{Name, Record, RecordType};
-use swim_catalog::dns::{Carrier, Responder};
+use swim_catalog::dns::{Carrier, Responder, Server};
 use swim_catalog::{Catalog, Service};
 use swim_cluster::swim_transport::Network;
 use tokio::time::sleep;
@@ -26,6 +26,29 @@ fn ask(responder: &mut Responder, name: &str, kind: RecordType) -> Message {
     Message::from_vec(&answer.unwrap()).unwrap()
 }
 
+/// Asks for the records of `web`. Returns the answer and its length.
+fn ask_with_size(responder: &mut Responder, kind: RecordType, size: u16) -> (Message, usize) {
+    let (mut question, mut edns) = (question("web.service.consul.", kind), Edns::new());
+    edns.set_max_payload(size);
+    question.edns = Some(edns);
+    let bytes = responder.answer(&question.to_vec().unwrap(), Carrier::Datagram).unwrap();
+    (Message::from_vec(&bytes).unwrap(), bytes.len())
+}
+
+/// Returns an instance of `web` with an address of its own.
+fn instance(number: u16) -> Service {
+    let ([high, low], mut service) = (number.to_be_bytes(), Service::new("web", 80));
+    (service.id, service.address) = (Some(number.to_string()), Some([10, 1, high, low].into()));
+    service
+}
+
+async fn with_instances(count: u16) -> Catalog {
+    let catalog = alone().await;
+    catalog.configure((0..count).map(instance).collect()).await.unwrap();
+    sleep(SECOND).await;
+    catalog
+}
+
 fn sorted(records: &[Record]) -> String {
     let data: BTreeSet<String> = records.iter().map(|record| record.data.to_string()).collect();
     Vec::from_iter(data).join(", ")
@@ -33,7 +56,7 @@ fn sorted(records: &[Record]) -> String {
 
 #[tokio::test(start_paused = true)]
 async fn each_name_gets_its_records_and_its_code() {
-    use RecordType::{A, AAAA, AXFR, SRV, TXT};
+    use RecordType::{A, AAAA, AXFR, NS, SRV, TXT};
     use ResponseCode::{NXDomain, NoError, Refused};
     let (_, catalogs) = cluster(&Network::new(), 2).await;
     let mut v6 = Service::new("web", 81);
@@ -55,6 +78,10 @@ async fn each_name_gets_its_records_and_its_code() {
         ("n1.node.consul.", AAAA, NoError, ""),
         ("web.service.consul.", TXT, NoError, ""),
         ("v2.web.service.consul.", A, NoError, ""),
+        ("consul.", NS, NoError, "ns.consul."),
+        ("ns.consul.", A, NoError, "10.0.0.1"),
+        ("ns.consul.", AAAA, NoError, ""),
+        ("a.ns.consul.", A, NXDomain, ""),
         ("service.consul.", A, NoError, ""),
         ("v1.web.service.consul.", SRV, NXDomain, ""),
         ("db.service.consul.", A, NXDomain, ""),
@@ -91,20 +118,14 @@ async fn member_that_has_not_synced_answers_servfail() {
     let code =
         || ask(&mut responder(&catalog), "n2.node.consul.", RecordType::A).metadata.response_code;
     assert_eq!(code(), ResponseCode::ServFail);
+    assert_eq!(ask(&mut responder(&catalog), "consul.", RecordType::SOA).answers.len(), 1);
     let _seed = node(&network, 1, "n1").await;
     until(|| code() == ResponseCode::NoError).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn long_answers_are_shuffled_and_fit_their_limit() {
-    let catalog = alone().await;
-    let instance = |number: u8| {
-        let mut service = Service::new("web", 80);
-        (service.id, service.address) = (Some(number.to_string()), Some([10, 1, 0, number].into()));
-        service
-    };
-    catalog.configure((0..200).map(instance).collect()).await.unwrap();
-    sleep(SECOND).await;
+    let catalog = with_instances(200).await;
     let (mut responder, mut firsts) = (responder(&catalog), BTreeSet::new());
     for kind in [RecordType::A, RecordType::SRV] {
         for (size, carrier) in
@@ -122,4 +143,115 @@ async fn long_answers_are_shuffled_and_fit_their_limit() {
         }
     }
     assert!(firsts.len() > 2, "{firsts:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn client_gets_all_instances_that_it_accepts() {
+    let mut responder = responder(&with_instances(500).await);
+    for (kind, record) in [(RecordType::A, 16), (RecordType::SRV, 40)] {
+        // The header, the question and the OPT record take 47 bytes.
+        let exact = 47 + 500 * record;
+        for size in [512, 513, 4_096, 8_192, exact - 1, exact, exact + 5_000, u16::MAX] {
+            let (answer, len) = ask_with_size(&mut responder, kind, size);
+            assert!(len <= size.into(), "{len} of {size}");
+            assert_eq!(answer.answers.len(), usize::from((size - 47) / record).min(500));
+            assert_eq!(answer.metadata.truncation, size < exact);
+        }
+    }
+    assert_eq!(ask_with_size(&mut responder, RecordType::SRV, u16::MAX).0.additionals.len(), 500);
+}
+
+#[tokio::test(start_paused = true)]
+async fn largest_answers_fit_udp_and_tcp() {
+    let mut responder = responder(&with_instances(1_700).await);
+    let (answer, len) = ask_with_size(&mut responder, RecordType::SRV, u16::MAX);
+    assert!(answer.metadata.truncation && (65_460..=65_507).contains(&len), "{len}");
+    let question = question("web.service.consul.", RecordType::SRV).to_vec().unwrap();
+    let bytes = responder.answer(&question, Carrier::Stream).unwrap();
+    assert!((65_490..=65_535).contains(&bytes.len()));
+    assert!(Message::from_vec(&bytes).unwrap().metadata.truncation);
+}
+
+#[tokio::test(start_paused = true)]
+async fn cut_answer_keeps_its_subset() {
+    let catalog = with_instances(500).await;
+    let records = |kind, size| {
+        let mut responder = responder(&catalog);
+        let [first, second] = [(); 2].map(|()| ask_with_size(&mut responder, kind, size).0);
+        assert_ne!(first.answers, second.answers);
+        assert_eq!(sorted(&first.answers), sorted(&second.answers));
+        assert_eq!(sorted(&first.additionals), sorted(&second.additionals));
+        BTreeSet::from_iter(first.answers.iter().map(|it| it.data.to_string()))
+    };
+    // This size cuts only the addresses of the targets.
+    records(RecordType::SRV, 25_000);
+    let before = [RecordType::A, RecordType::SRV].map(|kind| (kind, records(kind, 4_096)));
+    catalog.configure((1..501).map(instance).collect()).await.unwrap();
+    sleep(SECOND).await;
+    for (kind, before) in before {
+        assert!(records(kind, 4_096).difference(&before).count() <= 2);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_instance_of_one_host_gets_its_address() {
+    let (catalog, mut second) = (alone().await, Service::new("web", 81));
+    second.id = Some("second".to_owned());
+    catalog.configure(vec![Service::new("web", 80), second]).await.unwrap();
+    sleep(SECOND).await;
+    let answer = ask(&mut responder(&catalog), "web.service.consul.", RecordType::SRV);
+    let additionals: Vec<_> = answer.additionals.iter().map(Record::to_string).collect();
+    assert_eq!(additionals, ["n1.node.consul. 0 IN A 10.0.0.1"; 2]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn names_above_existing_ones_exist() {
+    let catalog = Catalog::start(&node(&Network::new(), 1, "web1.Example.com").await, None).await;
+    let mut web = Service::new("web", 80);
+    web.tags = vec!["v1.2.RC".to_owned(), "blue".to_owned()];
+    catalog.register(web).await.unwrap();
+    sleep(SECOND).await;
+    let ask = |name: &str| ask(&mut responder(&catalog), &format!("{name}consul."), RecordType::A);
+    for name in ["web1.example.com.node.", "v1.2.rc.web.service.", "_web._blue.service.", "ns."] {
+        assert_eq!(ask(name).answers.len(), 1, "{name}");
+        for (dot, _) in name.match_indices('.') {
+            let (above, answer) = (&name[dot + 1..], ask(&name[dot + 1..]));
+            assert_eq!(answer.metadata.response_code, ResponseCode::NoError, "{above}");
+            assert_eq!(answer.answers.is_empty(), above != "web.service.", "{above}");
+        }
+    }
+    for name in ["ample.com.node.", "example.node.", "c.web.service.", "rc.db.service."] {
+        let answer = ask(name);
+        assert_eq!(answer.metadata.response_code, ResponseCode::NXDomain, "{name}");
+        assert_eq!(answer.authorities[0].name.to_ascii(), "consul.");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn longest_names_fit_into_512_bytes() {
+    let domain = format!("{0}.{0}b", "a".repeat(49));
+    let mut responder = Responder::new(alone().await, domain.parse().unwrap());
+    let name = format!("{0}.{0}.{0}.{domain}.", "c".repeat(50));
+    let bytes = question(&name, RecordType::A).to_vec().unwrap();
+    let answer = responder.answer(&bytes, Carrier::Datagram).unwrap();
+    assert!(answer.len() <= 512 && Message::from_vec(&answer).unwrap().authorities.len() == 1);
+}
+
+#[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "only Linux has several loopback addresses")]
+async fn answer_comes_from_the_asked_address() {
+    let server = Server::bind(([0, 0, 0, 0], 0).into()).unwrap();
+    let port = server.local_addr().port();
+    tokio::spawn(server.serve(responder(&alone().await)));
+    let client = tokio::net::UdpSocket::bind("127.0.0.1:0").await.unwrap();
+    let (question, mut bytes) = (question("consul.", RecordType::NS).to_vec().unwrap(), [0; 512]);
+    for ip in ["127.0.0.1", "127.0.0.2"] {
+        // An empty datagram must not hide the next one.
+        client.send_to(&[], (ip, port)).await.unwrap();
+        client.send_to(&question, (ip, port)).await.unwrap();
+        let received = tokio::time::timeout(60 * SECOND, client.recv_from(&mut bytes));
+        let (len, from) = received.await.unwrap().unwrap();
+        assert_eq!(from.ip().to_string(), ip);
+        assert_eq!(sorted(&Message::from_vec(&bytes[..len]).unwrap().additionals), ip);
+    }
 }
