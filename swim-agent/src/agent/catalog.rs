@@ -1,7 +1,7 @@
 //! Runs the catalog of services, and its servers for DNS and for the clients of Consul.
 //!
-//! The checks have a thread, and so have the servers. A flood of questions then delays no check,
-//! and neither delays a probe.
+//! The checks have a thread, and so has each server. The clients of one server then delay neither
+//! the other server, nor a check, nor a probe.
 
 use std::net::{SocketAddr, TcpListener};
 use std::time::Duration;
@@ -84,7 +84,7 @@ struct Stop {
 pub(crate) struct Services {
     pub(crate) catalog: Catalog,
     checks: Stop,
-    _servers: Option<Stop>,
+    _servers: Vec<Stop>,
 }
 
 impl Services {
@@ -118,11 +118,8 @@ impl Services {
     }
 }
 
-fn serve(catalog: &Catalog, settings: &Settings, ports: Ports) -> io::Result<Option<Stop>> {
-    if ports.addresses().is_empty() {
-        return Ok(None);
-    }
-    let (runtime, stop) = spawn_thread("discovery")?;
+fn serve(catalog: &Catalog, settings: &Settings, ports: Ports) -> io::Result<Vec<Stop>> {
+    let mut threads = Vec::new();
     let log = |server: &str, ended: io::Result<()>| {
         if let Err(error) = ended {
             error!("the server for {server} has ended: {error}");
@@ -131,12 +128,16 @@ fn serve(catalog: &Catalog, settings: &Settings, ports: Ports) -> io::Result<Opt
     if let Some(server) = ports.dns {
         let domain = settings.dns_domain.clone();
         let serving = server.serve(Responder::new(catalog.clone(), domain));
+        let (runtime, stop) = spawn_thread("dns")?;
         runtime.spawn(async move { log("DNS", serving.await) });
+        threads.push(stop);
     }
     if let Some(listener) = ports.consul {
         let token = settings.http_token_file.as_ref().map(|file| file.token.clone());
         let serving = consul::serve(listener, catalog.clone(), token);
+        let (runtime, stop) = spawn_thread("consul")?;
         runtime.spawn(async move { log("Consul's clients", serving.await) });
+        threads.push(stop);
     }
-    Ok(Some(stop))
+    Ok(threads)
 }

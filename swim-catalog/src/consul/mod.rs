@@ -5,8 +5,10 @@
 
 mod bodies;
 mod parameters;
+mod watchers;
 
 use std::convert::Infallible;
+use std::sync::Arc;
 
 use axum::body::Body;
 use axum::extract::{Path, Query, State};
@@ -23,6 +25,7 @@ use crate::catalog::Catalog;
 use crate::index::Index;
 use crate::listing::{Listing, Listings};
 use parameters::Parameters;
+use watchers::{Stamp, Topic, Watchers};
 
 const SUPPORTED: &str = "GET /v1/agent/self, /v1/catalog/services, /v1/health/service/NAME and \
                          /v1/health/state/STATE";
@@ -30,7 +33,15 @@ const SUPPORTED: &str = "GET /v1/agent/self, /v1/catalog/services, /v1/health/se
 /// An error as Consul sends it: a status and a line of text.
 type Refusal = (StatusCode, String);
 
-/// Returns the routes.
+/// The state of all routes.
+#[derive(Clone)]
+struct Api {
+    catalog: Catalog,
+    watchers: Arc<Watchers>,
+}
+
+/// Returns the routes. A change can wake many blocking queries at once, so serve them on another
+/// thread than DNS.
 pub fn router(catalog: Catalog) -> Router {
     Router::new()
         .route("/v1/agent/self", get(agent))
@@ -39,7 +50,7 @@ pub fn router(catalog: Catalog) -> Router {
         .route("/v1/health/state/{state}", get(checks))
         .method_not_allowed_fallback(unsupported)
         .fallback(unsupported)
-        .with_state(catalog)
+        .with_state(Api { watchers: Watchers::new(catalog.subscribe()), catalog })
 }
 
 /// Returns the token in the header `X-Consul-Token` or in the parameter `token`. Clients may also
@@ -58,22 +69,22 @@ async fn unsupported(method: Method, uri: Uri) -> Refusal {
     (status, format!("swim does not support {method} {}. It supports {SUPPORTED}.\n", uri.path()))
 }
 
-async fn agent(State(catalog): State<Catalog>, uri: Uri) -> Result<Response, Refusal> {
-    Parameters::read(&uri, catalog.node().cluster(), &[])?;
-    Ok(Json(bodies::agent(catalog.node())).into_response())
+async fn agent(State(api): State<Api>, uri: Uri) -> Result<Response, Refusal> {
+    Parameters::read(&uri, api.catalog.node().cluster(), &[])?;
+    Ok(Json(bodies::agent(api.catalog.node())).into_response())
 }
 
-async fn services(State(catalog): State<Catalog>, uri: Uri) -> Result<Response, Refusal> {
-    let parameters = Parameters::read(&uri, catalog.node().cluster(), &[])?;
-    answer(&catalog, &parameters, |index| index.names_version, Index::all, bodies::services).await
+async fn services(State(api): State<Api>, uri: Uri) -> Result<Response, Refusal> {
+    let parameters = Parameters::read(&uri, api.catalog.node().cluster(), &[])?;
+    answer(&api, &parameters, Topic::Names, Index::all, bodies::services).await
 }
 
 async fn service(
-    State(catalog): State<Catalog>,
+    State(api): State<Api>,
     Path(name): Path<String>,
     uri: Uri,
 ) -> Result<Response, Refusal> {
-    let (node, name) = (catalog.node(), name.to_ascii_lowercase());
+    let (node, name) = (api.catalog.node(), name.to_ascii_lowercase());
     let parameters = Parameters::read(&uri, node.cluster(), &["passing", "tag", "near"])?;
     let select = |index: &Index| index.instances(&name);
     let body = |all: Listings| {
@@ -84,48 +95,47 @@ async fn service(
         let first = found.clone().filter(is_first.clone());
         bodies::entries(first.chain(found.filter(move |it| !is_first(it))), node.cluster())
     };
-    answer(&catalog, &parameters, |index| index.version_of(&name), select, body).await
+    answer(&api, &parameters, Topic::Service(name.clone()), select, body).await
 }
 
 async fn checks(
-    State(catalog): State<Catalog>,
+    State(api): State<Api>,
     Path(state): Path<String>,
     uri: Uri,
 ) -> Result<Response, Refusal> {
-    let parameters = Parameters::read(&uri, catalog.node().cluster(), &[])?;
+    let parameters = Parameters::read(&uri, api.catalog.node().cluster(), &[])?;
     if !["any", "passing", "warning", "critical"].contains(&state.as_str()) {
         let why = "the state must be any, passing, warning or critical\n";
         return Err((StatusCode::BAD_REQUEST, why.to_owned()));
     }
     let body = |all| bodies::checks(all, &state);
-    answer(&catalog, &parameters, |index| index.version, Index::all, body).await
+    answer(&api, &parameters, Topic::Instances, Index::all, body).await
 }
 
-/// Answers a query. A blocking one first waits until `version` differs from the client's.
+/// Answers a query. A blocking one first waits until the answer differs from the client's.
 async fn answer(
-    catalog: &Catalog,
+    Api { catalog, watchers }: &Api,
     parameters: &Parameters,
-    version: impl Fn(&Index) -> u64,
+    topic: Topic,
     select: impl FnOnce(&Index) -> Listings,
     body: impl FnOnce(Listings) -> JsonText,
 ) -> Result<Response, Refusal> {
-    if let Some(known) = parameters.index {
-        let mut index = catalog.subscribe();
-        let changed = async { index.wait_for(|index| version(index) != known).await.is_ok() };
+    let known = parameters.index.map(Stamp);
+    if let Some(known) = known {
         // After the time, the client gets the same answer again.
-        let _ = timeout(parameters.wait, changed).await;
+        let _ = timeout(parameters.wait, watchers.changed(&topic, known)).await;
     }
-    let (version, is_stale, found) = {
+    let (stamp, is_stale, found) = {
         let index = catalog.index();
         if !index.is_synced {
             let why = "this agent has not fetched the services of the cluster yet\n";
             return Err((StatusCode::SERVICE_UNAVAILABLE, why.to_owned()));
         }
-        (version(&index), index.is_stale, select(&index))
+        (watchers.stamp(&topic, &index, known), index.is_stale, select(&index))
     };
     let headers = [
         ("content-type", "application/json".to_owned()),
-        ("x-consul-index", version.to_string()),
+        ("x-consul-index", stamp.0.to_string()),
         ("x-consul-knownleader", (!is_stale).to_string()),
         ("x-consul-lastcontact", "0".to_owned()),
     ];
@@ -140,7 +150,7 @@ fn chunks(text: JsonText) -> Body {
     }
     let rest = stream::unfold(rest, |rest| async {
         let rest = rest?;
-        // DNS may share this thread.
+        // Short answers need not wait for a long one.
         yield_now().await;
         Some(rest.write())
     });

@@ -1,6 +1,7 @@
 //! Tests of the catalog through its public items.
 
 mod checks;
+mod consul;
 mod dns;
 mod edits;
 mod index;

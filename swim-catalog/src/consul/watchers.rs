@@ -1,0 +1,153 @@
+//! Lets blocking queries wait until their own answer changes.
+//!
+//! One task follows the index while queries wait. After a change, it looks at each watched topic
+//! once, and wakes only the queries of those that have changed.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+
+use crate::index::Index;
+
+/// Time between two looks at all topics. Changes in this time cost one look together.
+const PAUSE: Duration = Duration::from_millis(10);
+
+/// The data of an answer.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub(super) enum Topic {
+    /// The names and tags of all services.
+    Names,
+    /// All instances.
+    Instances,
+    /// The instances of one service, by its name in lower case.
+    Service(String),
+}
+
+impl Topic {
+    fn stamp(&self, index: &Index) -> Stamp {
+        let (version, is_missing) = match self {
+            Self::Names => (index.names_version, false),
+            Self::Instances => (index.version, false),
+            Self::Service(name) => {
+                (index.version_of(name), index.instances(name).iter().next().is_none())
+            }
+        };
+        Stamp(2 * version + u64::from(is_missing))
+    }
+}
+
+/// The value of `X-Consul-Index`: twice the version, plus one for a missing service.
+///
+/// Missing services take no memory, so they share one version, which rises whenever any service
+/// disappears. An odd stamp shows that the client has the empty answer already.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Stamp(pub(super) u64);
+
+impl Stamp {
+    fn is_of_missing_service(self) -> bool {
+        self.0 % 2 == 1
+    }
+}
+
+#[derive(Default)]
+struct Watched {
+    topics: HashMap<Topic, watch::Sender<Stamp>>,
+    /// Runs while there is a topic.
+    task: JoinSet<()>,
+}
+
+/// A waiting query. The last one removes its topic, also if the client goes away.
+struct Subscription<'a> {
+    watchers: &'a Watchers,
+    topic: &'a Topic,
+    stamps: Option<watch::Receiver<Stamp>>,
+}
+
+impl Drop for Subscription<'_> {
+    fn drop(&mut self) {
+        let mut watched = self.watchers.watched();
+        self.stamps = None;
+        if watched.topics.get(self.topic).is_some_and(watch::Sender::is_closed) {
+            watched.topics.remove(self.topic);
+        }
+        if watched.topics.is_empty() {
+            *watched = Watched::default();
+        }
+    }
+}
+
+pub(super) struct Watchers {
+    index: watch::Receiver<Index>,
+    /// The least stamp of a missing service. A lower odd number is not from this server.
+    first_missing: Stamp,
+    watched: Mutex<Watched>,
+}
+
+impl Watchers {
+    pub(super) fn new(index: watch::Receiver<Index>) -> Arc<Self> {
+        let first_missing = Stamp(2 * index.borrow().removal_version + 1);
+        Arc::new(Self { index, first_missing, watched: Mutex::default() })
+    }
+
+    /// Returns the stamp of an answer. It is the client's own if the answer is the same.
+    pub(super) fn stamp(&self, topic: &Topic, index: &Index, known: Option<Stamp>) -> Stamp {
+        let current = topic.stamp(index);
+        known.filter(|known| self.is_same_answer(*known, current)).unwrap_or(current)
+    }
+
+    /// Waits until the answer differs from the one that the client knows.
+    pub(super) async fn changed(self: &Arc<Self>, topic: &Topic, known: Stamp) {
+        let mut subscription = Subscription { watchers: self, topic, stamps: None };
+        let stamps = {
+            let mut watched = self.watched();
+            let current = topic.stamp(&self.index.borrow());
+            if !self.is_same_answer(known, current) {
+                return;
+            }
+            if watched.task.is_empty() {
+                watched.task.spawn(Arc::clone(self).follow());
+            }
+            let entry = watched.topics.entry(topic.clone());
+            let sender = entry.or_insert_with(|| watch::Sender::new(current));
+            // The task may lag behind the index.
+            self.publish(sender, current);
+            subscription.stamps.insert(sender.subscribe())
+        };
+        let _ = stamps.changed().await;
+    }
+
+    async fn follow(self: Arc<Self>) {
+        let mut changes = self.index.clone();
+        changes.mark_changed();
+        while changes.changed().await.is_ok() {
+            for (topic, sender) in &self.watched().topics {
+                // A longer borrow would delay the changes of the index, and DNS behind them.
+                let current = topic.stamp(&self.index.borrow());
+                self.publish(sender, current);
+            }
+            sleep(PAUSE).await;
+        }
+    }
+
+    /// Wakes the queries of a topic if its answer has changed.
+    fn publish(&self, sender: &watch::Sender<Stamp>, current: Stamp) {
+        sender.send_if_modified(|last| {
+            !self.is_same_answer(std::mem::replace(last, current), current)
+        });
+    }
+
+    fn is_same_answer(&self, known: Stamp, current: Stamp) -> bool {
+        let is_still_missing = known.is_of_missing_service()
+            && current.is_of_missing_service()
+            && (self.first_missing..current).contains(&known);
+        known == current || is_still_missing
+    }
+
+    fn watched(&self) -> MutexGuard<'_, Watched> {
+        self.watched.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
