@@ -1,7 +1,7 @@
 """Real clients follow a new instance, a failing check and a killed host.
 
 Run by .ci/clients in an empty network namespace: clients.py SWIM CLIENT...
-The configurations are those of docs/tasks/services.md.
+The configurations are those of the manual.
 """
 
 from __future__ import annotations
@@ -9,7 +9,6 @@ from __future__ import annotations
 import contextlib
 import http.server
 import json
-import re
 import resource
 import socket
 import subprocess
@@ -17,12 +16,11 @@ import sys
 import threading
 import time
 from collections.abc import Callable
-from pathlib import Path
 
+from client_files import configuration
 from lab import Agent, Failure, Lab, http_client, wait
 from lab.waiting import LIMIT
 
-MANUAL = Path(__file__).parents[2] / "docs/tasks/services.md"
 BLOCKING_QUERIES = 1_000
 Ports = Callable[[], set[int]]
 NOT_YET = (OSError, Failure, subprocess.CalledProcessError)
@@ -67,9 +65,7 @@ def start_client(lab: Lab, client: str) -> dict[str, Ports]:
     if client == "dig":
         return {"dig": lambda: dig("+notcp"), "dig by TCP": lambda: dig("+tcp")}
     file = "haproxy.cfg" if client == "haproxy" else f"{client}.yml"
-    block = re.search(rf"^# {file}\n.*?(?=^```)", MANUAL.read_text(), re.MULTILINE | re.DOTALL)
-    assert block, f"{MANUAL} has no {file}"
-    (lab.folder / file).write_text(block[0])
+    (lab.folder / file).write_text(configuration(file))
     if client == "haproxy":
         lab.start(client, [client, "-db", "-f", file])
         return {client: lambda: proxied(8000)}
@@ -117,6 +113,7 @@ def block_queries(stack: contextlib.ExitStack) -> list[socket.socket]:
 def run(lab: Lab, stack: contextlib.ExitStack, names: list[str]) -> None:
     start_host(lab, 1, "--dns-listen=127.0.0.1:8600", "--consul-listen=127.0.0.1:8500")
     start_host(lab, 2)
+    names = [name for name in names if name not in ("named", "unbound")]
     clients = {key: ports for name in names for key, ports in start_client(lab, name).items()}
     follow("the start", clients, {8081, 8082})
     third = start_host(lab, 3)

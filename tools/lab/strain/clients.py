@@ -23,7 +23,7 @@ AGENT_LIMIT = 5
 # Seconds after which a request through HAProxy has failed.
 PROXY_LIMIT = 2
 PROXY = "127.0.0.1:8000"
-# The configuration of docs/tasks/services.md, with room for all instances.
+# The configuration of docs/tasks/load-balancers.md, with room for all instances.
 HAPROXY = """
 global
   maxconn 500
@@ -36,12 +36,13 @@ defaults
   option redispatch 1
 resolvers swim
   nameserver agent {dns[0]}:{dns[1]}
-  accepted_payload_size 8192
+  accepted_payload_size 65535
   timeout resolve 500ms
   hold obsolete 0s
   hold nx 1s
 listen web
   bind {proxy}
+  default-server resolve-opts allow-dup-ip
   server-template web {servers} _web._tcp.service.swim resolvers swim init-addr none
 """
 

@@ -1,0 +1,21 @@
+"""Reads the configurations of other programs from the manual, so that the tests run those."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+
+TASKS = Path(__file__).parents[2] / "docs/tasks"
+
+
+def configuration(file: str) -> str:
+    """Returns the block of code that begins with the comment `# FILE`."""
+    text = (TASKS / "load-balancers.md").read_text() + (TASKS / "services.md").read_text()
+    block = re.search(rf"^# {re.escape(file)}\n.*?(?=^```)", text, re.MULTILINE | re.DOTALL)
+    assert block, f"the manual has no {file}"
+    return block[0]
+
+
+def replaced(text: str, old: str, new: str) -> str:
+    assert old in text, f"the manual has no {old!r}"
+    return text.replace(old, new)
