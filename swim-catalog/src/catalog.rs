@@ -1,12 +1,12 @@
 //! [`Catalog`]: the handle through which a program registers services and finds them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::path::Path;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use swim_cluster::diagnostics::Metric;
+use swim_cluster::diagnostics::{Impairment, Metric};
 use swim_cluster::kv::{KvError, Limits};
 use swim_cluster::{Node, Stopped};
 use tokio::runtime::Handle;
@@ -20,6 +20,7 @@ use crate::index::Index;
 use crate::instance::{Instance, KEY_PREFIX, encode};
 use crate::listing::Listings;
 use crate::registry::{CheckState, Registry};
+use crate::selection::{Policy, Selection};
 use crate::service::Service;
 use crate::sources::{Sources, check_count};
 use crate::status::Status;
@@ -36,6 +37,7 @@ struct Shared {
     /// Runs the checks, whichever thread has registered them.
     runtime: Handle,
     index: watch::Receiver<Index>,
+    policy: watch::Sender<Policy>,
     sources: Arc<Sources>,
     _tasks: JoinSet<()>,
 }
@@ -79,7 +81,8 @@ impl Catalog {
     pub async fn start_before(node: &Node, data_dir: Option<&Path>, services: &[Service]) -> Self {
         let (sender, index) = watch::channel(Index::new(node.members()));
         let (mut tasks, deadline) = (JoinSet::new(), Instant::now() + Disk::HANG);
-        tasks.spawn(follower::run(node.clone(), sender));
+        let policy = watch::Sender::new(Policy::default());
+        tasks.spawn(follower::run(node.clone(), sender, policy.subscribe()));
         let registry = Registry::new(node.clone(), Reports::new(data_dir, node.series()));
         let sources = Arc::new(Sources::new(registry, data_dir, services));
 
@@ -102,7 +105,7 @@ impl Catalog {
         let _ = timeout_at(deadline, restored).await;
 
         let (node, runtime) = (node.clone(), Handle::current());
-        Self(Arc::new(Shared { node, runtime, index, sources, _tasks: tasks }))
+        Self(Arc::new(Shared { node, runtime, index, policy, sources, _tasks: tasks }))
     }
 
     /// Checks a list for [`configure`](Self::configure).
@@ -228,6 +231,39 @@ impl Catalog {
     /// Each call decodes them, so [`watch`](Self::watch) is better than frequent calls.
     pub fn instances(&self, service: &str) -> Vec<Arc<Instance>> {
         self.listings(Some(service)).map(|it| Arc::new(it.instance())).collect()
+    }
+
+    /// Returns the healthy instances of a service that clients of DNS get, by the [`Policy`].
+    pub fn choose(&self, service: &str) -> Vec<Arc<Instance>> {
+        let candidates = self.index().candidates(&service.to_ascii_lowercase());
+        let chosen = candidates.choose(&Selection::HEALTHY);
+        chosen.into_iter().map(|it| Arc::new(it.instance())).collect()
+    }
+
+    /// Returns the instances of one service or of all that [`choose`](Self::choose) avoids, by
+    /// member and ID.
+    #[doc(hidden)]
+    pub fn avoided(&self, service: Option<&str>) -> BTreeMap<(String, String), Impairment> {
+        let mut avoided = BTreeMap::new();
+        if !self.index().members.has_impairments() {
+            return avoided;
+        }
+        for (service, _) in self.listings(service).by_service() {
+            let candidates = self.index().candidates(&service);
+            candidates.choose_and_report(&Selection::HEALTHY, |listing, impairment| {
+                let Instance { member, id, .. } = listing.instance();
+                avoided.insert((member, id), impairment);
+            });
+        }
+        avoided
+    }
+
+    /// Sets how [`choose`](Self::choose), DNS and Consul's `passing` choose among the healthy
+    /// instances. Returns when that applies.
+    pub async fn set_policy(&self, policy: Policy) {
+        self.0.policy.send_replace(policy);
+        // An error means that the node has stopped.
+        let _ = self.subscribe().wait_for(|index| index.policy == *self.0.policy.borrow()).await;
     }
 
     /// Returns the instances of all services, sorted by service.

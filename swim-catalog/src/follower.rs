@@ -1,5 +1,6 @@
 //! Keeps the index equal to the keys of the live members.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,6 +14,7 @@ use tokio::time::{Instant, sleep_until};
 use crate::index::Index;
 use crate::instance::KEY_PREFIX;
 use crate::listing::{Host, Listing};
+use crate::selection::Policy;
 
 /// Time after an isolation in which the others can refute the deaths that this member has declared.
 const RETURN_TIME: Duration = Duration::from_secs(3);
@@ -28,7 +30,11 @@ struct Shown {
 }
 
 /// Follows the node until it stops.
-pub(crate) async fn run(node: Node, index: watch::Sender<Index>) {
+pub(crate) async fn run(
+    node: Node,
+    index: watch::Sender<Index>,
+    mut policy: watch::Receiver<Policy>,
+) {
     let (kv, mut members, mut shown) = (node.kv(), node.watch(), Shown::default());
     let (mut keys, mut is_synced) = (kv.subscribe(), false);
     members.mark_changed();
@@ -49,13 +55,18 @@ pub(crate) async fn run(node: Node, index: watch::Sender<Index>) {
                 Ok(()) => (is_synced, has_new_members) = (true, true),
                 Err(error) => return tracing::debug!("the catalog ends: {error}"),
             },
+            changed = policy.changed() => if changed.is_err() { return },
             changed = keys.changed() => if changed.is_err() { return },
         }
+        let policy = *policy.borrow_and_update();
         index.send_if_modified(|index| {
-            let before = (index.version, index.is_synced);
+            let before = (index.version, index.is_synced, index.policy);
+            if std::mem::replace(&mut index.policy, policy) != policy {
+                index.note_new_choice(|_| true);
+            }
             shown.update(index, (kv.all(), node.members()), has_new_members);
             index.is_synced = is_synced;
-            before != (index.version, is_synced)
+            before != (index.version, is_synced, policy)
         });
     }
 }
@@ -81,8 +92,15 @@ impl Shown {
     fn update(&mut self, index: &mut Index, (copies, members): (Copies, Members), are_new: bool) {
         let was_stale = index.is_stale;
         index.is_stale = self.keeps_answers(&members, was_stale);
+        if index.is_stale != was_stale {
+            index.note_new_choice(|_| true);
+        }
         if index.is_stale {
-            return self.follow(index, &copies, &members.local().name);
+            self.follow(index, &copies, &members.local().name);
+            return index.set_aside(|host| live_address(members.get(&host.name)).is_none());
+        }
+        if was_stale {
+            index.set_aside(|_| false);
         }
         if are_new || was_stale {
             let before = index.members.clone();
@@ -94,10 +112,31 @@ impl Shown {
                     self.follow(index, &copies, &member.name);
                 }
             }
+            self.follow_choice(index, &before);
         }
         let before = std::mem::replace(&mut self.copies, copies.clone());
         for member in copies.changed_since(&before) {
             self.follow(index, &copies, member);
+        }
+    }
+
+    /// Raises the versions of the services whose choice depends on a change of the members.
+    fn follow_choice(&self, index: &mut Index, before: &Members) {
+        let (policy, now) = (index.policy, &index.members);
+        if policy.zone(Some(before.local())) != policy.zone(Some(now.local())) {
+            return index.note_new_choice(|_| true);
+        }
+        if !policy.prefer_zone && !before.has_impairments() && !now.has_impairments() {
+            return;
+        }
+        let has_changed = |name: &&str| {
+            policy.impairment(before, name).is_some() != policy.impairment(now, name).is_some()
+                || policy.zone(before.get(name)) != policy.zone(now.get(name))
+        };
+        let names = self.hosts.iter().map(|(host, _)| &*host.name);
+        let changed: BTreeSet<&str> = names.filter(has_changed).collect();
+        if !changed.is_empty() {
+            index.note_new_choice(|host| changed.contains(&*host.name));
         }
     }
 
@@ -139,5 +178,49 @@ fn replace_instances(
     for (old, new) in new.written_since(old, KEY_PREFIX) {
         let [old, new] = [old, new].map(|entry| Listing::read(host, entry?));
         index.replace(old, new);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::SocketAddr;
+
+    use swim_cluster::swim_transport::Network;
+    use tokio::time::sleep;
+
+    use super::*;
+    use crate::{Catalog, Service};
+
+    #[tokio::test(start_paused = true)]
+    async fn new_choice_raises_version_of_its_service() {
+        let (network, mut members) = (Network::new(), Vec::new());
+        let address = |number| SocketAddr::from(([10, 0, 0, number], 7946));
+        for (number, service) in [(1, "web"), (2, "db"), (3, "web")] {
+            let builder = Node::builder().name(format!("n{number}")).metadata([("zone", "a")]);
+            let builder = builder.transport(network.bind(address(number)).unwrap());
+            let seeds = (number > 1).then(|| address(1).to_string());
+            let node = builder.join(seeds).spawn().await.unwrap();
+            members.push(Catalog::start(&node, None).await);
+            members.last().unwrap().register(Service::new(service, 80)).await.unwrap();
+        }
+        let asked = &members[0];
+        asked.set_policy(Policy { prefer_zone: true, ..Policy::default() }).await;
+        let changes = async || {
+            let versions = || ["web", "db"].map(|service| asked.index().version_of(service));
+            let before = versions();
+            sleep(Duration::from_secs(20)).await;
+            ([0, 1].map(|at| versions()[at] > before[at]), asked.choose("web").len())
+        };
+        changes().await;
+        network.cut(address(1), address(3));
+        assert_eq!(changes().await, ([true, false], 1));
+        network.heal_all();
+        assert_eq!(changes().await, ([true, false], 2));
+        members[2].node().update_metadata("rack", "7").await.unwrap();
+        assert_eq!(changes().await, ([false, false], 2));
+        let (changed, _) = tokio::join!(changes(), members[2].node().update_metadata("zone", "b"));
+        assert_eq!(changed, ([true, false], 1));
+        let (changed, _) = tokio::join!(changes(), asked.node().remove_metadata("zone"));
+        assert_eq!(changed, ([true, true], 2));
     }
 }

@@ -11,7 +11,8 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use swim_cluster::Members;
 use swim_kv::internal::{Position, SharedList};
 
-use crate::listing::{Listing, Listings};
+use crate::listing::{Host, Listing, Listings};
+use crate::selection::{Candidates, Policy};
 use crate::status::Status;
 
 /// All that lookups read.
@@ -19,6 +20,8 @@ use crate::status::Status;
 pub(crate) struct Index {
     /// Sorted by service, member and ID.
     pub(crate) list: SharedList<Listing>,
+    /// The instances that an isolated member has taken out of `list`, in the same order.
+    reserve: SharedList<Listing>,
     /// The number of services, and of instances with a failing check.
     pub(crate) services: usize,
     pub(crate) failing: usize,
@@ -31,6 +34,7 @@ pub(crate) struct Index {
     /// Whether this member is isolated, and keeps the instances from before.
     pub(crate) is_stale: bool,
     pub(crate) members: Members,
+    pub(crate) policy: Policy,
     /// The addresses of the live members, by their names in lower case.
     addresses: OnceLock<HashMap<String, IpAddr>>,
 }
@@ -41,6 +45,7 @@ impl Index {
             SystemTime::now().duration_since(UNIX_EPOCH).map_or(1, |it| it.as_micros() as u64);
         Self {
             list: SharedList::default(),
+            reserve: SharedList::default(),
             services: 0,
             failing: 0,
             version,
@@ -49,6 +54,7 @@ impl Index {
             is_synced: false,
             is_stale: false,
             members,
+            policy: Policy::default(),
             addresses: OnceLock::new(),
         }
     }
@@ -79,6 +85,51 @@ impl Index {
 
     pub(crate) fn all(&self) -> Listings {
         Listings::all(&self.list)
+    }
+
+    /// Returns what the choice for a client needs, by the name of the service in lower case.
+    pub(crate) fn candidates(&self, service: &str) -> Candidates {
+        let (listed, reserve) = (self.instances(service), Listings::of(&self.reserve, service));
+        // An isolated member is itself the likely cause of any trouble.
+        let avoid_hosts = self.policy.avoid_hosts && !self.is_stale;
+        let policy = Policy { avoid_hosts, ..self.policy };
+        Candidates { listed, reserve, members: self.members.clone(), policy }
+    }
+
+    /// Raises the versions of the services on these hosts, because the choice among their instances
+    /// may have changed. O(n) in all instances.
+    pub(crate) fn note_new_choice(&mut self, is_concerned: impl Fn(&Host) -> bool) {
+        for (service, listings) in self.all().by_service() {
+            if listings.iter().any(|it| is_concerned(&it.host)) {
+                self.version += 1;
+                self.note_change(&service);
+            }
+        }
+    }
+
+    /// Keeps in reserve the instances on dead hosts whose service has a healthy instance on another
+    /// host, and lists all others. O(n) in all instances.
+    pub(crate) fn set_aside(&mut self, is_dead: impl Fn(&Host) -> bool) {
+        let can_serve = |it: &Listing| it.is_healthy() && !is_dead(&it.host);
+        for (service, reserve) in Listings::all(&self.reserve).by_service() {
+            let is_served = self.instances(&service).iter().any(can_serve);
+            for listing in reserve.filter(|it| !is_served || !is_dead(&it.host)) {
+                if let Ok(at) = self.reserve.search(|it| it.compare(&listing)) {
+                    self.reserve.remove(at);
+                }
+                self.replace(None, Some(listing));
+            }
+        }
+        for (_, listed) in self.all().by_service() {
+            if listed.iter().any(can_serve) {
+                for listing in listed.filter(|it| is_dead(&it.host)) {
+                    if let Err(at) = self.reserve.search(|it| it.compare(&listing)) {
+                        self.reserve.insert(at, listing.clone());
+                    }
+                    self.replace(Some(listing), None);
+                }
+            }
+        }
     }
 
     /// Replaces the old form of an instance by the new one.

@@ -51,6 +51,7 @@ pub use checks::Check;
 pub use error::CatalogError;
 pub use instance::{Instance, KEY_PREFIX};
 pub use registry::CheckState;
+pub use selection::Policy;
 pub use service::Service;
 pub use status::Status;
 pub use watch::{Change, Watch};

@@ -1,18 +1,152 @@
 //! Decides which instances of a service a client of DNS or of Consul's API gets.
+//!
+//! The steps are health and tags, then the zone, then avoided hosts. No step after the first one
+//! leaves a client without an instance. If a further input of the choice changes, the follower must
+//! raise the version of the service, or blocking queries miss the change.
 
-use crate::listing::Listing;
+use swim_cluster::diagnostics::Impairment;
+use swim_cluster::{MemberInfo, Members};
+
+use crate::listing::{Listing, Listings};
+
+/// How a catalog chooses among the healthy instances; for
+/// [`Catalog::set_policy`](crate::Catalog::set_policy).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Policy {
+    /// Prefer the members that have this member's metadata `zone`. The default is false.
+    pub prefer_zone: bool,
+    /// Leave out members with an [`Impairment`], up to half of an answer. The default is true.
+    pub avoid_hosts: bool,
+}
+
+impl Default for Policy {
+    fn default() -> Self {
+        Self { prefer_zone: false, avoid_hosts: true }
+    }
+}
+
+impl Policy {
+    /// The key of a member's zone in its metadata.
+    pub const ZONE: &str = "zone";
+
+    /// Returns the zone of a member, if the choice depends on it.
+    pub(crate) fn zone(self, member: Option<&MemberInfo>) -> Option<&str> {
+        member.filter(|_| self.prefer_zone)?.metadata.get(Self::ZONE).map(String::as_str)
+    }
+
+    /// Returns the impairment of a member, if the choice depends on it.
+    pub(crate) fn impairment(self, members: &Members, name: &str) -> Option<Impairment> {
+        if self.avoid_hosts { members.impairment(name) } else { None }
+    }
+}
 
 /// The instances that a client asks for.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Selection {
+    /// Without this, the client chooses itself, and the policy does not apply.
     pub(crate) only_healthy: bool,
     /// An instance must have all of them, in any case.
     pub(crate) tags: Vec<String>,
 }
 
 impl Selection {
-    pub(crate) fn selects(&self, listing: &Listing) -> bool {
+    pub(crate) const HEALTHY: Self = Self { only_healthy: true, tags: Vec::new() };
+
+    fn selects(&self, listing: &Listing) -> bool {
         (listing.is_healthy() || !self.only_healthy)
             && self.tags.iter().all(|tag| listing.labels.has_tag(tag))
+    }
+}
+
+/// The inputs of the choice for one service at one moment. They do not delay changes of the index.
+#[derive(Debug, Clone)]
+pub(crate) struct Candidates {
+    pub(crate) listed: Listings,
+    /// The instances that an isolated member has dropped, because it lists their members as dead.
+    pub(crate) reserve: Listings,
+    pub(crate) members: Members,
+    pub(crate) policy: Policy,
+}
+
+impl Candidates {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &Listing> {
+        self.listed.iter().chain(self.reserve.iter())
+    }
+
+    /// Returns the instances that a client gets, in a fixed order. O(k log n) for k instances.
+    pub(crate) fn choose(&self, selection: &Selection) -> Vec<&Listing> {
+        self.choose_and_report(selection, |_, _| {})
+    }
+
+    /// Like [`choose`](Self::choose), for a slow reader. It takes one byte for each instance.
+    pub(crate) fn into_chosen(
+        self,
+        selection: &Selection,
+    ) -> impl Iterator<Item = Listing> + Clone + use<> {
+        let mut chosen = self.choose(selection).into_iter().peekable();
+        let marks: Vec<bool> = self
+            .iter()
+            .map(|it| chosen.next_if(|next| std::ptr::eq(*next, it)).is_some())
+            .collect();
+        let all = self.listed.clone().chain(self.reserve.clone());
+        all.zip(marks).filter_map(|(listing, is_chosen)| is_chosen.then_some(listing))
+    }
+
+    /// Like [`choose`](Self::choose), and passes each avoided instance to `report`.
+    pub(crate) fn choose_and_report(
+        &self,
+        selection: &Selection,
+        report: impl FnMut(&Listing, Impairment),
+    ) -> Vec<&Listing> {
+        let mut found: Vec<_> = self.listed.iter().filter(|it| selection.selects(it)).collect();
+        // The healthy instances that remain may all lack a tag.
+        if !found.iter().any(|it| it.is_healthy()) {
+            found.extend(self.reserve.iter().filter(|it| selection.selects(it)));
+        }
+        if selection.only_healthy {
+            self.prefer_zone(&mut found);
+            self.avoid_hosts(&mut found, report);
+        }
+        found
+    }
+
+    /// Keeps only the instances of the own zone, if it has two thirds of an even share. Members
+    /// without a zone count as one further zone.
+    fn prefer_zone(&self, found: &mut Vec<&Listing>) {
+        let Some(own) = self.policy.zone(Some(self.members.local())) else { return };
+        let (mut near, mut other_zones) = (Vec::new(), Vec::new());
+        for of_member in found.chunk_by(|a, b| a.host.name == b.host.name) {
+            match self.policy.zone(self.members.get(&of_member[0].host.name)) {
+                Some(zone) if zone == own => near.extend_from_slice(of_member),
+                zone => other_zones.push(zone),
+            }
+        }
+        other_zones.sort_unstable();
+        other_zones.dedup();
+        if 3 * near.len() * (other_zones.len() + 1) >= 2 * found.len() {
+            *found = near;
+        }
+    }
+
+    /// Removes instances on impaired hosts, but at most half of each address family: DNS gives each
+    /// family in an answer of its own.
+    fn avoid_hosts(&self, found: &mut Vec<&Listing>, mut report: impl FnMut(&Listing, Impairment)) {
+        if !self.members.has_impairments() {
+            return;
+        }
+        let ipv6 = found.iter().filter(|it| it.address().is_ipv6()).count();
+        let mut quotas = [(found.len() - ipv6) / 2, ipv6 / 2];
+        found.retain(|listing| {
+            let quota = &mut quotas[usize::from(listing.address().is_ipv6())];
+            match self.policy.impairment(&self.members, &listing.host.name) {
+                Some(impairment) if *quota > 0 => {
+                    *quota -= 1;
+                    report(listing, impairment);
+                    false
+                }
+                _ => true,
+            }
+        });
     }
 }

@@ -109,6 +109,9 @@ pub mod wire_size;
 
 pub use config::{AdvancedGossipConfig, Config, GossipConfig, Mechanisms, Options, Timers};
 pub use coordinate::{Coordinate, RoundTripEstimate};
+/// Used by `swim-node`, which judges the paths to members.
+#[doc(hidden)]
+pub use engine::ProbeAnswer;
 pub use engine::{
     Accusers, Answer, Cause, Change, Connection, Dest, DigestRef, Engine, FailedProbe, Incoming,
     MemberIdx, Message, NoticeMessage, Outgoing, Output, Profile, Reason, Removal, Response, Rumor,

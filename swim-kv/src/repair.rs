@@ -30,6 +30,8 @@ const ASK_INTERVAL: Duration = Duration::from_millis(100);
 /// Number of questions after which a peer's heads count although it is new too, and the pauses
 /// grow.
 const PATIENT_ASKS: u32 = 4;
+/// Pause while the node waits for members from before its restart. These questions do not count.
+const WAITING_INTERVAL: Duration = Duration::from_millis(250);
 const MAX_ASK_INTERVAL: Duration = Duration::from_secs(5);
 /// Time for the answer to a join to arrive, before the new member is greeted.
 const GREETING_DELAY: Duration = Duration::from_millis(20);
@@ -131,8 +133,13 @@ impl Repair {
             && due <= now
         {
             let factor = 1 << asks.saturating_sub(PATIENT_ASKS).min(8);
-            let due = now + MAX_ASK_INTERVAL.min(ASK_INTERVAL * factor);
-            self.start = Start::Asking { due, asks: asks.saturating_add(1) };
+            self.start = if cx.awaits_members() {
+                // Peers that have restarted with this node lack the keys of the missing members.
+                Start::Asking { due: now + WAITING_INTERVAL, asks: 0 }
+            } else {
+                let due = now + MAX_ASK_INTERVAL.min(ASK_INTERVAL * factor);
+                Start::Asking { due, asks: asks.saturating_add(1) }
+            };
             if let Some(peer) = partner(cx, tree) {
                 send(cx, &peer, &Frame::Buckets(Vec::new()).encode());
             }

@@ -30,6 +30,8 @@ pub(crate) struct Env {
     pub(crate) hosts: Arc<Hosts>,
     /// Whether the last snapshot has no other live member.
     pub(crate) is_single_node: bool,
+    /// Until when this node waits for members from before its restart, while some are missing.
+    pub(crate) awaits_members_until: Option<Instant>,
     /// Whether the caller stores changes for the next start.
     pub(crate) is_stored: bool,
     pub(crate) counters: Counters,

@@ -37,6 +37,8 @@ pub enum Event {
     KeyQuery(IncomingQuery),
     /// A reply to the query of this node with this ID.
     Reply(u64, Reply),
+    /// The [`Reply::Ack`] of this member, which follows, has come through a relay.
+    RelayedAck(u64, String),
     /// A request to this node: [answer](crate::NodeCore::respond) it.
     Request(IncomingRequest),
     /// A call of [`request`](crate::NodeCore::request) has ended.

@@ -159,6 +159,12 @@ impl StreamFailure {
         Self { kind, reason: NoAnswer { why: why.into(), kind: error } }
     }
 
+    /// Returns true if no host has answered the attempt to connect.
+    pub(crate) fn is_silence(&self) -> bool {
+        !self.kind.was_connected()
+            && matches!(self.reason.kind, Some(ErrorKind::TimedOut | ErrorKind::HostUnreachable))
+    }
+
     /// Returns true if a host has answered that nothing listens at the address.
     pub(crate) fn is_refusal(&self) -> bool {
         self.kind == FailureKind::NoListener

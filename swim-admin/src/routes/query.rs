@@ -123,6 +123,9 @@ pub enum QueryLine {
         /// Members that died or left, each with its state.
         #[serde(default)]
         gone: BTreeMap<String, String>,
+        /// Members whose ack has come through a relay.
+        #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+        relayed: BTreeSet<String>,
         /// Other members that have not answered the query, or that have not acked a ping.
         missing: BTreeSet<String>,
         /// Replies that were dropped because the client read too slowly.
@@ -260,6 +263,7 @@ impl AnswerReader {
                 self.is_done = true;
                 let gone = self.answers.gone().filter(|(name, _)| !self.absent.contains(*name));
                 QueryLine::Done {
+                    relayed: self.answers.relayed(),
                     acks: self.answers.acked().count(),
                     answers: self.answers.answered().count(),
                     declined: named(self.answers.declined(), Decline::as_str),

@@ -36,6 +36,10 @@ pub struct InstanceBody {
     pub instance: Arc<Instance>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub checks: Vec<CheckState>,
+    /// Why DNS and Consul's `passing` leave out this healthy instance: its host is `lossy`,
+    /// `unreachable` or `flapping`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub avoided: Option<String>,
 }
 
 /// The number of instances of one service.
@@ -157,6 +161,7 @@ pub(crate) async fn list(
 ) -> Result<Response, ApiError> {
     let catalog = catalog(&admin)?.clone();
     let (summary, found) = (catalog.summary(), catalog.listings(name.as_deref()));
+    let avoided = catalog.avoided(name.as_deref());
     let mut problems = catalog.storage_problems();
     problems.truncate(MAX_PROBLEMS);
     let count = |(name, all): (String, Listings)| ServiceCount {
@@ -168,7 +173,8 @@ pub(crate) async fn list(
         let instance = Arc::new(listing.instance());
         let is_own = instance.member == admin.node.name();
         let checks = if is_own { catalog.checks(&instance.id) } else { Vec::new() };
-        InstanceBody { instance, checks }
+        let avoided = avoided.get(&(instance.member.clone(), instance.id.clone()));
+        InstanceBody { instance, checks, avoided: avoided.map(ToString::to_string) }
     };
     let selected = found.clone().filter(move |it| healthy.is_none_or(|is| is == it.is_healthy()));
     // The fields of `ServicesBody`.

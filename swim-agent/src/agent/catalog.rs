@@ -8,15 +8,15 @@ use std::time::Duration;
 use std::{io, thread};
 
 use swim_admin::consul;
-use swim_catalog::Catalog;
 use swim_catalog::dns::{self, Responder};
+use swim_catalog::{Catalog, Policy};
 use swim_cli::output::failure::{Failure, cannot};
 use swim_cluster::Node;
 use swim_handlers::Subscription;
 use tokio::runtime::{self, Handle};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
-use tracing::error;
+use tracing::{error, warn};
 
 use crate::settings::Settings;
 
@@ -96,12 +96,14 @@ impl Services {
     ) -> Result<Self, Failure> {
         let failed = cannot("start the catalog");
         let (runtime, checks) = spawn_thread("checks").map_err(failed)?;
+        let policy = policy(node, settings);
         let (node, data_dir) = (node.clone(), settings.data_dir.clone());
         let services = settings.services.clone();
         let started = runtime.spawn(async move {
             Catalog::start_before(&node, data_dir.as_deref(), &services).await
         });
         let catalog = started.await.map_err(|error| failed(error.into()))?;
+        catalog.set_policy(policy).await;
         let configured = catalog.configure(settings.services.clone()).await;
         configured.map_err(|error| Failure::Usage(format!("services: {error}")))?;
         runtime.spawn(swim_handlers::services::forward(catalog.clone(), changes));
@@ -116,6 +118,17 @@ impl Services {
         drop(self.checks.stop);
         let _ = timeout(STOP_TIMEOUT, self.checks.is_dead).await;
     }
+}
+
+fn policy(node: &Node, settings: &Settings) -> Policy {
+    // No error, because `swim meta set` can add the zone later.
+    if settings.prefer_zone && !node.members().local().metadata.contains_key(Policy::ZONE) {
+        warn!("prefer_zone has no effect, because this agent has no zone: add --meta zone=NAME");
+    }
+    let mut policy = Policy::default();
+    policy.prefer_zone = settings.prefer_zone;
+    policy.avoid_hosts = settings.avoid_hosts;
+    policy
 }
 
 fn serve(catalog: &Catalog, settings: &Settings, ports: Ports) -> io::Result<Vec<Stop>> {

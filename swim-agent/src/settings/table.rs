@@ -121,6 +121,14 @@ settings! {
         /// the token file if other machines can reach it.
         #[cfg(feature = "catalog")]
         consul_listen: Option<SocketAddr> = optional(listener(8500), "none");
+        /// Give clients of DNS and of Consul's API the healthy instances whose member has this
+        /// agent's metadata `zone`, while that zone has enough of them.
+        #[cfg(feature = "catalog")]
+        prefer_zone: bool = value(boolean(), "false").switch();
+        /// Leave out of these answers the hosts that lose many packets, that this agent does not
+        /// reach directly, or that have just failed repeatedly.
+        #[cfg(feature = "catalog")]
+        avoid_hosts: bool = value(boolean(), "true");
     }
     "Security" {
         /// Networks that members may be in, such as 10.0.0.0/8. The agent drops packets from and to

@@ -23,7 +23,8 @@ use tokio::time::timeout;
 
 use crate::catalog::Catalog;
 use crate::index::Index;
-use crate::listing::{Listing, Listings};
+use crate::listing::Listing;
+use crate::selection::Candidates;
 use parameters::Parameters;
 use watchers::{Stamp, Topic, Watchers};
 
@@ -86,10 +87,9 @@ async fn service(
 ) -> Result<Response, Refusal> {
     let (node, name) = (api.catalog.node(), name.to_ascii_lowercase());
     let parameters = Parameters::read(&uri, node.cluster(), &["passing", "tag", "near"])?;
-    let select = |index: &Index| index.instances(&name);
-    let body = |all: Listings| {
-        let selection = parameters.selection.clone();
-        let found = all.filter(move |it| selection.selects(it));
+    let select = |index: &Index| index.candidates(&name);
+    let body = |candidates: Candidates| {
+        let found = candidates.into_chosen(&parameters.selection);
         let preferred = parameters.prefers_own.then(|| node.name().to_owned());
         let is_first = move |it: &Listing| preferred.as_deref() == Some(&it.host.name);
         let first = found.clone().filter(is_first.clone());
@@ -113,12 +113,12 @@ async fn checks(
 }
 
 /// Answers a query. A blocking one first waits until the answer differs from the client's.
-async fn answer(
+async fn answer<T>(
     Api { catalog, watchers }: &Api,
     parameters: &Parameters,
     topic: Topic,
-    select: impl FnOnce(&Index) -> Listings,
-    body: impl FnOnce(Listings) -> JsonText,
+    select: impl FnOnce(&Index) -> T,
+    body: impl FnOnce(T) -> JsonText,
 ) -> Result<Response, Refusal> {
     let known = parameters.index.map(Stamp);
     if let Some(known) = known {

@@ -224,13 +224,14 @@ impl Answer<'_> {
     /// Returns whether the name or one below it exists.
     fn add_service(&mut self, name: &str, tag: &str) -> bool {
         let tags = if tag.is_empty() { Vec::new() } else { vec![tag.to_owned()] };
-        let (selection, all) = (Selection { only_healthy: true, tags }, self.index.instances(name));
-        let found: Vec<_> = all.iter().filter(|it| selection.selects(it)).collect();
+        let candidates = self.index.candidates(name);
+        let found = candidates.choose(&Selection { only_healthy: true, tags });
         if found.is_empty() {
             // HAProxy takes an empty answer for a fault of the server, and keeps its last one. So
             // a name without instances does not exist, unless it ends a tag with dots.
             let has_longer_tag = |it: &Listing| it.labels.tags().any(|own| is_below(own, tag));
-            return !tag.is_empty() && all.iter().any(|it| it.is_healthy() && has_longer_tag(it));
+            let mut all = candidates.iter();
+            return !tag.is_empty() && all.any(|it| it.is_healthy() && has_longer_tag(it));
         }
         self.add_instances(&found);
         true

@@ -1,9 +1,12 @@
 //! Tests of the catalog through its public items.
 
 mod checks;
+mod choice;
 mod consul;
 mod dns;
+mod doubt;
 mod edits;
+mod faulty;
 mod index;
 mod replication;
 mod reports;

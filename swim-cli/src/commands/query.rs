@@ -139,7 +139,7 @@ fn to_text(line: &QueryLine) -> Option<String> {
             let state = output::printable(state);
             format!("gone      {from}  ({after_ms} ms): {state}, no answer is expected")
         }
-        QueryLine::Done { acks, answers, declined, gone, missing, dropped, after_ms } => {
+        QueryLine::Done { acks, answers, declined, gone, missing, dropped, after_ms, .. } => {
             let (acks, answers) = (output::count(*acks, "ack"), output::count(*answers, "answer"));
             let mut text = format!("{acks}, {answers} in {after_ms} ms");
             if !declined.is_empty() {

@@ -13,7 +13,7 @@ use crate::commands::query;
 use crate::output;
 use crate::output::failure::Failure;
 
-/// Ask all live members for an acknowledgement, and list those that do not answer.
+/// Ask all live members for an acknowledgement, and list those that do not answer directly.
 #[derive(clap::Args)]
 pub struct Args {
     /// Time for answers, such as 500ms, 5s or 2m.
@@ -28,6 +28,8 @@ pub struct Args {
 struct ReachabilityReport {
     expected: usize,
     acks: usize,
+    /// Members whose answer has come through another member.
+    relayed: BTreeSet<String>,
     /// Members that died or left after the query was sent, with their state.
     gone: BTreeMap<String, String>,
     missing: BTreeSet<String>,
@@ -55,8 +57,9 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
     query::send(&args.client, &request, |line, _| {
         match line {
             QueryLine::Query { expected, .. } => report.expected = expected.len(),
-            QueryLine::Done { acks, gone, missing, after_ms, .. } => {
+            QueryLine::Done { acks, relayed, gone, missing, after_ms, .. } => {
                 report.acks = *acks;
+                report.relayed.clone_from(relayed);
                 report.gone.clone_from(gone);
                 report.missing.clone_from(missing);
                 report.after_ms = *after_ms;
@@ -77,8 +80,12 @@ fn print(report: &ReachabilityReport, format: Format) -> Result<(), Failure> {
     if format == Format::Json {
         return output::print_json(report);
     }
-    let ReachabilityReport { expected, acks, after_ms, causes, gone, missing } = report;
+    let ReachabilityReport { expected, acks, after_ms, causes, relayed, gone, missing } = report;
     let mut text = format!("{acks} of {expected} live members answered within {after_ms} ms");
+    for name in relayed {
+        let name = output::printable(name);
+        text.push_str(&format!("\n{name} answered through a relay, not directly"));
+    }
     for (name, state) in gone {
         let name = output::printable(name);
         text.push_str(&format!("\n{name} is {} now", output::printable(state)));

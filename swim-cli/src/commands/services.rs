@@ -26,7 +26,7 @@ pub struct Args {
 pub(crate) struct Selection {
     /// Only the instances of this service.
     name: Option<String>,
-    /// Only healthy instances, as in the answers of DNS.
+    /// Only instances whose checks pass.
     #[arg(long)]
     healthy: bool,
 }
@@ -90,9 +90,10 @@ fn to_text(body: &ServicesBody) -> String {
     output::table(header, body.instances.iter().map(row).collect())
 }
 
-fn row(InstanceBody { instance, checks }: &InstanceBody) -> [String; 7] {
+fn row(InstanceBody { instance, checks, avoided }: &InstanceBody) -> [String; 7] {
     let failed = checks.iter().find(|check| check.status == Status::Critical);
     let failure = failed.map(|check| format!("{}: {}", check.kind, check.output));
+    let failure = failure.or_else(|| avoided.as_deref().map(explain_avoidance));
     [
         printable(&instance.service).into_owned(),
         output::shortened(&instance.id),
@@ -102,4 +103,14 @@ fn row(InstanceBody { instance, checks }: &InstanceBody) -> [String; 7] {
         printable(&instance.tags.join(",")).into_owned(),
         printable(&failure.unwrap_or_default()).into_owned(),
     ]
+}
+
+fn explain_avoidance(reason: &str) -> String {
+    let why = match reason {
+        "lossy" => "its host loses many packets",
+        "unreachable" => "this agent does not reach its host directly",
+        "flapping" => "its host has failed repeatedly",
+        other => other,
+    };
+    format!("avoided: {why}")
 }

@@ -11,7 +11,7 @@ pub use metrics::new_name;
 pub use metrics::{Metric, MetricKind};
 pub use swim_core::{ConvergenceStats, Coordinate, RoundTripEstimate, Stats, UnreachedReason};
 pub use swim_node::diagnostics::{
-    Contact, Counters, FailedProbe, Incident, Isolation, Missing, RelayReport, RoundTrip,
-    RoundTripError, SessionCounts, Standstill, StateCounts, StreamContact, Unreached,
+    Contact, Counters, FailedProbe, Impairment, Incident, Isolation, Missing, RelayReport,
+    RoundTrip, RoundTripError, SessionCounts, Standstill, StateCounts, StreamContact, Unreached,
 };
 pub use swim_transport::NetStats;

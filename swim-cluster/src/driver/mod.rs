@@ -468,6 +468,7 @@ impl Driver {
             #[cfg(feature = "seal")]
             Event::KeyQuery(query) => queries.answer_key_query(core, query),
             Event::Reply(id, reply) => queries.handle_reply(id, reply),
+            Event::RelayedAck(id, member) => queries.handle_relayed_ack(id, member),
             Event::Request(request) => self.requests.dispatch(core, request, now()),
             Event::Response(id, result) => self.requests.end(id, result),
             Event::LookUp(seeds) => self.look_up(seeds),

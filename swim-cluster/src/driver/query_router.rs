@@ -18,6 +18,7 @@ use crate::driver::command::Command;
 use crate::driver::input::Input;
 use crate::driver::now;
 use crate::error::RespondError;
+use crate::internal::lock;
 use crate::queries::handlers::QueryHandlers;
 use crate::queries::open_query::OpenQuery;
 use crate::queries::received::{QueryStream, SharedQuery};
@@ -113,6 +114,13 @@ impl QueryRouter {
         if let Err(mpsc::error::TrySendError::Full(_)) = sender.replies.try_send(reply) {
             sender.dropped.fetch_add(1, Relaxed);
             self.meter.replies_dropped.one();
+        }
+    }
+
+    /// Notes that the ack of a member has come through a relay.
+    pub(crate) fn handle_relayed_ack(&self, id: u64, member: String) {
+        if let Some(sender) = self.started.get(&id) {
+            lock(&sender.relayed).insert(member);
         }
     }
 

@@ -5,8 +5,8 @@ use std::fmt;
 use std::future::poll_fn;
 use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::pin::Pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, ready};
 
 use futures_core::Stream;
@@ -15,6 +15,7 @@ use swim_node::{Members, Reply};
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
+use crate::internal::lock;
 use crate::queries::Query;
 use crate::shared::NodeContext;
 use crate::tasks::sleep_until;
@@ -50,6 +51,7 @@ pub struct Answers {
     by_ack: bool,
     until: Instant,
     dropped: Arc<AtomicU64>,
+    relayed: Arc<Mutex<BTreeSet<String>>>,
     members: watch::Receiver<Members>,
     /// Has the timer, if the caller has no runtime.
     node: Arc<NodeContext>,
@@ -76,6 +78,7 @@ enum Interruption {
 pub(crate) struct ReplySender {
     pub(crate) replies: mpsc::Sender<Reply>,
     pub(crate) dropped: Arc<AtomicU64>,
+    pub(crate) relayed: Arc<Mutex<BTreeSet<String>>>,
     pub(crate) until: Instant,
     /// Names of the members that the query is for.
     expected: Arc<BTreeSet<String>>,
@@ -110,10 +113,11 @@ impl Answers {
         let room = (2 * expected.len() + SPARE_REPLIES).min(MAX_REPLIES);
         let (sender, replies) = mpsc::channel(room);
         let (until, dropped) = (Instant::now() + query.timeout, Arc::default());
-        let expected = Arc::new(expected);
+        let (expected, relayed) = (Arc::new(expected), Arc::default());
         let reply_sender = ReplySender {
             replies: sender,
             dropped: Arc::clone(&dropped),
+            relayed: Arc::clone(&relayed),
             until,
             expected: Arc::clone(&expected),
         };
@@ -134,6 +138,7 @@ impl Answers {
             by_ack,
             until,
             dropped,
+            relayed,
             members,
             node,
             unread,
@@ -159,6 +164,11 @@ impl Answers {
                 return Some((from, payload));
             }
         }
+    }
+
+    /// Returns the members whose ack has come through a relay, and not directly before that.
+    pub fn relayed(&self) -> BTreeSet<String> {
+        lock(&self.relayed).intersection(&self.acked).cloned().collect()
     }
 
     /// Returns the next reply, or `None` when the query is over.

@@ -33,6 +33,7 @@ mod vivaldi;
 
 use std::time::Duration;
 
+pub use detection::answers::ProbeAnswer;
 pub use detection::crash::Connection;
 pub(crate) use membership::incarnation::first_incarnation;
 pub use membership::incarnation::has_restarted;
@@ -382,6 +383,12 @@ impl<P: Profile> Engine<P> {
     /// When the last message of another node arrived.
     pub fn last_message(&self) -> Option<Time> {
         self.detection.receive_clock.last_message()
+    }
+
+    /// Takes the latest ack.
+    #[inline]
+    pub(crate) fn take_answer(&mut self) -> Option<(MemberIdx, ProbeAnswer)> {
+        self.detection.last_answer.take()
     }
 
     /// Local health (Lifeguard, section 4.1): 0 is healthy, 8 the worst.

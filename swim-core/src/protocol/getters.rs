@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use super::GossipProtocol;
 use crate::coordinate::{Coordinate, RoundTripEstimate};
-use crate::engine::MemberIdx;
+use crate::engine::{MemberIdx, ProbeAnswer};
 use crate::member::{Incarnation, Member, MemberId, MemberState};
 use crate::stats::{ConvergenceStats, Stats};
 
@@ -151,6 +151,14 @@ impl GossipProtocol {
     pub fn round_trip(&mut self, id: &MemberId) -> Option<Duration> {
         let at = self.find(id)?;
         self.engine.round_trip(at)
+    }
+
+    /// Takes the member and the path of the latest ack. Call it after each message.
+    #[doc(hidden)]
+    #[inline]
+    pub fn take_answer(&mut self) -> Option<(&MemberId, ProbeAnswer)> {
+        let (member, answer) = self.engine.take_answer()?;
+        Some((&self.shown(member)?.id, answer))
     }
 
     /// Returns how many updates wait to be gossiped.

@@ -118,6 +118,12 @@ impl Context<'_> {
         self.members
     }
 
+    /// Returns true if this node has just restarted, and has not yet found all members that were
+    /// live before. Its peers may then be only those that have restarted with it.
+    pub fn awaits_members(&self) -> bool {
+        self.env.awaits_members_until.is_some_and(|end| self.env.now < end)
+    }
+
     /// Returns the other live members that run this extension, sorted by name.
     pub fn peers(&self) -> &[MemberId] {
         &self.slot.peers

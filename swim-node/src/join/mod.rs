@@ -138,6 +138,11 @@ impl Joiner {
         !self.has_answer && self.rejoin.delays_readiness(now) && self.expected.has_missing()
     }
 
+    /// Returns until when this node waits for members from before its restart, if some are missing.
+    pub(crate) fn awaits_members_until(&self) -> Option<Instant> {
+        self.rejoin.ready_delay_end.filter(|_| self.expected.has_missing())
+    }
+
     /// Returns whether another node may list this one, although none has answered.
     pub(crate) fn may_be_listed(&self) -> bool {
         self.has_unanswered || !self.open_requests.is_empty()

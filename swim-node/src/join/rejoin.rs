@@ -40,7 +40,7 @@ pub(crate) struct Rejoin {
     next_attempt: Option<Instant>,
     pause: Duration,
     /// End of [`READY_DELAY`]. `None` once it has passed.
-    ready_delay_end: Option<Instant>,
+    pub(super) ready_delay_end: Option<Instant>,
 }
 
 impl Rejoin {

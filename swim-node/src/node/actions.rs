@@ -77,6 +77,14 @@ impl NodeCore {
         if env.protocol.stats().updates_learned > learned {
             view.note_incarnations(message, &env.protocol);
         }
+        if let Some((member, answer)) = env.protocol.take_answer() {
+            view.outliers.record_answer(member.as_str(), answer, env.now);
+        }
+        if let Some(GossipAction::QueryAck { id, from: member }) = actions.first()
+            && env.protocol.member_at(from).is_some_and(|sender| sender.id != *member)
+        {
+            env.events.push_back(Event::RelayedAck(*id, member.0.clone()));
+        }
         self.execute_collected(origin);
     }
 

@@ -102,6 +102,7 @@ impl NodeCore {
             allowed: Allowed::new(&config.allow),
             hosts: Arc::default(),
             is_single_node: true,
+            awaits_members_until: None,
             is_stored: config.stored.is_some(),
             counters: Counters::default(),
             // Members with equal seeds must not make the same choices.
@@ -262,6 +263,8 @@ impl NodeCore {
         } else if is_refused {
             self.guard.namesakes.handle_refusal(stream.to);
             self.report_connection(stream.to, Connection::Refused);
+        } else if failure.as_ref().is_some_and(StreamFailure::is_silence) {
+            self.view.record_silent_host(&self.env, &stream.to);
         }
         let Self { env, guard, joiner, outbox, watcher, .. } = self;
         if stream.purpose == Purpose::Request && stream.answers == 0 {
@@ -317,6 +320,7 @@ impl NodeCore {
             guard.admission.log_ignored_incarnations(env);
             node.execute_queued();
             let Self { env, outbox, extensions, view, watcher, .. } = node;
+            view.review_outliers(env);
             if let Some(watcher) = watcher {
                 watcher.handle_timeout(env, outbox, view.members());
             }
@@ -424,6 +428,7 @@ impl NodeCore {
             "the snapshot follows the protocol"
         );
         if let Some(first_event) = first_event {
+            env.awaits_members_until = joiner.awaits_members_until();
             extensions.handle_member_events((env, outbox, view.members()), first_event);
         }
         view.watch_isolation(env, |env| {

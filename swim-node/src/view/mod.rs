@@ -8,6 +8,7 @@ mod left_members;
 mod log;
 pub(crate) mod member_info;
 pub(crate) mod members;
+mod outliers;
 mod own_death;
 mod presence;
 
@@ -35,6 +36,7 @@ use left_members::LeftMembers;
 use log::MemberLog;
 use member_info::{MemberInfo, Version, shown_metadata, version};
 use members::Members;
+use outliers::Outliers;
 use own_death::OwnDeath;
 
 /// The data that users see. It follows the protocol after each input.
@@ -55,6 +57,7 @@ pub(crate) struct View {
     pub(crate) left: LeftMembers,
     pub(crate) history: History,
     pub(crate) isolation: IsolationMonitor,
+    pub(crate) outliers: Outliers,
     own_death: OwnDeath,
     log: MemberLog,
 }
@@ -91,6 +94,7 @@ impl View {
             history: History::default(),
             // The interval at the start is the configured one.
             isolation: IsolationMonitor::new(env.protocol.probe_interval()),
+            outliers: Outliers::new(env.protocol.probe_interval(), env.now),
             own_death,
             log: MemberLog::default(),
         }
@@ -118,6 +122,29 @@ impl View {
                 self.resume(env);
             }
             None => {}
+        }
+    }
+
+    /// Publishes the impairments of members, if they have changed. The timer of the protocol period
+    /// is frequent enough for this.
+    pub(crate) fn review_outliers(&mut self, env: &mut Env) {
+        if !self.outliers.needs_review(&self.members, env.now) {
+            return;
+        }
+        let impairments = self.outliers.review(&self.members, env.now);
+        if self.members.set_impairments(impairments) {
+            self.announce(env);
+        }
+    }
+
+    /// Notes that the host at an address has neither accepted nor refused a connection.
+    pub(crate) fn record_silent_host(&mut self, env: &Env, address: &SocketAddr) {
+        // Other transports need a running process to accept a connection.
+        if env.transport.reports_crashes()
+            && let Some(member) = env.protocol.member_at(address)
+            && member.state == MemberState::Suspect
+        {
+            self.outliers.record_silent_host(member.id.as_str());
         }
     }
 
@@ -214,6 +241,9 @@ impl View {
         self.log.log_event(&event, &mut env.counters, env.now);
         self.changed_members.push(event.member.clone());
         self.update_failed(env, &event);
+        if event.member.as_str() != env.own_name() {
+            self.outliers.handle_event(&event, self.members.is_isolated(), env.now);
+        }
         self.left.handle_event(&event, env.clock.system_time());
         let event = MemberEvent::new(event, &env.clock);
         self.history.add_event(&event);
@@ -243,6 +273,9 @@ impl View {
         stream: Option<StreamContact>,
     ) {
         log!(DEBUG, member = %report.member.as_str().escape_debug(), "a probe failed");
+        if !report.silence {
+            self.outliers.record_failed_probe(report.member.as_str(), env.now);
+        }
         self.history.push(Incident::ProbeFailed(history::failed_probe(report, stream, &env.clock)));
     }
 

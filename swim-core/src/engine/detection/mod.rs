@@ -4,6 +4,7 @@
 //! the state that they borrow. Calls go one way: from `Prober` to `Suspector`, and from both to
 //! [`Gossiper`] and [`Records`]. `Suspector` starts no probe: it returns true if one is due.
 
+pub(crate) mod answers;
 pub(crate) mod auto_tune;
 pub(crate) mod confirmations;
 pub(crate) mod contacts;
@@ -23,6 +24,7 @@ pub(crate) mod suspicion;
 
 use std::time::Duration;
 
+use answers::ProbeAnswer;
 use auto_tune::AutoTune;
 use contacts::Contacts;
 use crash::Listeners;
@@ -57,6 +59,8 @@ pub(crate) struct Detection<A> {
     pub(crate) path_health: PathHealth,
     pub(crate) auto_tune: AutoTune,
     pub(crate) stream_fallback: StreamFallback<A>,
+    /// The latest ack, until the caller takes it. The protocol does not depend on it.
+    pub(crate) last_answer: Option<(MemberIdx, ProbeAnswer)>,
 }
 
 impl<A: Copy + PartialEq> Detection<A> {
@@ -73,6 +77,7 @@ impl<A: Copy + PartialEq> Detection<A> {
             path_health: PathHealth::default(),
             auto_tune: AutoTune::new(),
             stream_fallback: StreamFallback::new(),
+            last_answer: None,
         }
     }
 

@@ -374,6 +374,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         let Some(member) = member else { return };
         let (Seq::Probe(seq) | Seq::TryStream(seq)) = Seq::read(seq) else { return };
         let Some(place) = self.detection.probes.by_seq(seq) else {
+            self.note_late_answer(source, member, seq);
             if !self.suspector().handle_late_ack(now, source, member, seq) {
                 self.relay_ack(now, source, seq, member, coordinate);
             }
@@ -388,6 +389,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         };
         let by_stream = seq == probe.stream_seq();
         self.record_answer(now, source, &probe, by_stream);
+        self.note_answer(source, &probe, seq);
         if probe.refused {
             self.detection.listeners.record_firewall(member);
         }

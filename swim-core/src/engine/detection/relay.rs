@@ -46,7 +46,7 @@ impl<A> Relays<A> {
         Self { open: Vec::new() }
     }
 
-    fn by_seq(&self, seq: u64) -> Option<usize> {
+    pub(super) fn by_seq(&self, seq: u64) -> Option<usize> {
         self.open.binary_search_by_key(&seq, |relay| relay.seq).ok()
     }
 

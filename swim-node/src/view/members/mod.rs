@@ -6,6 +6,7 @@ mod serialization;
 
 use std::borrow::Borrow;
 use std::cmp::Ordering;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Bound;
 use std::sync::Arc;
@@ -14,6 +15,7 @@ use std::time::Instant;
 use rpds::RedBlackTreeSetSync;
 use swim_core::MemberState;
 
+use crate::diagnostics::impairment::Impairment;
 use crate::view::lease::Lease;
 use crate::view::member_info::MemberInfo;
 
@@ -56,6 +58,8 @@ pub struct Members {
     counts: [usize; STATES.len()],
     /// Whether this node receives nothing from other members.
     is_isolated: bool,
+    /// `None` instead of an empty map.
+    impairments: Option<Arc<BTreeMap<String, Impairment>>>,
     /// Whether this node has stopped.
     has_stopped: bool,
     /// This node's own record, if a filter has removed it.
@@ -111,6 +115,7 @@ impl Members {
             local: local.name.as_str().into(),
             counts: [0; STATES.len()],
             is_isolated: false,
+            impairments: None,
             has_stopped: false,
             filtered_local: None,
             lease: None,
@@ -168,6 +173,17 @@ impl Members {
     /// It cannot know then whether they have failed, or its own network.
     pub fn is_isolated(&self) -> bool {
         self.is_isolated
+    }
+
+    /// Returns why a member's host is a poor target for requests from this node. No member has an
+    /// impairment while most of them look bad, because this node is then the likely cause.
+    pub fn impairment(&self, name: &str) -> Option<Impairment> {
+        self.impairments.as_ref()?.get(name).copied()
+    }
+
+    /// Returns true if any member has an [`impairment`](Self::impairment). O(1).
+    pub fn has_impairments(&self) -> bool {
+        self.impairments.is_some()
     }
 
     /// Returns the members that are in the cluster now, this node included: alive and suspected
@@ -245,6 +261,12 @@ impl Members {
 
     pub(super) fn set_isolated(&mut self, is_isolated: bool) {
         self.is_isolated = is_isolated;
+    }
+
+    /// Replaces the impairments. Returns whether they have changed.
+    pub(super) fn set_impairments(&mut self, impairments: BTreeMap<String, Impairment>) -> bool {
+        let impairments = (!impairments.is_empty()).then(|| Arc::new(impairments));
+        std::mem::replace(&mut self.impairments, impairments) != self.impairments
     }
 
     /// Notes that this node has stopped.

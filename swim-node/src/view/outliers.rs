@@ -1,0 +1,334 @@
+//! Outlier detection: finds live members whose hosts are poor targets for requests.
+//!
+//! The evidence is that of this node's own probes, and the deaths of members. Only members with
+//! recent trouble have a record. The degraded mark is no evidence, because blocked UDP and a single
+//! outage set it too.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use swim_core::{EventKind, MemberEvent, MemberState, ProbeAnswer, Reason};
+
+use crate::diagnostics::impairment::Impairment;
+use crate::view::members::Members;
+
+// The score of a path is a cumulative sum (Page 1954). It rises while more than 40 % of the pings
+// get no answer, which is a loss of 23 % in each direction.
+const LOST_PING: u8 = 3;
+const ANSWERED_PING: u8 = 2;
+/// Maximum for one probe. It is below [`BAD`], so that a single outage costs nothing.
+const WORST_PROBE: u8 = 3 * LOST_PING - ANSWERED_PING;
+/// Score from which a path is bad, until it is cleared.
+const BAD: u8 = 11;
+/// Number of probes in a row without a loss that clear a path.
+const CLEAN_PROBES: u8 = 4;
+/// Time without a loss that clears it too, because a large cluster has few probes of each member.
+const PATH_MEMORY: Duration = Duration::from_secs(300);
+
+/// Quiet time after the return from a second death. It doubles with each further one.
+const FIRST_QUIET_TIME: Duration = Duration::from_secs(30);
+const MAX_QUIET_TIME: Duration = Duration::from_secs(300);
+/// Time after a return at which the deaths before it no longer count.
+const DEATH_MEMORY: Duration = Duration::from_secs(600);
+
+/// A probe without a direct answer. A late one shows that its pings were not lost.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Unanswered {
+    /// A relay answered at this time. If only UDP is blocked, the answer by stream follows.
+    Relayed(Instant),
+    /// The probe failed. A paused process answers its pings when it resumes.
+    Failed,
+    /// The probe failed, and the host accepts no connection either. So it is no paused process.
+    HostSilent,
+}
+
+/// The recent losses on the path to a member.
+#[derive(Debug)]
+struct Path {
+    score: u8,
+    is_bad: bool,
+    /// Whether the member has answered directly after a loss.
+    has_partial_loss: bool,
+    clean_probes: u8,
+    unanswered: Option<Unanswered>,
+    last_loss: Instant,
+}
+
+impl Path {
+    fn new(last_loss: Instant) -> Self {
+        let (is_bad, has_partial_loss) = (false, false);
+        Self { score: 0, is_bad, has_partial_loss, clean_probes: 0, unanswered: None, last_loss }
+    }
+
+    fn record_answer(&mut self, answer: ProbeAnswer, now: Instant) {
+        let unanswered = self.unanswered.take();
+        let was_relayed = matches!(unanswered, Some(Unanswered::Relayed(_)));
+        match answer {
+            ProbeAnswer::Late if was_relayed => self.record_clean_probe(),
+            ProbeAnswer::Late => {}
+            ProbeAnswer::Relayed if was_relayed => self.unanswered = unanswered,
+            ProbeAnswer::Relayed => self.unanswered = Some(Unanswered::Relayed(now)),
+            ProbeAnswer::Direct { .. } if unanswered.is_some() => {
+                self.record_partial_loss(WORST_PROBE, now);
+            }
+            ProbeAnswer::Direct { lost_pings: 0 } => {
+                self.score = self.score.saturating_sub(ANSWERED_PING);
+                self.record_clean_probe();
+            }
+            ProbeAnswer::Direct { lost_pings } => {
+                let score = lost_pings.saturating_mul(LOST_PING) - ANSWERED_PING;
+                self.record_partial_loss(score.min(WORST_PROBE), now);
+            }
+        }
+    }
+
+    fn record_clean_probe(&mut self) {
+        self.clean_probes += 1;
+        if self.clean_probes == CLEAN_PROBES {
+            *self = Self::new(self.last_loss);
+        }
+    }
+
+    fn record_partial_loss(&mut self, score: u8, now: Instant) {
+        self.has_partial_loss = true;
+        self.record_loss(score, now);
+    }
+
+    fn record_loss(&mut self, score: u8, now: Instant) {
+        self.score = self.score.saturating_add(score);
+        self.is_bad |= self.score >= BAD;
+        self.clean_probes = 0;
+        self.last_loss = now;
+    }
+
+    /// Counts a relayed answer that no direct one has followed within `wait`. Returns whether the
+    /// record is still needed.
+    fn review(&mut self, wait: Duration, now: Instant) -> bool {
+        if matches!(self.unanswered, Some(Unanswered::Relayed(at)) if now - at >= wait) {
+            self.unanswered = None;
+            self.record_loss(WORST_PROBE, now);
+        }
+        let has_losses = self.score > 0 || self.is_bad;
+        self.unanswered.is_some() || has_losses && now - self.last_loss < PATH_MEMORY
+    }
+
+    fn looks_bad(&self) -> bool {
+        self.clean_probes == 0 || self.score > LOST_PING
+    }
+
+    fn impairment(&self) -> Option<Impairment> {
+        if self.is_bad && self.has_partial_loss {
+            return Some(Impairment::Lossy);
+        }
+        let is_silent = self.unanswered == Some(Unanswered::HostSilent);
+        (self.is_bad || is_silent).then_some(Impairment::Unreachable)
+    }
+}
+
+/// The recent deaths of a member.
+#[derive(Debug, Default)]
+struct Deaths {
+    count: u32,
+    /// `None` while the member is dead.
+    returned: Option<Instant>,
+}
+
+impl Deaths {
+    /// A dead member is flapping already, so that no snapshot shows its return without that.
+    fn is_flapping(&self, now: Instant) -> bool {
+        let Some(doublings) = self.count.checked_sub(2) else { return false };
+        let quiet_time = MAX_QUIET_TIME.min(FIRST_QUIET_TIME * (1 << doublings.min(8)));
+        self.returned.is_none_or(|at| now - at < quiet_time)
+    }
+}
+
+/// The evidence about the other members.
+#[derive(Debug)]
+pub(crate) struct Outliers {
+    paths: BTreeMap<String, Path>,
+    deaths: BTreeMap<String, Deaths>,
+    /// The configured probe interval.
+    interval: Duration,
+    next_review: Instant,
+}
+
+impl Outliers {
+    pub(super) fn new(interval: Duration, now: Instant) -> Self {
+        Self { paths: BTreeMap::new(), deaths: BTreeMap::new(), interval, next_review: now }
+    }
+
+    #[inline]
+    pub(crate) fn record_answer(&mut self, member: &str, answer: ProbeAnswer, now: Instant) {
+        if let Some(path) = self.paths.get_mut(member) {
+            path.record_answer(answer, now);
+        } else if !matches!(answer, ProbeAnswer::Direct { lost_pings: 0 } | ProbeAnswer::Late) {
+            self.path(member, now).record_answer(answer, now);
+        }
+    }
+
+    /// Notes a probe that has failed while this node received other messages.
+    pub(super) fn record_failed_probe(&mut self, member: &str, now: Instant) {
+        self.path(member, now).unanswered.get_or_insert(Unanswered::Failed);
+    }
+
+    /// Notes that the host of a suspect has neither accepted nor refused a connection.
+    pub(super) fn record_silent_host(&mut self, member: &str) {
+        if let Some(path) = self.paths.get_mut(member)
+            && path.unanswered == Some(Unanswered::Failed)
+        {
+            path.unanswered = Some(Unanswered::HostSilent);
+        }
+    }
+
+    fn path(&mut self, member: &str, now: Instant) -> &mut Path {
+        self.paths.entry(member.to_owned()).or_insert_with(|| Path::new(now))
+    }
+
+    /// Follows an event of another member. Deaths do not count while this node `is_isolated`.
+    pub(super) fn handle_event(&mut self, event: &MemberEvent, is_isolated: bool, now: Instant) {
+        let name = event.member.as_str();
+        // The pings that a restart has swallowed say nothing about the path.
+        if matches!(event.kind, EventKind::Left | EventKind::Forgotten)
+            || event.reason == Reason::Restarted
+            || event.old_address.is_some()
+        {
+            self.paths.remove(name);
+        }
+        if let Some(path) = self.paths.get_mut(name) {
+            match (event.kind, path.unanswered) {
+                (EventKind::Died, _) => path.unanswered = None,
+                (EventKind::Refuted, Some(Unanswered::HostSilent)) => {
+                    path.unanswered = Some(Unanswered::Failed);
+                }
+                _ => {}
+            }
+        }
+        match event.kind {
+            EventKind::Died
+                if !is_isolated && event.old_state.is_some_and(MemberState::is_live) =>
+            {
+                let deaths = self.deaths.entry(name.to_owned()).or_default();
+                *deaths = Deaths { count: deaths.count.saturating_add(1), returned: None };
+            }
+            EventKind::Joined => {
+                if let Some(deaths) = self.deaths.get_mut(name) {
+                    deaths.returned.get_or_insert(now);
+                }
+            }
+            // A leave that follows a death shows that the member did not fail, or was removed.
+            EventKind::Left if event.old_state != Some(MemberState::Dead) => {}
+            EventKind::Left | EventKind::Forgotten => drop(self.deaths.remove(name)),
+            _ => {}
+        }
+    }
+
+    /// Returns true if the impairments may differ from those of `members`, and a review is due.
+    #[inline]
+    pub(super) fn needs_review(&self, members: &Members, now: Instant) -> bool {
+        let has_records = !self.paths.is_empty() || !self.deaths.is_empty();
+        (has_records || members.has_impairments()) && now >= self.next_review
+    }
+
+    /// Drops old evidence, and returns the impaired members. There are none if most members look
+    /// bad, because this node is then the likely cause. O(k log n) for k records.
+    pub(super) fn review(
+        &mut self,
+        members: &Members,
+        now: Instant,
+    ) -> BTreeMap<String, Impairment> {
+        let Self { paths, deaths, interval, .. } = self;
+        self.next_review = now + *interval / 4;
+        paths.retain(|_, path| path.review(*interval, now));
+        deaths.retain(|_, deaths| deaths.returned.is_none_or(|at| now - at < DEATH_MEMORY));
+
+        let mut impaired = BTreeMap::new();
+        for (name, _) in deaths.iter().filter(|(_, deaths)| deaths.is_flapping(now)) {
+            impaired.insert(name.clone(), Impairment::Flapping);
+        }
+        let is_live = |name: &str| members.get(name).is_some_and(|it| it.state.is_live());
+        // A loss of this node's own spoils the paths one by one, so those on the way count too.
+        let mut looking_bad = 0;
+        for (name, path) in paths {
+            if let Some(impairment) = path.impairment() {
+                impaired.entry(name.clone()).or_insert(impairment);
+            } else if path.looks_bad() && is_live(name) && !impaired.contains_key(name) {
+                looking_bad += 1;
+            }
+        }
+        looking_bad += impaired.keys().filter(|name| is_live(name)).count();
+        if members.is_isolated() || 2 * looking_bad > members.live_count().saturating_sub(1) {
+            impaired.clear();
+        }
+        impaired
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use ProbeAnswer::{Direct, Late, Relayed};
+
+    const SECOND: Duration = Duration::from_secs(1);
+    const CLEAN: ProbeAnswer = Direct { lost_pings: 0 };
+    const LOSSY: ProbeAnswer = Direct { lost_pings: 6 };
+
+    /// Returns the impairment after these probes. A probe without answers has failed.
+    fn after(probes: &[&[ProbeAnswer]]) -> Option<Impairment> {
+        let mut now = Instant::now();
+        let mut path = Path::new(now);
+        for answers in probes {
+            if answers.is_empty() {
+                path.unanswered = Some(Unanswered::Failed);
+            }
+            answers.iter().for_each(|answer| path.record_answer(*answer, now));
+            now += SECOND;
+            path.review(SECOND, now);
+        }
+        path.impairment()
+    }
+
+    #[test]
+    fn two_bad_probes_impair_until_four_clean_ones() {
+        let probes = [LOSSY, CLEAN, LOSSY, CLEAN, CLEAN, CLEAN, CLEAN, LOSSY];
+        let probes: Vec<_> = probes.chunks(1).collect();
+        let is_impaired = [2, 3, 6, 7, 8].map(|count| after(&probes[..count]).is_some());
+        assert_eq!(is_impaired, [false, true, true, false, false]);
+    }
+
+    #[test]
+    fn every_third_ping_may_be_lost() {
+        let probes: [&[_]; 2] = [&[Direct { lost_pings: 1 }], &[CLEAN]];
+        assert_eq!(after(&probes.repeat(500)), None);
+    }
+
+    #[test]
+    fn relayed_answers_count_unless_a_stream_answers() {
+        assert_eq!(after(&[&[Relayed], &[Relayed]]), Some(Impairment::Unreachable));
+        assert_eq!(after(&[&[Relayed, Late][..]; 10]), None);
+    }
+
+    #[test]
+    fn repeated_outages_count_and_pauses_do_not() {
+        assert_eq!(after(&[&[], &[], &[], &[LOSSY]]), None);
+        assert_eq!(after(&[&[], &[CLEAN], &[], &[CLEAN]]), Some(Impairment::Lossy));
+        assert_eq!(after(&[&[], &[Late, CLEAN], &[], &[Late, CLEAN]]), None);
+    }
+
+    #[test]
+    fn losses_expire_without_further_probes() {
+        let now = Instant::now();
+        let mut path = Path::new(now);
+        path.record_loss(BAD, now);
+        assert_eq!([299, 300].map(|time| path.review(SECOND, now + time * SECOND)), [true, false]);
+    }
+
+    #[test]
+    fn quiet_time_doubles_up_to_five_minutes() {
+        let now = Instant::now();
+        let quiet_time = |count| {
+            let deaths = Deaths { count, returned: Some(now) };
+            (0..).find(|time| !deaths.is_flapping(now + *time * SECOND)).unwrap()
+        };
+        assert_eq!([1, 2, 3, 5, 6, u32::MAX].map(quiet_time), [0, 30, 60, 240, 300, 300]);
+    }
+}
