@@ -22,7 +22,7 @@ from lab import Agent, Lab, http_client, sandbox, wait
 
 HOSTS = [f"127.0.0.{number}" for number in range(1, 7)]
 OWN_ZONE = HOSTS[:2]
-MANUAL = Path(__file__).resolve().parents[2] / "docs/tasks/services.md"
+MANUAL = Path(__file__).resolve().parents[2] / "docs/tasks/load-balancers.md"
 ROUNDS = 10
 REQUESTS = 300
 

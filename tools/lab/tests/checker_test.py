@@ -143,6 +143,23 @@ class HealthyInstances(unittest.TestCase):
     def test_excuse_ends_after_the_fault(self) -> None:
         self.assertEqual(kinds(Fault(0, 20, "loss", ["a"]), answer(60, WEB_B)), self.MISSING)
 
+    def test_host_may_be_avoided_until_its_probes_are_clean(self) -> None:
+        for kind, expected in (("loss", []), ("blocked udp", self.MISSING)):
+            self.assertEqual(kinds(Fault(0, 20, kind, ["a"]), answer(45, WEB_B)), expected)
+
+    def test_avoiding_removes_at_most_half(self) -> None:
+        history = (Fault(0, 20, "loss", ["a"]), answer(45, service="db"))
+        self.assertEqual(kinds(*history), self.MISSING)
+
+    def test_second_death_allows_a_quiet_time(self) -> None:
+        def crash(at: float) -> list[Record]:
+            joined = Logged(at + 2, "c", "INFO", "member joined", {"member": "a"})
+            return [down(at, at + 2), death(at + 1), joined]
+
+        self.assertEqual(kinds(*crash(10), answer(40, WEB_B)), self.MISSING)
+        self.assertEqual(kinds(*crash(0), *crash(10), answer(40, WEB_B)), [])
+        self.assertEqual(kinds(*crash(0), *crash(10), answer(50, WEB_B)), self.MISSING)
+
     def test_silent_resolver_touches_only_checks_by_name(self) -> None:
         fault = Fault(0, 20, "silent resolver", ["a"])
         self.assertEqual(kinds(fault, answer(10, service="db")), [])

@@ -1,6 +1,7 @@
 """Promises about the instances that clients get.
 
-- A healthy instance that no fault touches is in every answer of an agent that no fault touches.
+- A healthy instance that no fault touches is in every answer of an agent that no fault touches,
+  unless that agent may still avoid its host.
 - A failed instance leaves the answers in time.
 - An agent in doubt gives an error, and does not say that there is no instance.
 """
@@ -10,6 +11,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterator
 
+from lab.strain.checker.avoidance import avoidable
 from lab.strain.checker.facts import SETTLE, SPREAD, Facts
 from lab.strain.checker.health import Health
 from lab.strain.checker.spans import Spans
@@ -40,6 +42,8 @@ def check(facts: Facts) -> Iterator[Violation]:
         if spans := health.forbidden(instance) | health.gone[instance.member]:
             forbidden[port] = spans
     partitioned = {it: _partitioned(facts, it) for it in facts.plan.agents}
+    agents = facts.plan.agents
+    avoided = {(it, host): avoidable(facts, it, host) for it in agents for host in agents}
 
     for answer in facts.history.of(Answer):
         if answer.error:
@@ -60,6 +64,10 @@ def check(facts: Facts) -> Iterator[Violation]:
                 cause = _cause(facts, others[0], answer)
                 yield _violation("none in doubt", answer, others[0], text, cause)
             continue
+        excused = [it for it in missing if avoided[answer.agent, it.member].overlaps(*time)]
+        # Avoiding removes at most half of an answer.
+        if len(excused) <= len(present):
+            missing = [it for it in missing if it not in excused]
         for it in _one_per_member(missing):
             text = f"{_source(answer)} lacks the healthy {_describe(it)}"
             yield _violation(

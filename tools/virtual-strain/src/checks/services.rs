@@ -15,6 +15,17 @@ fn health(history: &History, member: Member, at: Millis) -> Option<(bool, Millis
     })
 }
 
+/// Returns true if an isolated member may keep the instance of a stopped one: it lists that member
+/// as a suspect, or no member that it lists as live has a healthy instance.
+fn is_in_doubt(history: &History, answer: &Record, member: Member, at: Millis) -> bool {
+    let Event::Instances { healthy, is_stale: true, .. } = &answer.event else { return false };
+    let live = history.before(answer.member, at).find_map(|record| match &record.event {
+        Event::Live(live) => Some(live),
+        _ => None,
+    });
+    live.is_some_and(|live| live.contains(&member) || !healthy.iter().any(|it| live.contains(it)))
+}
+
 pub(super) fn check(history: &History, load: &Load<'_>, found: &mut Vec<Violation>) {
     for observer in 0..history.plan.members {
         let is_answer = |it: &&Record| matches!(it.event, Event::Instances { .. });
@@ -58,6 +69,9 @@ fn check_answer(
                 let since = stops.map(|it| it.at).rfind(|since| *since <= at).unwrap_or(0);
                 let has_outage = history.faults_on(&[observer], &(since..at)).any(Kind::is_outage);
                 if (at < since + plan.tolerate_pause + DETECTION || has_outage) && at < END {
+                    continue;
+                }
+                if is_in_doubt(history, answer, member, at) {
                     continue;
                 }
                 (false, since)
