@@ -75,17 +75,21 @@ impl Buckets {
         [first, (first + distance) % BUCKETS]
     }
 
+    /// Returns when the fuller bucket of a source is full. The other one may be shared.
+    fn full_at(&self, source: IpAddr) -> Instant {
+        let [first, second] = self.places(source);
+        self.full_at[first].min(self.full_at[second])
+    }
+
     fn is_empty(&self, source: IpAddr, now: Instant) -> bool {
-        self.places(source).iter().all(|at| self.full_at[*at] > now + BURST)
+        self.full_at(source) > now + BURST
     }
 
     fn take(&mut self, source: IpAddr, bytes: usize, now: Instant) {
         let cost = Duration::from_nanos(bytes as u64 * 1_000_000_000 / self.rate);
+        let full_at = self.full_at(source).max(now) + cost;
         for at in self.places(source) {
-            // The debt of an empty bucket must not grow while the other one pays.
-            if self.full_at[at] <= now + BURST {
-                self.full_at[at] = self.full_at[at].max(now) + cost;
-            }
+            self.full_at[at] = self.full_at[at].max(full_at);
         }
     }
 }
@@ -123,19 +127,22 @@ mod tests {
     }
 
     #[test]
-    fn load_balancers_beside_a_victim_get_all_answers() {
+    fn shared_bucket_neither_blocks_nor_adds_rate() {
         let (start, victim) = (Instant::now(), IpAddr::from([10, 0, 0, 1]));
         let mut limit = RateLimit::new(start);
         let places = limit.addresses.places(victim);
-        let balancers: Vec<_> = (2..12)
-            .map(|number| IpAddr::from([10, 0, 0, number]))
-            .filter(|it| !limit.addresses.places(*it).iter().all(|at| places.contains(at)))
-            .collect();
-        for round in 0..100 {
-            let now = start + round * SECOND / 2;
-            answered(&mut limit, [victim; 100], now);
-            assert_eq!(answered(&mut limit, balancers.clone(), now), balancers.len());
+        let shared = |ip| limit.addresses.places(ip).into_iter().filter(|at| places.contains(at));
+        let mut others = (0x0a00_0002..).map(|bits| IpAddr::from(Ipv4Addr::from_bits(bits)));
+        let balancer = others.find(|ip| shared(*ip).count() == 1).unwrap();
+        let mut drawn = 0;
+        for round in 0..=1_000 {
+            let now = start + round * SECOND / 100;
+            if round % 50 == 0 {
+                assert_eq!(answered(&mut limit, [balancer], now), 1);
+            }
+            drawn += answered(&mut limit, [victim; 20], now);
         }
+        assert_eq!(drawn, 17 + 10 * 8);
     }
 
     #[test]
