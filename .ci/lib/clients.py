@@ -17,9 +17,9 @@ import threading
 import time
 from collections.abc import Callable
 
-from client_files import configuration
 from lab import Agent, Failure, Lab, http_client, wait
 from lab.waiting import LIMIT
+from lib.client_files import configuration
 
 BLOCKING_QUERIES = 1_000
 Ports = Callable[[], set[int]]

@@ -13,9 +13,9 @@ import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from client_files import configuration, replaced
 from lab import Agent, Failure, Lab, http_client, wait
 from lab.waiting import LIMIT
+from lib.client_files import configuration, replaced
 
 MEMBER = "web1.example.com"
 INSTANCES = 500
