@@ -114,3 +114,17 @@ fn explain_avoidance(reason: &str) -> String {
     };
     format!("avoided: {why}")
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn avoided_instance_shows_its_reason() {
+        let body = r#"{"service":"web","id":"web","member":"b","member_address":"10.0.0.2",
+            "address":"10.0.0.2:80","tags":[],"metadata":{},"weight":1,"status":"passing",
+            "avoided":"lossy"}"#;
+        let [.., status, _, failure] = row(&serde_json::from_str(body).unwrap());
+        assert_eq!([status, failure], ["passing", "avoided: its host loses many packets"]);
+    }
+}

@@ -94,7 +94,11 @@ impl View {
             history: History::default(),
             // The interval at the start is the configured one.
             isolation: IsolationMonitor::new(env.protocol.probe_interval()),
-            outliers: Outliers::new(env.protocol.probe_interval(), env.now),
+            outliers: Outliers::new(
+                env.protocol.probe_interval(),
+                env.transport.needs_handshakes(),
+                env.now,
+            ),
             own_death,
             log: MemberLog::default(),
         }

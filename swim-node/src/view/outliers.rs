@@ -40,6 +40,8 @@ enum Unanswered {
     Failed,
     /// The probe failed, and the host accepts no connection either. So it is no paused process.
     HostSilent,
+    /// The probe failed, and the member has refuted its suspicion since.
+    Refuted,
 }
 
 /// The recent losses on the path to a member.
@@ -80,6 +82,14 @@ impl Path {
                 self.record_partial_loss(score.min(WORST_PROBE), now);
             }
         }
+    }
+
+    fn record_failed_probe(&mut self, now: Instant) {
+        // This is a further outage, and no probe was answered in between.
+        if self.unanswered.take_if(|it| *it == Unanswered::Refuted).is_some() {
+            self.record_partial_loss(WORST_PROBE, now);
+        }
+        self.unanswered.get_or_insert(Unanswered::Failed);
     }
 
     fn record_clean_probe(&mut self) {
@@ -149,18 +159,24 @@ pub(crate) struct Outliers {
     deaths: BTreeMap<String, Deaths>,
     /// The configured probe interval.
     interval: Duration,
+    /// Whether pings wait for a handshake. A late answer then follows an outage as well as a pause.
+    pings_can_wait: bool,
     next_review: Instant,
 }
 
 impl Outliers {
-    pub(super) fn new(interval: Duration, now: Instant) -> Self {
-        Self { paths: BTreeMap::new(), deaths: BTreeMap::new(), interval, next_review: now }
+    pub(super) fn new(interval: Duration, pings_can_wait: bool, now: Instant) -> Self {
+        let (paths, deaths) = Default::default();
+        Self { paths, deaths, interval, pings_can_wait, next_review: now }
     }
 
     #[inline]
     pub(crate) fn record_answer(&mut self, member: &str, answer: ProbeAnswer, now: Instant) {
         if let Some(path) = self.paths.get_mut(member) {
-            path.record_answer(answer, now);
+            let was_relayed = matches!(path.unanswered, Some(Unanswered::Relayed(_)));
+            if answer != ProbeAnswer::Late || was_relayed || !self.pings_can_wait {
+                path.record_answer(answer, now);
+            }
         } else if !matches!(answer, ProbeAnswer::Direct { lost_pings: 0 } | ProbeAnswer::Late) {
             self.path(member, now).record_answer(answer, now);
         }
@@ -168,7 +184,7 @@ impl Outliers {
 
     /// Notes a probe that has failed while this node received other messages.
     pub(super) fn record_failed_probe(&mut self, member: &str, now: Instant) {
-        self.path(member, now).unanswered.get_or_insert(Unanswered::Failed);
+        self.path(member, now).record_failed_probe(now);
     }
 
     /// Notes that the host of a suspect has neither accepted nor refused a connection.
@@ -197,8 +213,8 @@ impl Outliers {
         if let Some(path) = self.paths.get_mut(name) {
             match (event.kind, path.unanswered) {
                 (EventKind::Died, _) => path.unanswered = None,
-                (EventKind::Refuted, Some(Unanswered::HostSilent)) => {
-                    path.unanswered = Some(Unanswered::Failed);
+                (EventKind::Refuted, Some(Unanswered::Failed | Unanswered::HostSilent)) => {
+                    path.unanswered = Some(Unanswered::Refuted);
                 }
                 _ => {}
             }
@@ -278,7 +294,7 @@ mod tests {
         let mut path = Path::new(now);
         for answers in probes {
             if answers.is_empty() {
-                path.unanswered = Some(Unanswered::Failed);
+                path.record_failed_probe(now);
             }
             answers.iter().for_each(|answer| path.record_answer(*answer, now));
             now += SECOND;
@@ -312,6 +328,29 @@ mod tests {
         assert_eq!(after(&[&[], &[], &[], &[LOSSY]]), None);
         assert_eq!(after(&[&[], &[CLEAN], &[], &[CLEAN]]), Some(Impairment::Lossy));
         assert_eq!(after(&[&[], &[Late, CLEAN], &[], &[Late, CLEAN]]), None);
+    }
+
+    #[test]
+    fn outages_count_without_an_answer_between() {
+        let now = Instant::now();
+        let mut path = Path::new(now);
+        for _ in 0..2 {
+            assert_eq!(path.impairment(), None);
+            path.unanswered = Some(Unanswered::Refuted);
+            path.record_failed_probe(now);
+        }
+        assert_eq!(path.impairment(), Some(Impairment::Lossy));
+    }
+
+    #[test]
+    fn late_answer_excuses_nothing_after_a_handshake() {
+        let now = Instant::now();
+        let mut outliers = Outliers::new(SECOND, true, now);
+        for _ in 0..2 {
+            outliers.record_failed_probe("b", now);
+            [Late, CLEAN].into_iter().for_each(|it| outliers.record_answer("b", it, now));
+        }
+        assert_eq!(outliers.paths["b"].impairment(), Some(Impairment::Lossy));
     }
 
     #[test]

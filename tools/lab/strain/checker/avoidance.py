@@ -23,17 +23,19 @@ def avoidable(facts: Facts, observer: str, member: str) -> Spans:
     return _after_losses(facts, observer, member) | _quiet_times(facts, observer, member)
 
 
-def _after_losses(facts: Facts, *pair: str) -> Spans:
+def _after_losses(facts: Facts, observer: str, member: str) -> Spans:
     def under(*kinds: str) -> Spans:
-        return facts.under(pair[0], *kinds) | facts.under(pair[1], *kinds)
+        return facts.under(observer, *kinds) | facts.under(member, *kinds)
 
     blocked = under("blocked udp", "rejects udp")
-    if facts.plan.transport != "quic":
+    if facts.plan.transport == "quic":
+        blocked |= facts.under(member, "pause", "little cpu")
+    else:
         blocked &= under("blocked tcp", "rejects tcp")
     # An agent probes one member a second, and only while both run.
     clearing = SETTLE + CLEAN_PROBES * len(facts.plan.agents)
     spans = (under(*LOSING) | blocked).extended(clearing)
-    for start, end in facts.hindered[pair[0]] | facts.hindered[pair[1]]:
+    for start, end in facts.hindered[observer] | facts.hindered[member]:
         if spans.overlaps(start, start):
             spans |= Spans([(start, end + clearing)])
     return spans
