@@ -268,12 +268,14 @@ impl Catalog {
         let own = all.iter().filter(|it| *it.host.name == *self.0.node.name());
         let own_failing = own.filter(|instance| instance.status == Status::Critical).count();
         let down = all.count_services_down();
+        let not_run = self.0.registry.capacity.not_run();
         vec![
             Metric::size("services", services, "Services with an instance on a live member."),
             Metric::size("services_down", down, "Those of them without a healthy instance."),
             Metric::size("service_instances", instances, "Instances on live members."),
             Metric::size("service_instances_failing", failing, "Instances with a failing check."),
             Metric::size("own_services_failing", own_failing, "Own services with a failing check."),
+            Metric::size("checks_not_run", not_run, "Own checks that the agent cannot run."),
             Metric::size("services_stale", stale.into(), "1 while the answers are old."),
             Metric::size(
                 "service_storage_problems",
@@ -281,6 +283,12 @@ impl Catalog {
                 "Problems of stored services.",
             ),
         ]
+    }
+
+    /// Sets the number of descriptors that running checks may hold.
+    #[doc(hidden)]
+    pub fn limit_checks(&self, descriptors: usize) {
+        self.0.registry.capacity.set_descriptors(descriptors);
     }
 
     pub(crate) fn node(&self) -> &Node {

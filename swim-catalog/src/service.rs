@@ -73,6 +73,11 @@ pub(crate) fn is_label(text: &str) -> bool {
 }
 
 impl Service {
+    /// The keys of a service, for the messages of the program.
+    #[doc(hidden)]
+    pub const KEYS: &[&str] =
+        &["name", "id", "port", "address", "tags", "metadata", "weight", "checks"];
+
     /// Creates a service without checks.
     pub fn new(name: impl Into<String>, port: u16) -> Self {
         let (id, address, tags, metadata, checks) = Default::default();
@@ -129,5 +134,20 @@ impl Service {
             return self.checks.iter().try_for_each(Check::validate).map_err(CatalogError::Invalid);
         };
         Err(CatalogError::Invalid(why))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keys_are_those_that_serde_reads() {
+        let service = serde_json::from_str::<Service>(r#"{"": 0}"#).unwrap_err();
+        let check = serde_json::from_str::<Check>(r#"{"": 0}"#).unwrap_err();
+        for (error, keys) in [(service, Service::KEYS), (check, Check::KEYS)] {
+            let expected = format!("one of `{}` at", keys.join("`, `"));
+            assert!(error.to_string().contains(&expected), "{error}");
+        }
     }
 }

@@ -54,12 +54,14 @@ ERRORS = {
     ],
     "/v1/services": [
         FRACTION,
-        # A rule across fields.
-        r"a check has exactly one of",
+        # Rules across fields.
+        r"a check has exactly one of|only an HTTP check has|tls_ca_file needs|either tls_ca_file",
+        # The rules of HTTP for headers and for CONNECT.
+        r"the name of a header|the header |headers, with|expected a method",
         # The range of a text such as `1m30s`, and the addresses `0.0.0.0` and `::`.
         r"the times of a check are|the address must be one that clients can reach",
         # Lengths in bytes, and control characters.
-        r"an ID has 1 to|tags of 1 to|the metadata has at most",
+        r"an ID has 1 to|tags of 1 to|the metadata has at most|tls_ca_file is a path",
     ],
     "/v1/services/report": [
         # It depends on the service.

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use serde_json::{Value, json};
-use swim_catalog::Service;
+use swim_catalog::{Check, Service};
 use swim_cli::output::secrets;
 
 use crate::settings::document::Entry;
@@ -25,6 +25,9 @@ pub(crate) fn read(input: &Input<'_>, report: &mut Report) -> Vec<Service> {
         let (entries, errors_before) = (table.entries(report), report.error_count());
         let find = |key| entries.iter().find(|entry| entry.key == key);
         let pairs = find("metadata").map(|it| metadata::texts(it, input.table, names_file, report));
+        if let Some(checks) = find("checks") {
+            report_settings_in_headers(checks, input, report);
+        }
         let validate = |it: Service| it.validate().map(|()| it).map_err(|error| error.to_string());
         match table.deserialize().and_then(validate) {
             Ok(service) => services.push(service),
@@ -32,7 +35,7 @@ pub(crate) fn read(input: &Input<'_>, report: &mut Report) -> Vec<Service> {
             Err(why) => {
                 for (entry, value) in pairs.unwrap_or_default() {
                     let tried = try_service("metadata", json!({ entry.key: value }));
-                    report_error(&entry, tried, input, report);
+                    report_error(&entry, tried, report);
                 }
                 explain(&table, &entries, input, report);
                 if report.error_count() == errors_before {
@@ -56,6 +59,20 @@ fn names_file(about: &About, value: &str) -> bool {
     about.form.syntax == Syntax::File && (about.key.ends_with("_file") || is_path)
 }
 
+/// Reports settings below `[services.checks.headers]`, which would be sent and have no effect.
+fn report_settings_in_headers(checks: &Entry<'_>, input: &Input<'_>, report: &mut Report) {
+    for check in checks.elements().unwrap_or_default().iter().filter(|it| it.value().is_table()) {
+        let entries = check.entries(report);
+        let headers = entries.iter().find(|it| it.key == "headers" && it.has_header());
+        for header in headers.map(|it| it.entries(report)).unwrap_or_default() {
+            if let Some(hint) = hints::misplaced(header.key, input.table) {
+                let why = format!("{hint}, or write the headers in braces");
+                report.error(header.place().without_value(), why);
+            }
+        }
+    }
+}
+
 /// Reports each key of a service that is missing or invalid, apart from the metadata.
 fn explain(table: &Entry<'_>, entries: &[Entry<'_>], input: &Input<'_>, report: &mut Report) {
     for key in ["name", "port"] {
@@ -70,25 +87,23 @@ fn explain(table: &Entry<'_>, entries: &[Entry<'_>], input: &Input<'_>, report: 
             "checks" => {
                 let checks = entry.tables("[[services.checks]]", report);
                 let tried = try_service("checks", json!(vec![json!({"ttl": "1s"}); checks.len()]));
-                report_error(entry, tried, input, report);
+                report_error(entry, tried, report);
                 checks.iter().for_each(|check| explain_check(check, input, report));
             }
             "tags" if entry.value().is_array() => {
                 let tags = entry.elements().unwrap_or_default();
-                report_error(
-                    entry,
-                    try_service("tags", json!(vec!["a"; tags.len()])),
-                    input,
-                    report,
-                );
+                report_error(entry, try_service("tags", json!(vec!["a"; tags.len()])), report);
                 for tag in &tags {
                     let tried = to_json(tag).and_then(|tag| try_service("tags", json!([tag])));
-                    report_error(tag, tried, input, report);
+                    report_error(tag, tried, report);
                 }
+            }
+            key if !Service::KEYS.contains(&key) => {
+                hints::report_unknown(entry, Service::KEYS, input.table, report);
             }
             key => {
                 let tried = to_json(entry).and_then(|value| try_service(key, value));
-                report_error(entry, tried, input, report);
+                report_error(entry, tried, report);
             }
         }
     }
@@ -97,23 +112,22 @@ fn explain(table: &Entry<'_>, entries: &[Entry<'_>], input: &Input<'_>, report: 
 fn explain_check(table: &Entry<'_>, input: &Input<'_>, report: &mut Report) {
     let entries = table.entries(report);
     if entries.iter().filter(|entry| CHECK_KINDS.contains(&entry.key)).count() != 1 {
-        report_error(table, try_service("checks", json!([{}])), input, report);
+        report_error(table, try_service("checks", json!([{}])), report);
     }
     for entry in &entries {
-        let is_kind = CHECK_KINDS.contains(&entry.key);
-        let mut check = if is_kind { json!({}) } else { json!({"http": "http://localhost"}) };
-        let tried = to_json(entry).and_then(|value| {
-            check[entry.key] = value;
-            try_service("checks", json!([check]))
-        });
-        let is_known = |tried: &Result<(), String>| {
-            !tried.as_ref().is_err_and(|why| why.starts_with("unknown field"))
-        };
-        if !is_known(&tried) && is_known(&try_service(entry.key, Value::Null)) {
+        if Check::KEYS.contains(&entry.key) {
+            let is_kind = CHECK_KINDS.contains(&entry.key);
+            let mut check = if is_kind { json!({}) } else { json!({"http": "https://localhost"}) };
+            let tried = to_json(entry).and_then(|value| {
+                check[entry.key] = value;
+                try_service("checks", json!([check]))
+            });
+            report_error(entry, tried, report);
+        } else if Service::KEYS.contains(&entry.key) {
             let why = "this key belongs to the service: write it above [[services.checks]]";
             report.error(entry.place().without_value(), why);
         } else {
-            report_error(entry, tried, input, report);
+            hints::report_unknown(entry, Check::KEYS, input.table, report);
         }
     }
 }
@@ -133,24 +147,15 @@ fn try_service(key: &str, value: Value) -> Result<(), String> {
 }
 
 /// Reports an error of the catalog or of serde, in the words of TOML.
-fn report_error(
-    entry: &Entry<'_>,
-    tried: Result<(), String>,
-    input: &Input<'_>,
-    report: &mut Report,
-) {
+fn report_error(entry: &Entry<'_>, tried: Result<(), String>, report: &mut Report) {
     let Err(why) = tried else { return };
-    if why.starts_with("unknown field") {
-        let (_, expected) = why.rsplit_once(", expected one of ").unwrap_or_default();
-        let expected: Vec<_> = expected.split(", ").map(|key| key.trim_matches('`')).collect();
-        return hints::report_unknown(entry, &expected, input.table, report);
-    }
     let why = match secrets::without_value(why).as_str() {
         "expected u16" => "expected a whole number from 1 to 65535, without quotes".to_owned(),
         "expected u8" => "expected a whole number from 1 to 100, without quotes".to_owned(),
+        "expected a map" => "expected a table".to_owned(),
         "expected a sequence" => "expected a list".to_owned(),
         why => why.to_owned(),
     };
-    let has_secret = ["http", "command"].contains(&entry.key);
+    let has_secret = ["http", "command", "headers"].contains(&entry.key);
     report.error(if has_secret { entry.place().without_value() } else { entry.place() }, why);
 }

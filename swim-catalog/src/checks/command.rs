@@ -5,16 +5,17 @@ use std::process::Stdio;
 use swim_cluster::internal::shell;
 use tokio::io::{AsyncRead, AsyncReadExt as _, copy, sink};
 
-use super::{MAX_OUTPUT, Outcome};
+use super::MAX_OUTPUT;
+use super::failure::Failure;
 
-pub(super) async fn run(text: &str) -> Outcome {
+pub(super) async fn run(text: &str) -> Result<String, Failure> {
     // One pipe keeps the order of the output.
     let prefix = if cfg!(unix) { "exec 2>&1\n" } else { "" };
     let mut command = shell::command(&format!("{prefix}{text}"));
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
     // systemd accepts notifications from the agent alone, and logs all others.
     command.env_remove("NOTIFY_SOCKET");
-    let (mut child, group) = shell::spawn(command).map_err(|error| error.to_string())?;
+    let (mut child, group) = shell::spawn(command).map_err(|error| Failure::of(&error))?;
     let (stdout, stderr) = (read(child.stdout.take()), read(child.stderr.take()));
     let wait = async {
         let status = child.wait().await;
@@ -26,8 +27,8 @@ pub(super) async fn run(text: &str) -> Outcome {
     let output = stdout + &stderr;
     match status {
         Ok(status) if status.success() => Ok(output),
-        Ok(status) => Err(format!("{status} {output}")),
-        Err(error) => Err(error.to_string()),
+        Ok(status) => Err(Failure::Failed(format!("{status} {output}"))),
+        Err(error) => Err(Failure::NotRun(error.to_string())),
     }
 }
 

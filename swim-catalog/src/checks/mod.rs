@@ -1,12 +1,23 @@
 //! Health checks: their settings, their schedule, and the thresholds against flapping.
 //!
-//! A new kind needs a field of [`Check`], a line in `Check::kinds`, and an arm in `Runner::probe`.
+//! A new kind needs a field of [`Check`], a line in `Check::kinds`, and an arm in `Probe::run`.
 
+mod authorities;
+mod blocking;
 mod capacity;
 mod command;
+mod failure;
 mod http;
+mod lookups;
+mod probe;
+mod request;
 mod schedule;
+mod slots;
+mod tls;
 
+use std::collections::BTreeMap;
+use std::fmt;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,12 +27,14 @@ use tokio::time::timeout;
 
 use crate::status::Status;
 pub(crate) use capacity::Capacity;
+use probe::Probe;
+use request::Request;
 use schedule::Schedule;
 
 const MIN_TIME: Duration = Duration::from_millis(10);
 const MAX_TIME: Duration = Duration::from_secs(86_400);
 const MAX_THRESHOLD: u8 = 100;
-/// Maximum bytes of a URL, an address or a command.
+/// Maximum bytes of a URL, an address, a command or a path.
 const MAX_TARGET: usize = 4_096;
 /// Characters of a result that are kept.
 const MAX_OUTPUT: usize = 512;
@@ -30,12 +43,12 @@ const MAX_OUTPUT: usize = 512;
 pub(crate) type Outcome = Result<String, String>;
 
 /// A health check. It has exactly one of `http`, `tcp`, `ttl` and `command`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "_schemas", derive(schemars::JsonSchema))]
 #[serde(default, deny_unknown_fields, expecting = "a check with http, tcp, ttl or command")]
 #[non_exhaustive]
 pub struct Check {
-    /// Passes if a GET of this URL has a status from 200 to 399.
+    /// Passes if a request to this URL has a status from 200 to 399.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "_schemas", schemars(length(min = 1)))]
     pub http: Option<String>,
@@ -70,9 +83,63 @@ pub struct Check {
     /// Whether HTTPS accepts any certificate, and not only those of the system's authorities.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub tls_skip_verify: bool,
+    /// A PEM file on the agent's host. HTTPS trusts its certificates instead of the system's.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "_schemas", schemars(length(min = 1, max = MAX_TARGET)))]
+    pub tls_ca_file: Option<PathBuf>,
+    /// The method of the request, in capital letters. Default: `GET`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "_schemas", schemars(length(max = request::MAX_METHOD), pattern("^[A-Z]+$")))]
+    pub method: Option<String>,
+    /// Further headers of the request. No log, route or other member gets their values.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    #[cfg_attr(feature = "_schemas", schemars(extend("maxProperties" = request::MAX_HEADERS)))]
+    pub headers: BTreeMap<String, String>,
+    /// Whether the response after up to 10 redirects decides. By default, a redirect passes.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub follow_redirects: bool,
+}
+
+/// Leaves out the values of the headers, which may be secrets.
+impl fmt::Debug for Check {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Check")
+            .field("http", &self.http)
+            .field("tcp", &self.tcp)
+            .field("ttl", &self.ttl)
+            .field("command", &self.command)
+            .field("interval", &self.interval)
+            .field("timeout", &self.timeout)
+            .field("failures", &self.failures)
+            .field("successes", &self.successes)
+            .field("tls_skip_verify", &self.tls_skip_verify)
+            .field("tls_ca_file", &self.tls_ca_file)
+            .field("method", &self.method)
+            .field("headers", &self.headers.keys())
+            .field("follow_redirects", &self.follow_redirects)
+            .finish()
+    }
 }
 
 impl Check {
+    /// The keys of a check, for the messages of the program.
+    #[doc(hidden)]
+    pub const KEYS: &[&str] = &[
+        "http",
+        "tcp",
+        "ttl",
+        "command",
+        "interval",
+        "timeout",
+        "failures",
+        "successes",
+        "tls_skip_verify",
+        "tls_ca_file",
+        "method",
+        "headers",
+        "follow_redirects",
+    ];
+
     /// Creates a check of a URL.
     pub fn http(url: impl Into<String>) -> Self {
         Self { http: Some(url.into()), ..Self::default() }
@@ -106,11 +173,6 @@ impl Check {
         let mut targets = [&self.http, &self.tcp, &self.command].into_iter().flatten();
         let mut times = [self.ttl, self.interval, self.timeout].into_iter().flatten();
         let mut thresholds = [self.failures, self.successes].into_iter().flatten();
-        let has_port = |text: &String| {
-            let parts =
-                text.rsplit_once(':').filter(|(host, _)| !host.is_empty() && !host.contains('/'));
-            parts.is_some_and(|(_, port)| port.parse::<u16>().is_ok_and(|port| port > 0))
-        };
         if self.kinds().count() != 1 {
             Err("a check has exactly one of http, tcp, ttl and command".to_owned())
         } else if targets
@@ -121,10 +183,34 @@ impl Check {
             Err("the times of a check are 10ms to 24h".to_owned())
         } else if thresholds.any(|count| !(1..=MAX_THRESHOLD).contains(&count)) {
             Err(format!("the thresholds of a check are 1 to {MAX_THRESHOLD}"))
-        } else if self.tcp.as_ref().is_some_and(|address| !has_port(address)) {
+        } else if self.tcp.as_ref().is_some_and(|address| probe::split_address(address).is_none()) {
             Err("a TCP check needs HOST:PORT".to_owned())
         } else {
-            self.http.as_deref().map_or(Ok(()), |url| http::Target::parse(url).map(drop))
+            self.validate_http()
+        }
+    }
+
+    fn validate_http(&self) -> Result<(), String> {
+        let Some(url) = &self.http else {
+            let has_request = self.method.is_some() || !self.headers.is_empty();
+            if has_request || self.follow_redirects || self.tls_ca_file.is_some() {
+                let keys = "method, headers, follow_redirects and tls_ca_file";
+                return Err(format!("only an HTTP check has {keys}"));
+            }
+            return Ok(());
+        };
+        let request = Request::of(self, url)?;
+        let Some(path) = &self.tls_ca_file else { return Ok(()) };
+        let is_path =
+            |it: &str| (1..=MAX_TARGET).contains(&it.len()) && !it.contains(char::is_control);
+        if !path.to_str().is_some_and(is_path) {
+            Err(format!("tls_ca_file is a path of 1 to {MAX_TARGET} bytes of printable text"))
+        } else if self.tls_skip_verify {
+            Err("set either tls_ca_file or tls_skip_verify".to_owned())
+        } else if !request.target.is_https && !self.follow_redirects {
+            Err("tls_ca_file needs a URL with https".to_owned())
+        } else {
+            Ok(())
         }
     }
 }
@@ -133,7 +219,7 @@ impl Check {
 pub(crate) struct Runner {
     pub(crate) check: Check,
     reports: watch::Receiver<Outcome>,
-    schedule: Schedule,
+    schedule: Schedule<Probe>,
 }
 
 impl Runner {
@@ -142,7 +228,11 @@ impl Runner {
         reports: watch::Receiver<Outcome>,
         capacity: Arc<Capacity>,
     ) -> Self {
-        Self { check, reports, schedule: Schedule::new(capacity) }
+        Self {
+            check,
+            reports,
+            schedule: Schedule::new(Arc::clone(&capacity), Probe::new(capacity)),
+        }
     }
 
     /// Waits for the next result.

@@ -11,7 +11,7 @@ use tokio::time::{sleep, timeout};
 
 use super::responder::{Carrier, Responder};
 
-/// Maximum number of TCP connections. A further one replaces the oldest.
+/// Default maximum number of TCP connections. A further one replaces the oldest.
 const MAX_CONNECTIONS: usize = 128;
 /// Time for a question and its answer on a connection.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -27,6 +27,7 @@ pub struct Server {
     udp: std::net::UdpSocket,
     tcp: std::net::TcpListener,
     address: SocketAddr,
+    max_connections: usize,
 }
 
 impl Server {
@@ -41,10 +42,17 @@ impl Server {
             let tcp = std::net::TcpListener::bind(address)?;
             udp.set_nonblocking(true)?;
             tcp.set_nonblocking(true)?;
-            Ok(Self { udp, tcp, address })
+            Ok(Self { udp, tcp, address, max_connections: MAX_CONNECTIONS })
         };
         let retries = if address.port() == 0 { PORT_TRIES } else { 0 };
         (0..retries).find_map(|_| bind().ok()).map_or_else(bind, Ok)
+    }
+
+    /// Sets the maximum number of TCP connections.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn max_connections(self, max_connections: usize) -> Self {
+        Self { max_connections, ..self }
     }
 
     /// Returns the bound address.
@@ -69,7 +77,7 @@ impl Server {
             };
             while tasks.try_join_next().is_some() {}
             connections.retain(|task| !task.is_finished());
-            if connections.len() >= MAX_CONNECTIONS
+            if connections.len() >= self.max_connections
                 && let Some(oldest) = connections.pop_front()
             {
                 oldest.abort();

@@ -1,10 +1,17 @@
 //! Checks against servers on loopback.
 
+use std::fs;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use rcgen::{
+    BasicConstraints, Certificate, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair,
+};
 use swim_catalog::{Check, Service, Status};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpListener;
+use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
+use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::pki_types::PrivatePkcs8KeyDer;
 use tokio_rustls::rustls::{ServerConfig, crypto};
@@ -57,20 +64,214 @@ async fn http_check_follows_the_status() {
     }
 }
 
+/// Starts a server that answers each request with the parts that `respond` returns for it, and
+/// waits between them. Returns its URL, and the requests to which it has sent all parts.
+async fn scripted(
+    respond: impl Fn(&str) -> Vec<String> + Send + 'static,
+) -> (String, UnboundedReceiver<String>) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    let (answered, requests) = unbounded_channel();
+    tokio::spawn(async move {
+        let mut open = Vec::new();
+        while let Ok((mut stream, _)) = listener.accept().await {
+            let mut request = vec![0; 10_000];
+            let len = stream.read(&mut request).await.unwrap();
+            let request = String::from_utf8_lossy(&request[..len]).into_owned();
+            let mut is_complete = true;
+            for (number, part) in respond(&request).into_iter().enumerate() {
+                if number > 0 {
+                    sleep(SECOND / 50).await;
+                }
+                is_complete &= stream.write_all(part.as_bytes()).await.is_ok();
+            }
+            let _ = is_complete.then(|| answered.send(request));
+            open.push(stream);
+        }
+    });
+    (url, requests)
+}
+
+fn head(status: u16, length: usize) -> String {
+    format!("HTTP/1.1 {status} X\r\ncontent-length: {length}\r\n\r\n")
+}
+
+fn redirect(status: u16, location: &str) -> Vec<String> {
+    vec![format!("HTTP/1.1 {status} X\r\nlocation: {location}\r\ncontent-length: 0\r\n\r\n")]
+}
+
+fn with_token(url: String) -> Check {
+    let mut check = Check::http(url);
+    check.headers.insert("Authorization".to_owned(), "Bearer s3cr3t".to_owned());
+    check
+}
+
 #[tokio::test]
-async fn https_check_verifies_the_certificate_unless_told_not_to() {
-    let made = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
-    let key = PrivatePkcs8KeyDer::from(made.signing_key.serialize_der()).into();
+async fn http_check_lets_the_server_finish() {
+    let parts = [head(200, 3), "a".to_owned(), "b".to_owned(), "c".to_owned()];
+    let (url, mut requests) = scripted(move |_| parts.to_vec()).await;
+    assert_eq!(result(Check::http(url)).await, (true, "HTTP 200 OK".to_owned()));
+    let request = timeout(30 * SECOND, requests.recv()).await.unwrap().unwrap();
+    assert!(request.starts_with("GET / ") && request.contains("accept: */*\r\n"), "{request}");
+}
+
+#[tokio::test]
+async fn status_decides_if_the_body_never_ends() {
+    for (sent, limit) in [(1, SECOND / 2), (2 << 20, 3_600 * SECOND)] {
+        let (url, _) = scripted(move |_| vec![head(200, 1 << 30) + &"x".repeat(sent)]).await;
+        let mut check = Check::http(url);
+        check.timeout = Some(limit);
+        assert_eq!(result(check).await, (true, "HTTP 200 OK".to_owned()));
+    }
+}
+
+#[tokio::test]
+async fn failure_shows_the_body_without_secrets() {
+    let body = format!("no database\n  for s3cr3t {}", "x".repeat(20_000));
+    let (url, _) = scripted(move |_| vec![head(503, body.len()), body.clone()]).await;
+    assert!(!format!("{:?}", with_token(url.clone())).contains("s3cr3t"));
+    let (passed, output) = result(with_token(url)).await;
+    assert!(output.starts_with("HTTP 503 Service Unavailable: no database for *** xx"), "{output}");
+    assert!(!passed && output.len() == 512);
+}
+
+#[tokio::test]
+async fn request_has_the_method_and_the_headers() {
+    let (url, mut requests) = scripted(|_| vec![head(204, 0)]).await;
+    let mut check = with_token(url.replace("127.0.0.1", "localhost"));
+    check.method = Some("POST".to_owned());
+    check.headers.insert("Host".to_owned(), "shop".to_owned());
+    assert!(result(check).await.0);
+    let request = requests.recv().await.unwrap();
+    for part in ["POST / ", "authorization: Bearer s3cr3t", "host: shop", "content-length: 0"] {
+        assert!(request.contains(part) && !request.contains("localhost"), "{request}");
+    }
+}
+
+#[tokio::test]
+async fn redirects_are_followed_only_on_request() {
+    let (other, mut other_requests) = scripted(|_| vec![head(500, 0)]).await;
+    let (url, mut requests) = scripted(move |request| match request.split(' ').nth(1).unwrap() {
+        "/a/first" => redirect(307, "second"),
+        "/a/second" => redirect(303, &other),
+        "/ftp" => redirect(302, "ftp://127.0.0.1/"),
+        _ => redirect(302, "/circle"),
+    })
+    .await;
+    let mut check = with_token(format!("{url}/a/first"));
+    check.method = Some("POST".to_owned());
+    assert!(result(check.clone()).await.0);
+    requests.recv().await;
+
+    check.follow_redirects = true;
+    assert_eq!(result(check.clone()).await, (false, "HTTP 500 Internal Server Error".to_owned()));
+    requests.recv().await;
+    let (second, third) = (requests.recv().await.unwrap(), other_requests.recv().await.unwrap());
+    assert!(second.starts_with("POST /a/second ") && second.contains("s3cr3t"), "{second}");
+    assert!(third.starts_with("GET / ") && !third.contains("s3cr3t"), "{third}");
+    for (path, why) in [("circle", "more than 10 redirects"), ("ftp", "to an invalid URL")] {
+        check.http = Some(format!("{url}/{path}"));
+        let (passed, output) = result(check.clone()).await;
+        assert!(!passed && output.ends_with(why), "{output}");
+    }
+}
+
+#[test]
+fn invalid_requests_are_refused_without_their_secrets() {
+    for (keys, why) in [
+        (r#""tcp": "a:1", "method": "GET""#, "only an HTTP check"),
+        (r#""http": "http://a", "method": "get""#, "capital letters"),
+        (r#""http": "http://a", "method": """#, "capital letters"),
+        (r#""http": "http://a", "headers": {"a s3cr3t": ""}"#, "name of a header"),
+        (r#""http": "http://a", "headers": {"a": "s3cr3t\r\nb: c"}"#, "control character"),
+        (r#""http": "http://a", "headers": {"a": "s3cr3t", "A": ""}"#, "twice"),
+        (r#""http": "http://a", "headers": {"Content-Length": "1"}"#, "cannot set"),
+        (r#""http": "http://a", "tls_ca_file": "ca""#, "needs a URL with https"),
+        (r#""http": "https://a", "tls_ca_file": """#, "is a path"),
+        (r#""http": "https://a", "tls_ca_file": "ca", "tls_skip_verify": true"#, "either"),
+    ] {
+        let mut service = Service::new("web", 80);
+        service.checks.push(serde_json::from_str(&format!("{{{keys}}}")).unwrap());
+        let error = service.validate().unwrap_err().to_string();
+        assert!(error.contains(why) && !error.contains("s3cr3t"), "{keys}: {error}");
+    }
+}
+
+/// Returns the fields of a certificate as `openssl req -x509` makes it.
+fn self_signed(names: &[&str]) -> CertificateParams {
+    let names: Vec<_> = names.iter().map(|name| (*name).to_owned()).collect();
+    let mut fields = CertificateParams::new(names).unwrap();
+    fields.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    fields.distinguished_name.push(DnType::CommonName, "127.0.0.1");
+    fields
+}
+
+/// Starts an HTTPS server, and returns its check.
+async fn https_check(certificate: &Certificate, key: &KeyPair) -> Check {
+    let key = PrivatePkcs8KeyDer::from(key.serialize_der()).into();
     #[allow(deprecated, reason = "only for its lack of post-quantum algorithms")]
     let builder = ServerConfig::builder_with_provider(Arc::new(crypto::ring::default_provider()));
     let builder = builder.with_safe_default_protocol_versions().unwrap().with_no_client_auth();
-    let config = builder.with_single_cert(vec![made.cert.der().clone()], key).unwrap();
+    let config = builder.with_single_cert(vec![certificate.der().clone()], key).unwrap();
     let port = server(Some(Arc::new(config).into())).await;
-    let mut check = Check::http(format!("https://127.0.0.1:{port}/200"));
+    Check::http(format!("https://127.0.0.1:{port}/200"))
+}
+
+fn temporary_file(name: &str) -> PathBuf {
+    Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("{name}-{}.pem", std::process::id()))
+}
+
+#[tokio::test]
+async fn https_check_verifies_the_certificate_unless_told_not_to() {
+    let made = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
+    let mut check = https_check(&made.cert, &made.signing_key).await;
     let (passed, output) = result(check.clone()).await;
     assert!(!passed && output.contains("certificate"), "{output}");
     check.tls_skip_verify = true;
     assert_eq!(result(check).await, (true, "HTTP 200 OK".to_owned()));
+}
+
+#[tokio::test]
+async fn trusted_self_signed_certificate_needs_name_and_time() {
+    let (key, file) = (KeyPair::generate().unwrap(), temporary_file("self-signed"));
+    let mut expired = self_signed(&["127.0.0.1"]);
+    expired.not_after = rcgen::date_time_ymd(2001, 1, 1);
+    for (fields, expected) in [
+        (self_signed(&["127.0.0.1"]), "HTTP 200"),
+        (self_signed(&[]), "HTTP 200"),
+        (self_signed(&["other.example"]), "not valid for name"),
+        (expired, "Expired"),
+    ] {
+        let certificate = fields.self_signed(&key).unwrap();
+        fs::write(&file, certificate.pem()).unwrap();
+        let mut check = https_check(&certificate, &key).await;
+        check.tls_ca_file = Some(file.clone());
+        let (_, output) = result(check).await;
+        assert!(output.contains(expected), "{output}");
+    }
+    fs::remove_file(file).unwrap();
+}
+
+#[tokio::test]
+async fn changed_authorities_apply_without_a_restart() {
+    let authority =
+        || CertifiedIssuer::self_signed(self_signed(&[]), KeyPair::generate().unwrap()).unwrap();
+    let (right, wrong, key) = (authority(), authority(), KeyPair::generate().unwrap());
+    let fields = CertificateParams::new(["127.0.0.1".to_owned()]).unwrap();
+    let mut check = https_check(&fields.signed_by(&key, &right).unwrap(), &key).await;
+    let file = temporary_file("authority");
+    (check.tls_ca_file, check.interval) = (Some(file.clone()), Some(SECOND / 10));
+    check.timeout = Some(30 * SECOND);
+    let (catalog, mut service) = (alone().await, Service::new("web", 80));
+    service.checks.push(check);
+    catalog.configure(vec![service]).await.unwrap();
+    let shows = |text| catalog.checks("web")[0].output.contains(text);
+    until(|| shows("tls_ca_file")).await;
+    fs::write(&file, right.pem()).unwrap();
+    until(|| shows("HTTP 200")).await;
+    fs::write(&file, wrong.pem()).unwrap();
+    until(|| shows("invalid peer certificate")).await;
+    fs::remove_file(file).unwrap();
 }
 
 #[tokio::test]

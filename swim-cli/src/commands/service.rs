@@ -1,12 +1,14 @@
 //! `swim service`: changes the services of this agent.
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
+use std::path::{self, PathBuf};
 use std::time::Duration;
 
 use clap::{ArgGroup, Subcommand, ValueEnum};
 use swim_admin::routes::services::{IdBody, MaintenanceRequest, ReportRequest};
 use swim_catalog::{Check, Service};
-use swim_cluster::internal::duration;
+use swim_cluster::internal::{duration, file, home};
 
 use crate::client::Client;
 use crate::commands::{meta, services};
@@ -91,7 +93,7 @@ struct Definition {
     /// Share of the traffic, for load balancers.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..))]
     weight: u16,
-    /// Check that a GET of this URL has a status from 200 to 399.
+    /// Check that a request to this URL has a status from 200 to 399.
     #[arg(long, value_name = "URL", group = "check")]
     check_http: Option<String>,
     /// Check that this address accepts a connection.
@@ -115,24 +117,77 @@ struct Definition {
     /// Accept any certificate in an HTTPS check.
     #[arg(long, requires = "check_http")]
     check_tls_skip_verify: bool,
+    /// Trust the certificates of this PEM file on the agent's host, and not the system's.
+    #[arg(long, value_name = "FILE", requires = "check_http")]
+    check_tls_ca_file: Option<PathBuf>,
+    /// Method of the HTTP check [default: GET].
+    #[arg(long, value_name = "METHOD", requires = "check_http")]
+    check_method: Option<String>,
+    /// Header of the HTTP check; may be given several times. For secrets, @FILE reads one from each
+    /// line.
+    #[arg(long, value_name = "NAME: VALUE", requires = "check_http")]
+    check_header: Vec<String>,
+    /// Judge the response after redirects. By default, a redirect passes.
+    #[arg(long, requires = "check_http")]
+    check_follow_redirects: bool,
 }
 
 impl Definition {
-    fn service(&self) -> Service {
+    fn service(&self) -> Result<Service, String> {
         let mut service = Service::new(&self.name, self.port);
         (service.id, service.address) = (self.id.clone(), self.address);
         (service.tags, service.weight) = (self.tag.clone(), self.weight);
         service.metadata = self.meta.iter().cloned().collect();
-        let (http, tcp) = (self.check_http.as_ref(), self.check_tcp.as_ref());
-        let checks = [http.map(Check::http), tcp.map(Check::tcp), self.check_ttl.map(Check::ttl)];
+        let tcp = self.check_tcp.as_ref().map(Check::tcp);
+        let checks = [self.http_check()?, tcp, self.check_ttl.map(Check::ttl)];
         for mut check in checks.into_iter().flatten() {
             (check.interval, check.timeout) = (self.check_interval, self.check_timeout);
             (check.failures, check.successes) = (self.check_failures, self.check_successes);
-            check.tls_skip_verify = self.check_tls_skip_verify && check.http.is_some();
             service.checks.push(check);
         }
-        service
+        service.validate().map_err(|error| error.to_string())?;
+        Ok(service)
     }
+
+    fn http_check(&self) -> Result<Option<Check>, String> {
+        let Some(url) = &self.check_http else { return Ok(None) };
+        let mut check = Check::http(url);
+        check.tls_skip_verify = self.check_tls_skip_verify;
+        check.follow_redirects = self.check_follow_redirects;
+        check.method.clone_from(&self.check_method);
+        check.headers =
+            headers(&self.check_header).map_err(|why| format!("--check-header: {why}"))?;
+        if let Some(file) = &self.check_tls_ca_file {
+            // The agent has another working directory.
+            let file =
+                home::expand(file).and_then(|it| path::absolute(it).map_err(|it| it.to_string()));
+            check.tls_ca_file = Some(file.map_err(|why| format!("--check-tls-ca-file: {why}"))?);
+        }
+        Ok(Some(check))
+    }
+}
+
+/// Reads headers as curl does. The errors show no values, which may be secrets.
+fn headers(arguments: &[String]) -> Result<BTreeMap<String, String>, String> {
+    let mut headers = BTreeMap::new();
+    for argument in arguments {
+        let lines = match argument.strip_prefix('@') {
+            Some(path) => {
+                let text = file::read(&home::expand(path)?, 1)
+                    .map_err(|error| format!("{}: {error}", output::printable(path)))?;
+                let text = String::from_utf8(text).map_err(|_| "expected a file of text")?;
+                text.lines().filter(|line| !line.trim().is_empty()).map(str::to_owned).collect()
+            }
+            None => vec![argument.clone()],
+        };
+        for line in lines {
+            let (name, value) = line.split_once(':').ok_or("expected NAME: VALUE, or @FILE")?;
+            if headers.insert(name.to_owned(), value.trim().to_owned()).is_some() {
+                return Err("two headers have the same name".to_owned());
+            }
+        }
+    }
+    Ok(headers)
 }
 
 pub(crate) fn run(args: &Args) -> Result<(), Failure> {
@@ -143,8 +198,7 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
     };
     let (answer, done) = match &args.command {
         ServiceCommand::Add(definition) => {
-            let service = definition.service();
-            service.validate().map_err(|error| Failure::Usage(error.to_string()))?;
+            let service = definition.service().map_err(Failure::Usage)?;
             (client.put("/v1/services", &service), "added")
         }
         ServiceCommand::Rm(Id { id }) => return services::remove(id, &args.client),

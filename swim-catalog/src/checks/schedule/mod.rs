@@ -1,0 +1,183 @@
+//! Decides when a check by HTTP, TCP or command runs, and what happens if the agent cannot run it.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+
+use super::capacity::{Capacity, NotRunMark};
+use super::failure::Failure;
+use super::slots::Rank;
+use super::{Check, Outcome};
+
+const DEFAULT_INTERVAL: Duration = Duration::from_secs(10);
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(5);
+/// Intervals for which a check that cannot run keeps its status.
+const KEPT_INTERVALS: u32 = 4;
+/// Least time for which it does so.
+const MIN_KEPT_TIME: Duration = Duration::from_secs(4);
+/// Longest pause before the agent tries again to run a check.
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+/// A run is overdue after twice the time of the last one, but not before a sixteenth of its timeout
+/// or this time.
+const OVERDUE_TIME: Duration = Duration::from_millis(250);
+/// A timer that is later than this, and than half of the timeout, shows that the agent stood still.
+const MAX_TIMER_DELAY: Duration = Duration::from_millis(250);
+const NO_SLOT: &str = "too many checks run at once for the limit of open files";
+
+/// The work of a check.
+pub(super) trait Run {
+    /// Runs the check once.
+    async fn run(&mut self, check: &Check) -> Result<String, Failure>;
+
+    /// Returns the result of a run that was dropped, if it had one already.
+    fn early_result(&mut self, check: &Check) -> Option<Result<String, Failure>>;
+
+    /// Returns why a run that was dropped has no result after `limit`.
+    fn timeout_failure(&self, limit: Duration) -> Failure;
+}
+
+/// The runs of one check.
+pub(super) struct Schedule<R> {
+    capacity: Arc<Capacity>,
+    runs: R,
+    /// Later runs start at this time plus a multiple of the interval.
+    phase: Option<Instant>,
+    next_start: Instant,
+    rank: Rank,
+    last_duration: Duration,
+    /// Set while the check is due and has no result.
+    delay: Option<Delay>,
+}
+
+struct Delay {
+    due: Instant,
+    /// The time at which the lack of a result counts as a failure.
+    fails_at: Instant,
+    _mark: NotRunMark,
+}
+
+impl<R: Run> Schedule<R> {
+    pub(super) fn new(capacity: Arc<Capacity>, runs: R) -> Self {
+        Self {
+            capacity,
+            runs,
+            phase: None,
+            next_start: Instant::now(),
+            rank: Rank::New,
+            last_duration: Duration::ZERO,
+            delay: None,
+        }
+    }
+
+    /// Waits for the next result.
+    pub(super) async fn next(&mut self, check: &Check) -> Outcome {
+        let interval = check.interval.unwrap_or(DEFAULT_INTERVAL);
+        loop {
+            // A timer would wait for its next tick.
+            if self.next_start > Instant::now() {
+                sleep_until(self.next_start).await;
+            }
+            let (due, mut fails_at) = match &self.delay {
+                Some(delay) => (delay.due, delay.fails_at),
+                None => {
+                    let now = Instant::now();
+                    (now, now + MIN_KEPT_TIME.max(KEPT_INTERVALS * interval))
+                }
+            };
+            // An idle task should not have the memory of a TLS connection.
+            let result = Box::pin(self.try_run(check, interval, due)).await;
+            self.delay = None;
+            let why = match result {
+                Ok(output) => return Ok(output),
+                Err(Failure::Failed(why)) => return Err(why),
+                Err(Failure::NotRun(why)) => why,
+            };
+            let has_failed = Instant::now() >= fails_at;
+            if has_failed {
+                fails_at = Instant::now() + interval;
+            }
+            self.delay = Some(Delay { due, fails_at, _mark: self.capacity.report_not_run(&why) });
+            if has_failed {
+                return Err(format!("the agent cannot run this check: {why}"));
+            }
+        }
+    }
+
+    /// Tries to run the check, and sets the time of the next try.
+    async fn try_run(
+        &mut self,
+        check: &Check,
+        interval: Duration,
+        due: Instant,
+    ) -> Result<String, Failure> {
+        let capacity = Arc::clone(&self.capacity);
+        let slot = capacity.slots.acquire(self.rank, due, check.command.is_some());
+        let Ok(mut slot) = timeout(interval.max(RETRY_PAUSE), slot).await else {
+            return Err(Failure::NotRun(NO_SLOT.to_owned()));
+        };
+        capacity.wait_for_turn().await;
+
+        let limit = check.timeout.unwrap_or(interval.min(DEFAULT_TIMEOUT));
+        let overdue_after = OVERDUE_TIME.min(limit / 16).max(2 * self.last_duration);
+        let started = Instant::now();
+        let interrupted = async {
+            sleep(overdue_after).await;
+            slot.interrupted().await;
+        };
+        let ended = tokio::select! {
+            biased;
+            ended = timeout(limit, self.runs.run(check)) => Some(ended),
+            () = interrupted => None,
+        };
+        let duration = started.elapsed();
+        let stood_still = duration > limit + MAX_TIMER_DELAY.max(limit / 2);
+
+        let result = match (ended, self.runs.early_result(check)) {
+            (Some(Ok(Err(Failure::NotRun(why)))), _) => Err(Failure::NotRun(why)),
+            (Some(Ok(result)), _) => {
+                (self.rank, self.last_duration) = (Rank::Answered, duration);
+                result
+            }
+            // The end of the run is not worth the descriptors of others.
+            (_, Some(result)) => {
+                (self.rank, self.last_duration) = (Rank::Answered, Duration::ZERO);
+                result
+            }
+            (Some(Err(_)), None) if stood_still => {
+                Err(Failure::NotRun("the agent was paused, or lacks CPU time".to_owned()))
+            }
+            (Some(Err(_)), None) => {
+                (self.rank, self.last_duration) = (Rank::TimedOut, limit);
+                Err(self.runs.timeout_failure(limit))
+            }
+            (None, None) => {
+                let before = if let Rank::Interrupted(count) = self.rank { count } else { 0 };
+                self.rank = Rank::Interrupted(before.saturating_add(1));
+                self.last_duration = duration;
+                return Err(Failure::NotRun(NO_SLOT.to_owned()));
+            }
+        };
+        self.next_start = match result {
+            Err(Failure::NotRun(_)) => started + interval.min(RETRY_PAUSE),
+            _ => self.start_after(started, interval),
+        };
+        result
+    }
+
+    /// Returns the first regular start after `started`. Checks that were delayed together thus do
+    /// not stay together.
+    fn start_after(&mut self, started: Instant, interval: Duration) -> Instant {
+        let phase = *self.phase.get_or_insert_with(|| started + self.capacity.spread(interval));
+        match started.checked_duration_since(phase) {
+            Some(passed) => {
+                let late = passed.as_nanos() % interval.as_nanos();
+                started + interval - Duration::from_nanos(late as u64)
+            }
+            None => phase,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,146 @@
+//! The TLS client of checks, and the server certificates that it accepts.
+
+use std::sync::Arc;
+
+use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
+use tokio_rustls::client::TlsStream;
+use tokio_rustls::rustls::client::danger::{
+    HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier,
+};
+use tokio_rustls::rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
+use tokio_rustls::rustls::crypto::{
+    WebPkiSupportedAlgorithms, ring, verify_tls12_signature, verify_tls13_signature,
+};
+use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use tokio_rustls::rustls::server::ParsedCertificate;
+use tokio_rustls::rustls::{
+    CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme,
+};
+use x509_parser::parse_x509_certificate;
+
+/// Certificates that are trusted as authorities, and as those of servers.
+#[derive(Debug)]
+pub(super) struct Trusted {
+    certificates: Vec<CertificateDer<'static>>,
+    roots: RootCertStore,
+}
+
+impl Trusted {
+    pub(super) fn new(certificates: Vec<CertificateDer<'static>>) -> Self {
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(certificates.iter().map(|it| it.as_ref().into()));
+        Self { certificates, roots }
+    }
+}
+
+/// Runs the handshake. Without `trusted`, the server may have any certificate.
+pub(super) async fn connect(
+    stream: TcpStream,
+    host: &str,
+    trusted: Option<Arc<Trusted>>,
+) -> Result<TlsStream<TcpStream>, String> {
+    #[allow(deprecated, reason = "only for its lack of post-quantum algorithms")]
+    let provider = Arc::new(ring::default_provider());
+    let verifier = Verifier { trusted, algorithms: provider.signature_verification_algorithms };
+    let config = ClientConfig::builder_with_provider(provider)
+        .with_safe_default_protocol_versions()
+        .map_err(|error| error.to_string())?
+        .dangerous()
+        .with_custom_certificate_verifier(Arc::new(verifier))
+        .with_no_client_auth();
+    let name = ServerName::try_from(host.to_owned()).map_err(|error| error.to_string())?;
+    let connected = TlsConnector::from(Arc::new(config)).connect(name, stream).await;
+    connected.map_err(|error| error.to_string())
+}
+
+#[derive(Debug)]
+struct Verifier {
+    trusted: Option<Arc<Trusted>>,
+    algorithms: WebPkiSupportedAlgorithms,
+}
+
+/// Verifies a server's certificate that is trusted itself, as OpenSSL does. rustls would refuse the
+/// usual self-signed one, which calls itself an authority and may have only a common name.
+fn verify_trusted(
+    der: &CertificateDer<'_>,
+    name: &ServerName<'_>,
+    now: UnixTime,
+) -> Result<(), Error> {
+    let (_, fields) = parse_x509_certificate(der).map_err(|_| CertificateError::BadEncoding)?;
+    let now = i64::try_from(now.as_secs()).unwrap_or(i64::MAX);
+    if now < fields.validity().not_before.timestamp() {
+        return Err(CertificateError::NotValidYet.into());
+    }
+    if now > fields.validity().not_after.timestamp() {
+        return Err(CertificateError::Expired.into());
+    }
+    let usage = fields.extended_key_usage().map_err(|_| CertificateError::BadEncoding)?;
+    if usage.is_some_and(|usage| !usage.value.server_auth) {
+        return Err(CertificateError::InvalidPurpose.into());
+    }
+    let mut common_names = fields.subject().iter_common_name().filter_map(|it| it.as_str().ok());
+    if matches!(fields.subject_alternative_name(), Ok(None))
+        && common_names.any(|common| common.eq_ignore_ascii_case(&name.to_str()))
+    {
+        return Ok(());
+    }
+    verify_server_name(&ParsedCertificate::try_from(der)?, name)
+}
+
+impl ServerCertVerifier for Verifier {
+    fn verify_server_cert(
+        &self,
+        der: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        name: &ServerName<'_>,
+        _ocsp: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, Error> {
+        match &self.trusted {
+            None => {}
+            Some(trusted) if trusted.certificates.contains(der) => verify_trusted(der, name, now)?,
+            Some(trusted) => {
+                let (parsed, algorithms) = (ParsedCertificate::try_from(der)?, self.algorithms.all);
+                let roots = &trusted.roots;
+                verify_server_cert_signed_by_trust_anchor(
+                    &parsed,
+                    roots,
+                    intermediates,
+                    now,
+                    algorithms,
+                )?;
+                verify_server_name(&parsed, name)?;
+            }
+        }
+        Ok(ServerCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        der: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        match self.trusted {
+            Some(_) => verify_tls12_signature(message, der, signature, &self.algorithms),
+            None => Ok(HandshakeSignatureValid::assertion()),
+        }
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        der: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        match self.trusted {
+            Some(_) => verify_tls13_signature(message, der, signature, &self.algorithms),
+            None => Ok(HandshakeSignatureValid::assertion()),
+        }
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.algorithms.supported_schemes()
+    }
+}
