@@ -16,17 +16,15 @@ use crate::error::ApiError;
 use crate::listener::LimitedListener;
 use crate::{Token, auth, host};
 
-/// Maximum number of connections. Prometheus holds one for each service.
-const MAX_CONNECTIONS: usize = 4_096;
-/// File descriptors that are left to the rest of the agent.
-const RESERVED_FILES: usize = 768;
+/// Connections that may wait to be accepted. Prometheus opens one for each service.
+const BACKLOG: u32 = 4_096;
 
 /// Binds the port, with a queue for clients that all connect at once.
 pub fn bind(address: SocketAddr) -> io::Result<std::net::TcpListener> {
     let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
     socket.set_reuseaddr(cfg!(unix))?;
     socket.bind(address)?;
-    socket.listen(MAX_CONNECTIONS as u32)?.into_std()
+    socket.listen(BACKLOG)?.into_std()
 }
 
 /// Answers requests until it is dropped.
@@ -34,6 +32,7 @@ pub async fn serve(
     listener: std::net::TcpListener,
     catalog: Catalog,
     token: Option<Token>,
+    max_connections: usize,
 ) -> io::Result<()> {
     let listener = TcpListener::from_std(listener)?;
     let router = consul::router(catalog)
@@ -41,17 +40,7 @@ pub async fn serve(
         .layer(middleware::from_fn(host::require_host))
         .layer(middleware::from_fn(connection::record_progress))
         .into_make_service_with_connect_info::<Progress>();
-    axum::serve(LimitedListener::new(listener, make_room(), Arc::default()), router).await
-}
-
-/// Raises the limit of open files, which is often 1,024. Returns the connections that it allows.
-fn make_room() -> usize {
-    let files = crate::open_files::allow(MAX_CONNECTIONS + RESERVED_FILES);
-    let connections = files.saturating_sub(RESERVED_FILES).max(16);
-    if connections < MAX_CONNECTIONS {
-        tracing::info!("Consul's clients get {connections} connections: {files} files may be open");
-    }
-    connections
+    axum::serve(LimitedListener::new(listener, max_connections, Arc::default()), router).await
 }
 
 async fn authenticate(

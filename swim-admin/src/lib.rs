@@ -19,9 +19,6 @@ pub mod flags;
 mod host;
 mod listener;
 mod metrics;
-#[cfg(feature = "server")]
-#[doc(hidden)]
-pub mod open_files;
 mod openapi;
 #[doc(hidden)]
 pub mod patterns;

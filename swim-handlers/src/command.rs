@@ -29,6 +29,8 @@ pub struct Surroundings {
     pub http_addr: String,
     pub token_file: OsString,
     pub data_dir: Option<PathBuf>,
+    /// The descriptors that all running commands may hold.
+    pub descriptors: usize,
 }
 
 /// Runs one command to its end. Its output is the answer to a query. When `terminate` becomes true,

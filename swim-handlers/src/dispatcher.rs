@@ -15,7 +15,7 @@ use tracing::{info, warn};
 use crate::command::{self, Surroundings};
 use crate::filter::{Handler, Input};
 use crate::missed::MissedEvents;
-use crate::queue::Queue;
+use crate::queue::{Queue, max_commands};
 use crate::restart::KnownMembers;
 use crate::stderr::{MAX_BACKGROUND, Quota};
 use crate::trigger::{ServiceChange, Subscription, Trigger};
@@ -269,11 +269,13 @@ impl Dispatcher {
         let is_shared = |handler: &Handler| handler.input == Input::Serf && !handler.is_parallel;
         let shared = self.runners.iter().filter(|runner| is_shared(&runner.handler));
         let turn = shared.filter_map(|runner| Some((runner.queue.turn()?, runner.id))).min();
+        let max = max_commands(self.surroundings.descriptors, self.runners.len());
         for Runner { id, handler, queue, quota, .. } in &mut self.runners {
             let has_turn = !is_shared(handler) || turn.is_some_and(|(_, first)| first == *id);
+            let max_member_events = if handler.is_parallel { max } else { 1 };
             let mut next = || {
-                let event = has_turn.then(|| queue.start_member_event(handler.is_parallel));
-                event.flatten().or_else(|| queue.start_other())
+                let event = has_turn.then(|| queue.start_member_event(max_member_events));
+                event.flatten().or_else(|| queue.start_other(max))
             };
             while let Some(trigger) = next() {
                 let (id, handler) = (*id, Arc::clone(handler));

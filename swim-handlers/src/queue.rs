@@ -11,6 +11,8 @@ use crate::trigger::Trigger;
 
 /// Maximum number of commands that run side by side, for each of the two kinds.
 const MAX_COMMANDS: usize = 8;
+/// Descriptors of a running command: three pipes, and one for its process.
+const COMMAND_DESCRIPTORS: usize = 4;
 /// Maximum number of user events and queries that wait.
 const MAX_WAITING: usize = 256;
 /// Number of waiting member events from which a new one replaces the last one of the same member
@@ -44,6 +46,12 @@ fn key(trigger: &Trigger) -> Option<(String, String)> {
         }
         _ => None,
     }
+}
+
+/// Returns how many commands of each kind a handler may run side by side. Each handler has an equal
+/// part of the descriptors, so that those that hang delay no other.
+pub(super) fn max_commands(descriptors: usize, handlers: usize) -> usize {
+    (descriptors / (2 * COMMAND_DESCRIPTORS * handlers.max(1))).clamp(1, MAX_COMMANDS)
 }
 
 impl Queue {
@@ -88,9 +96,9 @@ impl Queue {
         Some(trigger)
     }
 
-    /// Returns the next member event, if its command may start.
-    pub(super) fn start_member_event(&mut self, is_parallel: bool) -> Option<Arc<Trigger>> {
-        if self.running_member_events >= if is_parallel { MAX_COMMANDS } else { 1 } {
+    /// Returns the next member event, if fewer than `max` of their commands run.
+    pub(super) fn start_member_event(&mut self, max: usize) -> Option<Arc<Trigger>> {
+        if self.running_member_events >= max {
             return None;
         }
         let trigger = self.pop_member_event()?;
@@ -98,9 +106,9 @@ impl Queue {
         Some(trigger)
     }
 
-    /// Returns the next user event or query, if its command may start.
-    pub(super) fn start_other(&mut self) -> Option<Arc<Trigger>> {
-        if self.running_others >= MAX_COMMANDS {
+    /// Returns the next user event or query, if fewer than `max` of their commands run.
+    pub(super) fn start_other(&mut self, max: usize) -> Option<Arc<Trigger>> {
+        if self.running_others >= max {
             return None;
         }
         let trigger = self.others.pop_front()?;
@@ -155,8 +163,8 @@ mod tests {
     /// Runs all member events. Returns their names and kinds.
     fn drain(queue: &mut Queue) -> Vec<(String, String)> {
         let mut run = Vec::new();
-        while let Some(trigger) = queue.start_member_event(false) {
-            assert!(queue.start_member_event(false).is_none(), "one runs at a time");
+        while let Some(trigger) = queue.start_member_event(1) {
+            assert!(queue.start_member_event(1).is_none(), "one runs at a time");
             run.extend(key(&trigger));
             queue.finish(true);
         }
@@ -191,6 +199,15 @@ mod tests {
     fn parallel_handler_runs_eight_member_events() {
         let mut queue = Queue::default();
         (1..20).for_each(|number| _ = queue.push(number, &event(number, Alive)));
-        assert_eq!(std::iter::from_fn(|| queue.start_member_event(true)).count(), MAX_COMMANDS);
+        assert_eq!(
+            std::iter::from_fn(|| queue.start_member_event(MAX_COMMANDS)).count(),
+            MAX_COMMANDS
+        );
+    }
+
+    #[test]
+    fn handlers_divide_the_descriptors() {
+        assert_eq!([1, 3, 50].map(|handlers| max_commands(90, handlers)), [8, 3, 1]);
+        assert_eq!(max_commands(1_024, 16), MAX_COMMANDS);
     }
 }

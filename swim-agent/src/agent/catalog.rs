@@ -18,14 +18,13 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 use tracing::error;
 
+use crate::agent::shares::{CATALOG_DISK_THREADS, Listeners, Shares};
 use crate::settings::Settings;
 
 /// Time limit for the last write.
 const SAVE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Time limit for killing the commands of checks.
 const STOP_TIMEOUT: Duration = Duration::from_millis(200);
-/// Maximum number of threads that resolve the names in checks, or wait for the disk.
-const BLOCKING_THREADS: usize = 8;
 
 /// The bound ports, which answer nothing yet.
 pub(crate) struct Ports {
@@ -52,6 +51,10 @@ impl Ports {
         })
     }
 
+    pub(super) fn listeners(&self) -> Listeners {
+        Listeners { dns: self.dns.is_some(), consul: self.consul.is_some() }
+    }
+
     /// Returns the lines for the banner.
     pub(crate) fn addresses(&self) -> Vec<(&'static str, SocketAddr)> {
         let dns = self.dns.as_ref().map(|server| ("dns", server.local_addr()));
@@ -63,7 +66,7 @@ impl Ports {
 /// Starts a runtime on a thread of its own.
 fn spawn_thread(name: &str) -> io::Result<(Handle, Stop)> {
     let mut builder = runtime::Builder::new_current_thread();
-    let runtime = builder.enable_all().max_blocking_threads(BLOCKING_THREADS).build()?;
+    let runtime = builder.enable_all().max_blocking_threads(CATALOG_DISK_THREADS).build()?;
     let (handle, (mut ended, stop)) = (runtime.handle().clone(), oneshot::channel());
     let (alive, is_dead) = oneshot::channel::<()>();
     thread::Builder::new().name(name.to_owned()).spawn(move || {
@@ -89,9 +92,10 @@ pub(crate) struct Services {
 
 impl Services {
     /// Starts the checks and the servers. Handlers subscribe to instances by `changes`.
-    pub(crate) async fn start(
+    pub(super) async fn start(
         (node, settings): (&Node, &Settings),
         ports: Ports,
+        shares: Shares,
         changes: mpsc::UnboundedReceiver<Subscription>,
     ) -> Result<Self, Failure> {
         let failed = cannot("start the catalog");
@@ -102,10 +106,11 @@ impl Services {
             Catalog::start_before(&node, data_dir.as_deref(), &services).await
         });
         let catalog = started.await.map_err(|error| failed(error.into()))?;
+        catalog.limit_checks(shares.checks);
         let configured = catalog.configure(settings.services.clone()).await;
         configured.map_err(|error| Failure::Usage(format!("services: {error}")))?;
         runtime.spawn(swim_handlers::services::forward(catalog.clone(), changes));
-        let servers = serve(&catalog, settings, ports).map_err(failed)?;
+        let servers = serve(&catalog, settings, ports, shares).map_err(failed)?;
         Ok(Self { catalog, checks, _servers: servers })
     }
 
@@ -118,7 +123,12 @@ impl Services {
     }
 }
 
-fn serve(catalog: &Catalog, settings: &Settings, ports: Ports) -> io::Result<Option<Stop>> {
+fn serve(
+    catalog: &Catalog,
+    settings: &Settings,
+    ports: Ports,
+    shares: Shares,
+) -> io::Result<Option<Stop>> {
     if ports.addresses().is_empty() {
         return Ok(None);
     }
@@ -130,12 +140,13 @@ fn serve(catalog: &Catalog, settings: &Settings, ports: Ports) -> io::Result<Opt
     };
     if let Some(server) = ports.dns {
         let domain = settings.dns_domain.clone();
-        let serving = server.serve(Responder::new(catalog.clone(), domain));
+        let serving =
+            server.max_connections(shares.dns).serve(Responder::new(catalog.clone(), domain));
         runtime.spawn(async move { log("DNS", serving.await) });
     }
     if let Some(listener) = ports.consul {
         let token = settings.http_token_file.as_ref().map(|file| file.token.clone());
-        let serving = consul::serve(listener, catalog.clone(), token);
+        let serving = consul::serve(listener, catalog.clone(), token, shares.consul);
         runtime.spawn(async move { log("Consul's clients", serving.await) });
     }
     Ok(Some(stop))

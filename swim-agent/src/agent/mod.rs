@@ -6,6 +6,7 @@ mod catalog;
 pub(crate) mod logging;
 mod orphans;
 mod reload;
+mod shares;
 mod systemd;
 
 use std::cell::Cell;
@@ -27,13 +28,7 @@ use crate::early_signals::EarlySignals;
 use crate::settings::{self, Certificates, Flags, Loaded, Scope, Settings, Tls};
 use logging::{Log, LogFormat};
 use reload::{Reload, Targets};
-
-/// Maximum number of threads for blocking work, such as filters over all members and reading files.
-/// Tokio's default of 512 exceeds the task limit of many services.
-const BLOCKING_THREADS: usize = 16;
-
-/// Number of files that an agent may need to have open. The default limit of macOS is 256.
-const OPEN_FILES: usize = 1_024;
+use shares::{BLOCKING_THREADS, Shares};
 
 /// Time limit for the leave. With the API and the log, a stop then takes less than 10 s.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(7);
@@ -72,11 +67,11 @@ pub(crate) fn run(args: Args, early_signals: EarlySignals) -> Result<(), Failure
     for warning in &loaded.warnings {
         warn!("{}", printable(warning));
     }
-    swim_admin::open_files::allow(OPEN_FILES);
+    let open_files = shares::raise_limit();
     let mut runtime = runtime::Builder::new_current_thread();
     let runtime = runtime.enable_all().max_blocking_threads(BLOCKING_THREADS).build();
     let runtime = runtime.map_err(cannot("start"))?;
-    let done = runtime.block_on(serve(flags, loaded, log.clone(), early_signals));
+    let done = runtime.block_on(serve(flags, loaded, open_files, log.clone(), early_signals));
     // An open DNS lookup must not delay the exit.
     runtime.shutdown_background();
     log.finish();
@@ -86,6 +81,7 @@ pub(crate) fn run(args: Args, early_signals: EarlySignals) -> Result<(), Failure
 async fn serve(
     flags: Flags,
     Loaded { settings, tls, .. }: Loaded,
+    open_files: usize,
     log: Log,
     early_signals: EarlySignals,
 ) -> Result<(), Failure> {
@@ -96,6 +92,10 @@ async fn serve(
     let certificates = Certificates::default();
     #[cfg(feature = "catalog")]
     let ports = catalog::Ports::bind(&settings)?;
+    #[cfg(feature = "catalog")]
+    let shares = Shares::new(open_files, ports.listeners());
+    #[cfg(not(feature = "catalog"))]
+    let shares = Shares::new(open_files, shares::Listeners::default());
     let (bound, handle) = tokio::select! {
         started = start(&settings, tls.clone(), certificates.clone()) => started?,
         signal = signals.next() => {
@@ -111,14 +111,17 @@ async fn serve(
         http_addr: http_addr.for_commands(),
         token_file: token_file.map(|file| file.path.clone().into()).unwrap_or_default(),
         data_dir: settings.data_dir.clone(),
+        descriptors: shares.handlers,
     };
     // No member has joined yet, so handlers receive every event.
     let (services, changes) = mpsc::unbounded_channel();
     let mut handlers = Handlers::start(surroundings, settings.handlers(), services)
         .map_err(cannot("start event handlers"))?;
     #[cfg(feature = "catalog")]
-    let (ports, services) =
-        (ports.addresses(), catalog::Services::start((&handle, &settings), ports, changes).await?);
+    let (ports, services) = (
+        ports.addresses(),
+        catalog::Services::start((&handle, &settings), ports, shares, changes).await?,
+    );
     #[cfg(not(feature = "catalog"))]
     let (ports, ()) = ([], drop(changes));
     let (sender, mut leave) = mpsc::channel(1);

@@ -3,13 +3,13 @@
 
 use std::fs;
 use std::io::{Read as _, Write as _};
-use std::net::TcpStream;
+use std::net::{TcpListener, TcpStream};
 use std::os::unix::fs::PermissionsExt as _;
 
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use crate::common::{Agent, assert_fails, directory, file, run, until};
+use crate::common::{Agent, assert_fails, directory, file, run, stderr, until};
 
 pub(crate) fn statuses(agent: &Agent) -> Vec<String> {
     let body = agent.get("/v1/services");
@@ -194,4 +194,64 @@ fn blocking_queries_wait_for_their_service() {
     for answer in waiting.into_iter().map(receive) {
         assert!(answer.ends_with("\r\n\r\n[]") && !answer.contains(index), "{answer}");
     }
+}
+
+#[test]
+fn flags_of_an_http_check_shape_its_request() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("--check-http=http://{}/", listener.local_addr().unwrap());
+    let secret = format!("--check-header=@{}", file("check-headers", "X-Token: s3cr3t\r\n\n"));
+    let agent = Agent::start("a", &["--log-level=debug"]);
+    let add = ["service", "add", "web", "--port=80", &url, "--check-timeout=1m"];
+    let refused = agent.run(&[&add[..], &["--check-header=s3cr3t"]].concat());
+    assert_fails(&refused, 2, "--check-header: expected NAME: VALUE");
+    agent.ok(&[&add[..], &["--check-method=PUT", "--check-header=Host: shop", &secret]].concat());
+
+    let (mut stream, _) = listener.accept().unwrap();
+    let mut request = [0; 1_000];
+    let len = stream.read(&mut request).unwrap();
+    let request = String::from_utf8_lossy(&request[..len]);
+    assert!(request.starts_with("PUT / ") && request.contains("x-token: s3cr3t\r\n"), "{request}");
+    write!(stream, "HTTP/1.0 500 X\r\n\r\n{request}").unwrap();
+    drop(stream);
+    until("the failure is logged", || agent.process.stderr().contains("host: shop"));
+    let shown = agent.get("/v1/services").to_string() + &agent.process.stderr();
+    assert!(!shown.contains("s3cr3t"), "{shown}");
+}
+
+#[test]
+fn errors_in_headers_show_no_secret() {
+    let check = "[[services]]\nname = 'a'\nport = 1\n[[services.checks]]\nhttp = 'http://a'\n";
+    for (keys, why) in [
+        ("headers = 'X-Token: s3cr3t'", "expected a table"),
+        ("headers = { X-Token = ['s3cr3t'] }", "expected a string"),
+        ("header = { X-Token = 's3cr3t' }", "did you mean `headers`"),
+        ("[services.checks.headers]\nkeyring_file = 's3cr3t'", "it is a setting"),
+    ] {
+        let output = run(&["check-config", &file("headers.toml", &format!("{check}{keys}"))]);
+        let errors = stderr(&output);
+        assert!(errors.contains(why) && !errors.contains("s3cr3t"), "{errors}");
+    }
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn check_without_descriptors_keeps_its_status() {
+    use rustix::process::{Resource, Rlimit, getrlimit, prlimit};
+    let agent = Agent::start("a", &[]);
+    for (name, host) in [("address", "127.0.0.1"), ("name", "localhost")] {
+        let check = format!("--check-tcp={host}:{}", agent.http.port());
+        let times = ["--check-interval=100ms", "--check-timeout=1m"];
+        agent.ok(&[&["service", "add", name, "--port=80", &check], &times[..]].concat());
+    }
+    let both_pass = || statuses(&agent) == ["address passing", "name passing"];
+    until("both pass", both_pass);
+    let none = Rlimit { current: Some(3), ..getrlimit(Resource::Nofile) };
+    let before = prlimit(Some(agent.process.pid()), Resource::Nofile, none).unwrap();
+    until("both fail at last", || agent.process.stderr().matches("check fails").count() == 2);
+    let log = agent.process.stderr();
+    assert!(log.contains("some checks cannot run"), "{log}");
+    assert_eq!(log.matches("check fails: the agent cannot run this check").count(), 2, "{log}");
+    prlimit(Some(agent.process.pid()), Resource::Nofile, before).unwrap();
+    until("both pass again", both_pass);
 }

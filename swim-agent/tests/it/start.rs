@@ -228,10 +228,10 @@ fn burst_of_filters_uses_few_threads() {
 
 #[test]
 fn agent_raises_a_low_limit_of_open_files() {
-    let script = "ulimit -S -n 256 && exec \"$0\" \"$@\"";
+    let script = "ulimit -S -n 256 && ulimit -H -n 2000 && exec \"$0\" \"$@\"";
     let mut shell = std::process::Command::new("sh");
     crate::common::without_settings(&mut shell).args(["-c", script, env!("CARGO_BIN_EXE_swim")]);
     shell.args(QUIET).args(["--http-addr=127.0.0.1:0", "--event-handler=query:files=ulimit -n"]);
     let answer = Agent::of("a", shell).ok(&["query", "files", "--timeout", "30s"]);
-    assert!(answer.contains("1024"), "{answer}");
+    assert!(answer.contains("2000"), "{answer}");
 }
