@@ -20,8 +20,8 @@
 //! # }
 //! ```
 //!
-//! Checks hold at most a quarter of the process's limit of open files. They look up names on threads
-//! of their own, so a silent name server does not block the pool of the runtime.
+//! Checks hold at most a quarter of the process's limit of open files. They look up names on
+//! threads of their own, so a silent name server does not block the pool of the runtime.
 //!
 //! [`dns`], [`prometheus`] and [`consul`] give the same answers to programs that know nothing of
 //! this crate.

@@ -89,7 +89,8 @@ pub struct Check {
     pub tls_ca_file: Option<PathBuf>,
     /// The method of the request, in capital letters. Default: `GET`.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "_schemas", schemars(length(max = request::MAX_METHOD), pattern("^[A-Z]+$")))]
+    #[cfg_attr(feature = "_schemas", schemars(length(max = request::MAX_METHOD)))]
+    #[cfg_attr(feature = "_schemas", schemars(pattern("^[A-Z]+$")))]
     pub method: Option<String>,
     /// Further headers of the request. No log, route or other member gets their values.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]

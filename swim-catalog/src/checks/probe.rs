@@ -11,7 +11,7 @@ use super::capacity::Capacity;
 use super::failure::Failure;
 use super::http::{self, Response};
 use super::lookups::Name;
-use super::request::Request;
+use super::request::{Request, Target};
 use super::schedule::Run;
 use super::tls::{self, Trusted};
 use super::{Check, command};
@@ -29,6 +29,9 @@ enum Step {
 pub(super) struct Probe {
     capacity: Arc<Capacity>,
     step: Step,
+    request: Option<Box<Request>>,
+    addresses: Vec<SocketAddr>,
+    trusted: Option<Arc<Trusted>>,
     response: Option<Response>,
     /// These keep their last results from one run to the next.
     name: Option<Arc<Name>>,
@@ -36,16 +39,28 @@ pub(super) struct Probe {
 }
 
 impl Run for Probe {
+    async fn prepare(&mut self, check: &Check) -> Result<(), Failure> {
+        self.request = match &check.http {
+            Some(url) => Some(Box::new(Request::of(check, url).map_err(Failure::Failed)?)),
+            None => None,
+        };
+        if let Some(target) = self.request.as_ref().map(|request| request.target.clone()) {
+            self.prepare_request(check, &target).await
+        } else if let Some((host, port)) = check.tcp.as_deref().and_then(split_address) {
+            self.resolve(host, port).await
+        } else {
+            Ok(())
+        }
+    }
+
     async fn run(&mut self, check: &Check) -> Result<String, Failure> {
-        (self.step, self.response) = (Step::Service, None);
-        match check {
-            Check { http: Some(url), .. } => self.run_http(check, url).await,
-            Check { command: Some(command), .. } => command::run(command).await,
-            Check { tcp, .. } => {
-                let address = tcp.as_deref().and_then(split_address);
-                let (host, port) = address.ok_or(Failure::Failed("no address".to_owned()))?;
-                self.connect(host, port).await.map(|_| "connected".to_owned())
-            }
+        self.step = Step::Service;
+        if let Some(request) = self.request.take() {
+            self.run_http(check, *request).await
+        } else if let Some(command) = &check.command {
+            command::run(command).await
+        } else {
+            connect(&self.addresses).await.map(|_| "connected".to_owned())
         }
     }
 
@@ -73,12 +88,39 @@ impl Run for Probe {
 
 impl Probe {
     pub(super) fn new(capacity: Arc<Capacity>) -> Self {
-        Self { capacity, step: Step::Service, response: None, name: None, authorities: None }
+        let (request, addresses, trusted, response, name, authorities) = Default::default();
+        let step = Step::Service;
+        Self { capacity, step, request, addresses, trusted, response, name, authorities }
     }
 
-    async fn run_http(&mut self, check: &Check, url: &str) -> Result<String, Failure> {
-        let mut request = Request::of(check, url).map_err(Failure::Failed)?;
-        for _ in 0..=MAX_REDIRECTS {
+    async fn prepare_request(&mut self, check: &Check, target: &Target) -> Result<(), Failure> {
+        if target.is_https && !check.tls_skip_verify {
+            self.step = Step::Authorities;
+            let source = self.capacity.authorities.start(check.tls_ca_file.as_deref());
+            self.trusted = Some(self.authorities.insert(source).trusted().await?);
+        }
+        self.resolve(&target.host, target.port).await
+    }
+
+    async fn resolve(&mut self, host: &str, port: u16) -> Result<(), Failure> {
+        if let Ok(address) = host.parse::<IpAddr>() {
+            self.addresses = vec![(address, port).into()];
+            return Ok(());
+        }
+        let name = self.capacity.lookups.start(host);
+        self.name.get_or_insert_with(|| Arc::clone(&name));
+        self.step = Step::Lookup(host.to_owned(), Arc::clone(&name));
+        let found = name.addresses().await;
+        self.addresses = found.map_err(|it| it.within(&format!("cannot resolve {host}")))?;
+        self.addresses.iter_mut().for_each(|address| address.set_port(port));
+        Ok(())
+    }
+
+    async fn run_http(&mut self, check: &Check, mut request: Request) -> Result<String, Failure> {
+        for redirects in 0..=MAX_REDIRECTS {
+            if redirects > 0 {
+                self.prepare_request(check, &request.target).await?;
+            }
             let response = self.send(check, &request).await?;
             let Some(location) = response.location.as_ref().filter(|_| check.follow_redirects)
             else {
@@ -91,59 +133,38 @@ impl Probe {
     }
 
     async fn send(&mut self, check: &Check, request: &Request) -> Result<Response, Failure> {
-        let target = &request.target;
-        let sent = if target.is_https {
-            let trusted = self.trusted(check).await?;
-            let stream = self.connect(&target.host, target.port).await?;
+        self.step = Step::Service;
+        // A check that rests must not keep old certificates in memory.
+        let trusted = self.trusted.take().unwrap_or_default();
+        let stream = connect(&self.addresses).await?;
+        let sent = if request.target.is_https {
+            let trusted = (!check.tls_skip_verify).then_some(trusted);
             // Other checks do not need the memory for TLS.
             Box::pin(async {
-                let stream = tls::connect(stream, &target.host, trusted).await;
+                let stream = tls::connect(stream, &request.target.host, trusted).await;
                 let stream = stream.map_err(|why| format!("TLS: {why}"))?;
                 http::exchange(stream, request, &mut self.response).await
             })
             .await
         } else {
-            let stream = self.connect(&target.host, target.port).await?;
             http::exchange(stream, request, &mut self.response).await
         };
         self.response.take().ok_or_else(|| Failure::Failed(sent.err().unwrap_or_default()))
     }
+}
 
-    async fn trusted(&mut self, check: &Check) -> Result<Option<Arc<Trusted>>, Failure> {
-        if check.tls_skip_verify {
-            return Ok(None);
+/// Connects to the first address that accepts.
+async fn connect(addresses: &[SocketAddr]) -> Result<TcpStream, Failure> {
+    let mut failure = Failure::Failed("the host has no address".to_owned());
+    for address in addresses {
+        match TcpStream::connect(address).await {
+            Ok(stream) => return Ok(stream),
+            // The service may listen on the address that the agent could not try.
+            Err(_) if matches!(failure, Failure::NotRun(_)) => {}
+            Err(error) => failure = Failure::of(&error),
         }
-        self.step = Step::Authorities;
-        let source = self.capacity.authorities.start(check.tls_ca_file.as_deref());
-        self.authorities.insert(source).trusted().await.map(Some)
     }
-
-    /// Connects to the first address of a host that accepts.
-    async fn connect(&mut self, host: &str, port: u16) -> Result<TcpStream, Failure> {
-        let addresses = self.addresses(host).await?;
-        self.step = Step::Service;
-        let mut failure = Failure::Failed(format!("{host} has no address"));
-        for mut address in addresses {
-            address.set_port(port);
-            match TcpStream::connect(address).await {
-                Ok(stream) => return Ok(stream),
-                // The service may listen on the address that the agent could not try.
-                Err(_) if matches!(failure, Failure::NotRun(_)) => {}
-                Err(error) => failure = Failure::of(&error),
-            }
-        }
-        Err(failure)
-    }
-
-    async fn addresses(&mut self, host: &str) -> Result<Vec<SocketAddr>, Failure> {
-        if let Ok(address) = host.parse::<IpAddr>() {
-            return Ok(vec![(address, 0).into()]);
-        }
-        let name = self.capacity.lookups.start(host);
-        self.name.get_or_insert_with(|| Arc::clone(&name));
-        self.step = Step::Lookup(host.to_owned(), Arc::clone(&name));
-        name.addresses().await.map_err(|it| it.within(&format!("cannot resolve {host}")))
-    }
+    Err(failure)
 }
 
 /// Returns the parts of `HOST:PORT`.

@@ -15,6 +15,7 @@ const MAX_HEADER_BYTES: usize = 8_192;
 pub(super) const MAX_METHOD: usize = 32;
 
 /// The parts of a URL.
+#[derive(Clone)]
 pub(super) struct Target {
     uri: Uri,
     pub(super) host: String,

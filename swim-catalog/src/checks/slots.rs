@@ -3,8 +3,9 @@
 //!
 //! None of this matters while all runs fit. Otherwise three rules hold:
 //!
-//! 1. Runs wait in the order of their [`Rank`], so checks that answer come first.
-//! 2. Checks that did not answer last time get at most three quarters of the descriptors.
+//! 1. Checks that did not answer last time are *slow*. They get at most three quarters of the
+//!    descriptors, and one quarter while a quick check waits. So neither group starves.
+//! 2. In each group, runs wait in the order of their [`Rank`].
 //! 3. A waiting run interrupts one that is overdue. This finds the checks that have just begun to
 //!    hang, without a wait for the timeout of each.
 
@@ -23,25 +24,15 @@ const MAX_COMMANDS: usize = 512;
 /// How the last run of a check has ended. A lower rank runs first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Rank {
-    /// It has passed or failed in time.
+    /// It has passed or failed in time, or there was none.
     Answered,
-    /// There was none.
-    New,
     /// It was interrupted, so many times in a row.
     Interrupted(u8),
     TimedOut,
 }
 
-impl Rank {
-    fn is_slow(self) -> bool {
-        self > Self::New
-    }
-}
-
 /// The place of a run in the queue: its rank, since when it is due, and a unique number.
 type Place = (Rank, Instant, u64);
-/// The order of interruptions: slow checks first, then by the time at which they became overdue.
-type Overdue = (bool, Instant, Place);
 
 #[derive(Debug)]
 struct Claim {
@@ -50,15 +41,22 @@ struct Claim {
     signal: Arc<Notify>,
 }
 
+/// The runs of the quick checks, or those of the slow ones.
+#[derive(Debug, Default)]
+struct Group {
+    used: usize,
+    waiting: BTreeMap<Place, Claim>,
+    running: BTreeMap<Place, Claim>,
+    /// The runs that may be interrupted, by the time since when.
+    overdue: BTreeSet<(Instant, Place)>,
+}
+
 #[derive(Debug, Default)]
 struct State {
     size: usize,
-    used: usize,
-    used_by_slow: usize,
     last_number: u64,
-    waiting: BTreeMap<Place, Claim>,
-    running: BTreeMap<Place, Claim>,
-    overdue: BTreeSet<Overdue>,
+    quick: Group,
+    slow: Group,
 }
 
 /// The descriptors for running checks.
@@ -75,7 +73,7 @@ impl Slots {
     pub(super) fn resize(&self, descriptors: usize) {
         let mut state = lock(&self.0);
         // A slow command must fit.
-        state.size = descriptors.max(2 * COMMAND_DESCRIPTORS);
+        state.size = descriptors.max(4 * COMMAND_DESCRIPTORS);
         state.start_waiting();
     }
 
@@ -90,7 +88,8 @@ impl Slots {
                 true => COMMAND_DESCRIPTORS.max(state.size.div_ceil(MAX_COMMANDS)),
                 false => 1,
             };
-            state.waiting.insert(place, Claim { descriptors, signal: Arc::clone(&signal) });
+            let claim = Claim { descriptors, signal: Arc::clone(&signal) };
+            state.group(rank).waiting.insert(place, claim);
             state.start_waiting();
             Slot { slots: self, place, signal, overdue: None }
         };
@@ -100,32 +99,58 @@ impl Slots {
 }
 
 impl State {
-    /// Starts the first runs of the queue, and interrupts others for them if necessary.
+    fn group(&mut self, rank: Rank) -> &mut Group {
+        if rank == Rank::Answered { &mut self.quick } else { &mut self.slow }
+    }
+
+    /// Starts the first runs of the queues, and interrupts others for them if necessary.
     fn start_waiting(&mut self) {
-        while let Some(first) = self.waiting.first_entry() {
-            let (rank, descriptors) = (first.key().0, first.get().descriptors);
-            let slow_descriptors = if rank.is_slow() { descriptors } else { 0 };
-            let slow_fits = !rank.is_slow() || self.used_by_slow + descriptors <= self.size * 3 / 4;
-            if slow_fits && self.used + descriptors <= self.size {
-                let (place, claim) = first.remove_entry();
-                self.used += descriptors;
-                self.used_by_slow += slow_descriptors;
-                claim.signal.notify_one();
-                self.running.insert(place, claim);
-            } else if !self.interrupt_for(rank) {
-                return;
-            }
+        while self.advance_quick() || self.advance_slow() {}
+    }
+
+    fn free(&self) -> usize {
+        self.size.saturating_sub(self.quick.used + self.slow.used)
+    }
+
+    /// Starts or interrupts one run for the first quick check. Returns false if it must wait.
+    fn advance_quick(&mut self) -> bool {
+        let Some((_, first)) = self.quick.waiting.first_key_value() else { return false };
+        let share = if self.slow.waiting.is_empty() { self.size } else { self.size * 3 / 4 };
+        if self.quick.used + first.descriptors > share {
+            self.quick.interrupt()
+        } else if first.descriptors > self.free() {
+            self.slow.interrupt() || self.quick.interrupt()
+        } else {
+            self.quick.start()
         }
     }
 
-    /// Interrupts an overdue run, if a run of this rank may. Its task wakes before that of the next
-    /// run, so its descriptors count as free.
-    fn interrupt_for(&mut self, rank: Rank) -> bool {
-        let Some(&(_, _, place)) = self.overdue.first() else { return false };
-        if rank == Rank::TimedOut || rank.is_slow() && !place.0.is_slow() {
-            return false;
+    /// Does the same for the first slow check.
+    fn advance_slow(&mut self) -> bool {
+        let Some(((rank, ..), first)) = self.slow.waiting.first_key_value() else { return false };
+        let share = if self.quick.waiting.is_empty() { self.size * 3 / 4 } else { self.size / 4 };
+        if self.slow.used + first.descriptors > share || first.descriptors > self.free() {
+            *rank != Rank::TimedOut && self.slow.interrupt()
+        } else {
+            self.slow.start()
         }
-        self.overdue.pop_first();
+    }
+}
+
+impl Group {
+    /// Starts the first waiting run, if there is one.
+    fn start(&mut self) -> bool {
+        let Some((place, claim)) = self.waiting.pop_first() else { return false };
+        self.used += claim.descriptors;
+        claim.signal.notify_one();
+        self.running.insert(place, claim);
+        true
+    }
+
+    /// Interrupts the first overdue run, if there is one. Its task wakes before that of the next
+    /// run, so its descriptors count as free.
+    fn interrupt(&mut self) -> bool {
+        let Some((_, place)) = self.overdue.pop_first() else { return false };
         if let Some(claim) = self.release(place) {
             claim.signal.notify_one();
         }
@@ -135,9 +160,6 @@ impl State {
     fn release(&mut self, place: Place) -> Option<Claim> {
         let claim = self.running.remove(&place)?;
         self.used -= claim.descriptors;
-        if place.0.is_slow() {
-            self.used_by_slow -= claim.descriptors;
-        }
         Some(claim)
     }
 }
@@ -147,17 +169,16 @@ pub(super) struct Slot<'a> {
     slots: &'a Slots,
     place: Place,
     signal: Arc<Notify>,
-    overdue: Option<Overdue>,
+    overdue: Option<Instant>,
 }
 
 impl Slot<'_> {
     /// Marks the run as overdue. Returns when another run needs its descriptors.
     pub(super) async fn interrupted(&mut self) {
         {
-            let overdue = (!self.place.0.is_slow(), Instant::now(), self.place);
-            self.overdue = Some(overdue);
+            let since = *self.overdue.insert(Instant::now());
             let mut state = lock(&self.slots.0);
-            state.overdue.insert(overdue);
+            state.group(self.place.0).overdue.insert((since, self.place));
             state.start_waiting();
         }
         self.signal.notified().await;
@@ -167,10 +188,11 @@ impl Slot<'_> {
 impl Drop for Slot<'_> {
     fn drop(&mut self) {
         let mut state = lock(&self.slots.0);
-        state.waiting.remove(&self.place);
-        state.release(self.place);
-        if let Some(overdue) = &self.overdue {
-            state.overdue.remove(overdue);
+        let group = state.group(self.place.0);
+        group.waiting.remove(&self.place);
+        group.release(self.place);
+        if let Some(since) = self.overdue {
+            group.overdue.remove(&(since, self.place));
         }
         state.start_waiting();
     }

@@ -26,6 +26,12 @@ pub(super) struct Trusted {
     roots: RootCertStore,
 }
 
+impl Default for Trusted {
+    fn default() -> Self {
+        Self::new(Vec::new())
+    }
+}
+
 impl Trusted {
     pub(super) fn new(certificates: Vec<CertificateDer<'static>>) -> Self {
         let mut roots = RootCertStore::empty();

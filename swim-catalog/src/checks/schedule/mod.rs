@@ -7,7 +7,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::capacity::{Capacity, NotRunMark};
 use super::failure::Failure;
-use super::slots::Rank;
+use super::slots::{Rank, Slot};
 use super::{Check, Outcome};
 
 const DEFAULT_INTERVAL: Duration = Duration::from_secs(10);
@@ -27,7 +27,10 @@ const NO_SLOT: &str = "too many checks run at once for the limit of open files";
 
 /// The work of a check.
 pub(super) trait Run {
-    /// Runs the check once.
+    /// Does the part of a run that needs no descriptor of the slots.
+    async fn prepare(&mut self, check: &Check) -> Result<(), Failure>;
+
+    /// Does the rest of the run.
     async fn run(&mut self, check: &Check) -> Result<String, Failure>;
 
     /// Returns the result of a run that was dropped, if it had one already.
@@ -64,7 +67,7 @@ impl<R: Run> Schedule<R> {
             runs,
             phase: None,
             next_start: Instant::now(),
-            rank: Rank::New,
+            rank: Rank::Answered,
             last_duration: Duration::ZERO,
             delay: None,
         }
@@ -85,7 +88,7 @@ impl<R: Run> Schedule<R> {
                     (now, now + MIN_KEPT_TIME.max(KEPT_INTERVALS * interval))
                 }
             };
-            // An idle task should not have the memory of a TLS connection.
+            // An idle task should not have the memory of a connection.
             let result = Box::pin(self.try_run(check, interval, due)).await;
             self.delay = None;
             let why = match result {
@@ -111,51 +114,22 @@ impl<R: Run> Schedule<R> {
         interval: Duration,
         due: Instant,
     ) -> Result<String, Failure> {
-        let capacity = Arc::clone(&self.capacity);
-        let slot = capacity.slots.acquire(self.rank, due, check.command.is_some());
-        let Ok(mut slot) = timeout(interval.max(RETRY_PAUSE), slot).await else {
-            return Err(Failure::NotRun(NO_SLOT.to_owned()));
-        };
-        capacity.wait_for_turn().await;
-
         let limit = check.timeout.unwrap_or(interval.min(DEFAULT_TIMEOUT));
-        let overdue_after = OVERDUE_TIME.min(limit / 16).max(2 * self.last_duration);
-        let started = Instant::now();
-        let interrupted = async {
-            sleep(overdue_after).await;
-            slot.interrupted().await;
-        };
-        let ended = tokio::select! {
-            biased;
-            ended = timeout(limit, self.runs.run(check)) => Some(ended),
-            () = interrupted => None,
-        };
-        let duration = started.elapsed();
-        let stood_still = duration > limit + MAX_TIMER_DELAY.max(limit / 2);
-
-        let result = match (ended, self.runs.early_result(check)) {
-            (Some(Ok(Err(Failure::NotRun(why)))), _) => Err(Failure::NotRun(why)),
-            (Some(Ok(result)), _) => {
-                (self.rank, self.last_duration) = (Rank::Answered, duration);
-                result
-            }
-            // The end of the run is not worth the descriptors of others.
-            (_, Some(result)) => {
-                (self.rank, self.last_duration) = (Rank::Answered, Duration::ZERO);
-                result
-            }
-            (Some(Err(_)), None) if stood_still => {
-                Err(Failure::NotRun("the agent was paused, or lacks CPU time".to_owned()))
-            }
-            (Some(Err(_)), None) => {
-                (self.rank, self.last_duration) = (Rank::TimedOut, limit);
-                Err(self.runs.timeout_failure(limit))
-            }
-            (None, None) => {
-                let before = if let Rank::Interrupted(count) = self.rank { count } else { 0 };
-                self.rank = Rank::Interrupted(before.saturating_add(1));
-                self.last_duration = duration;
-                return Err(Failure::NotRun(NO_SLOT.to_owned()));
+        let mut started = Instant::now();
+        let result = match timeout(limit, self.runs.prepare(check)).await {
+            Err(_) => Err(self.timeout_failure(limit, started.elapsed())),
+            Ok(Err(failure)) => Err(failure),
+            Ok(Ok(())) => {
+                let (spent, capacity) = (started.elapsed(), Arc::clone(&self.capacity));
+                // Without a slot, the next try begins at once, and has the same place in the queue.
+                let no_slot = || Failure::NotRun(NO_SLOT.to_owned());
+                // Many new checks may hang, so a first run lets others go first for a while.
+                let due = if self.phase.is_none() { due + interval } else { due };
+                let slot = capacity.slots.acquire(self.rank, due, check.command.is_some());
+                let slot = timeout(interval.max(RETRY_PAUSE), slot).await.map_err(|_| no_slot())?;
+                capacity.wait_for_turn().await;
+                started = Instant::now();
+                self.run_in(slot, check, limit, spent).await.ok_or_else(no_slot)?
             }
         };
         self.next_start = match result {
@@ -163,6 +137,61 @@ impl<R: Run> Schedule<R> {
             _ => self.start_after(started, interval),
         };
         result
+    }
+
+    /// Runs the check for the part of `limit` that is not `spent`, and ranks it. Returns `None` if
+    /// it is interrupted.
+    async fn run_in(
+        &mut self,
+        mut slot: Slot<'_>,
+        check: &Check,
+        limit: Duration,
+        spent: Duration,
+    ) -> Option<Result<String, Failure>> {
+        let started = Instant::now();
+        let overdue_after = OVERDUE_TIME.min(limit / 16).max(2 * self.last_duration);
+        let interrupted = async {
+            sleep(overdue_after).await;
+            slot.interrupted().await;
+        };
+        let ended = tokio::select! {
+            biased;
+            ended = timeout(limit.saturating_sub(spent), self.runs.run(check)) => Some(ended),
+            () = interrupted => None,
+        };
+        let duration = started.elapsed();
+        match (ended, self.runs.early_result(check)) {
+            (Some(Ok(Err(Failure::NotRun(why)))), _) => Some(Err(Failure::NotRun(why))),
+            (Some(Ok(result)), _) => {
+                (self.rank, self.last_duration) = (Rank::Answered, duration);
+                Some(result)
+            }
+            // The end of such a run is not worth the descriptors of others.
+            (_, Some(result)) => {
+                (self.rank, self.last_duration) = (Rank::Answered, Duration::ZERO);
+                Some(result)
+            }
+            (Some(Err(_)), None) => {
+                let failure = self.timeout_failure(limit, spent + duration);
+                if let Failure::Failed(_) = failure {
+                    (self.rank, self.last_duration) = (Rank::TimedOut, limit);
+                }
+                Some(Err(failure))
+            }
+            (None, None) => {
+                let before = if let Rank::Interrupted(count) = self.rank { count } else { 0 };
+                self.rank = Rank::Interrupted(before.saturating_add(1));
+                self.last_duration = duration;
+                None
+            }
+        }
+    }
+
+    fn timeout_failure(&self, limit: Duration, duration: Duration) -> Failure {
+        if duration > limit + MAX_TIMER_DELAY.max(limit / 2) {
+            return Failure::NotRun("the agent was paused, or lacks CPU time".to_owned());
+        }
+        self.runs.timeout_failure(limit)
     }
 
     /// Returns the first regular start after `started`. Checks that were delayed together thus do

@@ -36,6 +36,10 @@ struct Host {
 struct Fake(Arc<Host>, Arc<Mutex<Service>>);
 
 impl Run for Fake {
+    async fn prepare(&mut self, _: &Check) -> Result<(), Failure> {
+        Ok(())
+    }
+
     async fn run(&mut self, _: &Check) -> Result<String, Failure> {
         let open = Arc::clone(&self.0.open);
         self.0.most_open.fetch_max(Arc::strong_count(&open) - 1, Relaxed);
@@ -149,6 +153,16 @@ async fn slow_commands_pass_as_capacity_allows() {
     sleep(2 * INTERVAL).await;
     assert!(services.iter().all(has_only_passed));
     assert!(host.most_open.load(Relaxed) <= 90);
+}
+
+#[tokio::test(start_paused = true)]
+async fn overload_starves_no_check() {
+    let host = host(40);
+    let mut services = start_many(&host, 2_400, Behaviour::PassesAfter(SECOND / 5));
+    sleep(2 * INTERVAL).await;
+    services.extend(start_many(&host, 5, Behaviour::PassesAfter(SECOND)));
+    sleep(6 * INTERVAL).await;
+    assert!(services.iter().all(has_only_passed));
 }
 
 #[tokio::test(start_paused = true)]
