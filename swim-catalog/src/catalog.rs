@@ -268,7 +268,7 @@ impl Catalog {
         let own = all.iter().filter(|it| *it.host.name == *self.0.node.name());
         let own_failing = own.filter(|instance| instance.status == Status::Critical).count();
         let down = all.count_services_down();
-        let not_run = self.0.registry.capacity.not_run();
+        let not_run = self.0.sources.registry.capacity.not_run();
         vec![
             Metric::size("services", services, "Services with an instance on a live member."),
             Metric::size("services_down", down, "Those of them without a healthy instance."),
@@ -288,7 +288,7 @@ impl Catalog {
     /// Sets the number of descriptors that running checks may hold.
     #[doc(hidden)]
     pub fn limit_checks(&self, descriptors: usize) {
-        self.0.registry.capacity.set_descriptors(descriptors);
+        self.0.sources.registry.capacity.set_descriptors(descriptors);
     }
 
     pub(crate) fn node(&self) -> &Node {

@@ -144,7 +144,7 @@ fn has_same_target(a: &Check, b: &Check) -> bool {
 }
 
 async fn probe(monitor: Weak<Monitor>, check: Check, capacity: Arc<Capacity>) {
-    let mut runner = Runner::new(check, tokio::sync::watch::channel(Ok(String::new())).1, capacity);
+    let mut runner = Runner::new(check, capacity);
     loop {
         let outcome = runner.next().await;
         let Some(monitor) = monitor.upgrade() else { return };

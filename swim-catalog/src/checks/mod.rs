@@ -1,6 +1,6 @@
 //! Health checks: their settings, their schedule, and the thresholds against flapping.
 //!
-//! A new kind needs a field of [`Check`], a line in `Check::kinds`, and an arm in `Probe::run`.
+//! A new kind needs a field of [`Check`], a line in `Check::kinds`, and a branch in `Probe::run`.
 
 mod authorities;
 mod blocking;
@@ -22,8 +22,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use tokio::sync::watch;
-use tokio::time::timeout;
 
 use crate::status::Status;
 pub(crate) use capacity::Capacity;
@@ -216,36 +214,19 @@ impl Check {
     }
 }
 
-/// Runs one check again and again.
+/// Runs one check by HTTP, TCP or command again and again.
 pub(crate) struct Runner {
-    pub(crate) check: Check,
-    reports: watch::Receiver<Outcome>,
+    check: Check,
     schedule: Schedule<Probe>,
 }
 
 impl Runner {
-    pub(crate) fn new(
-        check: Check,
-        reports: watch::Receiver<Outcome>,
-        capacity: Arc<Capacity>,
-    ) -> Self {
-        Self {
-            check,
-            reports,
-            schedule: Schedule::new(Arc::clone(&capacity), Probe::new(capacity)),
-        }
+    pub(crate) fn new(check: Check, capacity: Arc<Capacity>) -> Self {
+        Self { check, schedule: Schedule::new(Arc::clone(&capacity), Probe::new(capacity)) }
     }
 
     /// Waits for the next result.
     pub(crate) async fn next(&mut self) -> Outcome {
-        if let Some(ttl) = self.check.ttl {
-            return match timeout(ttl, self.reports.changed()).await {
-                Ok(Ok(())) => self.reports.borrow_and_update().clone(),
-                // The service was removed, and this task ends with it.
-                Ok(Err(_)) => std::future::pending().await,
-                Err(_) => Err(format!("no report for {ttl:?}")),
-            };
-        }
         self.schedule.next(&self.check).await
     }
 }
