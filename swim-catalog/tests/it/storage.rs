@@ -284,3 +284,16 @@ async fn stored_services_wait_for_room() {
     until(|| second.storage_problems().len() == waiting.len() - 1).await;
     assert_eq!(restarted(&directory).await.len(), 19);
 }
+
+#[tokio::test(start_paused = true)]
+async fn later_options_stay_out_of_the_released_file() {
+    let (directory, mut web) = (directory("later"), Service::new("web", 1));
+    web.checks.push(Check::http("http://127.0.0.1:1/"));
+    let released = json!(web);
+    web.checks[0].headers.insert("Authorization".to_owned(), "secret".to_owned());
+    start(&directory).await.register(web.clone()).await.unwrap();
+    assert_eq!(read(directory.join("services.json"))["services"]["web"], released);
+    start(&directory).await.register(Service::new("other", 1)).await.unwrap();
+    let extended = read(directory.join("services.extended.json"));
+    assert_eq!(extended["services"], json!({"web": [{"service": web, "reduced": released}]}));
+}
