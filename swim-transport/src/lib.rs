@@ -153,6 +153,7 @@ mod error;
 pub mod faulty;
 pub mod memory;
 mod net;
+mod shortage;
 mod transport;
 
 pub use error::{BacklogFull, BindError, CertificateProblem, Oversize, Protocol};
@@ -164,4 +165,7 @@ pub use memory::{MemoryTransport, Network};
 #[doc(hidden)]
 pub use net::canonical;
 pub use net::{NetStats, NetTransport};
+pub use shortage::Shortage;
+#[doc(hidden)]
+pub use shortage::is_shortage;
 pub use transport::Transport;

@@ -3,27 +3,33 @@
 use std::io::{Error, ErrorKind};
 
 /// Error numbers that std has no [`ErrorKind`] for: no buffer space, message too long, host down,
-/// bad descriptor.
+/// bad descriptor, too many open files in the process and in the system.
 #[cfg(any(target_os = "linux", target_os = "android"))]
-mod errno {
-    pub(super) const ENOBUFS: i32 = 105;
+pub(crate) mod errno {
+    pub(crate) const ENOBUFS: i32 = 105;
     pub(super) const EMSGSIZE: i32 = 90;
     pub(super) const EHOSTDOWN: i32 = 112;
     pub(super) const EBADF: i32 = 9;
+    pub(crate) const EMFILE: i32 = 24;
+    pub(crate) const ENFILE: i32 = 23;
 }
 #[cfg(windows)]
-mod errno {
-    pub(super) const ENOBUFS: i32 = 10055;
+pub(crate) mod errno {
+    pub(crate) const ENOBUFS: i32 = 10055;
     pub(super) const EMSGSIZE: i32 = 10040;
     pub(super) const EHOSTDOWN: i32 = 10064;
     pub(super) const EBADF: i32 = 10038; // WSAENOTSOCK
+    pub(crate) const EMFILE: i32 = 10024;
+    pub(crate) const ENFILE: i32 = 4; // ERROR_TOO_MANY_OPEN_FILES
 }
 #[cfg(not(any(target_os = "linux", target_os = "android", windows)))]
-mod errno {
-    pub(super) const ENOBUFS: i32 = 55;
+pub(crate) mod errno {
+    pub(crate) const ENOBUFS: i32 = 55;
     pub(super) const EMSGSIZE: i32 = 40;
     pub(super) const EHOSTDOWN: i32 = 64;
     pub(super) const EBADF: i32 = 9;
+    pub(crate) const EMFILE: i32 = 24;
+    pub(crate) const ENFILE: i32 = 23;
 }
 
 /// Why a datagram was lost. Sending and receiving can both report it.
@@ -120,8 +126,7 @@ mod tests {
 
     #[test]
     fn listener_survives_temporary_errors() {
-        const EMFILE: i32 = 24;
-        assert!(!listener_is_broken(&Error::from_raw_os_error(EMFILE)));
+        assert!(!listener_is_broken(&Error::from_raw_os_error(errno::EMFILE)));
         assert!(!listener_is_broken(&ErrorKind::ConnectionAborted.into()));
         assert!(!listener_is_broken(&ErrorKind::NetworkDown.into()));
         assert!(listener_is_broken(&Error::from_raw_os_error(errno::EBADF)));

@@ -13,13 +13,17 @@ pub use unix::{ProcessGroup, command, program};
 #[cfg(windows)]
 pub use windows::{ProcessGroup, command, program};
 
+/// Keeps the error of the system as its source, so that a shortage is recognized.
+#[derive(Debug, thiserror::Error)]
+#[error("cannot run {shell}: {cause}", shell = program().display(), cause = .0)]
+struct CannotRun(#[source] io::Error);
+
 /// Starts a [`command`].
 ///
 /// # Errors
 /// Returns the error of the system, with the name of the shell.
 pub fn spawn(mut command: Command) -> io::Result<(Child, ProcessGroup)> {
-    let cannot_run =
-        |error| io::Error::other(format!("cannot run {}: {error}", program().display()));
+    let cannot_run = |error| io::Error::other(CannotRun(error));
     let child = command.kill_on_drop(true).spawn().map_err(cannot_run)?;
     let group = ProcessGroup::of(&child).map_err(cannot_run)?;
     Ok((child, group))
