@@ -4,8 +4,8 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
-use swim_transport::{BindError, NetTransport};
-use tokio::task;
+use swim_transport::{BindError, NetTransport, blocking};
+use tokio::runtime::Handle;
 use tokio::time::sleep;
 
 use crate::error::length;
@@ -88,7 +88,8 @@ impl<F: IdentityFiles> Certificates<F> {
             }
             let (settings, name) = (tls.clone(), name.clone());
             // A disk that hangs must not stop the agent.
-            let read = task::spawn_blocking(move || settings.read_again(&name)).await;
+            let read =
+                blocking::spawn(&Handle::current(), move || settings.read_again(&name)).await;
             let (transport, is_outdated) =
                 self.with_state(|state| (state.transport.upgrade(), state.reloaded.is_some()));
             let (Ok(read), Some(transport)) = (read, transport) else { return };

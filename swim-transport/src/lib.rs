@@ -144,6 +144,8 @@
 
 #![forbid(unsafe_code)]
 
+#[doc(hidden)]
+pub mod blocking;
 #[cfg(any(test, feature = "conformance"))]
 pub mod conformance;
 /// The former name of [`conformance`].

@@ -10,6 +10,7 @@ use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use super::dual_stack::{canonical, enable_dual_stack};
 use super::socket_errors;
 use super::stats::Counters;
+use crate::shortage::Shortage;
 
 /// Maximum number of streams that wait in the kernel to be accepted. The queue fills when many
 /// members join or when this node is paused. Linux then ignores further handshakes, so that clients
@@ -48,7 +49,8 @@ impl Tcp {
         to: SocketAddr,
         counters: &Counters,
     ) -> io::Result<TcpStream> {
-        let stream = self.socket_towards(canonical(to))?.connect(canonical(to)).await?;
+        let to = canonical(to);
+        let stream = self.socket_towards(to)?.connect(to).await.map_err(|it| explain(it, to))?;
         without_delay(&stream);
         counters.connected();
         Ok(stream)
@@ -67,7 +69,10 @@ impl Tcp {
             from.is_ipv4() == to.is_ipv4() && from.ip().is_loopback() == to.ip().is_loopback();
         if alike && !from.ip().is_unspecified() && source_towards(to).ok() != Some(from.ip()) {
             from.set_port(0);
-            socket.bind(from)?;
+            socket.bind(from).map_err(|error| match error.kind() {
+                io::ErrorKind::AddrInUse => io::Error::new(error.kind(), Shortage::Ports),
+                _ => error,
+            })?;
         }
         Ok(socket)
     }
@@ -89,6 +94,16 @@ impl Tcp {
             }
         }
     }
+}
+
+/// Marks an error of `connect` that means that no port is free. The system has the same error for a
+/// host without a source address.
+fn explain(error: io::Error, to: SocketAddr) -> io::Error {
+    use io::ErrorKind::{AddrInUse, AddrNotAvailable};
+    let lacks_port = matches!(error.kind(), AddrInUse | AddrNotAvailable)
+        && to.port() != 0
+        && source_towards(to).is_ok();
+    if lacks_port { io::Error::new(error.kind(), Shortage::Ports) } else { error }
 }
 
 /// Returns the source address that the system selects for this destination. Nothing is sent.
