@@ -127,6 +127,9 @@ pub enum FailureKind {
     Unreadable,
     /// The answer shows that the peer rejects this node, or that it is no member.
     Rejected,
+    /// This process lacks the descriptor, the port or the memory for a connection. That is no
+    /// evidence about the peer.
+    Shortage,
 }
 
 impl FailureKind {
@@ -142,7 +145,7 @@ impl FailureKind {
 
     /// Returns whether another request can succeed soon.
     pub(crate) fn is_temporary(self) -> bool {
-        matches!(self, Self::NotAccepted | Self::Unanswered | Self::Unreadable)
+        matches!(self, Self::NotAccepted | Self::Unanswered | Self::Unreadable | Self::Shortage)
     }
 }
 

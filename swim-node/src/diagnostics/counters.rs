@@ -129,6 +129,8 @@ counters! {
     late_wakeups,
     /// Errors of the transport.
     transport_errors,
+    /// Calls that failed because the process was short of descriptors, threads, ports or memory.
+    shortages,
     /// Failed writes to the data directory.
     state_errors,
     /// Queries with patterns or about keys, dropped because too many arrived at once.

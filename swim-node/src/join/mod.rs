@@ -313,6 +313,9 @@ impl Joiner {
         let why = &explain_failure(to, why);
         self.open_requests.remove(&to);
         self.has_unanswered |= kind.was_connected();
+        if kind == FailureKind::Shortage {
+            self.rejoin.handle_shortage(to, now);
+        }
         self.seeds.handle_failure(to, why, kind, now);
         self.calls.note_failure(to, why);
         self.calls.handle_failure(to, kind, now)

@@ -120,6 +120,17 @@ impl Rejoin {
         true
     }
 
+    /// Handles a request that this process could not send. Its member has not failed to answer, so
+    /// the attempts and the wait for it start again. O(n) in the members left.
+    pub(super) fn handle_shortage(&mut self, to: SocketAddr, now: Instant) {
+        let Some(member) = self.members.iter_mut().find(|it| it.address == to) else { return };
+        member.attempts = 0;
+        if let Some(end) = &mut self.ready_delay_end {
+            *end = now + READY_DELAY;
+            self.next_attempt = self.next_attempt.map(|at| at.min(now + READY_DELAY / 2));
+        }
+    }
+
     /// Returns the members that were found or given up since the last call.
     fn take_done(&mut self) -> Vec<(String, SocketAddr)> {
         std::mem::take(&mut self.done)
@@ -206,6 +217,18 @@ mod tests {
         }
         assert_eq!(asked[..20], addresses(20));
         assert_eq!(asked.len(), 30 * ADDRESSES_PER_ATTEMPT);
+    }
+
+    #[test]
+    fn unsent_requests_do_not_count_against_members() {
+        let mut now = Instant::now();
+        let mut rejoin = Rejoin::new(members(1), false, now);
+        for round in 0..3 * MAX_ATTEMPTS {
+            now = rejoin.next_attempt.unwrap();
+            assert!(rejoin.start_attempt(now, false, |_| false));
+            assert!(rejoin.take_done().is_empty() && rejoin.delays_readiness(now), "{round}");
+            rejoin.handle_shortage(addresses(1)[0], now);
+        }
     }
 
     #[test]

@@ -6,8 +6,9 @@
 //! If all members have the same list of seeds, the first one that starts finds no other. As it is a
 //! seed itself, it starts the cluster after a while, and goes on asking the other seeds. It starts
 //! none while a seed rejects it: a wrong key or cluster name must not look like a successful start.
+//! It starts none either while it lacks the resources to ask a seed.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
@@ -93,10 +94,12 @@ pub(crate) struct SeedJoin {
     /// Whether a seed leads to this node itself.
     is_seed: bool,
     /// When this node starts the cluster if it is a seed. `None` before the first request, and
-    /// while `rejecting` has a seed.
+    /// while `rejecting` or `unasked` has a seed.
     answer_deadline: Option<Instant>,
     /// The `targets` that reject this node, and when they last did that.
     rejecting: BTreeMap<SocketAddr, Instant>,
+    /// The `targets` whose last request this process could not send.
+    unasked: BTreeSet<SocketAddr>,
     /// Number of requests that came back to this node, and whose streams have not ended.
     returned_requests: usize,
     /// When to repeat the warning that this node has started the cluster by itself.
@@ -132,6 +135,7 @@ impl SeedJoin {
             is_seed: false,
             answer_deadline: None,
             rejecting: BTreeMap::new(),
+            unasked: BTreeSet::new(),
             returned_requests: 0,
             next_warning: None,
             failed_attempts: 0,
@@ -285,6 +289,7 @@ impl SeedJoin {
     fn set_targets(&mut self, addresses: Vec<SocketAddr>, now: Instant) {
         self.addresses.start_requests(&addresses, now);
         self.rejecting.retain(|address, _| addresses.contains(address));
+        self.unasked.retain(|address| addresses.contains(address));
         self.targets = addresses;
     }
 
@@ -311,12 +316,19 @@ impl SeedJoin {
         must_ask
     }
 
-    /// Starts to wait for an answer, or stops while a seed rejects this node.
+    /// Starts to wait for an answer, or stops while a seed rejects this node or cannot be asked.
     fn update_answer_deadline(&mut self, now: Instant) {
-        if self.rejecting.is_empty() {
+        if self.rejecting.is_empty() && self.unasked.is_empty() {
             self.answer_deadline.get_or_insert(now + ANSWER_TIMEOUT);
         } else {
             self.answer_deadline = None;
+        }
+    }
+
+    /// Starts the wait for an answer again, because a seed cannot be looked up at the moment.
+    pub(crate) fn handle_delayed_lookup(&mut self, now: Instant) {
+        if self.is_resolving && self.answer_deadline.is_some() {
+            self.answer_deadline = Some(now + ANSWER_TIMEOUT);
         }
     }
 
@@ -485,6 +497,11 @@ impl SeedJoin {
         }
         let is_returned = "it leads back to this agent".into();
         self.note_failure(to, if is_own { &is_returned } else { why });
+        if kind == FailureKind::Shortage {
+            self.unasked.insert(to);
+            return self.update_answer_deadline(now);
+        }
+        self.unasked.remove(&to);
         self.addresses.hasten_fallback(&self.targets, now);
         if !kind.was_connected() {
             self.rejecting.remove(&to);

@@ -269,8 +269,9 @@ impl NodeCore {
                 StreamFailure::new(FailureKind::Unanswered, UNANSWERED, None)
             });
         }
+        let is_tried = failure.as_ref().is_none_or(|it| it.kind != FailureKind::Shortage);
         if let Some(StreamFailure { reason, .. }) = &failure {
-            env.counters.streams_failed += 1;
+            env.counters.streams_failed += u64::from(is_tried);
             log!(DEBUG, to = %stream.to, failure = %reason.why, "a stream failed");
         }
         if stream.purpose == Purpose::Frame {
@@ -279,10 +280,13 @@ impl NodeCore {
         if let (Purpose::Check | Purpose::Watch, Some(watcher)) = (stream.purpose, watcher) {
             return watcher.handle_stream_end(id, stream.to, env.now);
         }
+        joiner.handle_stream_end(env, outbox, stream.to, failure.as_ref());
+        if !is_tried {
+            return;
+        }
         if failure.is_some() && !is_refused {
             self.renewal.after_failed_stream(env);
         }
-        joiner.handle_stream_end(env, outbox, stream.to, failure.as_ref());
         guard.contacts.record_stream(stream.to, failure.map(|it| it.reason.why), env.now);
         self.tidy_contacts();
     }
@@ -296,6 +300,12 @@ impl NodeCore {
     /// last ones to [`handle_lookup`](Self::handle_lookup).
     pub fn handle_partial_lookup(&mut self, now: Instant, found: Vec<Lookup>) {
         self.add_seed_addresses(now, found, false);
+    }
+
+    /// Notes that the lookup under way, if there is one, waits for a resource of this process. A
+    /// seed then waits longer before it starts a cluster of its own.
+    pub fn handle_delayed_lookup(&mut self, now: Instant) {
+        self.joiner.seeds.handle_delayed_lookup(now);
     }
 
     fn add_seed_addresses(&mut self, now: Instant, found: Vec<Lookup>, is_last: bool) {
