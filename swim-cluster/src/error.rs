@@ -7,7 +7,7 @@ use swim_core::ConfigError;
 use swim_node::StartError;
 pub(crate) use swim_node::diagnostics::RoundTripError;
 pub use swim_node::{JoinError, Joined, RespondError, Stopped, Unanswered};
-use swim_transport::BindError;
+use swim_transport::{BindError, Shortage};
 use swim_wire::CodecError;
 
 use crate::state::StateError;
@@ -63,6 +63,9 @@ pub enum SpawnError {
         /// Address family that other hosts would use.
         family: &'static str,
     },
+    /// The addresses of the host cannot be read at the moment.
+    #[error("cannot read the addresses of this host: {0}")]
+    Shortage(#[from] Shortage),
     /// A given address is outside the allowed networks.
     #[error("cannot {what} {address}: it is {outside}")]
     Outside {

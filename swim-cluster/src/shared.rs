@@ -7,6 +7,7 @@ use swim_node::stored::{Standing, Stored};
 use tokio::time::Instant;
 
 use crate::access::Subnet;
+use crate::diagnostics::shortage::ShortageLog;
 use crate::discovery::Resolver;
 use crate::keys::Keyholder;
 use crate::queries::Patterns;
@@ -30,6 +31,7 @@ pub(crate) struct NodeContext {
     pub(crate) has_own_thread: bool,
     /// Resolves the names of seeds.
     pub(crate) resolver: Resolver,
+    pub(crate) shortages: ShortageLog,
     /// Compiles the metadata patterns of queries.
     pub(crate) patterns: Patterns,
     /// The encryption keys, if the node has any.

@@ -90,8 +90,10 @@ async fn start(
         Some(bind) if !bind.ip().is_unspecified() || settings.advertise.is_some() => Vec::new(),
         _ => advertised_address::look_up_seeds(&config.seeds, &resolver).await,
     };
-    let default_ip = || advertised_address::default_bind_ip(&found_seeds);
-    let bind = settings.bind.unwrap_or_else(|| (default_ip(), DEFAULT_PORT).into());
+    let bind = match settings.bind {
+        Some(bind) => bind,
+        None => (advertised_address::default_bind_ip(&found_seeds)?, DEFAULT_PORT).into(),
+    };
     // A runtime without I/O panics.
     let bound = catch_future(async { make_transport(bind).await }).await;
     let bound = bound.ok_or(SpawnError::NoRuntime)??;
@@ -104,7 +106,8 @@ async fn start(
     config.transport = Arc::clone(&bound.transport) as _;
     config.bound = Some(local_addr);
     config.host_name = host_name();
-    config.is_local = is_local;
+    // Each lookup of the seeds asks again.
+    config.is_local = |ip| is_local(ip) == Ok(true);
     config.monotonic_clock = Some(driver::now);
     config.system_clock = Some(SystemTime::now);
 
@@ -138,6 +141,7 @@ async fn start(
         started_at: Instant::now(),
         runtime,
         has_own_thread: settings.has_own_thread,
+        shortages: resolver.shortages.clone(),
         resolver,
         patterns: settings.patterns,
         keys,
@@ -221,7 +225,7 @@ async fn address_to_advertise(
             Err(why) => return Err(SpawnError::AdvertiseName { given, why }),
         },
     };
-    advertised_address::choose_address(bound, given, &advertised_address::known_addresses(seeds))
+    advertised_address::choose_address(bound, given, &advertised_address::known_addresses(seeds)?)
 }
 
 /// Opens the data directory, and adds its state to the settings.

@@ -11,6 +11,7 @@ use swim_node::diagnostics::{
 use swim_transport::{CertificateProblem, NetStats};
 
 use crate::access::Subnet;
+use crate::diagnostics::shortage::LastShortage;
 use crate::error::Unanswered;
 use crate::internal::lock;
 use crate::shared::NodeContext;
@@ -32,6 +33,9 @@ pub struct Info {
     pub lost_addr: Option<SocketAddr>,
     /// How long the data directory has not responded, if that is three seconds or more.
     pub disk_hang: Option<Duration>,
+    /// The last time that the process was short of file descriptors, threads, ports or memory. The
+    /// node goes on with what it has, and recovers by itself.
+    pub last_shortage: Option<LastShortage>,
     /// State of the node itself: Alive, or Left once it is leaving.
     pub state: MemberState,
     /// Incarnation of the node itself.
@@ -122,6 +126,7 @@ impl Info {
             advertise_addr: protocol.local_member().address,
             lost_addr: None,
             disk_hang: None,
+            last_shortage: context.shortages.last(),
             state: protocol.local_member().state,
             incarnation: protocol.local_member().incarnation,
             overlay: status.overlay,

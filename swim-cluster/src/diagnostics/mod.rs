@@ -3,15 +3,17 @@
 pub(crate) mod info;
 pub(crate) mod meter;
 pub(crate) mod metrics;
+pub(crate) mod shortage;
 
 pub use info::Info;
 /// Used by the program `swim`, which also knows the old names.
 #[doc(hidden)]
 pub use metrics::new_name;
 pub use metrics::{Metric, MetricKind};
+pub use shortage::LastShortage;
 pub use swim_core::{ConvergenceStats, Coordinate, RoundTripEstimate, Stats, UnreachedReason};
 pub use swim_node::diagnostics::{
     Contact, Counters, FailedProbe, Incident, Isolation, Missing, RelayReport, RoundTrip,
     RoundTripError, SessionCounts, Standstill, StateCounts, StreamContact, Unreached,
 };
-pub use swim_transport::NetStats;
+pub use swim_transport::{NetStats, Shortage};

@@ -1,11 +1,13 @@
 //! Chooses the address that a node advertises.
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
+use if_addrs::Interface;
 use swim_node::{is_host_name, no_host};
+use swim_transport::Shortage;
 
-use crate::discovery::host::{host_name, interfaces, is_local};
+use crate::discovery::host::{host_name, interfaces, is_local, source_towards};
 use crate::discovery::scoped_address::parse_socket_addr;
 use crate::discovery::{Lookup, Resolver, Seed};
 use crate::error::SpawnError;
@@ -42,32 +44,36 @@ pub(crate) fn choose_address(
     }
     if address.ip().is_unspecified() {
         let none = SpawnError::NoAddress { bound, family: family(bound) };
-        address.set_ip(outbound_ip(bound.ip(), seeds).ok_or(none)?);
+        address.set_ip(outbound_ip(bound.ip(), seeds)?.ok_or(none)?);
     }
     Ok(address)
 }
 
 /// Returns the IP address to bind if none is configured: the source address of the route to a seed.
 /// Without seeds on other hosts, it is a loopback address.
-pub(crate) fn default_bind_ip(seeds: &[Lookup]) -> IpAddr {
+pub(crate) fn default_bind_ip(seeds: &[Lookup]) -> Result<IpAddr, Shortage> {
     let loopback = IpAddr::from(Ipv4Addr::LOCALHOST);
     let is_elsewhere = |seed: &Lookup| match &seed.addresses {
         Ok(addresses) => addresses.iter().any(|seed| !seed.ip().to_canonical().is_loopback()),
         Err(_) => true,
     };
     if !seeds.iter().any(is_elsewhere) {
-        return loopback;
+        return Ok(loopback);
     }
-    let seeds = known_addresses(seeds);
+    let seeds = known_addresses(seeds)?;
     let [v4, v6] = [Ipv4Addr::UNSPECIFIED.into(), Ipv6Addr::UNSPECIFIED.into()];
-    let routed = source_towards_seeds(v4, &seeds).or_else(|| source_towards_seeds(v6, &seeds));
-    routed.or_else(|| outbound_ip(v4, &[])).unwrap_or(loopback)
+    for any in [v4, v6] {
+        if let Some(routed) = source_towards_seeds(any, &seeds)? {
+            return Ok(routed);
+        }
+    }
+    Ok(outbound_ip(v4, &[])?.unwrap_or(loopback))
 }
 
 /// Returns the addresses of the seeds, as far as this node may advertise them or reach them. A name
 /// other than that of this host can lead to a virtual address, which moves between hosts. If it is
 /// on this host now, it is left out.
-pub(crate) fn known_addresses(seeds: &[Lookup]) -> Vec<SocketAddr> {
+pub(crate) fn known_addresses(seeds: &[Lookup]) -> Result<Vec<SocketAddr>, Shortage> {
     let own_name = host_name().unwrap_or_default();
     let mut known = Vec::new();
     for Lookup { seed, addresses, .. } in seeds {
@@ -76,10 +82,13 @@ pub(crate) fn known_addresses(seeds: &[Lookup]) -> Vec<SocketAddr> {
             Ok(Seed::Host(host, _)) => !is_host_name(&host, &own_name),
             _ => true,
         };
-        let addresses = addresses.iter().flatten().copied();
-        known.extend(addresses.filter(|seed| !can_move || !is_local(seed.ip().to_canonical())));
+        for &address in addresses.iter().flatten() {
+            if !can_move || !is_local(address.ip().to_canonical())? {
+                known.push(address);
+            }
+        }
     }
-    known
+    Ok(known)
 }
 
 /// Looks up the seeds to find out from which address they are reached. One on another host is
@@ -90,14 +99,14 @@ pub(crate) async fn look_up_seeds(seeds: &[String], resolver: &Resolver) -> Vec<
 }
 
 /// Returns whether this host has an address. The route costs less than the list of interfaces.
-pub(crate) fn has_address(ip: IpAddr) -> bool {
+pub(crate) fn has_address(ip: IpAddr) -> Result<bool, Shortage> {
     let ip = ip.to_canonical();
-    source_towards(ip) == Some(ip) || is_local(ip)
+    Ok(source_towards(ip)? == Some(ip) || is_local(ip)?)
 }
 
 /// Returns the source address of the route to one of the peers. Only a node without peers takes any
 /// address, because that of a bridge for containers would not reach them.
-pub(crate) fn routed_ip(bound: IpAddr, peers: &[SocketAddr]) -> Option<IpAddr> {
+pub(crate) fn routed_ip(bound: IpAddr, peers: &[SocketAddr]) -> Result<Option<IpAddr>, Shortage> {
     if peers.is_empty() { outbound_ip(bound, &[]) } else { source_towards_seeds(bound, peers) }
 }
 
@@ -109,14 +118,14 @@ pub(crate) fn literal(given: &str) -> Option<SocketAddr> {
 
 /// Returns whether a seed has an address on another host.
 fn is_on_other_host(seed: &Lookup) -> bool {
-    seed.addresses.iter().flatten().any(|seed| !is_local(seed.ip().to_canonical()))
+    seed.addresses.iter().flatten().any(|seed| is_local(seed.ip().to_canonical()) == Ok(false))
 }
 
 /// Returns a local address that other hosts can reach, of the family of `bound`. It is the source
 /// address of the route to a seed or to the Internet, or else that of any interface.
-fn outbound_ip(bound: IpAddr, seeds: &[SocketAddr]) -> Option<IpAddr> {
-    if let Some(source) = source_towards_seeds(bound, seeds) {
-        return Some(source);
+fn outbound_ip(bound: IpAddr, seeds: &[SocketAddr]) -> Result<Option<IpAddr>, Shortage> {
+    if let Some(source) = source_towards_seeds(bound, seeds)? {
+        return Ok(Some(source));
     }
     let mut destinations: Vec<IpAddr> = Vec::new();
     if bound.is_ipv6() {
@@ -124,40 +133,53 @@ fn outbound_ip(bound: IpAddr, seeds: &[SocketAddr]) -> Option<IpAddr> {
     }
     // A socket on `[::]` usually carries IPv4 too.
     destinations.extend(ROUTE_TARGETS_V4.map(IpAddr::from));
-    let routed = destinations.into_iter().filter_map(source_towards).find(is_reachable);
-    routed.or_else(|| {
-        let fits = |ip: &IpAddr| bound.is_ipv6() || ip.is_ipv4();
-        let mut local: Vec<IpAddr> = interfaces().into_iter().map(|(_, ip)| ip).collect();
-        local.sort_by_key(|ip| ip.is_ipv6() != bound.is_ipv6());
-        local.into_iter().filter(fits).find(is_reachable)
-    })
+    if let Some(routed) = first_source(destinations)? {
+        return Ok(Some(routed));
+    }
+    Ok(best_for(bound, interfaces()?.iter().map(Interface::ip)))
 }
 
 /// Returns the source address of the route to the first seed on another host. If there is none, a
 /// seed on this host is the address that the other members use for this node.
-fn source_towards_seeds(bound: IpAddr, seeds: &[SocketAddr]) -> Option<IpAddr> {
-    if let Some(source) = seeds.iter().find_map(|seed| source_on_link(bound, seed)) {
-        return Some(source);
+fn source_towards_seeds(bound: IpAddr, seeds: &[SocketAddr]) -> Result<Option<IpAddr>, Shortage> {
+    for seed in seeds {
+        if let Some(source) = source_on_link(bound, seed)? {
+            return Ok(Some(source));
+        }
     }
     let mut ips: Vec<IpAddr> = seeds.iter().map(|seed| seed.ip().to_canonical()).collect();
     ips.retain(|ip| bound.is_ipv6() || ip.is_ipv4());
     ips.sort_by_key(|ip| ip.is_ipv6() != bound.is_ipv6());
-    let (here, elsewhere): (Vec<IpAddr>, Vec<IpAddr>) =
-        ips.into_iter().partition(|&ip| is_local(ip));
-    let routed = elsewhere.into_iter().filter_map(source_towards).find(is_reachable);
-    routed.or_else(|| here.into_iter().find(is_reachable))
+    let (mut here, mut elsewhere) = (Vec::new(), Vec::new());
+    for ip in ips {
+        if is_local(ip)? { here.push(ip) } else { elsewhere.push(ip) }
+    }
+    Ok(first_source(elsewhere)?.or_else(|| here.into_iter().find(is_reachable)))
+}
+
+/// Returns the first source address of the routes to `destinations` that other hosts may reach.
+fn first_source(destinations: Vec<IpAddr>) -> Result<Option<IpAddr>, Shortage> {
+    for destination in destinations {
+        if let Some(source) = source_towards(destination)?.filter(is_reachable) {
+            return Ok(Some(source));
+        }
+    }
+    Ok(None)
 }
 
 /// Returns an address of the interface that leads to a link-local seed. The route to the seed has
 /// only a link-local source.
-fn source_on_link(bound: IpAddr, seed: &SocketAddr) -> Option<IpAddr> {
-    let SocketAddr::V6(seed) = seed else { return None };
-    let local = if_addrs::get_if_addrs().unwrap_or_default().into_iter();
+fn source_on_link(bound: IpAddr, seed: &SocketAddr) -> Result<Option<IpAddr>, Shortage> {
+    let SocketAddr::V6(seed) = seed else { return Ok(None) };
+    let local = interfaces()?.into_iter();
     let on_link = local.filter(|it| seed.scope_id() > 0 && it.index == Some(seed.scope_id()));
-    let mut ips: Vec<IpAddr> = on_link.map(|it| it.ip()).filter(is_reachable).collect();
-    ips.retain(|ip| bound.is_ipv6() || ip.is_ipv4());
-    ips.sort_by_key(|ip| ip.is_ipv6() != bound.is_ipv6());
-    ips.first().copied()
+    Ok(best_for(bound, on_link.map(|it| it.ip())))
+}
+
+/// Returns the first address that other hosts may reach, of the family of `bound` if possible.
+fn best_for(bound: IpAddr, ips: impl Iterator<Item = IpAddr>) -> Option<IpAddr> {
+    let usable = ips.filter(|ip| is_reachable(ip) && (bound.is_ipv6() || ip.is_ipv4()));
+    usable.min_by_key(|ip| ip.is_ipv6() != bound.is_ipv6())
 }
 
 /// Returns whether other hosts may reach this address. Link-local IPv6 addresses are useless
@@ -190,8 +212,9 @@ pub(crate) async fn resolve_address(
             (name, port.parse().map_err(|_| wrong.to_owned())?)
         }
     };
-    let interfaces = interfaces().into_iter().filter(|(own, _)| own == name);
-    let mut found: Vec<IpAddr> = interfaces.map(|(_, ip)| ip).collect();
+    let interfaces = interfaces().map_err(|shortage| shortage.to_string())?;
+    let named = interfaces.iter().filter(|it| it.name == name);
+    let mut found: Vec<IpAddr> = named.map(Interface::ip).collect();
     let what = if found.is_empty() { "host" } else { "interface" };
     if found.is_empty() {
         // The port is a placeholder, because a seed needs one.
@@ -215,17 +238,6 @@ pub(crate) async fn resolve_address(
 /// Returns the address families that can reach a bound address.
 fn family(bound: SocketAddr) -> &'static str {
     if bound.is_ipv6() { "IPv6 or IPv4" } else { "IPv4" }
-}
-
-/// Returns the source address of datagrams to `to`. Connecting a UDP socket sends nothing.
-fn source_towards(to: IpAddr) -> Option<IpAddr> {
-    let any: IpAddr = match to {
-        IpAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),
-        IpAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
-    };
-    let socket = UdpSocket::bind((any, 0)).ok()?;
-    socket.connect((to, 9)).ok()?;
-    socket.local_addr().ok().map(|local| local.ip())
 }
 
 #[cfg(test)]
@@ -273,13 +285,13 @@ mod tests {
     fn seed_on_this_host_decides_last() {
         let bound = addr("0.0.0.0:7000");
         let chosen = |seeds: &[SocketAddr]| choose_address(bound, None, seeds).ok();
-        for (_, own) in interfaces().into_iter().filter(|(_, ip)| ip.is_ipv4() && is_reachable(ip))
-        {
+        let local = interfaces().unwrap();
+        for own in local.iter().map(Interface::ip).filter(|ip| ip.is_ipv4() && is_reachable(ip)) {
             let here = SocketAddr::from((own, 7000));
             assert_eq!(chosen(&[addr("127.0.1.1:7000"), here]), Some(here));
             // Only hosts with a default route have a way to this address.
             let elsewhere = addr("192.0.2.1:7000");
-            if source_towards(elsewhere.ip()).is_some() {
+            if source_towards(elsewhere.ip()).unwrap().is_some() {
                 assert_eq!(chosen(&[here, elsewhere]), chosen(&[elsewhere]));
             }
         }
@@ -289,7 +301,7 @@ mod tests {
     fn virtual_address_is_not_advertised() {
         let own_name = host_name().expect("a host name");
         let here = addr("127.0.0.1:7946");
-        let known = |seed: &str| known_addresses(&[Lookup::new(seed, Ok(vec![here]))]);
+        let known = |seed: &str| known_addresses(&[Lookup::new(seed, Ok(vec![here]))]).unwrap();
         assert_eq!(known("127.0.0.1:7946"), [here]);
         assert_eq!(known(&format!("{own_name}:7946")), [here]);
         assert_eq!([known("service.invalid:7946"), known("srv:service.invalid")], [[], []]);
@@ -300,10 +312,10 @@ mod tests {
         let seed = |found| vec![Lookup::new("seed:7946", found)];
         let loopback = IpAddr::from(Ipv4Addr::LOCALHOST);
         let here = seed(Ok(vec![addr("127.0.1.1:7946"), addr("[::1]:7946")]));
-        assert_eq!([default_bind_ip(&[]), default_bind_ip(&here)], [loopback; 2]);
+        assert_eq!([default_bind_ip(&[]), default_bind_ip(&here)], [Ok(loopback); 2]);
         let unresolved = default_bind_ip(&seed(Err("no such name".to_owned())));
         let outbound = outbound_ip(Ipv4Addr::UNSPECIFIED.into(), &[]);
-        assert_eq!(unresolved, outbound.unwrap_or(loopback));
+        assert_eq!(unresolved, Ok(outbound.unwrap().unwrap_or(loopback)));
     }
 
     #[test]
@@ -325,8 +337,8 @@ mod tests {
         assert_eq!(resolve("10.1.2.3").await, Ok(addr("10.1.2.3:0")));
         assert_eq!(resolve("10.1.2.3:5").await, Ok(addr("10.1.2.3:5")));
         assert_eq!(resolve("localhost:5").await, Ok(addr("127.0.0.1:5")));
-        let local = interfaces();
-        let (loopback, _) = local.iter().find(|(_, ip)| ip.is_loopback()).expect("loopback");
+        let local = interfaces().unwrap();
+        let loopback = &local.iter().find(|it| it.is_loopback()).expect("loopback").name;
         assert_eq!(resolve(loopback).await, Ok(addr("127.0.0.1:0")));
         for wrong in ["", "no such", "eth0:port", "no.such.host.invalid"] {
             assert!(resolve(wrong).await.is_err(), "{wrong}");

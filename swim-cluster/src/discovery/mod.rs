@@ -26,10 +26,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub(crate) use swim_node::Lookup;
+use swim_transport::{Shortage, blocking};
+use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio::task::{JoinSet, spawn_blocking};
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tracing::Instrument as _;
+
+use crate::diagnostics::shortage::ShortageLog;
 
 /// Timeout for the lookup of one seed.
 pub(crate) const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
@@ -42,6 +46,8 @@ const BATCH_TIME: Duration = Duration::from_millis(50);
 /// Most addresses used of one seed, chosen at random in each lookup. If a name has a thousand
 /// addresses, a joining node must not request a thousand full views.
 const MAX_ADDRESSES: usize = 8;
+/// Pause before a lookup is repeated that the process had no resources for.
+pub(crate) const SHORTAGE_PAUSE: Duration = Duration::from_secs(1);
 /// Longest DNS name.
 const MAX_NAME_LEN: usize = 253;
 
@@ -136,24 +142,55 @@ struct FoundAddresses {
     failed: Option<String>,
 }
 
+/// Reason why a lookup found no address.
+#[derive(Debug, thiserror::Error)]
+enum LookupError {
+    #[error("{0}")]
+    Failed(String),
+    #[error(transparent)]
+    Shortage(#[from] Shortage),
+}
+
+impl From<String> for LookupError {
+    fn from(why: String) -> Self {
+        Self::Failed(why)
+    }
+}
+
 /// Looks up seeds.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Resolver {
     /// DNS server that replaces those of the system.
     pub(crate) server: Option<SocketAddr>,
     system: SystemPermits,
+    /// Those of the node.
+    pub(crate) shortages: ShortageLog,
     /// Local network to search for announced nodes. It changes with the address of the node.
     #[cfg(feature = "mdns")]
     segment: tokio::sync::watch::Sender<Option<mdns::Segment>>,
 }
 
 impl Resolver {
-    /// Starts a lookup of each seed, all at the same time.
+    /// Starts a lookup of each seed, all at the same time. A lookup waits for the end of a
+    /// shortage, so that its seed is not taken for missing.
     pub(crate) fn look_up(&self, seeds: &[String]) -> Lookups {
+        self.start_each(seeds, |resolver, seed| async move {
+            loop {
+                if let Ok(lookup) = resolver.try_resolve(&seed).await {
+                    return lookup;
+                }
+                sleep(SHORTAGE_PAUSE).await;
+            }
+        })
+    }
+
+    fn start_each<F>(&self, seeds: &[String], look_up: impl Fn(Self, String) -> F) -> Lookups
+    where
+        F: Future<Output = Lookup> + Send + 'static,
+    {
         let mut open = JoinSet::new();
         for seed in seeds {
-            let (resolver, seed) = (self.clone(), seed.clone());
-            open.spawn(async move { resolver.resolve(&seed).await }.in_current_span());
+            open.spawn(look_up(self.clone(), seed.clone()).in_current_span());
         }
         Lookups { open }
     }
@@ -166,7 +203,8 @@ impl Resolver {
         time: Duration,
         is_enough: impl Fn(&Lookup) -> bool,
     ) -> Vec<Lookup> {
-        let mut lookups = self.look_up(&seeds);
+        let mut lookups =
+            self.start_each(&seeds, |resolver, seed| async move { resolver.resolve(&seed).await });
         let mut found = BTreeMap::new();
         let mut until = Instant::now() + time;
         while let Ok(Some(lookup)) = timeout_at(until, lookups.open.join_next()).await {
@@ -183,30 +221,45 @@ impl Resolver {
 
     /// Looks up the current addresses of a seed, at most [`MAX_ADDRESSES`] of each SRV priority.
     pub(crate) async fn resolve(&self, given: &str) -> Lookup {
+        let failed = |shortage| Lookup::new(given, Err(format!("not looked up: {shortage}")));
+        self.try_resolve(given).await.unwrap_or_else(failed)
+    }
+
+    async fn try_resolve(&self, given: &str) -> Result<Lookup, Shortage> {
         let seed: Seed = match given.parse() {
-            Ok(Seed::Address(address)) => return Lookup::new(given, Ok(vec![address])),
+            Ok(Seed::Address(address)) => return Ok(Lookup::new(given, Ok(vec![address]))),
             Ok(seed) => seed,
-            Err(why) => return Lookup::new(given, Err(format!("invalid address: {why}"))),
+            Err(why) => return Ok(Lookup::new(given, Err(format!("invalid address: {why}")))),
         };
         let name = given.escape_debug();
         tracing::debug!("looking up {name}");
+        let by_multicast = matches!(seed, Seed::Announced(_));
         let by_system = matches!(seed, Seed::Host(..)) && self.server.is_none();
         // The timeout starts after the permit is granted, so that slow names do not use up the time
         // of others.
         let permit =
             if by_system { Arc::clone(&self.system.0).acquire_owned().await.ok() } else { None };
         let found = timeout(LOOKUP_TIMEOUT, self.find(seed, permit)).await;
-        let lookup = match found.unwrap_or_else(|_| timeout_error()) {
+        let lookup = match found.unwrap_or_else(|_| Ok(timeout_error()?)) {
             Ok(FoundAddresses { priorities, failed }) => {
                 Lookup::by_priority(given, priorities, failed.as_deref().map(unresolved))
             }
-            Err(why) => Lookup::new(given, Err(why)),
+            Err(LookupError::Failed(why)) => Lookup::new(given, Err(why)),
+            Err(LookupError::Shortage(shortage)) => {
+                self.shortages.note(shortage);
+                return Err(shortage);
+            }
         };
+        // A resolver that cannot open its files and sockets may say that there is no such name.
+        // Multicast DNS may find only this node.
+        if lookup.addresses.as_ref().map_or(true, |found| by_multicast && found.len() == 1) {
+            host::check_sockets().inspect_err(|shortage| self.shortages.note(*shortage))?;
+        }
         match &lookup.addresses {
             Ok(addresses) => tracing::debug!("{name} has the addresses {addresses:?}"),
             Err(why) => tracing::debug!("{name} has no address: {why}"),
         }
-        lookup
+        Ok(lookup)
     }
 
     /// Returns the addresses of a seed.
@@ -214,7 +267,7 @@ impl Resolver {
         &self,
         seed: Seed,
         permit: Option<OwnedSemaphorePermit>,
-    ) -> Result<FoundAddresses, String> {
+    ) -> Result<FoundAddresses, LookupError> {
         let mut found: Vec<SocketAddr> = match seed {
             Seed::Address(address) => vec![address],
             Seed::Scoped(address, interface) => {
@@ -226,9 +279,13 @@ impl Resolver {
                     let _permit = permit;
                     ask_system(&host, port)
                 };
-                let found =
-                    spawn_blocking(ask).await.map_err(io::Error::from).and_then(|found| found);
-                found.map_err(|error| unresolved(&error.to_string()))?
+                let asked = blocking::try_spawn(&Handle::current(), ask);
+                let found = asked.map_err(|_| Shortage::Threads)?.await.map_err(io::Error::from);
+                found.and_then(|found| found).map_err(|error| match Shortage::of(&error) {
+                    // `EAGAIN` is a name server that does not answer.
+                    None | Some(Shortage::Threads) => unresolved(&error.to_string()).into(),
+                    Some(shortage) => LookupError::Shortage(shortage),
+                })?
             }
             #[cfg(feature = "dns")]
             Seed::Host(host, port) => {
@@ -236,17 +293,21 @@ impl Resolver {
             }
             #[cfg(feature = "dns")]
             Seed::Service(name) => {
-                return dns::service(self.server, &name).await.map_err(|why| unresolved(&why));
+                return Ok(dns::service(self.server, &name)
+                    .await
+                    .map_err(|why| unresolved(&why))?);
             }
             #[cfg(feature = "mdns")]
             Seed::Announced(name) => {
                 let segment = self.segment.borrow().clone();
-                segment.ok_or("multicast DNS is not set up")?.find(&name).await?
+                segment.ok_or_else(|| "multicast DNS is not set up".to_owned())?.find(&name).await?
             }
             #[cfg(not(feature = "mdns"))]
-            Seed::Announced(_) => return Err(unresolved(&missing_feature("mdns"))),
+            Seed::Announced(_) => return Err(unresolved(&missing_feature("mdns")).into()),
             #[cfg(not(feature = "dns"))]
-            Seed::Host(..) | Seed::Service(_) => return Err(unresolved(&missing_feature("dns"))),
+            Seed::Host(..) | Seed::Service(_) => {
+                return Err(unresolved(&missing_feature("dns")).into());
+            }
         };
         keep_sample(&mut found, MAX_ADDRESSES);
         Ok(FoundAddresses { priorities: vec![found], failed: None })

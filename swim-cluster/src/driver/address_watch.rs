@@ -1,13 +1,13 @@
 //! Notices when the host loses the address of the node, and finds a new one if the node may choose.
 //!
 //! Only an address that the host had at the start is watched. An advertised address may belong to a
-//! NAT gateway.
+//! NAT gateway. While the process is short of sockets, the last result holds.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use swim_transport::BindError;
+use swim_transport::{BindError, Shortage};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep};
 
@@ -42,6 +42,19 @@ pub(crate) struct AddressWatch {
     pub(crate) rebind: Rebind,
 }
 
+/// What the checks of an address have found so far.
+struct Findings {
+    /// Whether a check has ever found the address on this host.
+    was_local: bool,
+    is_lost: bool,
+    /// Set from the first loss on. The node then follows the route to these peers, because the
+    /// first new address may be that of another interface.
+    peers: Option<Vec<SocketAddr>>,
+    last_lookup: Instant,
+    /// Why the node could not move the last time.
+    last_error: String,
+}
+
 impl AddressWatch {
     /// Returns the address that the host must have.
     fn watched(&self) -> SocketAddr {
@@ -51,7 +64,7 @@ impl AddressWatch {
     /// Returns false if the address is fixed, or is none of the host's.
     pub(crate) fn is_needed(&self) -> bool {
         let ip = self.watched().ip();
-        !ip.to_canonical().is_loopback() && has_address(ip)
+        !ip.to_canonical().is_loopback() && has_address(ip) != Ok(false)
     }
 
     /// Returns false if the user has named the watched address.
@@ -63,47 +76,67 @@ impl AddressWatch {
 
     /// Reports the changes of the address to the driver. Never returns.
     pub(crate) async fn run(mut self, members: watch::Receiver<Members>, to: mpsc::Sender<Input>) {
-        // Set from the first loss on. The node then follows the route to these peers, because the
-        // first new address may be that of another interface.
-        let mut peers: Option<Vec<SocketAddr>> = None;
-        let (mut is_lost, mut last_error) = (false, String::new());
-        let mut last_lookup = Instant::now();
+        let mut found = Findings {
+            was_local: has_address(self.watched().ip()) == Ok(true),
+            is_lost: false,
+            peers: None,
+            last_lookup: Instant::now(),
+            last_error: String::new(),
+        };
         loop {
             sleep(INTERVAL).await;
-            let watched = self.watched();
-            if is_lost == has_address(watched.ip()) {
-                is_lost = !is_lost;
-                self.log_turn(is_lost);
-                let change = AddressChange::Lost(is_lost.then_some(watched));
-                // An error means that the driver has ended, and this task ends with it.
-                let _ = to.send(Input::Address(change)).await;
-                if is_lost && self.can_move() {
-                    let members = members.borrow().clone();
-                    peers = Some(self.peers(&members).await);
-                }
-            }
-            let Some(peers) = &mut peers else { continue };
-            let has_route = advertised_address::routed_ip(self.bound.ip(), peers).is_some();
-            if is_lost && !has_route && last_lookup.elapsed() >= LOOKUP_INTERVAL {
-                // The members may have moved to another network too.
-                last_lookup = Instant::now();
-                let seeds = self.seed_addresses().await;
-                if advertised_address::routed_ip(self.bound.ip(), &seeds).is_some() {
-                    *peers = seeds;
-                }
-            }
-            match self.follow(peers, is_lost).await {
-                Ok(Some(change)) => {
-                    is_lost = false;
-                    let _ = to.send(Input::Address(change)).await;
-                }
-                Err(why) if why != last_error => {
-                    tracing::warn!("cannot move to the new address of this host: {why}");
-                    last_error = why;
-                }
-                _ => {}
+            if let Err(shortage) = self.check(&mut found, &members, &to).await {
+                self.resolver.shortages.note(shortage);
             }
         }
+    }
+
+    async fn check(
+        &mut self,
+        found: &mut Findings,
+        members: &watch::Receiver<Members>,
+        to: &mpsc::Sender<Input>,
+    ) -> Result<(), Shortage> {
+        let watched = self.watched();
+        let is_local = has_address(watched.ip())?;
+        found.was_local |= is_local;
+        if found.was_local && found.is_lost == is_local {
+            found.is_lost = !is_local;
+            self.log_turn(found.is_lost);
+            let change = AddressChange::Lost(found.is_lost.then_some(watched));
+            // An error means that the driver has ended, and this task ends with it.
+            let _ = to.send(Input::Address(change)).await;
+            if found.is_lost {
+                found.peers = None;
+            }
+        }
+        if found.is_lost && found.peers.is_none() && self.can_move() {
+            let members = members.borrow().clone();
+            found.peers = Some(self.peers(&members).await?);
+        }
+        let Some(peers) = &mut found.peers else { return Ok(()) };
+        let mut routed = advertised_address::routed_ip(self.bound.ip(), peers)?;
+        if found.is_lost && routed.is_none() && found.last_lookup.elapsed() >= LOOKUP_INTERVAL {
+            // The members may have moved to another network too.
+            found.last_lookup = Instant::now();
+            let seeds = self.seed_addresses().await?;
+            routed = advertised_address::routed_ip(self.bound.ip(), &seeds)?;
+            if routed.is_some() {
+                *peers = seeds;
+            }
+        }
+        match self.follow(routed, found.is_lost).await {
+            Ok(Some(change)) => {
+                found.is_lost = false;
+                let _ = to.send(Input::Address(change)).await;
+            }
+            Err(why) if why != found.last_error => {
+                tracing::warn!("cannot move to the new address of this host: {why}");
+                found.last_error = why;
+            }
+            _ => {}
+        }
+        Ok(())
     }
 
     fn log_turn(&self, is_lost: bool) {
@@ -123,25 +156,25 @@ impl AddressWatch {
 
     /// Returns addresses of some other members, or else those of the seeds. Names may not resolve
     /// while the host has no address.
-    async fn peers(&self, members: &Members) -> Vec<SocketAddr> {
+    async fn peers(&self, members: &Members) -> Result<Vec<SocketAddr>, Shortage> {
         let others = members.iter().filter(|member| member.name != members.local().name);
         let peers: Vec<_> = others.map(|member| member.address).take(ROUTED_MEMBERS).collect();
-        if peers.is_empty() { self.seed_addresses().await } else { peers }
+        if peers.is_empty() { self.seed_addresses().await } else { Ok(peers) }
     }
 
-    async fn seed_addresses(&self) -> Vec<SocketAddr> {
+    async fn seed_addresses(&self) -> Result<Vec<SocketAddr>, Shortage> {
         let seeds = advertised_address::look_up_seeds(&self.seeds, &self.resolver).await;
         advertised_address::known_addresses(&seeds)
     }
 
-    /// Moves to the address that the node would choose now, if that is another one.
+    /// Moves to the address that the node would choose now, if that is another one. `routed` is the
+    /// source address of the route to the peers.
     async fn follow(
         &mut self,
-        peers: &[SocketAddr],
+        routed: Option<IpAddr>,
         is_lost: bool,
     ) -> Result<Option<AddressChange>, String> {
         let mut bound = self.bound;
-        let routed = advertised_address::routed_ip(bound.ip(), peers);
         if !bound.ip().is_unspecified() {
             let Some(ip) = routed else { return Ok(None) };
             bound.set_ip(ip);
@@ -167,7 +200,7 @@ impl AddressWatch {
 
     async fn resolve(&self, given: &str, bound: SocketAddr) -> Result<IpAddr, String> {
         let ip = advertised_address::resolve_address(given, bound, &self.resolver).await?.ip();
-        if bound.ip().is_unspecified() && !has_address(ip) {
+        if bound.ip().is_unspecified() && !has_address(ip).map_err(|it| it.to_string())? {
             return Err(format!("{given} still leads to {ip}"));
         }
         Ok(ip)

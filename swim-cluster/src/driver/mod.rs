@@ -33,7 +33,7 @@ pub(crate) use command::Command;
 use crate::Members;
 use crate::diagnostics::info::Info;
 use crate::diagnostics::meter::Meter;
-use crate::discovery::Announcement;
+use crate::discovery::{Announcement, SHORTAGE_PAUSE, host};
 use crate::events::EventItem;
 use crate::events::ring_buffer::EventLog;
 use crate::internal::lock;
@@ -142,6 +142,8 @@ struct Driver {
     has_send_failed: bool,
     /// Number and bytes of the datagrams that the core counts as sent, and the transport refused.
     unsent: (u64, u64),
+    /// The count of the transport when it was last read.
+    accept_retries: u64,
     /// The node's address while the host does not have it. Nothing is sent then: streams would
     /// come from another address, and revive a member that nobody can reach.
     lost_addr: Option<SocketAddr>,
@@ -169,7 +171,8 @@ pub(crate) fn start(setup: Setup, bound: BoundTransport) -> (mpsc::Sender<Comman
         ready: publisher.ready.subscribe(),
     };
     let (runtime, span) = (context.runtime.clone(), context.span());
-    let exchange = Arc::new(Exchange::new(Arc::clone(&meter), inputs.clone()));
+    let shortages = context.shortages.clone();
+    let exchange = Arc::new(Exchange::new(Arc::clone(&meter), shortages, inputs.clone()));
     if let Some(watch) = watch.filter(AddressWatch::is_needed) {
         let (members, inputs) = (outputs.members.clone(), inputs.clone());
         let watching = async move {
@@ -197,6 +200,7 @@ pub(crate) fn start(setup: Setup, bound: BoundTransport) -> (mpsc::Sender<Comman
         packet: BytesMut::new(),
         has_send_failed: false,
         unsent: (0, 0),
+        accept_retries: 0,
         lost_addr: None,
         next_run: None,
         is_over: false,
@@ -330,10 +334,25 @@ impl Driver {
                 if let Some(state) = self.writer.as_mut().and_then(StateWriter::watch) {
                     late_state::apply(&mut self.core, &state, now);
                 }
+                self.check_accepts();
+                if self.context.shortages.last().is_some_and(|it| it.ago < 2 * SHORTAGE_PAUSE) {
+                    self.core.handle_delayed_lookup(now);
+                }
                 self.core.handle_timeout(now);
             }
         }
         self.pass_on_outputs();
+    }
+
+    /// Looks for a shortage if accepts have failed. The transport repeats them without a report.
+    fn check_accepts(&mut self) {
+        let Some(stats) = self.transport.net_stats() else { return };
+        let before = std::mem::replace(&mut self.accept_retries, stats.accept_retries);
+        if stats.accept_retries > before
+            && let Err(shortage) = host::check_sockets()
+        {
+            self.context.shortages.note(shortage);
+        }
     }
 
     /// Handles a report from one of this node's tasks.
@@ -380,6 +399,7 @@ impl Driver {
                 self.meter.add_to(&mut info.counters);
                 info.counters.datagrams_sent -= self.unsent.0;
                 info.counters.datagram_bytes_sent -= self.unsent.1;
+                info.counters.shortages = self.context.shortages.count();
                 info.net = self.transport.net_stats();
                 info.certificate_expiry = self.transport.certificate_expiry();
                 info.certificate_problem = self.transport.certificate_problem();

@@ -9,6 +9,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use swim_core::{Decline, EventError, UserQuery};
 use swim_node::{IncomingQuery, NodeCore};
+use swim_transport::{Shortage, blocking};
 use tokio::sync::{Semaphore, broadcast, mpsc};
 use tokio::time::Instant;
 use tracing::Instrument as _;
@@ -142,14 +143,23 @@ impl QueryRouter {
         let metadata = core.protocol().local_member().metadata.clone();
         let (patterns, runtime) = (self.context.patterns.clone(), self.context.runtime.clone());
         let (inputs, background) = (self.inputs.clone(), Arc::clone(&self.background));
+        let shortages = self.context.shortages.clone();
         let match_later = async move {
             // Both permits are released when the driver has received the result.
             let _waiting = waiting;
             let Ok(_permit) = background.acquire_owned().await else { return };
             let query = Arc::clone(&incoming.query);
-            let comparison = runtime.spawn_blocking(move || compare(&patterns, &query, &metadata));
+            let comparison = move || compare(&patterns, &query, &metadata);
+            let result = match blocking::try_spawn(&runtime, comparison) {
+                Ok(task) => task.await,
+                // The patterns of others may be slow, so they must not run on this thread.
+                Err(_) => {
+                    shortages.note(Shortage::Threads);
+                    Ok(Err(Decline::Busy))
+                }
+            };
             // An error of the task, or of `send`, means that the runtime or the driver has ended.
-            if let Ok(result) = comparison.await {
+            if let Ok(result) = result {
                 let _ = inputs.send(Input::Matched(incoming, result)).await;
             }
         };

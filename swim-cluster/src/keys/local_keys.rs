@@ -4,10 +4,11 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use swim_transport::{blocking, is_shortage};
 use swim_wire::seal::{Keyring, KeyringError, Mode, Seal, SealError};
 use tokio::runtime;
 use tokio::sync::Mutex;
-use tokio::task::{self, JoinHandle};
+use tokio::task::JoinHandle;
 
 use crate::internal::lock;
 use crate::keys::error::KeysError;
@@ -107,13 +108,16 @@ impl Keyholder {
         if let Some(path) = self.file.clone() {
             let (current, text) = (self.seal.keyring().to_text(), ring.to_text());
             let write = move || {
-                if is_edited(&path, [&current, &text]) {
-                    return Err(KeysError::Edited { path });
-                }
-                file::write_private(&path, text.as_bytes())
-                    .map_err(|why| KeysError::Write { path, why })
+                let written = match is_edited(&path, [&current, &text]) {
+                    Ok(true) => return Err(KeysError::Edited { path }),
+                    Ok(false) => file::write_private(&path, text.as_bytes()),
+                    Err(shortage) => Err(shortage),
+                };
+                written.map_err(|why| KeysError::Write { path, why })
             };
-            task::spawn_blocking(write).await.map_err(|_| crate::error::Stopped)??;
+            blocking::spawn(&runtime::Handle::current(), write)
+                .await
+                .map_err(|_| crate::error::Stopped)??;
         }
         self.seal.set_keyring(ring)?;
         Ok(true)
@@ -123,7 +127,8 @@ impl Keyholder {
     pub(crate) async fn reload(&self, mode: Mode) -> Result<(), KeysError> {
         let _guard = self.change_lock.lock().await;
         if let Some(path) = self.file.clone() {
-            let read = task::spawn_blocking(move || crate::keys::ring(&path));
+            let read =
+                blocking::spawn(&runtime::Handle::current(), move || crate::keys::ring(&path));
             self.seal.set_keyring(read.await.map_err(|_| crate::error::Stopped)??)?;
         }
         self.seal.set_mode(mode);
@@ -133,11 +138,15 @@ impl Keyholder {
 
 /// Returns whether the file has neither the old keys nor the new ones. The new ones may come from
 /// another node that shares the file. A missing file does not count as edited.
-fn is_edited(path: &Path, known: [&str; 2]) -> bool {
+///
+/// # Errors
+/// The process lacks the resources to read the file.
+fn is_edited(path: &Path, known: [&str; 2]) -> io::Result<bool> {
     match crate::keys::ring(path) {
-        Ok(found) => !known.contains(&found.to_text().as_str()),
-        Err(KeysError::Read(error)) => error.kind() != io::ErrorKind::NotFound,
-        Err(_) => true,
+        Ok(found) => Ok(!known.contains(&found.to_text().as_str())),
+        Err(KeysError::Read(error)) if is_shortage(&error) => Err(error),
+        Err(KeysError::Read(error)) => Ok(error.kind() != io::ErrorKind::NotFound),
+        Err(_) => Ok(true),
     }
 }
 
@@ -155,7 +164,7 @@ mod tests {
         for number in 0..100 {
             let done = Arc::clone(&done);
             holder.in_order(&runtime::Handle::current(), async move {
-                task::yield_now().await;
+                tokio::task::yield_now().await;
                 done.lock().unwrap().push(number);
             });
         }

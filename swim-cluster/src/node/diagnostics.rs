@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 
 use swim_core::MemberId;
 
+use crate::diagnostics::shortage::ShortageLog;
 use crate::diagnostics::{Contact, Incident, Info, RoundTrip};
 use crate::driver::Command;
 use crate::error::{RoundTripError, Stopped};
@@ -83,5 +84,11 @@ impl Node {
     ) -> Result<RoundTrip, RoundTripError> {
         let (from, to) = (MemberId(from.into()), MemberId(to.into()));
         self.call(move |core, _| core.round_trip(&from, &to)).await?
+    }
+
+    /// Returns the log of shortages, to which the other parts of the program `swim` add theirs.
+    #[doc(hidden)]
+    pub fn shortages(&self) -> &ShortageLog {
+        &self.context.shortages
     }
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use swim_core::{Decline, UserQuery};
+use swim_transport::blocking;
 use tokio::sync::broadcast;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -115,7 +116,7 @@ impl Node {
         if query.metadata.is_empty() {
             return function();
         }
-        self.context.runtime.spawn_blocking(function).await.map_err(|_| Stopped)?
+        blocking::spawn(&self.context.runtime, function).await.map_err(|_| Stopped)?
     }
 
     /// Returns the queries to this node from now on, of every name. The program answers them.

@@ -10,6 +10,9 @@ use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use swim_transport::blocking;
+use tokio::runtime::Handle;
+
 use crate::diagnostics::meter::Meter;
 use crate::state::error::StateError;
 use crate::state::model::State;
@@ -95,7 +98,7 @@ impl Opening {
     async fn wait(&mut self) -> Result<Option<State>, StateError> {
         let Some(steps) = self.steps.take() else { return Ok(None) };
         // Paused time does not advance while a blocking task runs.
-        let waited = tokio::task::spawn_blocking(move || next_write(steps)).await;
+        let waited = blocking::spawn(&Handle::current(), move || next_write(steps)).await;
         let (steps, state) = waited.unwrap_or(Ok((None, None)))?;
         if steps.is_none() {
             log_hang(&self.path, state.is_some() || self.has_state);

@@ -11,6 +11,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use swim_node::stored::{Change, Overlay, Place};
+use swim_transport::blocking;
 use tokio::runtime::Handle;
 use tokio::time::timeout;
 
@@ -213,7 +214,7 @@ impl StateWriter {
         let span = tracing::Span::current();
         self.shared.start_closing();
         // Paused time does not advance from this call on until the blocking thread is done.
-        let closed = tokio::task::spawn_blocking(move || span.in_scope(|| drop(self)));
+        let closed = blocking::spawn(&Handle::current(), move || span.in_scope(|| drop(self)));
         // Without the timeout, this would wait as long as other tasks occupy all blocking threads.
         // The inner error means that the runtime ends, which has dropped the writer too.
         if timeout(CLOSE_TIMEOUT, closed).await.is_err() {
@@ -241,7 +242,7 @@ impl PendingSave {
         // All blocking threads may be busy. The task has the timer, because the caller may have
         // another runtime, or none.
         let waiting = runtime.spawn(async move {
-            let saved = tokio::task::spawn_blocking(move || self.wait());
+            let saved = blocking::spawn(&Handle::current(), move || self.wait());
             timeout(SAVE_TIMEOUT, saved).await
         });
         match waiting.await {

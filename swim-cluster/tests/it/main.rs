@@ -42,6 +42,7 @@ mod reused_addresses;
 mod round_trip;
 mod seeds;
 mod several_addresses;
+mod shortages;
 mod signatures;
 mod slow_readers;
 mod sockets;

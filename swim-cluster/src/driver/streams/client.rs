@@ -77,7 +77,8 @@ async fn send_and_receive(
     let connected = timeout(CONNECT_TIMEOUT, transport.connect(to)).await;
     // The address must be free as soon as the driver ends.
     drop(transport);
-    let mut stream = connected.map_err(|_| Failure::ConnectTimeout)?.map_err(Failure::Connect)?;
+    let connected = connected.map_err(|_| Failure::ConnectTimeout)?;
+    let mut stream = connected.map_err(|error| exchange.connect_failure(error))?;
     exchange.meter.streams_opened.one();
     exchange.write(&mut stream, packet, wanted.is_watch).await?;
     let large =

@@ -6,11 +6,12 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use swim_node::{FailureKind, StreamFailure};
-use swim_transport::BacklogFull;
+use swim_transport::{BacklogFull, Shortage};
 use tokio::io::AsyncWriteExt as _;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
 use crate::diagnostics::meter::Meter;
+use crate::diagnostics::shortage::ShortageLog;
 use crate::driver::dyn_transport::BoxStream;
 use crate::driver::input::Input;
 use crate::driver::streams::frame::{self, ReadError, Received};
@@ -21,6 +22,7 @@ pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// State that all streams share.
 pub(crate) struct Exchange {
     pub(super) meter: Arc<Meter>,
+    shortages: ShortageLog,
     pub(super) inputs: mpsc::Sender<Input>,
     /// Permits to read large packets on inbound streams.
     pub(super) large_requests: Semaphore,
@@ -30,9 +32,25 @@ pub(crate) struct Exchange {
 }
 
 impl Exchange {
-    pub(crate) fn new(meter: Arc<Meter>, inputs: mpsc::Sender<Input>) -> Self {
+    pub(crate) fn new(
+        meter: Arc<Meter>,
+        shortages: ShortageLog,
+        inputs: mpsc::Sender<Input>,
+    ) -> Self {
         let [large_requests, large_answers] = [frame::MAX_LARGE_READS; 2].map(Semaphore::new);
-        Self { meter, inputs, large_requests, large_answers }
+        Self { meter, shortages, inputs, large_requests, large_answers }
+    }
+
+    /// Returns the failure for an error of `connect`, and notes a shortage.
+    pub(super) fn connect_failure(&self, error: io::Error) -> Failure {
+        match Shortage::of(&error) {
+            // `EAGAIN` is a full backlog here.
+            Some(shortage) if error.kind() != io::ErrorKind::WouldBlock => {
+                self.shortages.note(shortage);
+                Failure::Shortage(shortage)
+            }
+            _ => Failure::Connect(error),
+        }
     }
 
     /// Passes a received packet to the driver. Returns its reply, or `None` if it has ended.
@@ -69,6 +87,8 @@ impl Exchange {
 pub(super) enum Failure {
     #[error("{error}{hint}", error = .0, hint = refusal_hint(.0))]
     Connect(io::Error),
+    #[error("not tried: {0}")]
+    Shortage(Shortage),
     #[error("no connection within {} s", CONNECT_TIMEOUT.as_secs())]
     ConnectTimeout,
     #[error("the connection broke: {0}")]
@@ -111,6 +131,7 @@ impl Failure {
                 _ if BacklogFull::is_reason_of(error) => FailureKind::NotAccepted,
                 _ => FailureKind::NoListener,
             },
+            Self::Shortage(_) => FailureKind::Shortage,
             Self::ConnectTimeout => FailureKind::NotAccepted,
             // A peer that closes a connection unread resets it.
             Self::Stream(_)
