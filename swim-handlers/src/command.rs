@@ -4,7 +4,9 @@ use std::ffi::OsString;
 use std::io;
 use std::path::PathBuf;
 use std::process::{ExitStatus, Stdio};
+use std::time::Duration;
 
+use swim_cluster::diagnostics::Shortage;
 use swim_cluster::{Decline, Node, RespondError};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::process::{Child, ChildStdout};
@@ -21,6 +23,8 @@ use crate::{input, script, shell};
 const SYSTEMD_VARIABLES: [&str; 3] = ["NOTIFY_SOCKET", "WATCHDOG_USEC", "WATCHDOG_PID"];
 /// Bytes of output that are read for an answer. No setting allows a larger answer.
 const MAX_OUTPUT: usize = 1 << 20;
+/// Pause before another attempt to start a command that the process had no resources for.
+const SHORTAGE_PAUSE: Duration = Duration::from_millis(500);
 
 /// The parts of a command's environment that are the same for all.
 pub struct Surroundings {
@@ -37,16 +41,17 @@ pub(super) async fn run(
     surroundings: &Surroundings,
     handler: &Handler,
     trigger: &Trigger,
-    terminate: watch::Receiver<bool>,
+    mut terminate: watch::Receiver<bool>,
     quota: Quota,
 ) {
+    let started = start(surroundings, handler, trigger, &mut terminate).await;
     let timeout = match trigger.query() {
         Some(query) => handler.timeout.min(query.time_left()),
         None => handler.timeout,
     };
     let command = handler.command.escape_debug();
     let executed = async {
-        let (mut child, group) = spawn(surroundings, handler, trigger)?;
+        let (mut child, group) = started?;
         let name = script::name(&handler.command);
         let stderr = Stderr::new(child.stderr.take(), name, trigger.kind(), quota);
         let waited = wait((child, group), handler, trigger, terminate);
@@ -58,6 +63,10 @@ pub(super) async fn run(
     let output = match executed.await {
         Ok(output) => output,
         Err(error) => {
+            if trigger.query().is_some() && Shortage::of(&error).is_some() {
+                // The shortage has its own line in the log.
+                return trigger.decline(Decline::Busy);
+            }
             warn!(event = trigger.kind(), "event handler {command}: {error}");
             trigger.decline(Decline::Failed);
             return;
@@ -76,6 +85,28 @@ pub(super) async fn run(
             trigger.decline(Decline::Failed);
         }
         Err(error) => debug!("event handler {command}: its answer was not sent: {error}"),
+    }
+}
+
+/// Starts a command. During a shortage it waits, and the later events wait behind it in their
+/// order. A query does not wait, because its sender can ask another member.
+async fn start(
+    surroundings: &Surroundings,
+    handler: &Handler,
+    trigger: &Trigger,
+    terminate: &mut watch::Receiver<bool>,
+) -> io::Result<(Child, shell::ProcessGroup)> {
+    loop {
+        let error = match spawn(surroundings, handler, trigger) {
+            Ok(started) => return Ok(started),
+            Err(error) => error,
+        };
+        let Some(shortage) = Shortage::of(&error) else { return Err(error) };
+        surroundings.node.shortages().note(shortage);
+        let is_stopping = terminate.wait_for(|is_due| *is_due);
+        if trigger.query().is_some() || time::timeout(SHORTAGE_PAUSE, is_stopping).await.is_ok() {
+            return Err(error);
+        }
     }
 }
 

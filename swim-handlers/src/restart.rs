@@ -4,14 +4,19 @@
 //! is not enough: it has no metadata, and a leave is in it before its handler has run.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use swim_cluster::internal::file::{self, Readers};
+use swim_cluster::swim_transport::{blocking, is_shortage};
 use swim_cluster::{MemberState, Node};
-use tokio::task::{JoinHandle, spawn_blocking};
+use tokio::runtime::Handle;
+use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
 use crate::trigger::{MemberChange, Trigger};
@@ -23,6 +28,8 @@ const MAX_MEBIBYTES: u64 = 256;
 const JOIN_TIME: Duration = Duration::from_secs(15);
 /// Time after the join in which further members may appear. The seed may have just started too.
 const SETTLE_TIME: Duration = Duration::from_secs(2);
+/// Pause before the file is read again, if the process had no resources for that.
+const SHORTAGE_PAUSE: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Member {
@@ -45,6 +52,8 @@ pub(super) struct KnownMembers {
     seen: Option<BTreeSet<String>>,
     has_changed: bool,
     writing: Option<JoinHandle<()>>,
+    /// Set by a write that the process had no resources for.
+    must_repeat: Arc<AtomicBool>,
 }
 
 impl KnownMembers {
@@ -82,14 +91,22 @@ impl KnownMembers {
         let path = self.path.clone();
         async move {
             let Some(path) = path else { return Vec::new() };
-            let mut members =
-                spawn_blocking(move || read(&path)).await.ok().flatten().unwrap_or_default();
+            let mut members = loop {
+                let path = path.clone();
+                match blocking::spawn(&Handle::current(), move || read(&path)).await {
+                    Ok(Ok(members)) => break members,
+                    Ok(Err(_)) => sleep(SHORTAGE_PAUSE).await,
+                    Err(_) => break BTreeMap::new(),
+                }
+            };
             // The file is written only every few seconds.
             for (name, address) in node.take_stored_members() {
                 members.entry(name).or_insert(Member { address, metadata: BTreeMap::new() });
             }
             if !members.is_empty() {
-                let _ = timeout(JOIN_TIME, node.joined()).await;
+                // A node that could not ask its members has no evidence that they went.
+                let was_short = || node.shortages().last().is_some_and(|it| it.ago < 2 * JOIN_TIME);
+                while timeout(JOIN_TIME, node.joined()).await.is_err() && was_short() {}
                 sleep(SETTLE_TIME).await;
             }
             let (known, mut former) = (node.members(), Vec::new());
@@ -125,17 +142,22 @@ impl KnownMembers {
 
     /// Starts to write the file, unless it is current, still needed, or the last write hangs.
     pub(super) fn save(&mut self) {
+        self.has_changed |= self.must_repeat.swap(false, Relaxed);
         let is_busy = self.writing.as_ref().is_some_and(|task| !task.is_finished());
         let Some(path) = self.path.clone().filter(|_| self.has_changed && !is_busy) else { return };
         let (mut members, is_compared) = (self.members.clone(), self.is_compared());
         self.has_changed = !is_compared;
-        self.writing = Some(spawn_blocking(move || {
+        let write = move || {
             if !is_compared {
-                members = read(&path).unwrap_or_default().into_iter().chain(members).collect();
+                members = read(&path)?.into_iter().chain(members).collect();
             }
             let text = serde_json::to_vec(&members).unwrap_or_default();
+            file::replace(&path, &text, Readers::ByUmask)
+        };
+        let must_repeat = Arc::clone(&self.must_repeat);
+        self.writing = Some(blocking::spawn(&Handle::current(), move || {
             // The node reports a disk that cannot be written.
-            let _ = file::replace(&path, &text, Readers::ByUmask);
+            must_repeat.store(write().is_err_and(|error| is_shortage(&error)), Relaxed);
         }));
     }
 
@@ -150,7 +172,13 @@ impl KnownMembers {
     }
 }
 
-/// Returns `None` for a missing or damaged file. The state of the node then serves alone.
-fn read(path: &Path) -> Option<BTreeMap<String, Member>> {
-    serde_json::from_slice(&file::read(path, MAX_MEBIBYTES).ok()?).ok()
+/// Returns no members for a missing or damaged file. The state of the node then serves alone.
+///
+/// # Errors
+/// The process lacks the resources to read the file.
+fn read(path: &Path) -> io::Result<BTreeMap<String, Member>> {
+    match file::read(path, MAX_MEBIBYTES) {
+        Err(error) if is_shortage(&error) => Err(error),
+        bytes => Ok(serde_json::from_slice(&bytes.unwrap_or_default()).unwrap_or_default()),
+    }
 }
