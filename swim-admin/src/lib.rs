@@ -33,6 +33,8 @@ pub mod routes;
 #[cfg(feature = "server")]
 #[doc(hidden)]
 pub mod server;
+#[cfg(feature = "server")]
+mod spare_descriptor;
 #[doc(hidden)]
 pub mod time;
 

@@ -8,7 +8,8 @@ use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse as _, Response};
 use futures_util::{Stream, StreamExt as _};
 use serde::Serialize;
-use tokio::task::spawn_blocking;
+use swim_cluster::swim_transport::blocking;
+use tokio::runtime::Handle;
 
 use crate::error::ApiError;
 
@@ -19,7 +20,8 @@ pub(crate) const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(15);
 pub(crate) async fn off_thread<R: Send + 'static>(
     work: impl FnOnce() -> R + Send + 'static,
 ) -> Result<R, ApiError> {
-    spawn_blocking(work).await.map_err(|_| ApiError::unavailable("the agent is shutting down"))
+    let done = blocking::spawn(&Handle::current(), work).await;
+    done.map_err(|_| ApiError::unavailable("the agent is shutting down"))
 }
 
 /// Builds and serializes a large JSON body on another thread.

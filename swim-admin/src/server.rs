@@ -12,6 +12,7 @@ use tokio::time;
 
 use crate::Admin;
 use crate::address::HttpAddr;
+use crate::spare_descriptor::WithSpare;
 
 /// Time limit for open responses after the agent has left.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
@@ -150,10 +151,15 @@ impl Server {
             // The server stops when the sender is dropped.
             let _ = stopped.await;
         };
+        let shortages = admin.node.shortages().clone();
         let task = match bound.listener {
-            Listener::Tcp(listener) => tokio::spawn(admin.serve(listener, stopped)),
+            Listener::Tcp(listener) => {
+                tokio::spawn(admin.serve(WithSpare::new(listener, shortages), stopped))
+            }
             #[cfg(unix)]
-            Listener::Unix(listener) => tokio::spawn(admin.serve(listener, stopped)),
+            Listener::Unix(listener) => {
+                tokio::spawn(admin.serve(WithSpare::new(listener, shortages), stopped))
+            }
         };
         Self { task, stop, socket: bound.socket }
     }

@@ -139,6 +139,10 @@ pub struct InfoBody {
     /// time. Other members may suspect it after that.
     #[serde(default)]
     pub standstill: Option<StandstillBody>,
+    /// Last time that the agent was short of file descriptors, threads, ports or memory. It goes on
+    /// with what it has, and recovers by itself.
+    #[serde(default)]
+    pub last_shortage: Option<ShortageBody>,
     /// Members that were live before this agent restarted and have not been seen since. Needs a
     /// data directory. swim force-leave removes one.
     #[serde(default)]
@@ -164,6 +168,16 @@ pub struct InfoBody {
 pub struct StandstillBody {
     pub lasted_ms: u64,
     /// Milliseconds since it ended.
+    pub age_ms: u64,
+}
+
+/// A resource that the agent has lacked.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Shortage")]
+pub struct ShortageBody {
+    /// Its name, such as "file descriptors".
+    pub resource: String,
+    /// Milliseconds since a call last failed for lack of it.
     pub age_ms: u64,
 }
 
@@ -299,6 +313,10 @@ pub(crate) async fn info(
         counters: counters.into_iter().map(|(name, counter)| (name, counter.value)).collect(),
         standstill: info.standstill.map(|last| StandstillBody {
             lasted_ms: millis(last.lasted),
+            age_ms: millis(last.ago),
+        }),
+        last_shortage: info.last_shortage.map(|last| ShortageBody {
+            resource: last.shortage.resource().to_owned(),
             age_ms: millis(last.ago),
         }),
         members_missing: MissingBody {

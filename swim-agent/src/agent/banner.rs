@@ -7,7 +7,8 @@ use std::net::SocketAddr;
 use swim_admin::address::HttpAddr;
 use swim_cli::output::printable;
 use swim_cluster::Node;
-use tokio::task;
+use swim_cluster::swim_transport::blocking;
+use tokio::runtime::Handle;
 
 use crate::settings::Profile;
 
@@ -39,7 +40,7 @@ pub(crate) fn text(
 pub(crate) async fn print_when_ready(handle: &Node) {
     if handle.joined().await.is_ok() {
         // Nothing waits for this output, because a stopped terminal must not delay the exit.
-        drop(task::spawn_blocking(|| print("ready\n")));
+        drop(blocking::spawn(&Handle::current(), || print("ready\n")));
     }
 }
 

@@ -17,6 +17,8 @@ use serde_json::{Map, Value};
 use swim_admin::flags;
 use swim_cli::output::log_line::LogLine;
 use swim_cli::output::printable;
+use swim_cluster::diagnostics::Shortage;
+use swim_cluster::internal::ShortageLog;
 use swim_handlers::stderr::TARGET as HANDLER_OUTPUT;
 use tracing::field::Field;
 use tracing::{Event, Metadata, Subscriber};
@@ -293,6 +295,18 @@ impl From<LogLevel> for LevelFilter {
             LogLevel::Trace => Self::TRACE,
         }
     }
+}
+
+/// Logs Tokio's panic about a thread that it cannot start as the shortage that it is. The callers
+/// catch that panic, and go on without the thread.
+pub(crate) fn report_missing_threads(shortages: ShortageLog) {
+    let print_panic = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |panic| match panic.payload().downcast_ref::<String>() {
+        Some(message) if message.starts_with("OS can't spawn worker thread") => {
+            shortages.note(Shortage::Threads);
+        }
+        _ => print_panic(panic),
+    }));
 }
 
 #[cfg(test)]

@@ -17,10 +17,11 @@ use swim_admin::{Admin, EndpointSettings, LeaveRequest};
 use swim_cli::output::failure::{Failure, cannot};
 use swim_cli::output::{log_line, printable};
 use swim_cli::signals::{Hangups, Signals};
+use swim_cluster::swim_transport::blocking;
 use swim_cluster::{Node, SpawnError};
 use swim_handlers::{Handlers, Surroundings};
 use tokio::sync::mpsc;
-use tokio::{runtime, task, time};
+use tokio::{runtime, time};
 use tracing::{info, warn};
 
 use crate::early_signals::EarlySignals;
@@ -104,6 +105,7 @@ async fn serve(
             return Ok(());
         }
     };
+    logging::report_missing_threads(handle.shortages().clone());
     let http_addr = bound.as_ref().map_or(&HttpAddr::None, |bound| &bound.address);
     let token_file = settings.http_token_file.as_ref();
     let surroundings = Surroundings {
@@ -138,7 +140,7 @@ async fn serve(
         Server::start(admin.with_reload(reload_sender), bound)
     });
     // The start does not wait for this output, because a stopped terminal must not stop the agent.
-    let banner = task::spawn_blocking(move || banner::print(&banner));
+    let banner = blocking::spawn(&runtime::Handle::current(), move || banner::print(&banner));
     let watched = handle.clone();
     let ready = tokio::spawn(async move {
         // This fails only when the runtime ends.

@@ -10,9 +10,11 @@ use swim_admin::routes::reload::{ReloadBody, ReloadRequest};
 use swim_cli::output::printable;
 use swim_cli::signals::Hangups;
 use swim_cluster::Node;
+use swim_cluster::swim_transport::blocking;
 use swim_handlers::filter::Handler;
+use tokio::runtime::Handle;
 use tokio::sync::{mpsc, watch};
-use tokio::task::{self, JoinHandle};
+use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use tracing::{error, info, warn};
 
@@ -110,8 +112,9 @@ impl Reload {
             return Err(no_response.to_owned());
         }
         let (flags, start) = (self.flags.clone(), Arc::clone(&self.start));
-        let mut reading =
-            task::spawn_blocking(move || settings::load(&flags, Scope::Reload(&start)));
+        let mut reading = blocking::spawn(&Handle::current(), move || {
+            settings::load(&flags, Scope::Reload(&start))
+        });
         let Ok(read) = timeout(READ_TIMEOUT, &mut reading).await else {
             self.stuck = Some(reading);
             return Err(no_response.to_owned());

@@ -67,9 +67,31 @@ pub(crate) fn report_stop() {
 
 #[cfg(target_os = "linux")]
 fn notify(message: &str) {
-    if let Err(error) = sd_notify::notify(&[sd_notify::NotifyState::Custom(message)]) {
+    if let Some(address) = env::var_os("NOTIFY_SOCKET")
+        && let Err(error) = send(&address, message)
+    {
         tracing::warn!("cannot notify systemd at NOTIFY_SOCKET: {error}");
     }
+}
+
+/// Sends on a socket that stays open. `sd_notify` opens one for each message, so the watchdog would
+/// kill an agent that is short of file descriptors.
+#[cfg(target_os = "linux")]
+fn send(address: &std::ffi::OsStr, message: &str) -> std::io::Result<usize> {
+    use std::os::linux::net::SocketAddrExt as _;
+    use std::os::unix::net::{SocketAddr, UnixDatagram};
+    use std::sync::OnceLock;
+
+    static SOCKET: OnceLock<UnixDatagram> = OnceLock::new();
+    let socket = match SOCKET.get() {
+        Some(socket) => socket,
+        None => UnixDatagram::unbound().map(|socket| SOCKET.get_or_init(|| socket))?,
+    };
+    let address = match address.as_encoded_bytes() {
+        [b'@', name @ ..] => SocketAddr::from_abstract_name(name)?,
+        _ => SocketAddr::from_pathname(address)?,
+    };
+    socket.send_to_addr(format!("{message}\n").as_bytes(), &address)
 }
 
 #[cfg(target_os = "linux")]

@@ -44,6 +44,7 @@ mod reload;
 mod round_trip;
 #[cfg(feature = "catalog")]
 mod services;
+mod shortages;
 mod start;
 mod systemd;
 mod time_limits;

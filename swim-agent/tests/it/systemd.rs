@@ -67,3 +67,13 @@ fn handlers_do_not_inherit_the_socket() {
     let (agent, _socket) = supervised("notify-handler", &[handler]);
     assert!(agent.ok(&["query", "env", "--timeout", "30s"]).contains("<>"));
 }
+
+#[test]
+fn watchdog_is_fed_without_file_descriptors() {
+    let (agent, socket) = supervised("notify-shortage", &[]);
+    expect(&socket, "WATCHDOG=1");
+    crate::shortages::without_descriptors(&agent, || {
+        while socket.recv(&mut [0; 4096]).is_ok() {}
+        expect(&socket, "WATCHDOG=1");
+    });
+}

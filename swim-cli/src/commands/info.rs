@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 use std::time::Duration;
 
 use swim_admin::routes::info::{
-    CoordinateBody, InfoBody, IsolatedBody, MemberCounts, MissingBody, StandstillBody,
+    CoordinateBody, InfoBody, IsolatedBody, MemberCounts, MissingBody, ShortageBody, StandstillBody,
 };
 use swim_admin::routes::members::MemberDetailBody;
 use swim_cluster::diagnostics::new_name;
@@ -83,6 +83,10 @@ fn standstill(standstill: &StandstillBody) -> String {
     format!("{:.1} s, until {} ago", duration.as_secs_f64(), output::age_of_ms(standstill.age_ms))
 }
 
+fn shortage(ShortageBody { resource, age_ms }: &ShortageBody) -> String {
+    format!("{}, {} ago", output::printable(resource), output::age_of_ms(*age_ms))
+}
+
 fn certificate(info: &InfoBody) -> String {
     let Some(certificate) = &info.certificate else { return "none".to_owned() };
     let expiry = format!("expires in {}", output::age_of_ms(certificate.expires_in_ms));
@@ -147,6 +151,11 @@ fn fields(info: &InfoBody) -> Vec<(&'static str, &'static str, String)> {
             "last pause",
             "standstill",
             info.standstill.as_ref().map_or("never".to_owned(), standstill),
+        ),
+        (
+            "last shortage",
+            "last_shortage",
+            info.last_shortage.as_ref().map_or("never".to_owned(), shortage),
         ),
         ("updates waiting", "updates_waiting", info.updates_waiting.to_string()),
         // Agents of older releases send only `notices_waiting`.
