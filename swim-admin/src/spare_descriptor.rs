@@ -7,8 +7,7 @@ use std::time::Duration;
 
 use axum::serve::Listener;
 use futures_util::FutureExt as _;
-use swim_cluster::diagnostics::Shortage;
-use swim_cluster::internal::ShortageLog;
+use swim_cluster::diagnostics::{Shortage, ShortageLog};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::sleep;
 

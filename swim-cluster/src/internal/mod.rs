@@ -8,7 +8,6 @@ pub mod shell;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-pub use crate::diagnostics::shortage::ShortageLog;
 pub use crate::discovery::host::host_name;
 
 /// Default port for datagrams and streams.

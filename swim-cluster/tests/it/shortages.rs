@@ -147,7 +147,10 @@ fn seed_that_cannot_look_up_starts_no_cluster() {
         // Nobody listens at the first seed, and this node is the second.
         let agent = over(Network::new().bind(addr(2)).unwrap(), 2);
         let agent = agent.join([&addr(2).to_string(), "localhost:7946"]).spawn().await.unwrap();
-        sleep(Duration::from_secs(15)).await;
+        // Paused time does not advance by itself while the pool has a task.
+        for _ in 0..150 {
+            tokio::time::advance(Duration::from_millis(100)).await;
+        }
         let info = agent.info().await.unwrap();
         assert!(!info.joined);
         assert_eq!(info.last_shortage.unwrap().shortage, Shortage::Threads);
