@@ -200,6 +200,26 @@ async fn slow_large_request_is_sent_once() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn lost_confirmation_resends_no_large_request() {
+    let network = Network::new();
+    let transport = Faulty::new(network.bind(addr(1)).unwrap(), 1);
+    let faults = transport.faults();
+    let server = over(transport, 1).spawn().await.unwrap();
+    let client = builder(&network, 2).spawn().await.unwrap();
+    alive(&client, 2).await;
+    echo(&server, 8 * SECOND);
+    // The member confirms the request after one second, and is asked again after three.
+    let lose_second_confirmation = async {
+        sleep(3 * SECOND - SECOND / 10).await;
+        faults.set_loss(1.0);
+        sleep(SECOND / 4).await;
+        faults.set_loss(0.0);
+    };
+    assert_eq!(tokio::join!(burst(&client, 1, 100_000), lose_second_confirmation).0, []);
+    assert!(client.info().await.unwrap().counters.stream_bytes_sent < 110_000);
+}
+
+#[tokio::test(start_paused = true)]
 async fn requests_pass_loss_duplicates_and_blocked_udp() {
     for loss in [0.3, 1.0] {
         let network = Network::new();
@@ -225,7 +245,8 @@ async fn requests_pass_loss_duplicates_and_blocked_udp() {
 
 #[tokio::test(start_paused = true)]
 async fn lost_answer_of_slow_handler_comes_by_stream() {
-    for (len, work) in [(10, 2 * SECOND), (10, 4 * SECOND), (5_000, 4 * SECOND)] {
+    let times = [2_000, 4_000, 6_500, 8_000, 8_500].map(Duration::from_millis);
+    for (len, work) in times.into_iter().flat_map(|work| [(10, work), (5_000, work)]) {
         let network = Network::new();
         let transport = Faulty::new(network.bind(addr(1)).unwrap(), 1);
         let faults = transport.faults();

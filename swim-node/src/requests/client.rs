@@ -23,6 +23,10 @@ const MAX_RETRY: Duration = Duration::from_secs(4);
 /// Number of unanswered datagrams after which a request goes by stream too, because UDP may be
 /// blocked.
 const DATAGRAM_TRIES: u32 = 3;
+/// Time between the repetitions of a confirmed request that is large, or close to its deadline.
+const QUICK_RETRY: Duration = Duration::from_millis(333);
+/// The time before the deadline that is left to notice a lost answer, and to fetch it by stream.
+const RESERVE: Duration = STREAM_RETRY.saturating_mul(2);
 
 struct Open {
     to: MemberId,
@@ -36,8 +40,27 @@ struct Open {
     next_repetition: Instant,
     /// Whether it takes a place in the window of its member.
     is_in_window: bool,
-    /// Whether the member has answered the last repetition: the handler runs.
-    is_running: bool,
+    /// Whether it did not fit into a datagram when it was last due.
+    is_large: bool,
+    /// Number of repetitions that need no stream, because the member has confirmed the request.
+    confirmed_tries: u32,
+}
+
+impl Open {
+    /// Counts a transmission. Returns the time of the next one, if no confirmation arrives.
+    fn record_sent(&mut self, now: Instant) -> Instant {
+        let first = if self.is_large { STREAM_RETRY } else { DATAGRAM_RETRY };
+        let retry = (first * 2_u32.pow(self.sent.min(8))).min(MAX_RETRY);
+        let until_reserve = self.deadline.saturating_duration_since(now).saturating_sub(RESERVE);
+        self.next_repetition = now + retry.min(until_reserve.max(QUICK_RETRY));
+        self.sent += 1;
+        if self.confirmed_tries == 0 {
+            return now + retry;
+        }
+        // Without a new confirmation, the answer may have been lost, and a stream soon asks for it.
+        self.confirmed_tries -= 1;
+        self.next_repetition.min(now + if self.is_large { QUICK_RETRY } else { STREAM_RETRY })
+    }
 }
 
 /// The requests to one member.
@@ -91,7 +114,8 @@ impl Client {
             sent: 0,
             next_repetition: deadline,
             is_in_window: false,
-            is_running: false,
+            is_large: false,
+            confirmed_tries: 0,
         };
         self.open.insert(id, request);
         self.timers.insert((deadline, id));
@@ -138,8 +162,9 @@ impl Client {
     /// Sends a request. Returns false if it must wait for a stream, and `None` if it has ended.
     fn send(&mut self, cx: &mut Context<'_>, id: u64, may_stream: bool) -> Option<bool> {
         let request = self.open.get_mut(&id)?;
-        let Open { to, name, payload, .. } = &*request;
-        let is_large = REQUEST_HEADER + name.len() + payload.len() > cx.max_datagram_frame();
+        let len = REQUEST_HEADER + request.name.len() + request.payload.len();
+        request.is_large = len > cx.max_datagram_frame();
+        let Open { ref to, ref name, ref payload, is_large, .. } = *request;
         let timeout = request.deadline.saturating_duration_since(cx.now());
         let encode =
             |by_stream| frame::encode(id, Body::Request { by_stream, timeout, name, payload });
@@ -159,18 +184,13 @@ impl Client {
         } else if request.sent > 0 {
             let _ = cx.send(to, &frame::encode(id, Body::Repetition));
         }
-        if needs_stream && has_stream && !request.is_running {
+        if needs_stream && has_stream && request.confirmed_tries == 0 {
             // The first answer to a large request may be small, and then needs no stream.
             let _ = cx.send_by_stream(to, &encode(request.sent > 0));
         }
-        let first = if is_large { STREAM_RETRY } else { DATAGRAM_RETRY };
-        let retry = (first * 2_u32.pow(request.sent.min(8))).min(MAX_RETRY);
-        (request.sent, request.is_in_window) = (request.sent + 1, true);
-        request.next_repetition = cx.now() + retry;
-        // Without a new confirmation, the answer may have been lost, and a stream soon asks for it.
-        let was_running = std::mem::take(&mut request.is_running);
-        let wait = if was_running { retry.min(STREAM_RETRY) } else { retry };
-        self.set_timer(cx, id, cx.now() + wait);
+        request.is_in_window = true;
+        let next = request.record_sent(cx.now());
+        self.set_timer(cx, id, next);
         Some(true)
     }
 
@@ -220,7 +240,8 @@ impl Client {
     /// Notes that the handler runs. A slow handler then delays no other request.
     pub(super) fn record_running(&mut self, cx: &mut Context<'_>, id: u64) {
         let Some(request) = self.open.get_mut(&id) else { return };
-        request.is_running = true;
+        // One lost confirmation must not cost a large payload.
+        request.confirmed_tries = if request.is_large { DATAGRAM_TRIES } else { 1 };
         // Outside of the window, it has been confirmed already or waits for its next repetition.
         if request.is_in_window {
             let at = request.next_repetition;
