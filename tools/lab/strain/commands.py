@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+import json
 import re
 import subprocess
 
 from lab import Agent, Failure
-from lab.strain.history import Change, Reading, Recorder
+from lab.strain.history import Change, Event, Query, Reading, Recorder
 from lab.strain.plan import Command
 
 LIMIT = 20
+# Seconds for the answers to a query. A shorter stall than the checker excuses must not lose one.
+QUERY_TIMEOUT = 3
 # An error with these words does not claim that nothing has changed.
 LEFT_OPEN = re.compile(r"not stored")
 
@@ -29,7 +32,7 @@ def words(command: Command) -> list[str]:
         case "meta":
             return ["meta", "set", f"{name}={value}"] if value else ["meta", "rm", name]
         case "query":
-            return ["query", name, "--timeout=1s"]
+            return ["query", name, f"--timeout={QUERY_TIMEOUT}s", "--format=json"]
     return [command.kind, name, value or ""]
 
 
@@ -37,21 +40,31 @@ def operate(agent: Agent, commands: list[Command], recorder: Recorder) -> None:
     """Runs the commands for one agent, one after the other."""
     for command in commands:
         recorder.sleep_until(command.at)
-        at = recorder.now()
+        at, output = recorder.now(), ""
         try:
             done = agent.run(*words(command), limit=LIMIT)
             outcome = {0: "acknowledged", 1: "refused"}.get(done.returncode, "open")
-            text = done.stderr.strip()
+            output, text = done.stdout, done.stderr.strip()
             if done.returncode == 2:
                 raise Failure(f"swim {' '.join(words(command))}: {text}")
         except subprocess.TimeoutExpired:
             outcome, text = "open", f"no result within {LIMIT} s"
         if LEFT_OPEN.search(text):
             outcome = "open"
-        if command.kind not in ("event", "query"):
+        when = (at, recorder.now(), agent.name)
+        if command.kind == "event":
+            recorder.add(Event(*when, command.value or "", outcome, text))
+        elif command.kind == "query":
+            error = "" if outcome == "acknowledged" else text or outcome
+            recorder.add(Query(*when, _answers(output), error))
+        else:
             subject = f"{command.kind} {command.name}"
-            result = (command.value, outcome, text)
-            recorder.add(Change(at, recorder.now(), agent.name, subject, *result))
+            recorder.add(Change(*when, subject, command.value, outcome, text))
+
+
+def _answers(output: str) -> list[list[str]]:
+    lines = map(json.loads, output.splitlines())
+    return [[it["from"], it["payload"]] for it in lines if it["type"] == "answer"]
 
 
 def read_back(agent: Agent, recorder: Recorder) -> bool:

@@ -89,6 +89,42 @@ class Change:
 
 
 @dataclass(frozen=True)
+class Event:
+    """The operator sent a user event. No two have the same payload."""
+
+    at: float
+    until: float
+    agent: str
+    payload: str
+    # As that of a change.
+    outcome: str
+    text: str = ""
+
+
+@dataclass(frozen=True)
+class Delivery:
+    """The handler of an agent ran for a user event."""
+
+    at: float
+    agent: str
+    origin: str
+    payload: str
+    lamport_time: int
+
+
+@dataclass(frozen=True)
+class Query:
+    """The operator sent a query, which each handler answers with the name of its agent."""
+
+    at: float
+    until: float
+    agent: str
+    # The member and the payload of each answer.
+    answers: list[list[str]]
+    error: str = ""
+
+
+@dataclass(frozen=True)
 class Reading:
     """An agent's own values of the subjects of changes."""
 
@@ -148,7 +184,7 @@ class Skipped:
 
 
 Record = (Fault | Down | Exit | Answer | Request | Report | Change) | (
-    Reading | View | Resources | Logged | Stall | Skipped
+    Event | Delivery | Query | Reading | View | Resources | Logged | Stall | Skipped
 )
 R = TypeVar("R", bound=Record)
 TYPES = {it.__name__: it for it in Record.__args__}

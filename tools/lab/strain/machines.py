@@ -11,7 +11,7 @@ from collections import Counter
 from lab import Failure, Host, Lab
 from lab.host_faults import Disk
 from lab.strain.applications import fault_file
-from lab.strain.history import Down, Exit, Recorder
+from lab.strain.history import Delivery, Down, Exit, Recorder
 from lab.strain.plan import Fault, Instance, Plan
 from lab.strain.resolver import Resolver
 
@@ -33,6 +33,8 @@ class Machine:
         self.resolver = Resolver(host)
         # The member handler appends each event and its member.
         self.handled = lab.folder / f"{name}.handled"
+        # The handler of user events appends a line for each.
+        self._delivered = lab.folder / f"{name}.delivered"
         self._file = lab.folder / f"{name}.toml"
         self._edits: Counter[str] = Counter()
         self._write_configuration()
@@ -45,7 +47,9 @@ class Machine:
         for handler in (
             f"member-join,member-leave,member-failed=read -r name rest &&"
             f' echo "$name $SWIM_EVENT" >> {self.handled.name}',
-            *("user:deploy=cat", "query:load=echo 1", "kv:op/=true", "service:worker=true"),
+            "user:deploy=now=$(date +%s.%N) && payload=$(cat) &&"
+            f' echo "$now $SWIM_USER_LTIME $SWIM_USER_ORIGIN $payload" >> {self._delivered.name}',
+            *('query:load=printf %s "$SWIM_SELF_NAME"', "kv:op/=true", "service:worker=true"),
         ):
             flags += ["--event-handler", handler]
         if plan.transport == "quic":
@@ -129,6 +133,12 @@ class Machine:
         time.sleep(max(0, at + fault.until - fault.at - gone))
         started = self.start()
         self._recorder.add(Down(at, self._recorder.now(), self.name, fault.kind, gone, started))
+
+    def record_deliveries(self) -> None:
+        for line in self._delivered.read_text().splitlines() if self._delivered.exists() else ():
+            stamp, lamport_time, origin, payload = line.split(" ", 3)
+            at = self._recorder.from_wall_clock(float(stamp))
+            self._recorder.add(Delivery(at, self.name, origin, payload, int(lamport_time)))
 
     def record_exit(self) -> None:
         """Records it if the agent has ended by itself."""

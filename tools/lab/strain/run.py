@@ -131,10 +131,11 @@ class Run:
         )
 
     def history(self) -> History:
-        """Adds the exits and the logs to what was recorded, also if the run has broken."""
+        """Adds the exits, the deliveries and the logs, also if the run has broken."""
         started = [it for it in self.machines if it.agent.log.exists()]
         for machine in started:
             machine.record_exit()
+            machine.record_deliveries()
         self.read_logs([it.agent for it in started])
         return self.recorder.history()
 

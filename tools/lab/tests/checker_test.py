@@ -9,10 +9,13 @@ from lab.strain import checker
 from lab.strain.history import (
     Answer,
     Change,
+    Delivery,
     Down,
+    Event,
     Exit,
     History,
     Logged,
+    Query,
     Reading,
     Record,
     Report,
@@ -177,6 +180,11 @@ class HealthyInstances(unittest.TestCase):
         self.assertEqual(kinds(failed), ["request fails"])
         self.assertEqual(kinds(failed, Fault(9, 20, "service fails", ["a"], "web")), [])
 
+    def test_request_must_succeed_with_many_instances(self) -> None:
+        plan = dataclasses.replace(PLAN, instances=[Instance("a", "web", it) for it in range(150)])
+        (found,) = checker.check(History(plan, [Request(10, 10, "c", "haproxy", "status 503")]))
+        self.assertEqual(found.text, "a request through HAProxy to 150 instances fails: status 503")
+
 
 class FailedInstances(unittest.TestCase):
     STAYS = ["failed instance stays"]
@@ -281,6 +289,59 @@ class Changes(unittest.TestCase):
         self.assertEqual(kinds(*history), ["valid change refused"])
 
 
+class Events(unittest.TestCase):
+    SENT = Event(10, 10.1, "a", "v1", "acknowledged")
+    A, B, C = (Delivery(10.2, it, "a", "v1", 5) for it in "abc")
+
+    def test_each_untouched_agent_gets_the_event(self) -> None:
+        self.assertEqual(kinds(self.SENT, self.A, self.B, self.C), [])
+        self.assertEqual(kinds(self.SENT, self.B, self.C), ["event missing"])
+        late = dataclasses.replace(self.C, at=20)
+        self.assertEqual(kinds(self.SENT, self.A, self.B, late), ["event missing"])
+
+    def test_fault_excuses_only_sender_and_receiver(self) -> None:
+        for host, expected in (("a", []), ("c", []), ("b", ["event missing"])):
+            fault = Fault(0, 20, "loss", [host])
+            self.assertEqual(kinds(fault, self.SENT, self.A, self.B), expected)
+
+    def test_only_a_restart_may_repeat_an_event(self) -> None:
+        history = (self.SENT, self.A, self.B, self.C, dataclasses.replace(self.C, at=30))
+        self.assertEqual(kinds(*history, Fault(0, 40, "loss", ["c"])), ["wrong event"])
+        self.assertEqual(kinds(*history, down(20, 25, "c")), [])
+
+    def test_refused_or_unknown_event_must_not_arrive(self) -> None:
+        refused = dataclasses.replace(self.SENT, outcome="refused")
+        self.assertEqual(kinds(self.B), ["wrong event"])
+        self.assertEqual(kinds(refused, self.B), ["no answer", "wrong event"])
+        self.assertEqual(kinds(refused, self.B, down(10, 11)), [])
+
+    def test_later_event_has_a_higher_lamport_time(self) -> None:
+        for lamport_time, expected in ((6, []), (5, ["wrong event"])):
+            later = [Delivery(12.2, it, "b", "v2", lamport_time) for it in "abc"]
+            sent = Event(12, 12.1, "b", "v2", "acknowledged")
+            self.assertEqual(kinds(self.SENT, self.A, self.B, self.C, sent, *later), expected)
+
+
+class Queries(unittest.TestCase):
+    def query(self, *answers: str, error: str = "") -> Query:
+        """Each answer is the letter of its member, and then its payload."""
+        return Query(10, 11, "a", [list(it) for it in answers], error)
+
+    def test_each_untouched_agent_answers(self) -> None:
+        self.assertEqual(kinds(self.query("aa", "bb", "cc")), [])
+        for host, expected in (("a", []), ("c", []), ("b", ["answer missing"])):
+            self.assertEqual(kinds(Fault(0, 20, "loss", [host]), self.query("aa", "bb")), expected)
+
+    def test_each_member_gives_its_own_answer_once(self) -> None:
+        self.assertEqual(kinds(self.query("aa", "bb", "cb")), ["wrong answer"])
+        self.assertEqual(kinds(self.query("aa", "bb", "cc", "cc")), ["wrong answer"])
+
+    def test_error_needs_a_hindered_agent(self) -> None:
+        failed = self.query(error="no result")
+        self.assertEqual(kinds(failed, Fault(0, 20, "cut", ["a"])), ["no answer"])
+        self.assertEqual(kinds(failed, Fault(0, 20, "pause", ["a"])), [])
+
+
 class Availability(unittest.TestCase):
     def test_api_answers_unless_the_process_is_hindered(self) -> None:
         failed = Request(5, 10, "a", "/healthz", "timed out")
@@ -351,9 +412,18 @@ class Load(unittest.TestCase):
         for record in (crashed, full, short):
             self.assertEqual(self.excuse(Stall(5, 9, "run", 4), record), "")
 
-    def test_stall_of_any_agent_excuses_disagreement(self) -> None:
-        view = View(90, "c", AGREED | {"member a": "suspect"})
-        self.assertIn("a waiting", self.excuse(Stall(85, 89, "a", 4), view))
+    def test_only_concerned_agents_excuse_a_disagreement(self) -> None:
+        for topic in ("member a", "metadata of a", "key k of a", "service db"):
+            views = [View(90, it, AGREED | {topic: "alive"}) for it in "ab"]
+            views.append(View(90, "c", AGREED | {topic: "other"}))
+            self.assertIn("a waiting", self.excuse(Stall(85, 89, "a", 4), *views))
+            self.assertIn("c waiting", self.excuse(Stall(85, 89, "c", 4), *views))
+            self.assertEqual(self.excuse(Stall(85, 89, "b", 4), *views), "")
+
+    def test_excused_disagreement_hides_no_other(self) -> None:
+        view = View(90, "c", AGREED | {"member a": "suspect", "member b": "suspect"})
+        found = checker.check(History(PLAN, [Stall(85, 89, "a", 4), view]))
+        self.assertEqual([bool(it.excuse) for it in found], [True, False])
 
     def test_lost_change_is_never_excused(self) -> None:
         history = (change(0, "v1", "acknowledged"), Stall(15, 19, "run", 4), reading(20, None))

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import dataclasses
 
-from lab.strain.checker import answers, availability, changes, recovery, verdicts
+from lab.strain.checker import answers, availability, changes, events, recovery, verdicts
 from lab.strain.checker.facts import Facts
 from lab.strain.checker.violation import NEVER_EXCUSED, NOT_FROM_LOAD, Violation
 from lab.strain.history import History, Stall
 from lab.strain.plan import Plan
 
-PROMISES = (verdicts.check, answers.check, changes.check, availability.check, recovery.check)
+PROMISES = (verdicts, answers, changes, events, availability, recovery)
 # Violations of one kind about one member are one incident, unless this many seconds part them.
 INCIDENT_GAP = 10
 # Load excuses a violation if it took this many seconds from the run or from an agent involved,
@@ -29,7 +29,7 @@ def check(history: History) -> list[Violation]:
     """Returns the incidents in the order of their times, each with its circumstances."""
     facts = Facts(history)
     stalls = history.of(Stall)
-    incidents = _merge([it for promise in PROMISES for it in promise(facts)])
+    incidents = _merge([it for promise in PROMISES for it in promise.check(facts)])
     return [
         dataclasses.replace(
             it, during=facts.circumstances(it), excuse=_excuse(it, stalls, facts.plan)
@@ -42,7 +42,7 @@ def _merge(violations: list[Violation]) -> list[Violation]:
     incidents: list[Violation] = []
     latest: dict[tuple[str, ...], int] = {}
     for it in sorted(violations, key=lambda it: it.at):
-        key = (it.kind, it.member, it.topic, it.cause)
+        key = (it.kind, it.member, it.topic, it.cause, *it.sources)
         if key in latest and it.at <= (first := incidents[latest[key]]).until + INCIDENT_GAP:
             until = max(first.until, it.until)
             incidents[latest[key]] = dataclasses.replace(first, until=until, count=first.count + 1)
@@ -55,10 +55,7 @@ def _merge(violations: list[Violation]) -> list[Violation]:
 def _excuse(violation: Violation, stalls: list[Stall], plan: Plan) -> str:
     if violation.kind in NEVER_EXCUSED or any(it in violation.text for it in NOT_FROM_LOAD):
         return ""
-    # A view also differs if the agent that it describes is late.
-    agents = (
-        plan.agents if violation.kind == "no agreement" else [violation.member, violation.observer]
-    )
+    agents = (violation.member, violation.observer, *violation.sources)
     involved = {who: [it for it in stalls if it.agent == who] for who in ("run", *agents)}
     whole = (violation.at - LOAD_WINDOW, violation.until + 1)
     most = max(_lost(own, *whole) for own in involved.values())

@@ -17,8 +17,6 @@ from lab.strain.checker.violation import Violation
 from lab.strain.history import Answer, Request
 from lab.strain.plan import NETWORK_FAULTS, Instance
 
-# The answer to HAProxy is cut at 8,192 bytes, which always hold so many instances.
-FIT_INTO_ANSWER = 100
 # The DNS client repeats a truncated query by TCP, whose 65,535 bytes always hold so many.
 FIT_INTO_TCP_ANSWER = 1_000
 # The lines of a log that change whether a member's instances are in the answers.
@@ -94,10 +92,11 @@ def _partitioned(facts: Facts, agent: str) -> Spans:
 
 
 def _check_proxy(facts: Facts, health: Health, required: dict[int, Spans]) -> Iterator[Violation]:
-    """A request must succeed if each instance is either healthy or out, and one is healthy."""
+    """A request must succeed if each instance is either healthy or out, and one is healthy.
+
+    That holds for any number of instances, because a truncated answer still has healthy ones.
+    """
     web = facts.plan.instances_of("web")
-    if len(web) > FIT_INTO_ANSWER:
-        return
     front = facts.plan.agents[-1]
     clear, served = ~facts.touched[front], Spans()
     for it in web:
@@ -106,7 +105,7 @@ def _check_proxy(facts: Facts, health: Health, required: dict[int, Spans]) -> It
     for request in facts.history.of(Request):
         time = (request.at, request.until)
         if request.target == "haproxy" and request.error and (clear & served).covers(*time):
-            text = f"a request through HAProxy fails: {request.error}"
+            text = f"a request through HAProxy to {len(web)} instances fails: {request.error}"
             yield Violation("request fails", *time, front, front, text)
 
 

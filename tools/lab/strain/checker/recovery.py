@@ -28,11 +28,21 @@ def differences(views: list[View], plan: Plan, all_healthy: bool = False) -> lis
             expected[f"service {name}"] = f"{count} of {count} healthy"
     found = []
     for view, (topic, value) in itertools.product(views, expected.items()):
-        if (own := view.entries.get(topic)) != value:
-            agent, kind = view.agent, topic.split()[0]
+        is_unread = "error" in view.entries and topic != "error"
+        if (own := view.entries.get(topic)) != value and not is_unread:
+            agent, kind, sources = view.agent, topic.split()[0], _sources(topic, plan)
             text = f"{agent} has {own} as {topic}, and not {value}"
-            found.append(Violation("no agreement", view.at, view.at, agent, agent, text, kind))
+            where = (view.at, view.at, agent, agent)
+            found.append(Violation("no agreement", *where, text, kind, sources=sources))
     return found
+
+
+def _sources(topic: str, plan: Plan) -> tuple[str, ...]:
+    """Returns the agents that a topic describes. A view also differs if one of them is late."""
+    name = topic.split()[-1]
+    if topic.startswith("service "):
+        return tuple(sorted({it.member for it in plan.instances_of(name)}))
+    return (name,) if name in plan.agents else ()
 
 
 def excess(resources: Resources) -> list[str]:

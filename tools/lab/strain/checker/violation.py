@@ -7,7 +7,7 @@ from dataclasses import dataclass
 # A slow machine cannot cause these kinds.
 NEVER_EXCUSED = (
     *("acknowledged change lost", "refused change applied"),
-    *("wrong instance", "agent ends", "panic"),
+    *("wrong instance", "wrong event", "wrong answer", "agent ends", "panic"),
 )
 # A slow machine cannot cause a violation with one of these in its text.
 NOT_FROM_LOAD = ("No space left", "Too many open files", "cause crashed")
@@ -28,6 +28,8 @@ class Violation:
     topic: str = ""
     # The cause that the logs give. It ends the text, and keeps incidents apart too.
     cause: str = ""
+    # Further agents whose load can cause it.
+    sources: tuple[str, ...] = ()
     # The number of observations in this incident. The text is that of the first.
     count: int = 1
     # The transport, and the kinds of recent faults. Those of other hosts end in `elsewhere`.
