@@ -18,18 +18,22 @@ use std::ops::Range;
 use plan::Plan;
 
 /// Together, these show every known failure.
-const FIXED_SEEDS: [u64; 6] = [10, 6, 26, 46, 308, 374];
+const FIXED_SEEDS: [u64; 8] = [10, 6, 26, 46, 70, 308, 374, 831];
 
-/// Reads `SWIM_SEEDS`, which is a seed or a range such as `100..200`.
-fn selected_seeds() -> Option<Range<u64>> {
-    let text = std::env::var("SWIM_SEEDS").ok()?;
+/// Reads `SWIM_SEEDS`, which has seeds and ranges, as in `7,100..200`.
+fn selected_seeds() -> Option<Vec<Range<u64>>> {
+    Some(std::env::var("SWIM_SEEDS").ok()?.split(',').map(parse_seeds).collect())
+}
+
+fn parse_seeds(text: &str) -> Range<u64> {
     let number = |part: &str| part.parse::<u64>().ok();
     let seeds = match text.split_once("..") {
         Some((start, end)) => number(start).zip(number(end)).map(|(start, end)| start..end),
-        None => number(&text).map(|seed| seed..seed.saturating_add(1)),
+        None => number(text).map(|seed| seed..seed.saturating_add(1)),
     };
-    let seeds = seeds.filter(|seeds| !seeds.is_empty());
-    assert!(seeds.is_some(), "SWIM_SEEDS={text} is neither a seed nor a range such as 100..200");
+    let Some(seeds) = seeds.filter(|seeds| !seeds.is_empty()) else {
+        panic!("{text:?} in SWIM_SEEDS is neither a seed nor a range such as 100..200");
+    };
     seeds
 }
 
@@ -37,7 +41,7 @@ fn selected_seeds() -> Option<Range<u64>> {
 fn promises_hold_under_random_faults() {
     let (known, selected) = (known_failures::load(), selected_seeds());
     let seeds: Box<dyn Iterator<Item = u64>> = match selected.clone() {
-        Some(range) => Box::new(range),
+        Some(ranges) => Box::new(ranges.into_iter().flatten()),
         None => Box::new(FIXED_SEEDS.into_iter()),
     };
     let (mut failed, mut occurred) = (Vec::new(), BTreeSet::new());

@@ -20,6 +20,8 @@ pub(crate) const STRAIN: Range<Millis> = 5 * SECOND..85 * SECOND;
 pub(crate) const END: Millis = STRAIN.end + 45 * SECOND;
 /// Number of keys that a member writes. With the largest values, they exceed its limit.
 const KEYS: u8 = 20;
+/// Number of the largest values that fit into the keys of a member.
+const LARGEST_KEYS: u8 = 15;
 const MAX_SERVICES: usize = 4_096;
 
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -59,6 +61,11 @@ impl Kind {
 
     pub(crate) fn is_stop(self) -> bool {
         matches!(self, Self::Crash | Self::Leave)
+    }
+
+    /// Returns true if all that is sent still arrives.
+    pub(crate) fn is_lossless(self) -> bool {
+        matches!(self, Self::Slow { .. } | Self::Delay(_))
     }
 
     /// Returns true if not even streams get through.
@@ -151,6 +158,7 @@ impl Plan {
                 report,
             ));
         }
+        plan.draw_work_under_faults(rng);
         plan.actions.sort_by_key(|(at, ..)| *at);
         plan
     }
@@ -177,6 +185,8 @@ impl Plan {
     fn draw_faults(&mut self, rng: &mut Pcg64) {
         let first = rng.random_range(0..self.members);
         let victims = rng.random_range(1..=(self.members - 2).max(2));
+        // An outage excuses what a milder fault breaks. So every fourth seed has only one kind.
+        let only = (self.seed % 4 == 3).then_some((self.seed / 4 % 9) as u32);
         for _ in 0..rng.random_range(2..=7) {
             // Trouble often follows trouble, such as right after a restart.
             let former = self.faults.last().filter(|_| rng.random_bool(0.25));
@@ -184,7 +194,7 @@ impl Plan {
                 Some(fault) => (fault.member + self.members - first) % self.members,
                 None => rng.random_range(0..victims),
             };
-            let kind = match rng.random_range(0..9) {
+            let kind = match only.unwrap_or(rng.random_range(0..9)) {
                 0 => Kind::Slow { bits_per_second: magnitude(rng, 250_000..=4_000_000) as u64 },
                 1 => Kind::Delay(rng.random_range(20..=100)),
                 2 => Kind::Loss(pick(rng, &[0.05, 0.2, 0.5])),
@@ -236,6 +246,31 @@ impl Plan {
                     (key % KEYS, rng.random_bool(0.8).then_some(len))
                 });
                 self.actions.push((at - 10 * earlier, member, Action::Write(changes.collect())));
+            }
+        }
+    }
+
+    /// Work at random times rarely meets a short fault, and rarely has its largest sizes then. So
+    /// each fault gets a large write, and a client that asks all members while it lasts.
+    fn draw_work_under_faults(&mut self, rng: &mut Pcg64) {
+        for together in self.faults.chunk_by(|one, other| one.time == other.time) {
+            let Fault { kind, member, ref time } = together[0];
+            let is_spared = |member: &Member| !together.iter().any(|it| it.touches(*member));
+            let spared: Vec<_> = (0..self.members).filter(is_spared).collect();
+            let client = if spared.is_empty() { member } else { pick(rng, &spared) };
+
+            let len = pick(rng, &[4_000, MAX_VALUE]);
+            let changes = (0..rng.random_range(1..=LARGEST_KEYS)).map(|key| (key, Some(len)));
+            let writer = if kind.is_outage() { client } else { member };
+            self.actions.push((time.start, writer, Action::Write(changes.collect())));
+
+            let end = time.end.min(time.start + 5 * SECOND).min(STRAIN.end);
+            for at in (time.start..end).step_by(500) {
+                let [len, answer_len] = [(); 2].map(|()| magnitude(rng, 125..=8_000));
+                for to in (0..self.members).filter(|to| *to != client) {
+                    let request = Action::Request(Call { to, len, answer_len, work: 0 });
+                    self.actions.push((at, client, request));
+                }
             }
         }
     }

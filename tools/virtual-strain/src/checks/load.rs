@@ -7,7 +7,9 @@ use crate::plan::{END, Kind, Member, Millis, SECOND};
 
 /// Time in which a small change reaches all members of a cluster without faults.
 const SPREAD: Millis = SECOND;
-/// The same with faults. A member compares its copies with a random peer every ten seconds.
+/// The same with slow or long links. A change can wait at a member that passes it on.
+const RELAY: Millis = 15 * SECOND;
+/// The same if packets are lost. A member compares its copies with a random peer every ten seconds.
 const REPAIR: Millis = 30 * SECOND;
 /// The bytes of keys that a member publishes in a second.
 const PUBLISH_RATE: u64 = 500_000;
@@ -89,6 +91,9 @@ impl<'a> Load<'a> {
         let after = |wait| published + wait + self.transfer_time(&members, &(at..at + wait));
         let mut deadline = after(SPREAD);
         if self.history.faults(&(at..deadline)).next().is_some() {
+            deadline = after(RELAY);
+        }
+        if self.history.faults(&(at..deadline)).any(|fault| !fault.kind.is_lossless()) {
             deadline = after(REPAIR);
         }
         let has_outage = self.history.faults_on(&members, &(at..deadline)).any(Kind::is_outage);

@@ -39,14 +39,16 @@ pub(super) fn check(history: &History, load: &Load<'_>, found: &mut Vec<Violatio
         let answer = answers.get(&id).copied();
         let time = at..answer.map_or(at + TIMEOUT, |(end, _)| end);
         open.retain(|(_, end)| *end > at);
-        let same = open.iter().filter(|(other, _)| *other == pair).count();
-        let others = open.iter().filter(|([from, _], _)| *from == member).count() - same;
+        // The answer needs a stream too, so the requests of both members count.
+        let of_pair = open.iter().filter(|([from, _], _)| pair.contains(from));
+        let same = of_pair.clone().filter(|([_, to], _)| pair.contains(to)).count();
+        let others = of_pair.count() - same;
         open.push((pair, time.end));
         let mut violate = |kind, what: String| {
             let (to, len, answer_len) = (call.to, call.len, call.answer_len);
             let text = format!(
                 "request {id} from n{member} to n{to} ({len} bytes, answer {answer_len} bytes) \
-                 {what}, behind {same} to this member and {others} to others"
+                 {what}, behind {same} between them and {others} to others"
             );
             found.push(Violation { kind, time: time.clone(), members: pair.into(), text });
         };
