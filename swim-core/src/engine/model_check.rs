@@ -49,6 +49,8 @@ impl<P: Profile> Engine<P> {
         hash_text(&(&self.cx.budget, &self.anti_entropy, self.started), to);
         if self.cx.checks_verdicts() {
             detection.contacts.fingerprint(now).hash(to);
+            // No search lasts until it expires.
+            detection.suspicions.last_wrong_verdict.is_some().hash(to);
         }
         hash_text(&detection.listeners, to);
         detection.path_health.fingerprint(now).hash(to);

@@ -8,6 +8,7 @@
 use std::time::Duration;
 
 use super::Suspector;
+use super::open_probes::Probe;
 use crate::engine::message::{Accusers, Dest, MemberIdx, Rumor};
 use crate::engine::output::{Cause, Output, Profile, Reason};
 use crate::engine::timers::{Timer, TimerKey};
@@ -19,6 +20,9 @@ use crate::time::Time;
 const TIME_TO_REFUTE: u32 = 3;
 /// Number of probe intervals over which checks are spread when the budget of a period is used up.
 const LATE_CHECK_INTERVALS: u32 = 4;
+
+/// Time after a wrong verdict, beyond the shortest silence, in which more of them may circulate.
+const OLD_VERDICTS: Duration = Duration::from_secs(30);
 
 /// Expected number of members that send its death to a member that returns.
 const FORMER_DEATH_REPORTS: usize = 8;
@@ -61,10 +65,22 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         self.cx.config.tolerate_pause.max(self.suspicion_min())
     }
 
-    /// The time until a member's last message to this node is as old as the shortest silence.
+    /// Returns true if a running member was recently called dead. A split has then healed, and each
+    /// side gossips its old verdicts about the other.
+    fn expects_old_verdicts(&self, now: Time) -> bool {
+        let last = self.detection.suspicions.last_wrong_verdict;
+        last.is_some_and(|last| now.since(last) < self.shortest_silence() + OLD_VERDICTS)
+    }
+
+    /// The time until a member has been silent for the shortest silence, as far as this node has
+    /// reason to count that itself.
     fn missing_silence(&self, now: Time, member: MemberIdx) -> Duration {
-        let last = self.detection.contacts.last_message_of(member);
-        last.map_or(Duration::ZERO, |last| (last + self.shortest_silence()).since(now))
+        let mut since = self.detection.contacts.last_message_of(member);
+        if self.expects_old_verdicts(now) {
+            let suspicion = self.detection.suspicions.get(member);
+            since = since.max(Some(suspicion.map_or(now, |it| it.silent_since)));
+        }
+        since.map_or(Duration::ZERO, |since| (since + self.shortest_silence()).since(now))
     }
 
     /// Schedules the check of a gossiped death, unless one is under way. `spread` is true if the
@@ -106,18 +122,20 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         true
     }
 
-    /// Applies a reported death after this node's probe has failed too. Returns false if there is
-    /// no report, or if it needs another probe: the member has sent recently, or this node
-    /// `is_isolated`.
-    pub(super) fn apply_report(&mut self, now: Time, member: MemberIdx, is_isolated: bool) -> bool {
+    /// Applies a reported death after this node's `probe` has failed too. Returns false if there is
+    /// no report, or if it needs another probe: the member was not silent for long enough, or this
+    /// node `is_isolated`.
+    pub(super) fn apply_report(&mut self, now: Time, probe: &Probe, is_isolated: bool) -> bool {
+        let member = probe.member;
         let Some(report) = self.detection.suspicions.reports.get(&member) else { return false };
         let DeathReport { mut cause, gossip, is_confirmed, .. } = *report;
         let Some(record) = self.cx.table.get(member).copied() else { return false };
-        let delay = match is_isolated {
-            true => self.cx.config.probe_interval,
-            false => self.missing_silence(now, member),
-        };
-        if !is_confirmed && !delay.is_zero() {
+        let was_early = !self.missing_silence(probe.sent[0], member).is_zero();
+        if !is_confirmed && (is_isolated || was_early) {
+            let delay = match is_isolated {
+                true => self.cx.config.probe_interval,
+                false => self.missing_silence(now, member),
+            };
             self.check_again(now, member, delay);
             return false;
         }
@@ -162,9 +180,10 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
     /// Drops a reported death, because the member has answered. The member receives a suspicion, so
     /// that its refutation reaches those who applied the death. A death would make it give up the
     /// lead.
-    pub(super) fn reject_report(&mut self, member: MemberIdx) {
+    pub(super) fn reject_report(&mut self, now: Time, member: MemberIdx) {
         let suspicions = &mut self.detection.suspicions;
         let Some(report) = suspicions.end_report(member, &mut self.cx.deadlines) else { return };
+        suspicions.record_wrong_verdict(now);
         if report.is_confirmed {
             self.gossiper().dequeue(member);
         }

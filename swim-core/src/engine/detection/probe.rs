@@ -279,7 +279,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         let is_new = self.cx.table.state(probe.member) == Some(MemberState::Alive);
         self.update_local_health(&probe, is_new, reaches_others);
         probe.silent_relays().for_each(|it| self.detection.contacts.record_silent_relay(now, it));
-        if self.suspector().apply_report(now, probe.member, silence && !reaches_others) {
+        if self.suspector().apply_report(now, &probe, silence && !reaches_others) {
             return false;
         }
         // Relays ping by datagram, so they confirm nothing about a member that only streams reach.

@@ -68,9 +68,15 @@ pub(crate) struct Suspicions {
     pub(crate) suspects: BTreeMap<MemberIdx, Suspicion>,
     pub(crate) confirmed_alive: BTreeMap<MemberIdx, ConfirmedAlive>,
     pub(crate) reports: BTreeMap<MemberIdx, DeathReport>,
+    /// When a member that was called dead last turned out to run.
+    pub(crate) last_wrong_verdict: Option<Time>,
 }
 
 impl Suspicions {
+    pub(crate) fn record_wrong_verdict(&mut self, now: Time) {
+        self.last_wrong_verdict = Some(now);
+    }
+
     pub(crate) fn get(&self, member: MemberIdx) -> Option<&Suspicion> {
         self.suspects.get(&member)
     }
@@ -376,7 +382,7 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
     /// Marks a suspect as Alive again, because it answered this node's probe. Only this node's view
     /// changes. For some time, it ignores gossiped suspicions of the member.
     pub(crate) fn confirm_alive(&mut self, now: Time, member: MemberIdx) {
-        self.reject_report(member);
+        self.reject_report(now, member);
         let Some(record) = self.cx.table.get(member).copied() else { return };
         if record.state() != MemberState::Suspect || !self.cx.config.mechanisms.first_hand {
             return;

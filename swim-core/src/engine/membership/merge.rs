@@ -267,6 +267,7 @@ impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
         if accused && !forced_out && !restarted {
             self.cx.stats.refuted += 1;
             if old == MemberState::Dead {
+                self.detection.suspicions.record_wrong_verdict(now);
                 self.suspector().report_former_death(member);
             }
         }
@@ -408,6 +409,10 @@ impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
             return MergeOutcome::Outdated;
         }
         let is_death = rumor.state == MemberState::Dead && record.is_live();
+        let reporter = origin.source.member.and_then(|sender| self.cx.table.state(sender));
+        if is_death && reporter == Some(MemberState::Dead) {
+            self.detection.suspicions.record_wrong_verdict(now);
+        }
         if is_death && self.suspector().doubts_death(now, member) {
             self.suspector().check_death(now, rumor, origin.cause(rumor), origin.spread);
             return MergeOutcome::Ignored;

@@ -3,6 +3,7 @@
 //! the subject can refute it.
 
 use super::force_leave;
+use super::incarnation::has_restarted;
 use super::merge::{MergeOutcome, UpdateOrigin};
 use crate::engine::Merger;
 use crate::engine::message::Update;
@@ -24,6 +25,9 @@ impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
             return MergeOutcome::Ignored;
         }
         let own = self.cx.table.own_incarnation();
+        if rumor.state == MemberState::Dead && !has_restarted(rumor.incarnation, own) {
+            self.detection.suspicions.record_wrong_verdict(now);
+        }
         if rumor.incarnation < own {
             return MergeOutcome::Outdated;
         }

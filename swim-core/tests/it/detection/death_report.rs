@@ -64,6 +64,31 @@ fn recent_sender_keeps_its_whole_pause() {
 }
 
 #[test]
+fn old_verdict_after_a_split_waits_for_the_pause() {
+    let own_death = |lone: &mut Lone| lone.gossip(1, vec![claim(0, MemberState::Dead)]);
+    let wrong_report = |lone: &mut Lone| lone.gossip(1, vec![claim(2, MemberState::Dead)]);
+    for show_split in [own_death, wrong_report] {
+        for is_suspect in [false, true] {
+            let mut lone = Lone::settled(40, Options::lan());
+            lone.run_to_ping_of(5);
+            lone.run(20.0);
+            lone.silence(5);
+            lone.nacks((1..=40).filter(|&member| member != 5));
+            show_split(&mut lone);
+            if is_suspect {
+                accusation(5, &[1, 2]).into_iter().for_each(|message| lone.receive(1, message));
+                lone.run(2.0);
+            }
+            report_death(&mut lone);
+            lone.run(if is_suspect { 3.0 } else { 5.0 });
+            assert_eq!(lone.state(5), Some(MemberState::Suspect));
+            lone.run(1.5);
+            assert_eq!(lone.state(5), Some(MemberState::Dead));
+        }
+    }
+}
+
+#[test]
 fn isolated_node_applies_no_death() {
     let mut lone = Lone::settled(8, Options::lan());
     (1..=8).for_each(|member| lone.silence(member));
