@@ -26,6 +26,8 @@ pub(crate) enum Action {
     Lose(usize),
     /// A node stops forever.
     Crash(u32),
+    /// The host of a node begins to reject all that arrives, until the search ends.
+    Reject(u32),
 }
 
 /// Cluster at one moment. Nodes that have not changed are shared with the moment before.
@@ -139,6 +141,11 @@ impl Cluster {
                 }
                 self.flights.retain(|(_, flight)| flight.to != MemberIdx(node));
             }
+            Action::Reject(node) => {
+                self.remaining_faults.firewalls -= 1;
+                let refusal = self.hosts.reject(MemberIdx(node));
+                self.insert(refusal);
+            }
         }
         let mut observations = self.observations;
         observations.check_views(self);
@@ -182,6 +189,7 @@ pub(crate) fn describe_step(cluster: &Cluster, action: Option<Action>) -> String
         Some(Action::Duplicate(at)) => format!("delivered and duplicated: {}", flight(at)),
         Some(Action::Lose(at)) => format!("lost: {}", flight(at)),
         Some(Action::Crash(node)) => format!("node {node} crashes"),
+        Some(Action::Reject(node)) => format!("the host of node {node} begins to reject"),
         None => format!("end: {:?}", cluster.end),
     };
     format!("{}  {action}", views(cluster))

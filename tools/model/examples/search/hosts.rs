@@ -31,6 +31,8 @@ pub(crate) struct Hosts {
     pub(crate) survive_crashes: bool,
     /// A member whose host has always rejected connections.
     pub(crate) firewall: Option<MemberIdx>,
+    /// A member whose host has begun to reject all that arrives. Open streams stay open.
+    pub(crate) rejecting: Option<MemberIdx>,
 }
 
 impl Hosts {
@@ -52,15 +54,24 @@ impl Hosts {
         self.is_watched(member).then_some(Flight { from: member, to: WATCHER, content })
     }
 
+    /// Lets the host of a member reject all that arrives. Returns the refusal of the next stream of
+    /// the [`WATCHER`].
+    pub(crate) fn reject(&mut self, member: MemberIdx) -> Flight {
+        self.rejecting = Some(member);
+        Flight { from: member, to: WATCHER, content: Content::Connection(Connection::Refused) }
+    }
+
     /// Returns the flight that follows from a sent packet: the packet, a refusal, or none.
     pub(crate) fn route(&self, from: MemberIdx, sent: Sent<SwimPacket>) -> Option<Flight> {
         let has_crashed = self.crashed == Some(sent.to);
-        let refuses = has_crashed && self.survive_crashes || self.firewall == Some(sent.to);
+        let rejects_all = self.rejecting == Some(sent.to);
+        let has_firewall = rejects_all || self.firewall == Some(sent.to);
+        let refuses = has_crashed && self.survive_crashes || has_firewall;
         if refuses && sent.via == Via::Stream {
             let content = Content::Connection(Connection::Refused);
             return Some(Flight { from: sent.to, to: from, content });
         }
         let content = Content::Packet(sent.via, sent.packet);
-        (!has_crashed).then_some(Flight { from, to: sent.to, content })
+        (!has_crashed && !rejects_all).then_some(Flight { from, to: sent.to, content })
     }
 }

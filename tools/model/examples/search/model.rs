@@ -142,10 +142,12 @@ impl Model for Check {
                 actions.push(Action::Duplicate(at));
             }
         }
-        if cluster.remaining_faults.crashes > 0
-            && (!self.is_final(cluster) || cluster.end.is_none())
-        {
+        let goes_on = !self.is_final(cluster) || cluster.end.is_none();
+        if cluster.remaining_faults.crashes > 0 && goes_on {
             actions.extend((0..self.scenario.members).map(Action::Crash));
+        }
+        if cluster.remaining_faults.firewalls > 0 && goes_on {
+            actions.push(Action::Reject(self.scenario.members - 1));
         }
     }
 

@@ -141,7 +141,7 @@ impl Run {
         Self {
             nodes: cluster.up().map(|machine| (machine.clone(), machine.now)).collect(),
             in_flight: cluster.flights().map(|flight| (first, Flight::clone(flight))).collect(),
-            hosts: cluster.hosts,
+            hosts: Hosts { rejecting: None, ..cluster.hosts },
             delivered: 0,
             observations: cluster.observations,
             mistake,

@@ -17,6 +17,8 @@ pub(crate) struct Budget {
     pub(crate) duplicates: u8,
     /// Nodes that crash: one, or none.
     pub(crate) crashes: u8,
+    /// Hosts that begin to reject packets: one, or none.
+    pub(crate) firewalls: u8,
 }
 
 /// Cluster with its possible faults.
@@ -82,13 +84,13 @@ impl Scenario {
 
     /// The same cluster with a lost packet instead of a crash.
     pub(crate) fn loss() -> Self {
-        let budget = Budget { losses: 1, duplicates: 0, crashes: 0 };
+        let budget = Budget { losses: 1, ..Budget::default() };
         Self { name: "loss", budget, ..Self::crash() }
     }
 
     /// The same cluster with a lost packet and a duplicated one.
     pub(crate) fn faults() -> Self {
-        let budget = Budget { losses: 1, duplicates: 1, crashes: 0 };
+        let budget = Budget { losses: 1, duplicates: 1, ..Budget::default() };
         Self { name: "faults", budget, ..Self::crash() }
     }
 
@@ -96,14 +98,14 @@ impl Scenario {
     /// nodes may keep different incarnations of each other, because the only update about them went
     /// to the crashed node.
     pub(crate) fn three() -> Self {
-        let budget = Budget { losses: 1, duplicates: 1, crashes: 1 };
+        let budget = Budget { losses: 1, duplicates: 1, crashes: 1, ..Budget::default() };
         let options = short_timers(Mechanisms { anti_entropy: true, ..swim() });
         Self { name: "three", budget, options, ..Self::crash() }
     }
 
     /// Three members, of which two probe, each with its own clock.
     pub(crate) fn two_clocks() -> Self {
-        let budget = Budget { losses: 0, duplicates: 0, crashes: 1 };
+        let budget = Budget { crashes: 1, ..Budget::default() };
         let horizon = Duration::from_millis(2_000);
         Self { name: "two-clocks", probing: 2, budget, horizon, ..Self::crash() }
     }
@@ -144,6 +146,12 @@ impl Scenario {
         Self { name: "firewall", budget, hosts, horizon, ..Self::refusals() }
     }
 
+    /// Three members without a crash. One host has accepted connections, and begins to reject all.
+    pub(crate) fn new_firewall() -> Self {
+        let budget = Budget { firewalls: 1, ..Budget::default() };
+        Self { name: "new-firewall", budget, ..Self::refusals() }
+    }
+
     /// Four members with all mechanisms. Only with so many are two mechanisms active: an isolated
     /// node declares no member dead, and a suspicion is gossiped after a re-probe.
     pub(crate) fn product_four() -> Self {
@@ -154,7 +162,7 @@ impl Scenario {
     /// the dead member again, and the others send it no new update.
     #[cfg(test)]
     pub(crate) fn unhealed() -> Self {
-        let budget = Budget { losses: 1, duplicates: 0, crashes: 1 };
+        let budget = Budget { losses: 1, crashes: 1, ..Budget::default() };
         Self {
             name: "unhealed",
             budget,
@@ -184,6 +192,7 @@ impl Scenario {
             Self::pause(),
             Self::refusals(),
             Self::firewall(),
+            Self::new_firewall(),
         ]
     }
 

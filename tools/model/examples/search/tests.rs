@@ -79,6 +79,7 @@ fn plain_swim_does_not_heal_by_itself() {
 fn refusals_convict_only_crashed_members() {
     assert!(!search(Scenario::refusals()).unseen.contains(&"refusals end a suspicion"));
     search(Scenario::firewall());
+    search(Scenario::new_firewall());
 }
 
 #[test]
