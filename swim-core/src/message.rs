@@ -287,9 +287,9 @@ where
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Accusation {
-    /// Index of the suspicion in the preceding `Gossip`.
+    /// Index of the suspicion or death in the preceding `Gossip`.
     pub update: u8,
-    /// The member whose probe failed.
+    /// The member whose probe failed. For a death, the dead member itself: it has crashed.
     pub accuser: MemberId,
     /// The accuser's local health when it accused: 0 is healthy.
     pub health: u8,

@@ -160,6 +160,9 @@ impl<P: Profile> Engine<P> {
         if source.member != Some(self.cx.table.me) {
             self.detection.receive_clock.record_message(now, self.cx.config.probe_interval);
         }
+        if let Some(sender) = source.member.filter(|_| self.detection.crashes.has_evidence()) {
+            self.prober(out).record_packet(now, sender);
+        }
         if let (Some(sender), Message::Ping { .. } | Message::Gossip(_)) = (source.member, &message)
         {
             self.cx.adopt_neighbour(sender);
@@ -222,6 +225,16 @@ impl<P: Profile> Engine<P> {
         }
         let room = self.room_beside(0, true);
         self.prober(out).follow_connection(now, member, connection, room);
+    }
+
+    /// Returns true if a refusal by this member's host would confirm a crash now.
+    pub(crate) fn awaits_refusal(&self, now: Time, member: MemberIdx) -> bool {
+        self.detection.awaits_refusal(now, member)
+    }
+
+    /// Returns true if a packet of some member could disprove a crash.
+    pub(crate) fn has_crash_evidence(&self) -> bool {
+        self.detection.crashes.has_evidence()
     }
 
     /// Fires every timer that is due at `now`.

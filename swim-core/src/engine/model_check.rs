@@ -52,7 +52,7 @@ impl<P: Profile> Engine<P> {
             // No search lasts until it expires.
             detection.suspicions.last_wrong_verdict.is_some().hash(to);
         }
-        hash_text(&detection.listeners, to);
+        hash_text(&(&detection.crashes, &detection.suspicions.crashed), to);
         detection.path_health.fingerprint(now).hash(to);
         // Silence counts up to one period.
         detection.receive_clock.gap(now, self.cx.config.probe_interval).hash(to);

@@ -214,7 +214,8 @@ impl GossipProtocol {
 
     /// Handles the result of a stream to the member at `address`. With these reports, a crashed
     /// process is known within a second, and not only after the [tolerated
-    /// pause](Builder::tolerate_pause). Report each stream that was refused or answered.
+    /// pause](Builder::tolerate_pause). Keep an idle stream to another member and report its
+    /// close, and report each stream that was refused or answered.
     pub fn handle_connection(
         &mut self,
         address: SocketAddr,
@@ -224,6 +225,21 @@ impl GossipProtocol {
             return Vec::new();
         };
         self.drive(|engine, now, out| engine.handle_connection(now, member, connection, out))
+    }
+
+    /// Returns true if a refusal at this address would confirm a crash now.
+    #[doc(hidden)]
+    pub fn awaits_refusal(&self, now: Instant, address: SocketAddr) -> bool {
+        let member = self.directory.at(self.engine.profiles(), &address);
+        let now = Time(micros(now.saturating_duration_since(self.origin)));
+        member.is_some_and(|member| self.engine.awaits_refusal(now, member))
+    }
+
+    /// Returns true if [`Connection::Received`] could have an effect now.
+    #[doc(hidden)]
+    #[inline]
+    pub fn has_crash_evidence(&self) -> bool {
+        self.engine.has_crash_evidence()
     }
 
     /// Starts a comparison of views with a random member.

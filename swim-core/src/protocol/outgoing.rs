@@ -168,7 +168,7 @@ impl Outbox<'_> {
             *age = rumor.age.unwrap_or(0);
             has_ages |= *age > 0;
             let is_forwarded = |(accuser, _)| route.by_stream || accuser != self.me;
-            if rumor.state == MemberState::Suspect && rumor.accusers.iter().any(is_forwarded) {
+            if rumor.state != MemberState::Left && rumor.accusers.iter().any(is_forwarded) {
                 accusations.extend(named_accusers(cards, update, rumor));
             }
         }

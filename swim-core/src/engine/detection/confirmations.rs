@@ -69,8 +69,11 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         accusers: &Accusers,
     ) {
         let mut accusers = *accusers;
-        // No member accuses itself.
-        accusers.remove(member);
+        // No member accuses itself, so that marks a crash.
+        if accusers.contains(member) {
+            accusers.remove(member);
+            self.record_reported_crash(now, member);
+        }
         let Some(suspicion) = self.detection.suspicions.get_mut(member) else { return };
         let mut wrongly_presumed = None;
         if let Some(sender) = sender

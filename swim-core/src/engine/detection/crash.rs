@@ -1,7 +1,8 @@
-//! Evidence of a crash: the host of a member refuses connections that the member used to accept.
+//! Evidence of a crash: the host of a member closes an idle connection, and then refuses new ones.
 //!
-//! The host of a paused member accepts connections, and a failed host is silent. So a refusal ends
-//! a suspicion early, if a relay is refused too and no ping is answered meanwhile.
+//! The host of a paused member accepts connections, and a failed host is silent. A firewall can
+//! refuse and reset, but it closes no connection in order. So only such a close is a *sign* of a
+//! crash. Refusals confirm a sign, and any packet from the member after a refusal disproves it.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -23,78 +24,159 @@ pub enum Connection {
     /// The member's host has refused the connection, because nothing listens at the address. A
     /// timeout, an unreachable host and a full backlog are no refusals.
     Refused,
-    /// An idle connection has ended. That only starts a probe.
+    /// The member's host has closed an idle connection in order. Each verdict of a crash begins
+    /// with this, so do not report a reset, or a close that the member has announced.
     Closed,
+    /// Like `Refused`, for a member whose own watcher has just ended: the idle connection that was
+    /// `Closed` led to that watcher.
+    RefusedAfterClose,
+    /// A packet of the member has arrived. Report it if the protocol does not get its messages.
+    Received,
 }
 
 /// Evidence of a crash in a failed probe.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Refusal {
+    /// There is no sign of a crash, so refusals mean nothing.
     None,
-    /// The member had accepted streams, and its host has refused one.
+    /// There is a sign, but this node or all relays were not refused.
     Unconfirmed,
-    /// It has refused a relay too, but other relays were silent. The network may be split, and a
-    /// relay that was not asked may reach the member.
+    /// A relay was refused too, but further probes must follow. Either other relays were silent,
+    /// and one that was not asked may reach the member. Or the sign is only the crash of the
+    /// member's watcher, and a member behind a firewall needs a period to send a packet.
     PartlyConfirmed,
-    /// It has refused a relay too and all relays answered, or there is no relay to ask.
+    /// A relay was refused too and all relays answered, or there is no relay to ask.
     Confirmed,
 }
 
-/// Age up to which an accepted stream counts by itself. A firewall may have changed since an older
-/// one, so that counts only while other members crash too.
-const ACCEPTANCE_LIFETIME: Duration = Duration::from_secs(240);
-/// Time after a sign of a crash in which further crashes are likely.
-const CRASH_WINDOW: Duration = Duration::from_secs(30);
+/// Time for which a sign counts. The verdict needs a second of it, unless this node is overloaded.
+const SIGN_LIFETIME: Duration = Duration::from_secs(30);
 
 /// The way in which the present run of a member has treated this node's streams.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Listener {
-    AcceptedAt(Time),
-    /// The member has answered although its host refused a connection.
+    Accepts,
+    /// The member has sent a packet although its host refused a connection.
     BehindFirewall,
+}
+
+/// The first reason to think that a member has crashed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Sign {
+    Closed,
+    /// Nobody could see a close, because the member's watcher has ended too.
+    WatcherEnded,
+}
+
+/// The evidence against one live member.
+#[derive(Debug, Default, Clone, Copy)]
+struct Evidence {
+    sign: Option<(Sign, Time)>,
+    was_refused: bool,
 }
 
 /// The facts that give a refused connection its meaning.
 #[derive(Debug, Default, Clone)]
-pub(crate) struct Listeners {
-    members: BTreeMap<MemberIdx, Listener>,
+pub(crate) struct Crashes {
+    listeners: BTreeMap<MemberIdx, Listener>,
+    /// Empty in a healthy cluster, because each received message looks here.
+    evidence: BTreeMap<MemberIdx, Evidence>,
     /// True once any member has accepted a stream. Until then, refusals may all come from this
     /// node's own firewall.
     has_connected: bool,
-    /// When an idle connection last ended, or a crash was confirmed.
-    last_sign: Option<Time>,
+    /// When a member that this node watched last turned out to have crashed.
+    last_crash: Option<Time>,
 }
 
-impl Listeners {
-    /// Returns true if a refusal by this member's host is evidence of a crash.
-    pub(crate) fn is_expected(&self, now: Time, member: MemberIdx) -> bool {
-        let Some(&Listener::AcceptedAt(at)) = self.members.get(&member) else { return false };
-        now.since(at) < ACCEPTANCE_LIFETIME || self.has_recent_sign(now)
+impl Crashes {
+    fn sign(&self, now: Time, member: MemberIdx) -> Option<Sign> {
+        let (sign, at) = self.evidence.get(&member)?.sign?;
+        (now.since(at) < SIGN_LIFETIME).then_some(sign)
     }
 
-    /// Returns true if a process has recently ended. A firewall of this node's own host causes
-    /// refusals too, but it closes no idle connection.
-    pub(crate) fn has_recent_sign(&self, now: Time) -> bool {
-        self.last_sign.is_some_and(|at| now.since(at) < CRASH_WINDOW)
+    pub(crate) fn has_sign(&self, now: Time, member: MemberIdx) -> bool {
+        self.sign(now, member).is_some()
     }
 
-    pub(crate) fn record_sign(&mut self, now: Time) {
-        self.last_sign = Some(now);
-    }
-
-    /// Records that a member has answered although its host refuses connections.
-    pub(crate) fn record_firewall(&mut self, member: MemberIdx) {
-        self.members.insert(member, Listener::BehindFirewall);
+    /// Returns true if a packet could disprove anything.
+    #[inline]
+    pub(crate) fn has_evidence(&self) -> bool {
+        !self.evidence.is_empty()
     }
 
     /// Returns true if refusals by this member's host can mean anything.
-    fn can_refuse(&self, member: MemberIdx) -> bool {
-        self.has_connected && self.members.get(&member) != Some(&Listener::BehindFirewall)
+    fn can_refuse(&self, now: Time, member: MemberIdx) -> bool {
+        let has_firewall = self.listeners.get(&member) == Some(&Listener::BehindFirewall);
+        self.has_connected && !has_firewall || self.has_sign(now, member)
+    }
+
+    fn record_acceptance(&mut self, member: MemberIdx) {
+        self.listeners.insert(member, Listener::Accepts);
+        self.evidence.remove(&member);
+        self.has_connected = true;
+    }
+
+    /// Records that a member's host has refused this node, or the node that reports its crash.
+    pub(super) fn record_refusal(&mut self, member: MemberIdx) {
+        self.evidence.entry(member).or_default().was_refused = true;
+    }
+
+    fn record_sign(&mut self, now: Time, member: MemberIdx, sign: Sign) {
+        // A firewall that has always refused is no evidence.
+        let has_accepted = self.listeners.get(&member) == Some(&Listener::Accepts);
+        if sign == Sign::Closed || has_accepted && !self.has_sign(now, member) {
+            self.evidence.entry(member).or_default().sign = Some((sign, now));
+        }
+    }
+
+    /// Records a packet of a member. Returns true if it outweighs refusals. A packet before the
+    /// first refusal does not, because it may have been sent before the crash.
+    fn record_packet(&mut self, member: MemberIdx) -> bool {
+        let was_refused = self.evidence.get(&member).is_some_and(|it| it.was_refused);
+        if was_refused {
+            self.evidence.remove(&member);
+            self.listeners.insert(member, Listener::BehindFirewall);
+        }
+        was_refused
+    }
+
+    /// Records that a probe was answered, directly or through a relay.
+    #[inline]
+    pub(super) fn record_answer(&mut self, probe: &Probe) {
+        let Some(evidence) = self.evidence.get(&probe.member) else { return };
+        let is_newer = evidence.sign.is_none_or(|(_, at)| at <= probe.sent[0]);
+        if !self.record_packet(probe.member) && is_newer {
+            self.evidence.remove(&probe.member);
+        }
+    }
+
+    /// Drops the evidence against a member that is gone.
+    pub(super) fn record_end(&mut self, now: Time, member: MemberIdx, state: MemberState) {
+        let was_closed = self.sign(now, member) == Some(Sign::Closed);
+        let was_refused = self.evidence.remove(&member).is_some_and(|it| it.was_refused);
+        if state == MemberState::Dead && was_closed && was_refused {
+            self.last_crash = Some(now);
+        }
     }
 
     /// Removes a member that has restarted, has moved or was reaped.
     pub(crate) fn remove(&mut self, member: MemberIdx) {
-        self.members.remove(&member);
+        self.listeners.remove(&member);
+        self.evidence.remove(&member);
+    }
+
+    /// Returns the evidence of a crash in a failed probe.
+    pub(super) fn refusal_in(&self, now: Time, probe: &Probe) -> Refusal {
+        let Some(sign) = self.sign(now, probe.member) else { return Refusal::None };
+        if !probe.refused || !probe.relay_refused && probe.asked > 0 {
+            return Refusal::Unconfirmed;
+        }
+        let follows_crash = self.last_crash.is_some_and(|at| now.since(at) < SIGN_LIFETIME);
+        match sign {
+            Sign::Closed if probe.silent_relays().next().is_none() => Refusal::Confirmed,
+            Sign::WatcherEnded if !follows_crash => Refusal::Unconfirmed,
+            Sign::Closed | Sign::WatcherEnded => Refusal::PartlyConfirmed,
+        }
     }
 }
 
@@ -108,46 +190,39 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         member: MemberIdx,
         connection: Connection,
     ) -> bool {
-        if connection == Connection::Refused {
+        if matches!(connection, Connection::Refused | Connection::RefusedAfterClose) {
             self.detection.relays.record_refusal(member);
         }
         if member == self.cx.table.me || !self.cx.table.is_live(member) {
             return false;
         }
-        let listeners = &mut self.detection.listeners;
+        let crashes = &mut self.detection.crashes;
         match connection {
             Connection::Accepted => {
-                listeners.members.insert(member, Listener::AcceptedAt(now));
-                listeners.has_connected = true;
+                crashes.record_acceptance(member);
+                return false;
             }
-            // A host that refuses is reachable, so this node is not isolated.
-            Connection::Refused if listeners.has_connected => {
-                self.detection.receive_clock.record_message(now, self.cx.config.probe_interval);
+            Connection::Received => {
+                self.record_packet(now, member);
+                return false;
             }
-            Connection::Refused => {}
-            Connection::Closed => listeners.record_sign(now),
+            Connection::Closed => crashes.record_sign(now, member, Sign::Closed),
+            Connection::Refused | Connection::RefusedAfterClose => {
+                if connection == Connection::RefusedAfterClose {
+                    crashes.record_sign(now, member, Sign::WatcherEnded);
+                }
+                crashes.record_refusal(member);
+                // A host that refuses is reachable, so this node is not isolated.
+                if crashes.has_connected {
+                    self.detection.receive_clock.record_message(now, self.cx.config.probe_interval);
+                }
+            }
         }
-        // Without evidence, an early probe still starts the tolerated pause sooner.
+        // Without a sign, an early probe still starts the tolerated pause sooner.
         let is_alive = self.cx.table.state(member) == Some(MemberState::Alive);
-        connection != Connection::Accepted
-            && (listeners.is_expected(now, member) || listeners.can_refuse(member) && is_alive)
+        (crashes.has_sign(now, member) || crashes.can_refuse(now, member) && is_alive)
             && !self.detection.probes.is_open(member)
             && self.cx.budget.take_check()
-    }
-
-    /// Returns the evidence of a crash in a failed probe.
-    pub(super) fn refusal_in(&self, now: Time, probe: &Probe) -> Refusal {
-        let listeners = &self.detection.listeners;
-        if !probe.refused || !listeners.is_expected(now, probe.member) {
-            return Refusal::None;
-        }
-        let has_no_relay = probe.asked == 0 && listeners.has_recent_sign(now);
-        match (probe.relay_refused, probe.silent_relays().next()) {
-            (true, None) => Refusal::Confirmed,
-            (true, Some(_)) => Refusal::PartlyConfirmed,
-            (false, _) if has_no_relay => Refusal::Confirmed,
-            (false, _) => Refusal::Unconfirmed,
-        }
     }
 
     /// Takes the next step of a member's open probe after the result of a stream.
@@ -166,17 +241,31 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
                 let ping = Message::Ping { seq: probe.stream_seq() };
                 self.cx.send_by_stream(Dest::Member(member), ping, self.out);
             }
-            Connection::Refused
-                if !probe.refused && self.detection.listeners.can_refuse(member) =>
+            Connection::Refused | Connection::RefusedAfterClose
+                if !probe.refused && self.detection.crashes.can_refuse(now, member) =>
             {
                 probe.refused = true;
                 if self.suspector().confirm_report(now, member) {
                     // Others have asked relays already.
-                } else if self.detection.listeners.is_expected(now, member) {
+                } else if self.detection.crashes.has_sign(now, member) {
                     self.probe_indirectly(now, place, room);
                 }
             }
             _ => {}
         }
+    }
+
+    /// Lets a packet of a member outweigh the refusals of its host: for this node, and for the
+    /// members that wait for it as a relay.
+    #[cold]
+    pub(crate) fn record_packet(&mut self, now: Time, member: MemberIdx) {
+        if !self.detection.crashes.record_packet(member) {
+            return;
+        }
+        if let Some(place) = self.detection.probes.of(member) {
+            self.detection.probes[place].refused = false;
+        }
+        self.suspector().reject_crash_report(now, member);
+        self.answer_refused_requests(member);
     }
 }

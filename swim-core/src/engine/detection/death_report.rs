@@ -2,8 +2,8 @@
 //!
 //! The verdict may come from a side that was cut off, or from a group that cannot reach the member.
 //! The member keeps its state during the check, and the report is not gossiped on. So a wrong
-//! verdict ends at the first member that knows better. A refused connection lets the report pass at
-//! once, because a crash must be known to all within a second.
+//! verdict ends at the first member that knows better. A refused connection lets the report of a
+//! crash pass at once, because a crash must be known to all within a second.
 
 use std::time::Duration;
 
@@ -110,12 +110,29 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         true
     }
 
+    /// Records that the gossiped death of a member is a crash. It needs no tolerated pause then.
+    pub(super) fn record_reported_crash(&mut self, now: Time, member: MemberIdx) {
+        let suspicions = &mut self.detection.suspicions;
+        if self.cx.table.state(member) == Some(MemberState::Dead) {
+            suspicions.crashed.insert(member);
+        } else if suspicions.reports.contains_key(&member) && suspicions.crashed.insert(member) {
+            self.detection.crashes.record_refusal(member);
+            // An earlier report without the mark may wait for the end of the pause.
+            if self.detection.suspicions.get(member).is_some() {
+                self.check_again(now, member, Duration::ZERO);
+            }
+        }
+    }
+
     /// Gossips a reported death, because the member's host has refused a connection. Returns false
-    /// if there is no report.
+    /// if there is no report, or if it may be an old verdict.
     pub(super) fn confirm_report(&mut self, now: Time, member: MemberIdx) -> bool {
+        // Agents of 0.3.0 mark no crash, so a report without the mark counts in quiet times.
+        if !self.detection.suspicions.crashed.contains(&member) && self.expects_old_verdicts(now) {
+            return false;
+        }
         let Some(report) = self.detection.suspicions.reports.get_mut(&member) else { return false };
         let was_confirmed = std::mem::replace(&mut report.is_confirmed, true);
-        self.detection.listeners.record_sign(now);
         if !was_confirmed && let Some(age) = report.gossip {
             self.gossiper().enqueue(now, member, age, false);
         }
@@ -130,7 +147,8 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         let Some(report) = self.detection.suspicions.reports.get(&member) else { return false };
         let DeathReport { mut cause, gossip, is_confirmed, .. } = *report;
         let Some(record) = self.cx.table.get(member).copied() else { return false };
-        let was_early = !self.missing_silence(probe.sent[0], member).is_zero();
+        let is_crash = is_confirmed || self.detection.suspicions.crashed.contains(&member);
+        let was_early = !is_crash && !self.missing_silence(probe.sent[0], member).is_zero();
         if !is_confirmed && (is_isolated || was_early) {
             let delay = match is_isolated {
                 true => self.cx.config.probe_interval,
@@ -143,7 +161,7 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
             let nobody = (Accusers::default(), Accusers::default());
             self.start_suspicion(now, member, nobody, false, cause);
         }
-        if is_confirmed {
+        if is_crash {
             cause.reason = Reason::Crashed;
         }
         self.mark_gone(now, member, MemberState::Dead, record.incarnation, cause);
@@ -177,12 +195,21 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         }
     }
 
+    /// Drops a reported death that rests on refusals, because the member has sent a packet.
+    pub(super) fn reject_crash_report(&mut self, now: Time, member: MemberIdx) {
+        let suspicions = &self.detection.suspicions;
+        if suspicions.crashed.contains(&member) || suspicions.has_confirmed_report(member) {
+            self.reject_report(now, member);
+        }
+    }
+
     /// Drops a reported death, because the member has answered. The member receives a suspicion, so
     /// that its refutation reaches those who applied the death. A death would make it give up the
     /// lead.
     pub(super) fn reject_report(&mut self, now: Time, member: MemberIdx) {
         let suspicions = &mut self.detection.suspicions;
         let Some(report) = suspicions.end_report(member, &mut self.cx.deadlines) else { return };
+        suspicions.crashed.remove(&member);
         suspicions.record_wrong_verdict(now);
         if report.is_confirmed {
             self.gossiper().dequeue(member);

@@ -25,7 +25,7 @@ use std::time::Duration;
 
 use auto_tune::AutoTune;
 use contacts::Contacts;
-use crash::Listeners;
+use crash::Crashes;
 use local_health::LocalHealth;
 use open_probes::Probes;
 use path_health::PathHealth;
@@ -43,6 +43,7 @@ use super::timers::Deadlines;
 use super::vivaldi::Coordinates;
 use crate::config::Config;
 use crate::formulas;
+use crate::time::Time;
 
 /// The state of failure detection at one node.
 #[derive(Debug, Clone)]
@@ -52,7 +53,7 @@ pub(crate) struct Detection<A> {
     pub(crate) suspicions: Suspicions,
     pub(crate) receive_clock: ReceiveClock,
     pub(crate) contacts: Contacts,
-    pub(crate) listeners: Listeners,
+    pub(crate) crashes: Crashes,
     pub(crate) local_health: LocalHealth,
     pub(crate) path_health: PathHealth,
     pub(crate) auto_tune: AutoTune,
@@ -68,7 +69,7 @@ impl<A: Copy + PartialEq> Detection<A> {
             suspicions: Suspicions::default(),
             receive_clock: ReceiveClock::default(),
             contacts: Contacts::default(),
-            listeners: Listeners::default(),
+            crashes: Crashes::default(),
             local_health: LocalHealth::default(),
             path_health: PathHealth::default(),
             auto_tune: AutoTune::new(),
@@ -79,6 +80,13 @@ impl<A: Copy + PartialEq> Detection<A> {
     /// The length of a protocol period, scaled by local health and automatic tuning.
     pub(crate) fn probe_interval(&self, config: &Config) -> Duration {
         self.auto_tune.scaled(formulas::scaled(config.probe_interval, self.local_health.score()))
+    }
+
+    /// Returns true if a refusal by this member's host would confirm something now.
+    pub(crate) fn awaits_refusal(&self, now: Time, member: MemberIdx) -> bool {
+        self.crashes.has_sign(now, member)
+            || self.suspicions.reports.contains_key(&member)
+            || self.relays.has_stream_request(member)
     }
 
     /// Closes the probe of a member that is gone, and the pings that this node sent to it for
@@ -146,7 +154,6 @@ mod tests {
     use crate::engine::{Accusers, Cause, Change, Dest, Outgoing, Output, Reason};
     use crate::member::MemberState;
     use crate::rng::SwimRng;
-    use crate::time::Time;
 
     /// The reported changes.
     impl Output<()> for Vec<Option<MemberState>> {

@@ -187,7 +187,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         for timer in [Some(probe.timer), probe.ping_timer.take()].into_iter().flatten() {
             self.cx.deadlines.cancel(timer);
         }
-        let shows_crash = probe.refused && self.detection.listeners.is_expected(now, member);
+        let shows_crash = probe.refused && self.detection.crashes.has_sign(now, member);
         let request = if shows_crash { Seq::TryStream(seq) } else { Seq::Probe(seq) };
         let relays = self.pick_relays(now, member, shows_crash);
         for &relay in relays.iter() {
@@ -295,7 +295,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
             reaches_others,
             silence,
             confirming,
-            refusal: self.refusal_in(now, &probe),
+            refusal: self.detection.crashes.refusal_in(now, &probe),
         };
         self.suspector().handle_probe_failure(now, &failure);
         is_new
@@ -388,9 +388,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         };
         let by_stream = seq == probe.stream_seq();
         self.record_answer(now, source, &probe, by_stream);
-        if probe.refused {
-            self.detection.listeners.record_firewall(member);
-        }
+        self.detection.crashes.record_answer(&probe);
         if self.cx.config.mechanisms.local_health {
             self.detection.local_health.improve();
         }

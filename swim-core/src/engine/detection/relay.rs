@@ -64,6 +64,11 @@ impl<A> Relays<A> {
         }
     }
 
+    /// Returns true if a member waits for the result of a stream to this target.
+    pub(crate) fn has_stream_request(&self, target: MemberIdx) -> bool {
+        self.open.iter().any(|relay| relay.target == target && is_for_stream(relay.asker_seq))
+    }
+
     /// Closes all pings to a member that is gone.
     pub(crate) fn close_to(&mut self, target: MemberIdx, deadlines: &mut Deadlines) {
         while let Some(place) = self.open.iter().position(|relay| relay.target == target) {
@@ -112,6 +117,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
                 self.gossiper().send_record(target, back);
             }
         }
+        self.gossiper().send_missed_crash(target, source);
         let own_seq = self.detection.probes.next_seq();
         let tries_stream = is_for_stream(seq)
             && self.cx.config.mechanisms.stream_ping
@@ -177,6 +183,17 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         // would mislead it.
         let ack = Message::Ack { seq: relay.asker_seq, member: Some(member), coordinate: None };
         self.cx.transmit(Dest::Address(relay.asker), ack, self.out);
+    }
+
+    /// Sends an ack to each member that would get a refusal, because the target has sent a packet
+    /// since. Its firewall may reject the pings themselves.
+    pub(super) fn answer_refused_requests(&mut self, target: MemberIdx) {
+        let is_refused = |relay: &Relay<_>| relay.target == target && relay.refused;
+        while let Some(place) = self.detection.relays.open.iter().position(is_refused) {
+            let relay = self.detection.relays.close(place, &mut self.cx.deadlines);
+            let ack = Message::Ack { seq: relay.asker_seq, member: Some(target), coordinate: None };
+            self.cx.transmit(Dest::Address(relay.asker), ack, self.out);
+        }
     }
 
     /// Sends the nack when the timer of a relayed ping fires for the first time. The second time,

@@ -35,9 +35,11 @@ pub(crate) struct ProbeFailure {
     pub(crate) refusal: Refusal,
 }
 
-/// Number of immediate re-probes after unconfirmed refusals. The relays may have crashed too, or be
-/// too old to confirm.
+/// Number of immediate re-probes after which partly confirmed refusals suffice.
 const QUICK_REPROBES: u8 = 3;
+/// Maximum number of immediate re-probes after a sign of a crash. The relays may have crashed too,
+/// or be too old to confirm.
+const MAX_QUICK_REPROBES: u8 = 8;
 /// Maximum delay of the re-probe of a gossiped suspect, as a fraction of the shortest suspicion.
 const LAST_REPROBE: f64 = 0.75;
 /// Delay of the re-probe of a local suspect, as a fraction of the shortest suspicion.
@@ -58,7 +60,7 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         }
         let reprobes = self.detection.suspicions.get(member).map_or(0, |it| it.quick_reprobes);
         let is_crash = failure.refusal == Refusal::Confirmed
-            || failure.refusal == Refusal::PartlyConfirmed && reprobes == QUICK_REPROBES;
+            || failure.refusal == Refusal::PartlyConfirmed && reprobes >= QUICK_REPROBES;
         let stays_local = isolated || is_crash || (mechanisms.quiet && self.cx.detects_isolation());
         let mut accusers = Accusers::default();
         if !isolated {
@@ -83,7 +85,7 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         }
         let Some(suspicion) = self.detection.suspicions.get_mut(member) else { return };
         if is_crash {
-            self.detection.listeners.record_sign(now);
+            self.detection.suspicions.crashed.insert(member);
             let cause = Cause { by: Some(self.cx.table.me), reason: Reason::Crashed };
             return self.declare_dead(now, member, cause);
         }
@@ -91,7 +93,7 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
             suspicion.own_probes.rotate_right(1);
             suspicion.own_probes[0] = Some((failure.seq, failure.pings));
         }
-        if failure.refusal != Refusal::None && reprobes < QUICK_REPROBES {
+        if failure.refusal != Refusal::None && reprobes < MAX_QUICK_REPROBES {
             suspicion.quick_reprobes += 1;
             self.reprobe_after(now, member, Duration::ZERO);
         }

@@ -1,7 +1,7 @@
 //! Suspicion (SWIM, section 4.2; Lifeguard, section 4.2): how long a member stays suspect, and what
 //! ends it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::Suspector;
@@ -47,7 +47,7 @@ pub(crate) struct Suspicion {
     pub(crate) last_failure: Time,
     /// True if a probe of this node failed after the pause, while it was not isolated.
     pub(crate) own_probe_failed: bool,
-    /// Number of re-probes that followed a refused connection at once.
+    /// Number of re-probes that followed a sign of a crash at once.
     pub(crate) quick_reprobes: u8,
     timer: TimerKey,
     /// Starts this node's next probe of the suspect.
@@ -68,6 +68,9 @@ pub(crate) struct Suspicions {
     pub(crate) suspects: BTreeMap<MemberIdx, Suspicion>,
     pub(crate) confirmed_alive: BTreeMap<MemberIdx, ConfirmedAlive>,
     pub(crate) reports: BTreeMap<MemberIdx, DeathReport>,
+    /// The dead and reported members whose verdict began with a sign of a crash. Their deaths are
+    /// gossiped with the member as its own accuser, which older agents ignore.
+    pub(crate) crashed: BTreeSet<MemberIdx>,
     /// When a member that was called dead last turned out to run.
     pub(crate) last_wrong_verdict: Option<Time>,
 }
@@ -107,6 +110,7 @@ impl Suspicions {
             suspicion.presumed.remove(member);
         }
         self.reports.values_mut().for_each(|report| report.forget_reporter(member));
+        self.crashed.remove(&member);
     }
 
     /// Starts the tolerated pause of a local suspect again, because it has sent a ping. A gossiped
@@ -332,6 +336,7 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
     ) {
         self.detection.suspicions.end(member, &mut self.cx.deadlines);
         self.detection.suspicions.end_confirmed_alive(member, &mut self.cx.deadlines);
+        self.detection.crashes.record_end(now, member, state);
         self.records().keep_tombstone(now, member, state, incarnation, cause);
         if state == MemberState::Dead {
             let by_stream = self.detection.stream_fallback.only_streams_reach(self.cx, member);

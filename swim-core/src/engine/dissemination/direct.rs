@@ -31,6 +31,19 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
         self.send_rumor(rumor, to);
     }
 
+    /// Sends the death of a crashed member to a `source` that takes it for live. Only the watcher
+    /// has the evidence, so a member that has missed the gossip would wait for the tolerated pause.
+    #[inline]
+    pub(crate) fn send_missed_crash(&mut self, member: MemberIdx, source: &Source<P::Address>) {
+        if self.suspicions.crashed.contains(&member)
+            && self.cx.table.state(member) == Some(MemberState::Dead)
+            && let Some(sender) = source.member.filter(|&sender| sender != member)
+            && self.cx.table.lives_at(sender, source.address)
+        {
+            self.send_correction(member, Dest::Member(sender));
+        }
+    }
+
     /// The record to send to a member that is not Alive here, so that the member can refute it
     /// (Lifeguard, section 4.3).
     pub(crate) fn accusation_of(&self, member: MemberIdx) -> Option<Rumor> {

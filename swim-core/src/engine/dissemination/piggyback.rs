@@ -82,6 +82,9 @@ pub(crate) fn rumor_about<P: Profile>(
     let (removal, accusers) = match state {
         MemberState::Suspect => (Removal::No, suspicions.accusers_of(member)),
         MemberState::Left => forced_leaves.removal_and_accusers(member),
+        MemberState::Dead if suspicions.crashed.contains(&member) => {
+            (Removal::No, Accusers::one(member, 0))
+        }
         MemberState::Alive | MemberState::Dead => (Removal::No, Accusers::default()),
     };
     Rumor {

@@ -153,6 +153,9 @@ impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
         };
         if outcome != MergeOutcome::Changed {
             self.cx.stats.updates_ignored += 1;
+            if state.is_live() {
+                self.gossiper().send_missed_crash(member, &origin.source);
+            }
             return outcome;
         }
         self.cx.stats.updates_learned += 1;
@@ -273,8 +276,9 @@ impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
         }
         self.detection.suspicions.end(member, &mut self.cx.deadlines);
         self.detection.suspicions.end_confirmed_alive(member, &mut self.cx.deadlines);
+        self.detection.suspicions.crashed.remove(&member);
         if restarted {
-            self.detection.listeners.remove(member);
+            self.detection.crashes.remove(member);
         }
         self.membership.tombstones.remove(member, &mut self.cx.deadlines);
         self.membership.forced_leaves.end(member);
@@ -288,7 +292,7 @@ impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
             former_address = Some(address);
             replaced = Some(self.cx.table.set_profile(member, profile, record.incarnation));
             if self.cx.table.address(member) != address {
-                self.detection.listeners.remove(member);
+                self.detection.crashes.remove(member);
             }
         }
         self.cx.table.set(member, MemberState::Alive, rumor.incarnation);

@@ -61,7 +61,7 @@ impl<P: Profile> Engine<P> {
         self.membership.tombstones.remove(member, &mut self.cx.deadlines);
         self.gossiper(out).dequeue(member);
         self.detection.suspicions.forget_accuser(member);
-        self.detection.listeners.remove(member);
+        self.detection.crashes.remove(member);
         self.detection.close_probes_of(member, &mut self.cx.deadlines);
         let hidden = self.is_pruned(member);
         self.membership.forced_leaves.forget(member);

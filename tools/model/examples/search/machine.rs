@@ -42,10 +42,7 @@ impl Machine {
         let mut node = SwimNode::new(&scenario.setup(), me, 0, SEED);
         let all: Vec<_> = (0..scenario.members).map(|member| (MemberIdx(member), 0)).collect();
         node.preload(now, &all, &mut Io::new());
-        let trusts_all = scenario.mistake == Mistake::TrustsEveryRefusal;
-        for &(member, _) in
-            all.iter().filter(|(it, _)| trusts_all || scenario.hosts.is_watched(*it))
-        {
+        for &(member, _) in all.iter().filter(|(it, _)| scenario.hosts.is_watched(*it)) {
             node.handle_connection(now, member, Connection::Accepted, &mut Io::new());
         }
         let silences = Silences::new(scenario.tolerate_pause, scenario.members);
@@ -96,6 +93,9 @@ impl Machine {
                 self.silences.record_acks(packet, is_alive);
             }
             Content::Connection(connection) => {
+                if mistake == Mistake::TrustsEveryRefusal {
+                    self.node.handle_connection(self.now, flight.from, Connection::Closed, &mut io);
+                }
                 self.node.handle_connection(self.now, flight.from, *connection, &mut io);
             }
         }

@@ -24,7 +24,7 @@ pub(crate) enum Mistake {
     NoSuspicion,
     /// A node is configured without the tolerated pause.
     IgnoresPause,
-    /// A refusal counts although the member has never accepted a stream.
+    /// A refusal counts although no idle stream was closed.
     TrustsEveryRefusal,
 }
 

@@ -85,8 +85,7 @@ fn refusals_convict_only_crashed_members() {
 #[test]
 #[ignore = "needs --release"]
 fn trusting_every_refusal_convicts_a_running_member() {
-    let short = Scenario { horizon: Scenario::refusals().horizon, ..Scenario::firewall() };
-    let broken = broken(short.with(Mistake::TrustsEveryRefusal));
+    let broken = broken(Scenario::new_firewall().with(Mistake::TrustsEveryRefusal));
     assert!(broken.contains(&"no running member is declared crashed"), "{broken:?}");
 }
 
