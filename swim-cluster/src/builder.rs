@@ -398,10 +398,10 @@ impl<T: Transport, C: Codec> NodeBuilder<T, C> {
         self
     }
 
-    /// Sets whether a refused connection is evidence of a crash. Default: true, if the transport
-    /// [reports crashes](swim_transport::Transport::reports_crashes).
+    /// Sets whether the node watches another member for a crash. Default: true, if the transport
+    /// [reports crashes](swim_transport::Transport::reports_crashes) or has a port for watches.
     ///
-    /// Turn it off on all members if a firewall can start to reject connections to running ones.
+    /// Turn it off on all members if a proxy can close and refuse connections to running ones.
     /// A crash is then reported after the [tolerated pause](Self::tolerate_pause).
     pub fn crash_evidence(mut self, is_used: bool) -> Self {
         self.settings.core.crash_evidence = is_used;

@@ -47,7 +47,7 @@ pub struct Config {
     pub options: Options,
     /// How long a member may be silent without being reported dead. Default: five probe intervals.
     pub tolerate_pause: Option<Duration>,
-    /// Whether a refused connection is evidence of a crash. Default: true.
+    /// Whether the node watches another member for a crash. Default: true.
     pub crash_evidence: bool,
     /// The wire format. Default: [`ProtobufCodec`] for `cluster`.
     pub codec: Option<Arc<dyn Codec>>,
@@ -193,7 +193,8 @@ impl Config {
     pub(crate) fn uses_crash_evidence(&self) -> bool {
         let mechanisms = self.options.mechanisms;
         let has_mechanisms = mechanisms.verify && mechanisms.stream_ping;
-        self.crash_evidence && has_mechanisms && self.transport.reports_crashes()
+        let has_means = self.transport.reports_crashes() || self.transport.has_watch_port();
+        self.crash_evidence && has_mechanisms && has_means
     }
 
     pub(crate) fn encryption(&self) -> Encryption {

@@ -38,6 +38,12 @@ pub trait TransportInfo: Send + Sync + 'static {
         true
     }
 
+    /// Returns true if members have a port for watches beside their streams. The node then asks for
+    /// streams [to that port](OutboundStream::is_to_watch_port).
+    fn has_watch_port(&self) -> bool {
+        false
+    }
+
     /// Returns the names that the peer has proved. For the bound address, those of this node.
     fn authenticated_names(&self, _peer: SocketAddr) -> Option<Arc<[String]>> {
         None
@@ -94,8 +100,14 @@ pub struct OutboundStream {
     pub is_unvalidated: bool,
     /// Whether the stream stays open, so that its end shows a crash of the receiver. Leave its
     /// write half open. If `handle_answer` returns true, wait for the end of the stream until
-    /// `timeout`. A watch replaces the one before it: close that one, without a further call.
+    /// `timeout`. Report the end as `Ok` only if the peer has closed the stream in order, and has
+    /// written nothing more. A watch replaces the one before it: close that one, without a further
+    /// call.
     pub is_watch: bool,
+    /// Whether the stream goes to the receiver's [port for watches](TransportInfo::has_watch_port).
+    /// It carries no packet. Once it is open, call
+    /// [`handle_watch_port`](crate::NodeCore::handle_watch_port) in place of `handle_answer`.
+    pub is_to_watch_port: bool,
 }
 
 /// The answer on a stream that a peer has opened; from
@@ -107,7 +119,8 @@ pub struct Answer {
     pub packet: BytesMut,
     /// Set if the peer watches this node. Leave both halves of the stream open until the peer
     /// closes it, at most for this time, and pass it to
-    /// [`keep_watch`](crate::StreamQueue::keep_watch).
+    /// [`keep_watch`](crate::StreamQueue::keep_watch). If the queue drops it earlier, write one byte
+    /// before the close, because a close without one is a sign of a crash.
     pub watch: Option<Duration>,
 }
 
@@ -115,8 +128,8 @@ pub struct Answer {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum FailureKind {
-    /// Nobody accepts connections at the address. With the error `ConnectionRefused`, this is
-    /// evidence of a crash.
+    /// Nobody accepts connections at the address. With the error `ConnectionRefused`, this can
+    /// confirm a crash.
     NoListener,
     /// The connection was not accepted: the peer is silent or overloaded.
     NotAccepted,

@@ -1,19 +1,19 @@
 //! Notices a crash without waiting for a probe: each node keeps an idle stream to the next member
 //! in the order of names. The host of a crashed process closes that stream.
 //!
-//! A refused connection is evidence only against a member that has accepted one before. So the node
-//! also pings its further neighbours by stream, once in each of their runs. It can then judge them
-//! when the members before them have crashed too.
+//! Members that crash together lose their watchers too. So after a close, the watch moves on, and
+//! each neighbour that refuses it may have crashed as well. That counts only against a neighbour
+//! that has accepted a stream before, so the node pings each one by stream once in its run.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use swim_core::{Incarnation, Kind, Seq, has_restarted};
+use swim_core::{Connection, Incarnation, Kind, Seq, has_restarted};
 
 use crate::env::Env;
 use crate::outbox::Outbox;
-use crate::outbox::streams::Purpose;
-use crate::transport::StreamId;
+use crate::outbox::streams::{OpenStream, Purpose, WATCH_LIFETIME};
+use crate::transport::{StreamFailure, StreamId};
 use crate::view::member_info::MemberInfo;
 use crate::view::members::Members;
 
@@ -25,6 +25,9 @@ pub(crate) const NEIGHBOURS: usize = 16;
 const RENEWAL: Duration = Duration::from_secs(180);
 /// A watch that ends earlier counts as a failed attempt.
 const STABLE: Duration = Duration::from_secs(10);
+/// Time after a close in which the further neighbours may have no watcher. A silent neighbour holds
+/// the watch up for half of it.
+const UNWATCHED: Duration = Duration::from_secs(10);
 /// The neighbours are chosen again when the members have not changed for the first time, but at
 /// most the second time after a change. A cluster that starts would otherwise open many streams.
 const SETTLING: [Duration; 2] = [Duration::from_millis(200), Duration::from_secs(2)];
@@ -43,6 +46,8 @@ struct Neighbour {
     /// The earliest time of the next stream.
     retry_at: Instant,
     pause: Duration,
+    /// Until then, a refusal can be a sign of a crash.
+    unwatched_until: Instant,
 }
 
 impl Neighbour {
@@ -78,12 +83,23 @@ pub(crate) struct Watcher {
     /// The first and the last change of the members since the neighbours were chosen.
     changes: Option<[Instant; 2]>,
     next_step: Option<Instant>,
+    /// When this node last granted a watch to another member.
+    last_grant: Option<Instant>,
 }
 
 impl Watcher {
     /// Notes that a member has joined, restarted or gone.
     pub(crate) fn note_change(&mut self, now: Instant) {
         self.changes.get_or_insert([now; 2])[1] = now;
+    }
+
+    /// Notes that another member watches this node.
+    pub(crate) fn record_grant(&mut self, now: Instant) {
+        self.last_grant = Some(now);
+    }
+
+    pub(crate) fn is_watched(&self, now: Instant) -> bool {
+        self.last_grant.is_some_and(|granted| now < granted + WATCH_LIFETIME)
     }
 
     fn settled_at(&self) -> Option<Instant> {
@@ -135,6 +151,7 @@ impl Watcher {
                 is_asked: false,
                 retry_at: now,
                 pause: PAUSES[0],
+                unwatched_until: now,
             });
         }
         former.truncate(NEIGHBOURS);
@@ -171,13 +188,16 @@ impl Watcher {
         self.next_step = retries.chain(renewal).min().map(|due| due.max(earliest));
     }
 
-    /// Handles the ack of a ping of this module.
-    pub(crate) fn handle_ack(&mut self, from: SocketAddr, seq: Seq) {
+    /// Handles the answer to a check or a watch. It `is_grant` if the stream stays open.
+    pub(crate) fn handle_acceptance(&mut self, from: SocketAddr, is_grant: bool) {
         if let Some(neighbour) = self.neighbours.iter_mut().find(|it| it.address == from) {
             neighbour.has_answered = true;
         }
-        if let Some(watch) = &mut self.watch {
-            watch.is_granted |= watch.address == from && seq == Seq::Grant;
+        if let Some(watch) = self.watch.as_mut().filter(|it| is_grant && it.address == from) {
+            watch.is_granted = true;
+            // This neighbour runs, and watches the further ones.
+            let watched = self.neighbours.iter_mut().skip_while(|it| it.address != from);
+            watched.for_each(|it| it.unwatched_until = watch.since);
         }
     }
 
@@ -186,24 +206,58 @@ impl Watcher {
         self.watch.as_ref().is_some_and(|watch| watch.stream == stream && watch.is_granted)
     }
 
-    /// Handles the end of a check or a watch.
-    pub(crate) fn handle_stream_end(&mut self, stream: StreamId, to: SocketAddr, now: Instant) {
-        let watch = self.watch.take_if(|watch| watch.stream == stream);
-        if let Some(neighbour) = self.neighbours.iter_mut().find(|it| it.address == to) {
+    /// Returns true for a neighbour that the watch has passed on its way from a recent close.
+    fn has_lost_watcher(&self, address: SocketAddr, now: Instant) -> bool {
+        let watched = self.watch.as_ref().map(|watch| watch.address);
+        let mut passed = self.neighbours.iter().take_while(|it| Some(it.address) != watched);
+        passed.any(|it| it.address == address && now < it.unwatched_until)
+    }
+
+    /// Handles the end of any stream, and returns what it shows about the member's process.
+    pub(crate) fn handle_stream_end(
+        &mut self,
+        (id, stream): (StreamId, &OpenStream),
+        failure: Option<&StreamFailure>,
+        now: Instant,
+    ) -> Option<Connection> {
+        let watch = self.watch.take_if(|watch| watch.stream == id);
+        let is_refused = failure.is_some_and(StreamFailure::is_refusal);
+        let mut evidence = None;
+        if is_refused && self.has_lost_watcher(stream.to, now) {
+            evidence = Some(Connection::RefusedAfterClose);
+        } else if is_refused {
+            evidence = Some(Connection::Refused);
+        }
+        // The member itself closes an expired watch, which a paused node has not replaced.
+        let is_fresh = |watch: &Watch| watch.is_granted && now < watch.since + WATCH_LIFETIME;
+        if failure.is_none() && watch.as_ref().is_some_and(is_fresh) {
+            evidence = Some(Connection::Closed);
+            self.neighbours.iter_mut().for_each(|it| it.unwatched_until = now + UNWATCHED);
+        }
+        let is_own = matches!(stream.purpose, Purpose::Check | Purpose::Watch);
+        if !is_own && !is_refused {
+            return None;
+        }
+        if let Some(neighbour) = self.neighbours.iter_mut().find(|it| it.address == stream.to) {
+            // Checks find out whether the firewall lets streams pass again.
+            neighbour.has_answered &= !is_refused;
             match &watch {
                 Some(watch) if watch.is_granted && now >= watch.since + STABLE => {
                     neighbour.pause = PAUSES[0];
                 }
                 Some(_) => neighbour.back_off(now),
-                None if neighbour.has_answered => neighbour.is_asked = false,
-                None => {
+                None if is_own => {
                     neighbour.is_asked = false;
-                    neighbour.back_off(now);
+                    if !neighbour.has_answered {
+                        neighbour.back_off(now);
+                    }
                 }
+                None => {}
             }
         }
         // The next neighbour may have crashed too, so the watch moves on at once.
         let earliest = if watch.is_some() { now } else { now + CHECKS.1 };
         self.schedule(self.next_step.map_or(earliest, |planned| planned.min(earliest)));
+        evidence
     }
 }

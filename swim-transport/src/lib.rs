@@ -170,4 +170,4 @@ pub use net::{NetStats, NetTransport};
 pub use shortage::Shortage;
 #[doc(hidden)]
 pub use shortage::is_shortage;
-pub use transport::Transport;
+pub use transport::{Transport, WatchPort};

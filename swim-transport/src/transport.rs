@@ -179,6 +179,33 @@ pub trait Transport: Send + Sync + 'static {
         false
     }
 
+    /// Returns the state of the port at which members watch this node. A transport has one if its
+    /// own streams cannot [report crashes](Self::reports_crashes), as with QUIC. Nodes ask at their
+    /// start, and then use [`open_watch`](Self::open_watch) if the port is open.
+    ///
+    /// The default returns `None`: there is no such port.
+    fn watch_port(&self) -> Option<WatchPort> {
+        None
+    }
+
+    /// Opens a stream to the [port for watches](Self::watch_port) of the member at `to`. Returns it
+    /// with the names that the peer has proved there.
+    ///
+    /// The stream carries nothing. The peer leaves it open for at least 200 seconds, so that an
+    /// earlier end without an error shows the end of its process.
+    ///
+    /// # Errors
+    ///
+    /// [`ConnectionRefused`](io::ErrorKind::ConnectionRefused) if nothing listens at the port.
+    /// The default returns [`Unsupported`](io::ErrorKind::Unsupported).
+    fn open_watch(
+        &self,
+        to: SocketAddr,
+    ) -> impl Future<Output = io::Result<(Self::Stream, Arc<[String]>)>> + Send {
+        let _ = to;
+        async { Err(io::ErrorKind::Unsupported.into()) }
+    }
+
     /// Returns counters of the network traffic. The default returns `None`: nothing is counted.
     fn net_stats(&self) -> Option<NetStats> {
         None
@@ -213,6 +240,18 @@ pub trait Transport: Send + Sync + 'static {
         let _ = (text, signature);
         None
     }
+}
+
+/// The state of the port at which members watch a node; from [`Transport::watch_port`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum WatchPort {
+    /// At least one member keeps a watch open.
+    Watched,
+    /// The port is open, and nobody watches.
+    Unwatched,
+    /// The port is not open, for this reason.
+    Closed(String),
 }
 
 #[deny(clippy::missing_trait_methods, reason = "a wrapper must forward every method")]
@@ -265,6 +304,17 @@ impl<T: Transport> Transport for Arc<T> {
 
     fn reports_crashes(&self) -> bool {
         (**self).reports_crashes()
+    }
+
+    fn watch_port(&self) -> Option<WatchPort> {
+        (**self).watch_port()
+    }
+
+    fn open_watch(
+        &self,
+        to: SocketAddr,
+    ) -> impl Future<Output = io::Result<(Self::Stream, Arc<[String]>)>> + Send {
+        (**self).open_watch(to)
     }
 
     fn net_stats(&self) -> Option<NetStats> {

@@ -12,6 +12,7 @@ use swim_transport::{CertificateProblem, NetStats};
 
 use crate::access::Subnet;
 use crate::diagnostics::shortage::LastShortage;
+use crate::diagnostics::watch::WatchState;
 use crate::error::Unanswered;
 use crate::internal::lock;
 use crate::shared::NodeContext;
@@ -99,6 +100,8 @@ pub struct Info {
     pub suspicion_timeout: Duration,
     /// How long a member may be silent without being reported dead.
     pub tolerate_pause: Duration,
+    /// Whether other members would report a crash of the node before that pause is over.
+    pub watch: WatchState,
     /// Network coordinate of the node; `None` if coordinates are switched off.
     pub coordinate: Option<Coordinate>,
     /// Hash of the live members. Nodes with equal views have equal hashes.
@@ -154,6 +157,7 @@ impl Info {
             probe_interval: protocol.probe_interval(),
             suspicion_timeout: protocol.suspicion_timeout(),
             tolerate_pause: protocol.tolerated_pause(),
+            watch: WatchState::new(status.is_watched),
             coordinate: protocol.coordinate(),
             view_hash: protocol.view_hash(),
             standstill: status.standstill,

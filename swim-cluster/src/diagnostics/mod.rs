@@ -4,6 +4,7 @@ pub(crate) mod info;
 pub(crate) mod meter;
 pub(crate) mod metrics;
 pub(crate) mod shortage;
+mod watch;
 
 pub use info::Info;
 /// Used by the program `swim`, which also knows the old names.
@@ -20,3 +21,4 @@ pub use swim_node::diagnostics::{
     RoundTripError, SessionCounts, Standstill, StateCounts, StreamContact, Unreached,
 };
 pub use swim_transport::{NetStats, Shortage};
+pub use watch::WatchState;

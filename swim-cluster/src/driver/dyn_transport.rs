@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use swim_node::TransportInfo;
-use swim_transport::{CertificateProblem, NetStats, Transport};
+use swim_transport::{CertificateProblem, NetStats, Transport, WatchPort};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 pub(crate) type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
@@ -30,6 +30,8 @@ pub(crate) trait DynTransport: TransportInfo {
     fn send_to(&self, to: SocketAddr, datagram: &[u8]) -> io::Result<()>;
     fn connect(&self, to: SocketAddr) -> BoxFuture<'_, io::Result<BoxStream>>;
     fn accept(&self) -> BoxFuture<'_, io::Result<(BoxStream, SocketAddr)>>;
+    fn open_watch(&self, to: SocketAddr) -> BoxFuture<'_, io::Result<(BoxStream, Arc<[String]>)>>;
+    fn watch_port(&self) -> Option<WatchPort>;
     fn net_stats(&self) -> Option<NetStats>;
     fn certificate_expiry(&self) -> Option<SystemTime>;
     fn certificate_problem(&self) -> Option<CertificateProblem>;
@@ -56,6 +58,17 @@ impl<T: Transport> DynTransport for Erased<T> {
             let (stream, from) = self.0.accept().await?;
             Ok((Box::new(stream) as BoxStream, from))
         })
+    }
+
+    fn open_watch(&self, to: SocketAddr) -> BoxFuture<'_, io::Result<(BoxStream, Arc<[String]>)>> {
+        Box::pin(async move {
+            let (stream, names) = self.0.open_watch(to).await?;
+            Ok((Box::new(stream) as BoxStream, names))
+        })
+    }
+
+    fn watch_port(&self) -> Option<WatchPort> {
+        self.0.watch_port()
     }
 
     fn net_stats(&self) -> Option<NetStats> {
@@ -95,6 +108,10 @@ impl<T: Transport> TransportInfo for Erased<T> {
 
     fn reports_crashes(&self) -> bool {
         self.0.reports_crashes()
+    }
+
+    fn has_watch_port(&self) -> bool {
+        matches!(self.0.watch_port(), Some(WatchPort::Watched | WatchPort::Unwatched))
     }
 
     fn authenticated_names(&self, peer: SocketAddr) -> Option<Arc<[String]>> {

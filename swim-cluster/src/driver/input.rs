@@ -1,6 +1,7 @@
 //! Reports of a node's tasks to its driver.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 
 use bytes::BytesMut;
 use swim_core::Decline;
@@ -22,6 +23,13 @@ pub(crate) enum Input {
     Answer {
         id: StreamId,
         packet: BytesMut,
+        reply: oneshot::Sender<bool>,
+    },
+    /// The names that a peer has proved at its port for watches. The reply says whether the stream
+    /// stays open.
+    WatchPort {
+        id: StreamId,
+        names: Arc<[String]>,
         reply: oneshot::Sender<bool>,
     },
     /// A stream that this node opened has ended.

@@ -365,6 +365,9 @@ impl Driver {
             Input::Answer { id, mut packet, reply } => {
                 callers.reply(reply_with(reply, core.handle_answer(now, id, &mut packet)));
             }
+            Input::WatchPort { id, names, reply } => {
+                callers.reply(reply_with(reply, core.handle_watch_port(now, id, &names)));
+            }
             Input::StreamEnd(id, result) => core.handle_stream_end(now, id, result),
             Input::Matched(query, Ok(is_match)) => core.handle_match(now, query, is_match),
             Input::Matched(query, Err(why)) => core.decline_query(now, &query, why),
@@ -401,6 +404,7 @@ impl Driver {
                 info.counters.datagram_bytes_sent -= self.unsent.1;
                 info.counters.shortages = self.context.shortages.count();
                 info.net = self.transport.net_stats();
+                info.watch = info.watch.with_port(self.transport.watch_port());
                 info.certificate_expiry = self.transport.certificate_expiry();
                 info.certificate_problem = self.transport.certificate_problem();
                 info.lost_addr = self.lost_addr;

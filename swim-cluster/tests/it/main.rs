@@ -16,6 +16,7 @@ mod equal_seeds;
 mod events;
 mod examples;
 mod failed_members;
+mod firewalls;
 mod forged_updates;
 mod handlers;
 mod handles;

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use swim_cluster::diagnostics::WatchState;
 use swim_cluster::{
     EventItem, EventKind, EventStream, MemberState, Node, NodeBuilder, Options, Query, Reason,
 };
@@ -56,6 +57,7 @@ async fn crash_is_known_within_a_second() {
     // The first watches have been replaced by then.
     sleep(400 * SECOND).await;
     let mut streams: Vec<_> = nodes[..7].iter().map(Node::events).collect();
+    assert_eq!(nodes[7].info().await.unwrap().watch, WatchState::Watched);
     nodes.remove(7).abort().await;
     assert!(time_until_dead(&nodes, "n8").await < SECOND);
     for events in &mut streams {
@@ -69,12 +71,15 @@ async fn crash_is_known_within_a_second() {
 #[tokio::test(start_paused = true)]
 async fn crash_of_most_members_is_known_within_seconds() {
     for survivors in [1, 3] {
-        let mut nodes = settled(&Network::new(), 12, |it| it).await;
+        let mut nodes = settled(&Network::new(), 12, |it| it.tolerate_pause(120 * SECOND)).await;
         for node in nodes.drain(survivors..) {
             node.abort().await;
         }
         sleep(3 * SECOND).await;
-        assert!(nodes.iter().all(|node| node.members().live_count() == survivors), "{survivors}");
+        for node in &nodes {
+            let live: Vec<_> = node.members().live().map(|it| it.name.clone()).collect();
+            assert_eq!(live.len(), survivors, "{live:?}");
+        }
     }
 }
 
@@ -83,7 +88,8 @@ async fn crash_without_evidence_waits_for_the_pause() {
     let set = |it: Builder| it.crash_evidence(false).tolerate_pause(8 * SECOND);
     let network = Network::new();
     let mut nodes = settled(&network, 5, set).await;
-    assert_eq!(nodes[0].info().await.unwrap().tolerate_pause, 8 * SECOND);
+    let info = nodes[0].info().await.unwrap();
+    assert_eq!((info.tolerate_pause, info.watch), (8 * SECOND, WatchState::Off));
     nodes.remove(4).abort().await;
     assert!((8 * SECOND..12 * SECOND).contains(&time_until_dead(&nodes, "n5").await));
 }

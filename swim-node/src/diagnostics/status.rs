@@ -35,6 +35,9 @@ pub struct Status {
     pub isolation: Option<Isolation>,
     /// Members that were live before the restart and have not been seen since.
     pub members_missing: Missing,
+    /// Whether a member has recently asked this node for a watch; `None` if the node looks for no
+    /// evidence of crashes. Watches at a port of the transport do not count.
+    pub is_watched: Option<bool>,
 }
 
 /// A time in which the node could not run, because it was paused, suspended or had no CPU time.

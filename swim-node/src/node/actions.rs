@@ -14,6 +14,7 @@ use crate::guard::packet::Packet;
 use crate::guard::rules::{FollowUp, is_forced_leave, rule, updates};
 use crate::node::NodeCore;
 use crate::outbox::origin::Origin;
+use crate::outbox::streams::Purpose;
 use crate::queries;
 use crate::stored::Standing;
 
@@ -201,6 +202,11 @@ impl NodeCore {
             && env.is_validated(&to);
         if by_stream {
             outbox.send_by_stream(to, message);
+            let is_ping = matches!(message, MessageRef::Ping { .. });
+            if is_ping && outbox.streams.has_watch_port && env.protocol.awaits_refusal(env.now, to)
+            {
+                outbox.ask_by_stream(to, &[], Purpose::PortProbe);
+            }
         } else if is_new_member {
             outbox.send(to, message);
         } else {

@@ -1,10 +1,11 @@
 //! The node: its inputs and outputs, and the order in which the mechanisms run.
 //!
-//! [`receive`] has the steps of a packet, [`actions`] passes
-//! the results of the protocol on, and [`commands`] and [`status`] serve the user.
+//! [`receive`] has the steps of a packet, [`actions`] passes the results of the protocol on,
+//! [`crashes`] reports streams to it, and [`commands`] and [`status`] serve the user.
 
 mod actions;
 mod commands;
+mod crashes;
 mod receive;
 mod status;
 
@@ -14,7 +15,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::BytesMut;
-use swim_core::{Connection, GossipAction, MemberState};
+use swim_core::{GossipAction, MemberState};
 use swim_wire::Messages;
 
 use crate::access::Allowed;
@@ -109,7 +110,9 @@ impl NodeCore {
             actions: Vec::new(),
             events: VecDeque::new(),
         };
-        let outbox = config.outbox(Arc::clone(&codec), clock);
+        let mut outbox = config.outbox(Arc::clone(&codec), clock);
+        let watcher = config.uses_crash_evidence().then(Watcher::default);
+        outbox.streams.has_watch_port = watcher.is_some() && config.transport.has_watch_port();
         config
             .optional_extensions
             .retain(|it| announcement::has(env.protocol.local_member(), it.id()));
@@ -120,7 +123,7 @@ impl NodeCore {
             )));
         }
         let mut node = Self {
-            watcher: config.uses_crash_evidence().then(Watcher::default),
+            watcher,
             guard: Guard::new(&mut config, &outbox, secret.derive("guard"), now),
             joiner: Joiner::new(&config, &mut env),
             view: View::new(&config, &env),
@@ -216,7 +219,7 @@ impl NodeCore {
             let mut failure = None;
             if stream.purpose != Purpose::Frame {
                 match node.receive(packet, stream.answer_carrier, answer) {
-                    Ok(()) => node.report_connection(stream.to, Connection::Accepted),
+                    Ok(()) => node.report_acceptance(&stream),
                     Err(error) => {
                         let why = format!("a packet was rejected: {error}");
                         failure = Some(StreamFailure::new(FailureKind::Rejected, why, None));
@@ -229,17 +232,6 @@ impl NodeCore {
             node.end_stream(id, failure);
             false
         })
-    }
-
-    /// Returns true if a member has agreed to leave this stream open.
-    fn is_watch(&self, id: StreamId) -> bool {
-        self.watcher.as_ref().is_some_and(|watcher| watcher.is_granted(id))
-    }
-
-    fn report_connection(&mut self, to: SocketAddr, connection: Connection) {
-        if self.watcher.is_some() {
-            self.env.actions.extend(self.env.protocol.handle_connection(to, connection));
-        }
     }
 
     /// Handles the end of a stream that this node has asked for.
@@ -255,15 +247,16 @@ impl NodeCore {
     fn end_stream(&mut self, id: StreamId, mut failure: Option<StreamFailure>) {
         let Some(stream) = self.outbox.streams.end(id, self.env.now) else { return };
         let is_refused = failure.as_ref().is_some_and(StreamFailure::is_refusal);
-        if self.is_watch(id) {
-            // A watch ends in many ways, and none is a failure of the stream.
-            failure = None;
-            self.report_connection(stream.to, Connection::Closed);
-        } else if is_refused {
-            self.guard.namesakes.handle_refusal(stream.to);
-            self.report_connection(stream.to, Connection::Refused);
+        // A watch ends in many ways, and a port for watches may be closed. Neither is a failure.
+        let is_expected = self.is_watch(id) || self.is_to_watch_port(&stream);
+        self.report_end((id, &stream), failure.as_ref());
+        if is_expected {
+            return;
         }
-        let Self { env, guard, joiner, outbox, watcher, .. } = self;
+        let Self { env, guard, joiner, outbox, .. } = self;
+        if is_refused {
+            guard.namesakes.handle_refusal(stream.to);
+        }
         if stream.purpose == Purpose::Request && stream.answers == 0 {
             failure.get_or_insert_with(|| {
                 StreamFailure::new(FailureKind::Unanswered, UNANSWERED, None)
@@ -274,11 +267,8 @@ impl NodeCore {
             env.counters.streams_failed += u64::from(is_tried);
             log!(DEBUG, to = %stream.to, failure = %reason.why, "a stream failed");
         }
-        if stream.purpose == Purpose::Frame {
+        if stream.purpose == Purpose::Frame || stream.purpose.is_about_crashes() {
             return;
-        }
-        if let (Purpose::Check | Purpose::Watch, Some(watcher)) = (stream.purpose, watcher) {
-            return watcher.handle_stream_end(id, stream.to, env.now);
         }
         joiner.handle_stream_end(env, outbox, stream.to, failure.as_ref());
         if !is_tried {

@@ -31,6 +31,7 @@ impl NodeCore {
         let decoded = guard.decoder.decode(env, (source, plaintext), &mut copies, &mut messages);
         let has_messages = !messages.is_empty();
         if decoded.is_ok() && self.check_sender(packet, &mut messages) {
+            self.report_packet(packet.from);
             self.apply(packet, &mut messages);
             self.handle_frames(packet, plaintext, has_messages);
         }
@@ -114,7 +115,7 @@ impl NodeCore {
             Kind::Ack(Seq::Namesake, name) => guard.namesakes.handle_ack(packet.from, name),
             Kind::Ack(seq @ (Seq::StreamCheck | Seq::Watch | Seq::Grant), _) => {
                 if let (Some(watcher), Via::Answer { .. }) = (watcher, packet.via) {
-                    watcher.handle_ack(packet.from, seq);
+                    watcher.handle_acceptance(packet.from, seq == Seq::Grant);
                 }
             }
             Kind::Ping(Seq::Watch, _)
@@ -122,6 +123,7 @@ impl NodeCore {
                     && watcher.is_some()
                     && env.is_member_stream(packet.from) =>
             {
+                watcher.iter_mut().for_each(|watcher| watcher.record_grant(env.now));
                 packet.is_watch = true;
                 let grant = Kind::Ack(Seq::Grant, env.own_name()).write();
                 outbox.reply(packet.from, grant, &mut packet.origin);

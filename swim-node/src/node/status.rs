@@ -71,6 +71,7 @@ impl NodeCore {
             unreached: joiner.reachability.unreached(now).cloned(),
             standstill: view.isolation.standstill(now),
             isolation: view.isolation.isolation(now),
+            is_watched: self.watcher.as_ref().map(|watcher| watcher.is_watched(now)),
             members_missing: joiner.expected.count_missing(),
         }
     }

@@ -37,6 +37,8 @@ const MAX_WAIT: Duration = Duration::from_secs(10);
 const FIRST_BYTE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout of a whole exchange: all members of a large cluster over a slow link.
 const EXCHANGE_TIMEOUT: Duration = Duration::from_secs(20);
+/// Time after which a refusal is of no use, because its probe has ended.
+const REFUSAL_TIMEOUT: Duration = Duration::from_secs(1);
 /// Maximum packets read in answer to one packet.
 const MAX_ANSWERS: usize = 4;
 
@@ -60,6 +62,8 @@ pub(crate) enum Purpose {
     Check,
     /// Stays open, so that its end shows a crash.
     Watch,
+    /// Goes to the port for watches beside a probe, because other streams are never refused.
+    PortProbe,
 }
 
 impl Purpose {
@@ -73,12 +77,18 @@ impl Purpose {
             Self::Frame => (2, MAX_SEPARATE_STREAMS),
             Self::Check => (3, MAX_SEPARATE_STREAMS),
             Self::Watch => (4, 1),
+            Self::PortProbe => (5, FOR_PROBES),
         }
     }
 
     /// Returns true if the stream carries one ping, and only its ack is accepted.
     pub(crate) fn is_challenge(self) -> bool {
         matches!(self, Self::Validate | Self::Check | Self::Watch)
+    }
+
+    /// Returns true if the stream serves only to notice a crash.
+    pub(crate) fn is_about_crashes(self) -> bool {
+        matches!(self, Self::Check | Self::Watch | Self::PortProbe)
     }
 
     /// Returns the timeouts for the first byte of an answer, and of the whole exchange.
@@ -88,6 +98,7 @@ impl Purpose {
             Self::Watch => (FIRST_BYTE_TIMEOUT, WATCH_LIFETIME),
             Self::Request | Self::Transfer | Self::Frame => (EXCHANGE_TIMEOUT, EXCHANGE_TIMEOUT),
             Self::Validate => (STREAM_TIMEOUT, STREAM_TIMEOUT),
+            Self::PortProbe => (REFUSAL_TIMEOUT, REFUSAL_TIMEOUT),
         }
     }
 }
@@ -121,7 +132,7 @@ struct WaitingPacket {
 pub(crate) struct OutboundStreams {
     open: BTreeMap<StreamId, OpenStream>,
     /// Number of open streams in each set of slots.
-    used: [usize; 5],
+    used: [usize; 6],
     next_id: u64,
     /// Streams that the caller has not polled, with their packets.
     ready: VecDeque<(OutboundStream, BytesMut)>,
@@ -131,6 +142,8 @@ pub(crate) struct OutboundStreams {
     waiting_bytes: usize,
     /// Number of packets that were dropped because too many streams were open.
     pub(crate) withheld: u64,
+    /// Whether the streams that notice crashes go to a port of their own.
+    pub(crate) has_watch_port: bool,
 }
 
 impl OutboundStreams {
@@ -200,10 +213,15 @@ impl OutboundStreams {
             .insert(id, OpenStream { to, purpose, answer_carrier: Carrier::Stream, answers: 0 });
         let (first_byte_timeout, timeout) = purpose.timeouts();
         let (is_unvalidated, is_watch) = (purpose == Purpose::Validate, purpose == Purpose::Watch);
-        self.ready.push_back((
-            OutboundStream { id, first_byte_timeout, timeout, is_unvalidated, is_watch },
-            packet,
-        ));
+        let stream = OutboundStream {
+            id,
+            first_byte_timeout,
+            timeout,
+            is_unvalidated,
+            is_watch,
+            is_to_watch_port: self.has_watch_port && purpose.is_about_crashes(),
+        };
+        self.ready.push_back((stream, packet));
     }
 
     /// Returns the next stream for the caller to open, and its packet.

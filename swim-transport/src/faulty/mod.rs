@@ -39,7 +39,7 @@ use bytes::BytesMut;
 
 use crate::error::Oversize;
 use crate::net::stats::NetStats;
-use crate::transport::Transport;
+use crate::transport::{Transport, WatchPort};
 use delay::DelayQueue;
 use faults::Faults;
 
@@ -82,6 +82,14 @@ impl<T: Transport> Faulty<T> {
     }
 }
 
+fn check_unblocked(faults: &Faults, to: SocketAddr) -> io::Result<()> {
+    if faults.admit_stream(to) {
+        return Ok(());
+    }
+    let text = format!("cannot open a stream to {to}: the peer is blocked");
+    Err(io::Error::new(io::ErrorKind::HostUnreachable, text))
+}
+
 #[deny(clippy::missing_trait_methods, reason = "a wrapper must forward every method")]
 impl<T: Transport> Transport for Faulty<T> {
     type Stream = T::Stream;
@@ -119,11 +127,17 @@ impl<T: Transport> Transport for Faulty<T> {
     }
 
     async fn connect(&self, to: SocketAddr) -> io::Result<T::Stream> {
-        if !self.faults.admit_stream(to) {
-            let text = format!("cannot open a stream to {to}: the peer is blocked");
-            return Err(io::Error::new(io::ErrorKind::HostUnreachable, text));
-        }
+        check_unblocked(&self.faults, to)?;
         self.inner.connect(to).await
+    }
+
+    async fn open_watch(&self, to: SocketAddr) -> io::Result<(T::Stream, Arc<[String]>)> {
+        check_unblocked(&self.faults, to)?;
+        self.inner.open_watch(to).await
+    }
+
+    fn watch_port(&self) -> Option<WatchPort> {
+        self.inner.watch_port()
     }
 
     async fn accept(&self) -> io::Result<(T::Stream, SocketAddr)> {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 use swim_node::OutboundStream;
+use tokio::sync::oneshot;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::timeout;
 use tracing::Instrument as _;
@@ -34,7 +35,12 @@ impl OutboundStreams {
         while self.tasks.try_join_next().is_some() {}
         let (transport, exchange) = (Arc::clone(&self.transport), Arc::clone(&self.exchange));
         let task = async move {
-            let exchanged = send_and_receive(&exchange, transport, (to, stream), packet);
+            let exchanged = async {
+                match stream.is_to_watch_port {
+                    true => use_watch_port(&exchange, transport, (to, stream)).await,
+                    false => send_and_receive(&exchange, transport, (to, stream), packet).await,
+                }
+            };
             // The slot of the stream must become free even if the transport panics.
             let result = match catch_future(timeout(stream.timeout, exchanged)).await {
                 Some(ended) => ended.unwrap_or(Err(Failure::Timeout(stream.timeout))),
@@ -89,9 +95,27 @@ async fn send_and_receive(
             break;
         }
         if wanted.is_watch {
-            frame::wait_for_end(&mut stream).await;
+            frame::wait_for_end(&mut stream).await?;
             break;
         }
+    }
+    Ok(())
+}
+
+async fn use_watch_port(
+    exchange: &Exchange,
+    transport: Arc<dyn DynTransport>,
+    (to, wanted): (SocketAddr, OutboundStream),
+) -> Result<(), Failure> {
+    let opened = timeout(CONNECT_TIMEOUT, transport.open_watch(to)).await;
+    drop(transport);
+    let opened = opened.map_err(|_| Failure::ConnectTimeout)?;
+    let (mut stream, names) = opened.map_err(Failure::Connect)?;
+    let (reply, stays_open) = oneshot::channel();
+    // An error means that the driver has ended.
+    let _ = exchange.inputs.send(Input::WatchPort { id: wanted.id, names, reply }).await;
+    if stays_open.await == Ok(true) {
+        frame::wait_for_end(&mut stream).await?;
     }
     Ok(())
 }

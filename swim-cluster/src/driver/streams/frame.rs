@@ -51,9 +51,13 @@ pub(crate) async fn write(stream: &mut (impl AsyncWrite + Unpin), packet: Bytes)
     stream.flush().await
 }
 
-/// Waits until the peer closes an idle stream, breaks it, or writes to it.
-pub(crate) async fn wait_for_end(stream: &mut (impl AsyncRead + Unpin)) {
-    let _ = stream.read(&mut [0]).await;
+/// Waits for the end of an idle stream. It is an error unless the peer has closed the stream in
+/// order, and has not announced that with a byte.
+pub(crate) async fn wait_for_end(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<()> {
+    match stream.read(&mut [0]).await? {
+        0 => Ok(()),
+        _ => Err(io::ErrorKind::ConnectionAborted.into()),
+    }
 }
 
 /// Reads one packet, or returns `None` if the stream ends before it. Memory grows with the received

@@ -5,6 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use swim_node::StreamQueue;
+use tokio::io::AsyncWriteExt as _;
+use tokio::sync::oneshot;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{sleep, timeout};
 use tracing::Instrument as _;
@@ -28,11 +30,17 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 const ERROR_PAUSES: [Duration; 2] = [Duration::from_millis(20), Duration::from_secs(1)];
 
 /// The task that serves a stream. Dropping this closes the stream.
-pub(crate) struct Serving(AbortHandle);
+pub(crate) struct Serving {
+    task: AbortHandle,
+    /// Set for a watch. Its task ends by itself when this is dropped.
+    eviction: Option<oneshot::Sender<()>>,
+}
 
 impl Drop for Serving {
     fn drop(&mut self) {
-        self.0.abort();
+        if self.eviction.is_none() {
+            self.task.abort();
+        }
     }
 }
 
@@ -69,9 +77,14 @@ async fn serve_with_timeout(
     })
 }
 
-/// Leaves a stream open. The watching member sees its end when this node ends.
-async fn stay_open((mut stream, lifetime): Watch) -> Option<Watch> {
-    let _ = timeout(lifetime, frame::wait_for_end(&mut stream)).await;
+/// Leaves a stream open. The watching member sees its end when this node ends. A byte shows it that
+/// the stream was `evicted` instead.
+async fn stay_open((mut stream, lifetime): Watch, evicted: oneshot::Receiver<()>) -> Option<Watch> {
+    tokio::select! {
+        biased;
+        _ = timeout(lifetime, frame::wait_for_end(&mut stream)) => {}
+        _ = evicted => drop(timeout(FIRST_BYTE_TIMEOUT, stream.write_u8(0)).await),
+    }
     None
 }
 
@@ -81,6 +94,7 @@ pub(crate) async fn accept(
     exchange: Arc<Exchange>,
     mut queue: StreamQueue<BoxStream, Serving>,
 ) {
+    // Dropped before the queue, so that the end of this node is no eviction.
     let mut tasks = JoinSet::new();
     let [first, longest] = ERROR_PAUSES;
     let mut pause = first;
@@ -110,13 +124,15 @@ pub(crate) async fn accept(
         }
         while let Some(task) = ended.take().or_else(|| tasks.try_join_next()) {
             if let Ok(Some(watch)) = task {
-                queue.keep_watch(Serving(tasks.spawn(stay_open(watch))));
+                let (eviction, evicted) = oneshot::channel();
+                let task = tasks.spawn(stay_open(watch, evicted));
+                queue.keep_watch(Serving { task, eviction: Some(eviction) });
             }
         }
-        queue.finish(|task| task.0.is_finished());
+        queue.finish(|serving| serving.task.is_finished());
         queue.serve(now(), |stream, from| {
             let served = serve_with_timeout(Arc::clone(&exchange), stream, from);
-            Serving(tasks.spawn(served.in_current_span()))
+            Serving { task: tasks.spawn(served.in_current_span()), eviction: None }
         });
         exchange.meter.streams_dropped.add(queue.take_closed());
     }

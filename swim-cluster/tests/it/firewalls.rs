@@ -1,0 +1,194 @@
+//! Firewalls that reject and reset: they imitate no crash, and hide none. Virtual time.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use bytes::BytesMut;
+use swim_cluster::swim_core::{Kind, Seq};
+use swim_cluster::{Codec, EventItem, EventKind, EventStream, Node, Options, ProtobufCodec};
+use swim_transport::{MemoryStream, MemoryTransport, Network, Transport};
+use swim_wire::encode_frame_header;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::time::sleep;
+
+use crate::support::{addr, alive};
+
+const SECOND: Duration = Duration::from_secs(1);
+
+/// The arriving traffic that a host rejects. Open streams stay open.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Rejects {
+    Streams,
+    All,
+}
+
+type Rules = Arc<Mutex<BTreeMap<SocketAddr, Rejects>>>;
+
+/// A transport that obeys the firewalls of the other hosts.
+struct BehindRules(MemoryTransport, Rules);
+
+impl BehindRules {
+    fn rule(&self, to: SocketAddr) -> Option<Rejects> {
+        self.1.lock().unwrap().get(&to).copied()
+    }
+}
+
+impl Transport for BehindRules {
+    type Stream = MemoryStream;
+
+    fn local_addr(&self) -> SocketAddr {
+        self.0.local_addr()
+    }
+
+    fn max_datagram(&self) -> usize {
+        self.0.max_datagram()
+    }
+
+    fn reports_crashes(&self) -> bool {
+        true
+    }
+
+    fn send_to(&self, to: SocketAddr, datagram: &[u8]) -> io::Result<()> {
+        if self.rule(to) == Some(Rejects::All) { Ok(()) } else { self.0.send_to(to, datagram) }
+    }
+
+    async fn recv_from(&self, buf: &mut BytesMut) -> io::Result<SocketAddr> {
+        self.0.recv_from(buf).await
+    }
+
+    async fn connect(&self, to: SocketAddr) -> io::Result<MemoryStream> {
+        match self.rule(to) {
+            Some(_) => Err(io::ErrorKind::ConnectionRefused.into()),
+            None => self.0.connect(to).await,
+        }
+    }
+
+    async fn accept(&self) -> io::Result<(MemoryStream, SocketAddr)> {
+        self.0.accept().await
+    }
+}
+
+/// Six members that tolerate a pause of two minutes. Each watches the next.
+struct Cluster {
+    network: Network,
+    rules: Rules,
+    nodes: BTreeMap<u8, (Node, EventStream)>,
+}
+
+impl Cluster {
+    async fn start(seed: u64) -> Self {
+        let (network, rules, mut nodes) = (Network::new(), Rules::default(), BTreeMap::new());
+        for number in 1..=6 {
+            let node = Node::builder()
+                .name(format!("n{number}"))
+                .transport(BehindRules(network.bind(addr(number)).unwrap(), Arc::clone(&rules)))
+                .options(Options { seed: Some(seed), ..Options::lan() })
+                .tolerate_pause(120 * SECOND)
+                .join((number != 1).then(|| addr(1).to_string()));
+            let node = node.spawn().await.unwrap();
+            let events = node.events();
+            nodes.insert(number, (node, events));
+        }
+        for (node, _) in nodes.values() {
+            alive(node, 6).await;
+        }
+        sleep(15 * SECOND).await;
+        Self { network, rules, nodes }
+    }
+
+    fn set(&self, number: u8, rule: Option<Rejects>) {
+        let mut rules = self.rules.lock().unwrap();
+        rules.remove(&addr(number));
+        rules.extend(rule.map(|rule| (addr(number), rule)));
+    }
+
+    async fn reject_for(&self, number: u8, time: Duration) {
+        self.set(number, Some(Rejects::All));
+        sleep(time).await;
+        self.set(number, None);
+        sleep(3 * SECOND).await;
+    }
+
+    async fn crash(&mut self, number: u8) {
+        self.nodes.remove(&number).unwrap().0.abort().await;
+    }
+
+    /// Returns the number of reports of death about each member since the last call.
+    fn deaths(&mut self) -> Vec<(String, usize)> {
+        let mut deaths = BTreeMap::new();
+        for (_, events) in self.nodes.values_mut() {
+            while let Some(item) = events.try_next() {
+                if let EventItem::Event(event) = item
+                    && event.kind == EventKind::Died
+                {
+                    *deaths.entry(event.name.to_string()).or_default() += 1;
+                }
+            }
+        }
+        deaths.into_iter().collect()
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn rejecting_host_lives_until_it_really_crashes() {
+    let mut cluster = Cluster::start(1).await;
+    // The last one lasts beyond the renewal of the watch.
+    for seconds in [2, 2, 2, 2, 2, 100, 100] {
+        cluster.reject_for(3, seconds * SECOND).await;
+    }
+    assert_eq!(cluster.deaths(), []);
+    sleep(200 * SECOND).await;
+    cluster.reject_for(3, 2 * SECOND).await;
+    cluster.crash(3).await;
+    sleep(SECOND).await;
+    assert_eq!(cluster.deaths(), [("n3".to_owned(), 5)]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn pause_behind_rejected_streams_is_no_crash() {
+    let mut cluster = Cluster::start(1).await;
+    cluster.set(3, Some(Rejects::Streams));
+    sleep(5 * SECOND).await;
+    cluster.network.freeze(addr(3));
+    // Another member crashes meanwhile, which is not the watcher of the paused one.
+    cluster.crash(5).await;
+    sleep(20 * SECOND).await;
+    cluster.network.thaw(addr(3));
+    sleep(5 * SECOND).await;
+    assert_eq!(cluster.deaths(), [("n5".to_owned(), 5)]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn sending_member_survives_the_crash_of_its_watcher() {
+    for seed in 0..5 {
+        let mut cluster = Cluster::start(seed).await;
+        cluster.crash(2).await;
+        cluster.reject_for(3, 10 * SECOND).await;
+        assert_eq!(cluster.deaths(), [("n2".to_owned(), 5)], "seed {seed}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn eviction_of_a_watch_is_announced_by_a_byte() {
+    let cluster = Cluster::start(1).await;
+    let peer = cluster.network.bind((addr(2).ip(), 9).into()).unwrap();
+    let codec = ProtobufCodec::new(&cluster.nodes[&1].0.info().await.unwrap().cluster).unwrap();
+    let mut request = BytesMut::new();
+    codec.start(&mut request);
+    codec.append_ref(Kind::Ping(Seq::Watch, "n2").write(), &mut request);
+    let mut watches = Vec::new();
+    for _ in 0..17 {
+        let mut stream = peer.connect(addr(1)).await.unwrap();
+        stream.write_all(&encode_frame_header(request.len()).unwrap()).await.unwrap();
+        stream.write_all(&request).await.unwrap();
+        let len = stream.read_u32().await.unwrap();
+        stream.read_exact(&mut vec![0; len as usize]).await.unwrap();
+        watches.push(stream);
+    }
+    let mut rest = Vec::new();
+    watches[0].read_to_end(&mut rest).await.unwrap();
+    assert_eq!(rest, [0]);
+}

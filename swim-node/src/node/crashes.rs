@@ -1,0 +1,76 @@
+//! Reports the results of streams to the protocol, as evidence for and against crashes.
+//!
+//! If the transport has a port for watches, only the streams to that port are evidence.
+
+use std::net::SocketAddr;
+use std::time::Instant;
+
+use swim_core::Connection;
+
+use crate::node::NodeCore;
+use crate::outbox::streams::{OpenStream, Purpose};
+use crate::transport::{StreamFailure, StreamId};
+
+impl NodeCore {
+    /// Handles an open stream [to a port for watches](crate::OutboundStream::is_to_watch_port), at
+    /// which the peer has proved `names`. Returns true if the stream is to stay open.
+    pub fn handle_watch_port(&mut self, now: Instant, id: StreamId, names: &[String]) -> bool {
+        self.input(now, |node| {
+            let Some(&mut stream) = node.outbox.streams.get_mut(id) else { return false };
+            let Self { env, watcher, .. } = node;
+            let is_member = env.protocol.member_at(&stream.to).is_some_and(|member| {
+                names.iter().any(|proved| env.transport.matches_name(proved, member.id.as_str()))
+            });
+            if let Some(watcher) = watcher.as_mut().filter(|_| is_member) {
+                watcher.handle_acceptance(stream.to, stream.purpose == Purpose::Watch);
+                node.report_acceptance(&stream);
+            }
+            node.is_watch(id)
+        })
+    }
+
+    /// Returns true if a member has agreed to leave this stream open.
+    pub(super) fn is_watch(&self, id: StreamId) -> bool {
+        self.watcher.as_ref().is_some_and(|watcher| watcher.is_granted(id))
+    }
+
+    pub(super) fn is_to_watch_port(&self, stream: &OpenStream) -> bool {
+        self.outbox.streams.has_watch_port && stream.purpose.is_about_crashes()
+    }
+
+    fn is_evidence(&self, stream: &OpenStream) -> bool {
+        self.watcher.is_some()
+            && (!self.outbox.streams.has_watch_port || stream.purpose.is_about_crashes())
+    }
+
+    pub(super) fn report_acceptance(&mut self, stream: &OpenStream) {
+        if self.is_evidence(stream) {
+            self.report(stream.to, Connection::Accepted);
+        }
+    }
+
+    pub(super) fn report_end(
+        &mut self,
+        (id, stream): (StreamId, &OpenStream),
+        failure: Option<&StreamFailure>,
+    ) {
+        let is_evidence = self.is_evidence(stream);
+        if let Some(watcher) = self.watcher.as_mut().filter(|_| is_evidence)
+            && let Some(connection) = watcher.handle_stream_end((id, stream), failure, self.env.now)
+        {
+            self.report(stream.to, connection);
+        }
+    }
+
+    /// Reports a packet, because frames, events and queries outweigh refusals too.
+    #[inline]
+    pub(super) fn report_packet(&mut self, from: SocketAddr) {
+        if self.env.protocol.has_crash_evidence() {
+            self.report(from, Connection::Received);
+        }
+    }
+
+    fn report(&mut self, member: SocketAddr, connection: Connection) {
+        self.env.actions.extend(self.env.protocol.handle_connection(member, connection));
+    }
+}
