@@ -27,6 +27,7 @@ use crate::log_limit::LogLimit;
 use crate::refusals::Refusals;
 use crate::settings::connection_settings;
 use crate::socket::mapped;
+use crate::verifier::PEER_NAME;
 
 /// Time for a handshake. On a busy host, one that is given up has wasted the work of both peers.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(15);
@@ -48,10 +49,6 @@ const RETIRED_LINGER: Duration = Duration::from_secs(2);
 /// Time after a renewal in which older peers, whose clocks are behind, reject the new certificate.
 /// Also the time before its expiry from which peers may reject the old one.
 const CLOCK_DIFFERENCE: Duration = Duration::from_secs(90);
-
-/// TLS needs the name of the server. It is neither sent nor checked here, because nodes know each
-/// other by address only.
-const PEER_NAME: &str = "member";
 
 /// A datagram, and the certificate that its sender had when it arrived.
 pub(crate) struct Received {

@@ -29,6 +29,14 @@
 //! - If the address of a node changes, its connections end, and it opens new ones.
 //! - Every packet has at most 1,232 bytes, which each IPv6 path carries.
 //!
+//! # Watches
+//!
+//! A crashed process closes no QUIC connection, but its host closes those of TCP. So each node
+//! keeps one idle TCP connection to another member, at the same port number. Both ends prove their
+//! certificates with TLS, and the connection carries nothing else. Without that port, a crash is
+//! reported like a silent host. To keep it closed, pass `NetTransport::bind_udp` to
+//! [`QuicTransport::over`].
+//!
 //! # Certificates
 //!
 //! An [`Identity`] has the trusted authorities, and the certificate and the key of the node.
@@ -45,6 +53,7 @@ mod expiry;
 mod handshakes;
 mod identity;
 mod log_limit;
+mod mode;
 mod provider;
 mod refusals;
 #[doc(hidden)]
@@ -52,6 +61,7 @@ pub mod renewal;
 mod settings;
 mod socket;
 mod stream;
+mod tcp_port;
 mod transport;
 #[doc(hidden)]
 pub mod udp_or_quic;
@@ -59,5 +69,6 @@ mod verifier;
 
 pub use error::IdentityError;
 pub use identity::{Identity, IdentityFlaw, IdentityPart, NameRule};
+pub use mode::Mode;
 pub use stream::QuicStream;
-pub use transport::{Mode, QuicTransport};
+pub use transport::QuicTransport;

@@ -10,7 +10,8 @@ use tokio::time::sleep;
 
 use crate::error::length;
 use crate::identity::Identity;
-use crate::transport::{Mode, QuicTransport};
+use crate::mode::Mode;
+use crate::transport::QuicTransport;
 use crate::udp_or_quic::UdpOrQuic;
 
 /// Pause between two readings of the certificate files.
@@ -19,6 +20,9 @@ const PERIOD: Duration = Duration::from_secs(30);
 /// The settings for QUIC, which name the files of an identity.
 pub trait IdentityFiles: Clone + Send + 'static {
     fn mode(&self) -> Mode;
+
+    /// Returns true if the TCP port is to be open although the mode does not need it.
+    fn has_watch_port(&self) -> bool;
 
     /// Returns the identity that the files had when the settings were read.
     fn identity(&self) -> &Identity;
@@ -58,7 +62,11 @@ impl<F: IdentityFiles> Certificates<F> {
             Some(former) => (former.identity(), former.mode()),
             None => (tls.identity().clone(), tls.mode()),
         };
-        let transport = Arc::new(QuicTransport::bind(address, identity, mode).await?);
+        let transport = Arc::new(if mode == Mode::Require && !tls.has_watch_port() {
+            QuicTransport::bind_udp(address, identity, "crash_evidence is off".to_owned()).await?
+        } else {
+            QuicTransport::bind(address, identity, mode).await?
+        });
         self.with_state(|state| state.transport = Arc::downgrade(&transport));
         Ok(UdpOrQuic::Quic(transport))
     }
@@ -138,6 +146,10 @@ mod tests {
     }
 
     impl IdentityFiles for Files {
+        fn has_watch_port(&self) -> bool {
+            true
+        }
+
         fn mode(&self) -> Mode {
             Mode::Require
         }

@@ -4,13 +4,14 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quinn::crypto::rustls::{QuicClientConfig, QuicServerConfig};
 use quinn::{ClientConfig, ConnectionId, ConnectionIdGenerator, EndpointConfig, ServerConfig};
 use quinn::{TransportConfig, VarInt};
 use ring::hmac;
 use ring::rand::{SecureRandom as _, SystemRandom};
 
 use crate::identity::Identity;
-use crate::verifier::tls_settings;
+use crate::verifier::{SUITE, tls_settings};
 
 /// UDP payload of each packet. Each IPv6 path carries it (RFC 8200, section 5), so no packet is
 /// spent on the discovery of a larger one.
@@ -54,8 +55,9 @@ fn transport_settings() -> Arc<TransportConfig> {
 /// Returns the settings for connections that this node opens, and for those that it accepts.
 pub(crate) fn connection_settings(identity: &Identity) -> (ClientConfig, ServerConfig) {
     let (client, server) = tls_settings(identity);
-    let mut client = ClientConfig::new(Arc::new(client));
+    let mut client = ClientConfig::new(Arc::new(QuicClientConfig::try_from(client).expect(SUITE)));
     client.transport_config(transport_settings());
+    let server = QuicServerConfig::try_from(server).expect(SUITE);
     let mut server = ServerConfig::with_crypto(Arc::new(server));
     // A peer has the address of its connection. After a change of its address, it opens another
     // one.

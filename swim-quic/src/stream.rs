@@ -16,8 +16,22 @@ pub struct QuicStream<S>(pub(crate) Kind<S>);
 
 #[derive(Debug)]
 pub(crate) enum Kind<S> {
-    Quic { send: SendStream, receive: RecvStream, connection: Connection },
-    Plain(S),
+    Quic {
+        send: SendStream,
+        receive: RecvStream,
+        connection: Connection,
+    },
+    /// `unread` is the first byte, if it was read to find out the protocol.
+    Plain {
+        stream: S,
+        unread: Option<u8>,
+    },
+}
+
+impl<S> QuicStream<S> {
+    pub(crate) fn plain(stream: S) -> Self {
+        Self(Kind::Plain { stream, unread: None })
+    }
 }
 
 /// Replaces the error of a stream by the reason for which its connection ended.
@@ -35,7 +49,13 @@ impl<S: AsyncRead + Unpin> AsyncRead for QuicStream<S> {
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         match &mut self.0 {
-            Kind::Plain(stream) => Pin::new(stream).poll_read(cx, buf),
+            Kind::Plain { stream, unread } => match unread.take_if(|_| buf.remaining() > 0) {
+                Some(byte) => {
+                    buf.put_slice(&[byte]);
+                    Poll::Ready(Ok(()))
+                }
+                None => Pin::new(stream).poll_read(cx, buf),
+            },
             Kind::Quic { receive, connection, .. } => {
                 // Bytes of a peer that this node has rejected meanwhile may still be in the buffer.
                 if let Some(ConnectionError::LocallyClosed) = connection.close_reason() {
@@ -56,7 +76,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for QuicStream<S> {
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
         match &mut self.0 {
-            Kind::Plain(stream) => Pin::new(stream).poll_write(cx, bytes),
+            Kind::Plain { stream, .. } => Pin::new(stream).poll_write(cx, bytes),
             Kind::Quic { send, connection, .. } => {
                 let written = AsyncWrite::poll_write(Pin::new(send), cx, bytes);
                 written.map_err(|error| with_reason(connection, error))
@@ -66,14 +86,14 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for QuicStream<S> {
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         match &mut self.0 {
-            Kind::Plain(stream) => Pin::new(stream).poll_flush(cx),
+            Kind::Plain { stream, .. } => Pin::new(stream).poll_flush(cx),
             Kind::Quic { send, .. } => AsyncWrite::poll_flush(Pin::new(send), cx),
         }
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         match &mut self.0 {
-            Kind::Plain(stream) => Pin::new(stream).poll_shutdown(cx),
+            Kind::Plain { stream, .. } => Pin::new(stream).poll_shutdown(cx),
             Kind::Quic { send, .. } => AsyncWrite::poll_shutdown(Pin::new(send), cx),
         }
     }

@@ -1,30 +1,30 @@
 //! [`QuicTransport`].
 
-use std::fmt;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU8, Ordering::Relaxed};
 use std::time::{Duration, SystemTime};
 
 use bytes::BytesMut;
 use quinn::{Endpoint, TokioRuntime};
 use swim_transport::{
-    BindError, CertificateProblem, NetStats, NetTransport, Oversize, Transport, canonical,
+    BindError, CertificateProblem, NetStats, NetTransport, Oversize, Protocol, Transport,
+    WatchPort, canonical,
 };
 use tokio::sync::{Mutex, mpsc};
 use tokio::task::AbortHandle;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::endpoint::{Accepted, Received, Shared};
 use crate::error::Failure;
 use crate::expiry;
 use crate::identity::Identity;
 use crate::identity::certificate::Certificate;
-use crate::log_limit::LogLimit;
+use crate::mode::{CurrentMode, Mode};
 use crate::settings::{PACKET, connection_settings, endpoint_settings};
 use crate::socket::{Plain, Socket};
 use crate::stream::{Kind, QuicStream};
+use crate::tcp_port::{self, TcpPort};
 
 /// Maximum size of a datagram: a QUIC packet, less its header (13 bytes), the header of the frame
 /// (9) and the tag (16).
@@ -43,28 +43,6 @@ const LINGER: Duration = Duration::from_millis(50);
 const BIND_TIMEOUT: Duration = Duration::from_millis(500);
 const BIND_PAUSE: Duration = Duration::from_millis(20);
 
-/// The step of a node while its cluster changes from UDP and TCP to QUIC.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum Mode {
-    /// Sends over UDP and TCP, and accepts UDP, TCP and QUIC.
-    Accept = 0,
-    /// Sends over QUIC, and accepts UDP, TCP and QUIC.
-    Send = 1,
-    /// Sends and accepts QUIC only.
-    #[default]
-    Require = 2,
-}
-
-impl fmt::Display for Mode {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(match self {
-            Self::Accept => "accept",
-            Self::Send => "send",
-            Self::Require => "require",
-        })
-    }
-}
-
 /// Datagrams and streams over QUIC. Each peer proves its names with a certificate.
 ///
 /// The [crate documentation](crate) has an example. `T` carries the QUIC packets.
@@ -73,21 +51,26 @@ pub struct QuicTransport<T: Transport = NetTransport> {
     inner: Arc<T>,
     socket: Arc<Socket<T>>,
     shared: Arc<Shared>,
-    mode: AtomicU8,
-    /// Whether the inner transport has streams, which other modes than [`Mode::Require`] need.
-    has_streams: bool,
+    mode: Arc<CurrentMode>,
+    /// False for a transport that has required QUIC from its start.
+    can_change_mode: bool,
+    tcp_port: TcpPort<T::Stream>,
+    /// Set if the inner transport cannot serve watches.
+    why_unwatched: Option<String>,
     datagrams: Mutex<mpsc::Receiver<Received>>,
     streams: Mutex<mpsc::Receiver<Accepted>>,
     /// Datagrams that are no QUIC packets.
     plain: Mutex<mpsc::Receiver<Plain>>,
-    log_limit: LogLimit,
     expiry_warning: AbortHandle,
 }
 
 impl QuicTransport {
-    /// Binds UDP to `address`, and also TCP unless the mode is [`Mode::Require`]. Port 0 selects a
-    /// free port. If the address is in use, the call tries again for half a second, because a
-    /// transport that was dropped still sends its last packets.
+    /// Binds UDP and TCP to `address`. Port 0 selects a free port. If the address is in use, the
+    /// call tries again for half a second, because a transport that was dropped still sends its
+    /// last packets.
+    ///
+    /// With [`Mode::Require`], TCP serves only [watches](crate#watches). If it cannot be bound, the
+    /// transport works without them.
     ///
     /// # Errors
     /// [`BindError`] names the address and the protocol that failed.
@@ -96,33 +79,48 @@ impl QuicTransport {
         identity: Identity,
         mode: Mode,
     ) -> Result<Self, BindError> {
-        let bind = || match mode {
-            Mode::Require => NetTransport::bind_udp(address),
-            Mode::Accept | Mode::Send => NetTransport::bind(address),
-        };
-        let retry = async {
-            loop {
-                match bind() {
-                    Err(BindError::Socket { source, .. })
-                        if source.kind() == io::ErrorKind::AddrInUse =>
-                    {
-                        sleep(BIND_PAUSE).await;
-                    }
-                    result => return result,
-                }
+        match retry_while_in_use(|| NetTransport::bind(address)).await {
+            Err(BindError::Socket { protocol: Protocol::Tcp, source, .. })
+                if mode == Mode::Require =>
+            {
+                let why = format!("TCP port {} cannot be opened: {source}", address.port());
+                Self::bind_udp(address, identity, why).await
             }
-        };
-        let inner = match timeout(BIND_TIMEOUT, retry).await {
-            Ok(result) => result?,
-            Err(_) => bind()?,
-        };
-        Ok(Self::over(inner, identity, mode))
+            inner => Ok(Self::over(inner?, identity, mode)),
+        }
+    }
+
+    /// Binds a transport that requires QUIC, and has no TCP port for the reason `why`.
+    pub(crate) async fn bind_udp(
+        address: SocketAddr,
+        identity: Identity,
+        why: String,
+    ) -> Result<Self, BindError> {
+        let inner = retry_while_in_use(|| NetTransport::bind_udp(address)).await?;
+        tracing::info!("a crash of this member is reported only after the tolerated pause: {why}");
+        let mut transport = Self::over(inner, identity, Mode::Require);
+        transport.why_unwatched = Some(why);
+        Ok(transport)
+    }
+}
+
+async fn retry_while_in_use(
+    bind: impl Fn() -> Result<NetTransport, BindError>,
+) -> Result<NetTransport, BindError> {
+    let end = Instant::now() + BIND_TIMEOUT;
+    loop {
+        match bind() {
+            Err(BindError::Socket { source, .. })
+                if source.kind() == io::ErrorKind::AddrInUse && Instant::now() < end => {}
+            result => return result,
+        }
+        sleep(BIND_PAUSE).await;
     }
 }
 
 impl<T: Transport> QuicTransport<T> {
     /// Sends QUIC packets as datagrams of another transport, which must carry 1,232 bytes. Its
-    /// streams are used only while a cluster changes to QUIC.
+    /// streams are used for [watches](crate#watches), and while a cluster changes to QUIC.
     ///
     /// # Panics
     /// Outside of a Tokio runtime.
@@ -149,16 +147,19 @@ impl<T: Transport> QuicTransport<T> {
         ));
         tokio::spawn(Arc::clone(&shared).accept());
         let expiry_warning = tokio::spawn(expiry::warn(Arc::clone(&shared))).abort_handle();
+        let current_mode = Arc::new(CurrentMode::new(mode));
+        let has_watches = inner.reports_crashes();
         Self {
+            tcp_port: TcpPort::serve(Arc::clone(&inner), &shared, &current_mode),
+            why_unwatched: (!has_watches).then(|| "the transport has no TCP port".to_owned()),
             inner,
             socket,
             shared,
-            mode: AtomicU8::new(mode as u8),
-            has_streams: mode != Mode::Require,
+            mode: current_mode,
+            can_change_mode: mode != Mode::Require,
             datagrams: Mutex::new(datagrams),
             streams: Mutex::new(streams),
             plain: Mutex::new(plain),
-            log_limit: LogLimit::default(),
             expiry_warning,
         }
     }
@@ -176,16 +177,16 @@ impl<T: Transport> QuicTransport<T> {
 
     /// Returns the current step.
     pub fn mode(&self) -> Mode {
-        [Mode::Accept, Mode::Send, Mode::Require][usize::from(self.mode.load(Relaxed))]
+        self.mode.get()
     }
 
     /// Changes to another step.
     ///
-    /// Returns false if the transport was created with [`Mode::Require`]. It has no TCP then, so
-    /// its mode cannot change.
+    /// Returns false if the transport was created with [`Mode::Require`]. It may have no TCP then,
+    /// so its mode cannot change.
     pub fn set_mode(&self, mode: Mode) -> bool {
-        if self.has_streams || mode == Mode::Require {
-            self.mode.store(mode as u8, Relaxed);
+        if self.can_change_mode {
+            self.mode.set(mode);
         }
         self.mode() == mode
     }
@@ -199,21 +200,6 @@ impl<T: Transport> QuicTransport<T> {
     fn is_current(&self, from: SocketAddr, certificate: &Certificate) -> bool {
         let connections = self.shared.connections();
         connections.certificate(from).is_some_and(|current| current.names == certificate.names)
-    }
-
-    /// Returns true if plain traffic is accepted. Logs that `from` sends some, unless it is
-    /// expected.
-    fn accepts_plain(&self, from: SocketAddr) -> bool {
-        let mode = self.mode();
-        if mode != Mode::Accept && self.log_limit.take_line(from) {
-            match mode {
-                Mode::Require => {
-                    tracing::warn!("packets rejected: {from} sends them without QUIC");
-                }
-                _ => tracing::info!("{from} sends without QUIC, so do not require it yet"),
-            }
-        }
-        mode != Mode::Require
     }
 }
 
@@ -249,7 +235,7 @@ impl<T: Transport> Transport for QuicTransport<T> {
                     (from, datagram)
                 }
                 Some(received) = plain.recv() => match received? {
-                    (from, _) if !self.accepts_plain(from) => continue,
+                    (from, _) if !self.mode.accepts_plain(from) => continue,
                     received => received,
                 },
                 else => return Err(io::ErrorKind::BrokenPipe.into()),
@@ -262,7 +248,7 @@ impl<T: Transport> Transport for QuicTransport<T> {
 
     async fn connect(&self, to: SocketAddr) -> io::Result<Self::Stream> {
         if self.mode() == Mode::Accept {
-            return Ok(QuicStream(Kind::Plain(self.inner.connect(to).await?)));
+            return Ok(QuicStream::plain(self.inner.connect(to).await?));
         }
         let connection = self.shared.connect(canonical(to)).await?;
         let opened = connection.open_bi().await;
@@ -281,14 +267,23 @@ impl<T: Transport> Transport for QuicTransport<T> {
                     }
                     return Ok((QuicStream(Kind::Quic { send, receive, connection }), from));
                 }
-                accepted = self.inner.accept() => {
-                    let (stream, from) = accepted?;
-                    if self.accepts_plain(from) {
-                        return Ok((QuicStream(Kind::Plain(stream)), from));
-                    }
-                }
+                accepted = self.tcp_port.accept_plain() => return accepted,
             }
         }
+    }
+
+    fn watch_port(&self) -> Option<WatchPort> {
+        Some(match &self.why_unwatched {
+            Some(why) => WatchPort::Closed(why.clone()),
+            None if self.tcp_port.is_watched() => WatchPort::Watched,
+            None => WatchPort::Unwatched,
+        })
+    }
+
+    async fn open_watch(&self, to: SocketAddr) -> io::Result<(Self::Stream, Arc<[String]>)> {
+        let stream = self.inner.connect(to).await?;
+        let (stream, names) = tcp_port::request_watch(stream, &self.identity()).await?;
+        Ok((QuicStream::plain(stream), names))
     }
 
     fn net_stats(&self) -> Option<NetStats> {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use bytes::BytesMut;
-use swim_transport::{CertificateProblem, NetStats, NetTransport, Transport};
+use swim_transport::{CertificateProblem, NetStats, NetTransport, Transport, WatchPort};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::transport::QuicTransport;
@@ -86,6 +86,17 @@ impl Transport for UdpOrQuic {
 
     fn reports_crashes(&self) -> bool {
         forward!(self, transport => transport.reports_crashes())
+    }
+
+    fn watch_port(&self) -> Option<WatchPort> {
+        forward!(self, transport => transport.watch_port())
+    }
+
+    async fn open_watch(&self, to: SocketAddr) -> io::Result<(Self::Stream, Arc<[String]>)> {
+        forward!(self, transport => {
+            let (stream, names) = transport.open_watch(to).await?;
+            Ok((Box::new(stream), names))
+        })
     }
 
     fn net_stats(&self) -> Option<NetStats> {

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use quinn::crypto::rustls::{QuicClientConfig, QuicServerConfig};
 use rustls::client::Resumption;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::verify_tls13_signature;
@@ -11,8 +10,8 @@ use rustls::server::NoServerSessionStorage;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::sign::SingleCertAndKey;
 use rustls::{
-    CertificateError, DigitallySignedStruct, DistinguishedName, Error, PeerIncompatible,
-    SignatureScheme,
+    CertificateError, ClientConfig, DigitallySignedStruct, DistinguishedName, Error,
+    PeerIncompatible, ServerConfig, SignatureScheme,
 };
 
 use crate::error::{REJECTED, problem};
@@ -22,6 +21,12 @@ use crate::provider::{algorithms, provider};
 
 /// Name of the protocol in TLS handshakes (RFC 7301).
 const PROTOCOL: &[u8] = b"swim";
+
+/// Why the settings of TLS are always valid, also for QUIC.
+pub(crate) const SUITE: &str = "the provider has TLS 1.3 with AES-128-GCM";
+/// TLS needs the name of the server. It is neither sent nor checked here, because nodes know each
+/// other by address only.
+pub(crate) const PEER_NAME: &str = "member";
 
 /// Accepts certificates from the authorities of a node. Both sides of a connection are checked in
 /// the same way: names are compared later, with those in messages.
@@ -145,13 +150,12 @@ impl ClientCertVerifier for PeerVerifier {
 }
 
 /// Returns the TLS settings for connections that this node opens, and for those that it accepts.
-pub(crate) fn tls_settings(identity: &Identity) -> (QuicClientConfig, QuicServerConfig) {
-    const SUITE: &str = "the provider has TLS 1.3 with AES-128-GCM";
+pub(crate) fn tls_settings(identity: &Identity) -> (ClientConfig, ServerConfig) {
     let versions = &[&rustls::version::TLS13];
     let verifier = Arc::new(PeerVerifier { identity: identity.clone() });
     let certificate = Arc::new(SingleCertAndKey::from(Arc::clone(&identity.certified)));
 
-    let builder = rustls::ClientConfig::builder_with_provider(provider());
+    let builder = ClientConfig::builder_with_provider(provider());
     let mut client = builder
         .with_protocol_versions(versions)
         .expect(SUITE)
@@ -164,7 +168,7 @@ pub(crate) fn tls_settings(identity: &Identity) -> (QuicClientConfig, QuicServer
     // Connections stay open instead. A stored session takes 4 kB, and saves half of a handshake.
     client.resumption = Resumption::disabled();
 
-    let builder = rustls::ServerConfig::builder_with_provider(provider());
+    let builder = ServerConfig::builder_with_provider(provider());
     let mut server = builder
         .with_protocol_versions(versions)
         .expect(SUITE)
@@ -173,8 +177,5 @@ pub(crate) fn tls_settings(identity: &Identity) -> (QuicClientConfig, QuicServer
     server.send_tls13_tickets = 0;
     server.session_storage = Arc::new(NoServerSessionStorage {});
     server.alpn_protocols = vec![PROTOCOL.to_vec()];
-    (
-        QuicClientConfig::try_from(client).expect(SUITE),
-        QuicServerConfig::try_from(server).expect(SUITE),
-    )
+    (client, server)
 }

@@ -7,7 +7,7 @@ use axum::Json;
 use axum::extract::State;
 use schemars::{JsonSchema, schema_for};
 use serde::{Deserialize, Serialize};
-use swim_cluster::diagnostics::Coordinate;
+use swim_cluster::diagnostics::{Coordinate, WatchState};
 
 use crate::body::Parameters;
 use crate::openapi::Operation;
@@ -93,6 +93,10 @@ pub struct InfoBody {
     /// A member that is silent for less than this is not reported dead.
     #[serde(default)]
     pub tolerate_pause_ms: u64,
+    /// Whether other members would report a crash of the agent before that pause is over. Agents
+    /// before 0.4.0 do not say.
+    #[serde(default)]
+    pub watch: Option<WatchBody>,
     /// Number of members in each state. Dead members are listed for a day by default.
     pub members: MemberCounts,
     /// Size of the member table, including dead members that are not removed yet.
@@ -160,6 +164,16 @@ pub struct InfoBody {
     /// Description of each field and counter, with `?explain=true` only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub glossary: Option<BTreeMap<String, String>>,
+}
+
+/// The idle connection by which another member notices a crash of the agent.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Watch")]
+pub struct WatchBody {
+    /// false if a crash of the agent is reported only after the tolerated pause.
+    pub watched: bool,
+    /// The reason, for people.
+    pub why: String,
 }
 
 /// A time in which the process was paused or had no CPU time.
@@ -296,6 +310,10 @@ pub(crate) async fn info(
         probe_interval_ms: millis(info.probe_interval),
         suspicion_timeout_ms: millis(info.suspicion_timeout),
         tolerate_pause_ms: millis(info.tolerate_pause),
+        watch: Some(WatchBody {
+            watched: info.watch == WatchState::Watched,
+            why: info.watch.to_string(),
+        }),
         updates_waiting: info.updates_waiting,
         events_waiting: info.notices_waiting,
         notices_waiting: info.notices_waiting,

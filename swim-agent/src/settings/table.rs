@@ -75,7 +75,7 @@ settings! {
         /// all agents.
         tolerate_pause: Option<Duration> =
             optional(time("0s"..="24h"), "five probe intervals, 5s with the profile lan");
-        /// Report a member dead at once when its host starts to refuse connections.
+        /// Keep a TCP connection to another member, to report its crash at once.
         crash_evidence: bool = value(boolean(), "true");
         /// How long a member that died stays listed as dead. With 0s, it is listed for some
         /// minutes.

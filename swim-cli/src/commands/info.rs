@@ -94,6 +94,12 @@ fn certificate(info: &InfoBody) -> String {
     output::printable(&format!("{text} ({})", certificate.expires)).into_owned()
 }
 
+fn watch(info: &InfoBody) -> String {
+    let Some(watch) = &info.watch else { return "unknown".to_owned() };
+    let answer = if watch.watched { "yes" } else { "no, a crash looks like a pause" };
+    format!("{answer}: {}", output::printable(&watch.why))
+}
+
 /// Describes the catalog in one line.
 #[cfg(feature = "catalog")]
 pub(crate) fn services(summary: swim_catalog::Summary) -> String {
@@ -147,6 +153,7 @@ fn fields(info: &InfoBody) -> Vec<(&'static str, &'static str, String)> {
         ("probe interval", "probe_interval_ms", format!("{} ms", info.probe_interval_ms)),
         ("suspicion timeout", "suspicion_timeout_ms", format!("{} ms", info.suspicion_timeout_ms)),
         ("tolerated pause", "tolerate_pause_ms", format!("{} ms", info.tolerate_pause_ms)),
+        ("crash evidence", "watch", watch(info)),
         (
             "last pause",
             "standstill",

@@ -9,3 +9,4 @@ mod modes;
 mod nodes;
 mod shared_identities;
 mod support;
+mod watches;

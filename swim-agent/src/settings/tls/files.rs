@@ -22,6 +22,7 @@ const MAX_MEBIBYTES: u64 = 16;
 pub(crate) struct Tls {
     sources: Sources,
     mode: Mode,
+    has_watch_port: bool,
     /// The identity in the files when the settings were read.
     identity: Identity,
 }
@@ -74,7 +75,8 @@ impl Tls {
         let identity = sources.read(settings.name.as_deref()).map_err(|flaw| {
             report.add(flaw.severity, report.place(flaw.key).without_value(), flaw.why);
         });
-        let tls = Self { identity: identity.ok()?, sources, mode };
+        let has_watch_port = settings.crash_evidence;
+        let tls = Self { identity: identity.ok()?, sources, mode, has_watch_port };
         for warning in tls.identity.warnings() {
             report.warn(Default::default(), warning);
         }
@@ -95,6 +97,10 @@ impl Tls {
 impl IdentityFiles for Tls {
     fn mode(&self) -> Mode {
         self.mode
+    }
+
+    fn has_watch_port(&self) -> bool {
+        self.has_watch_port
     }
 
     fn identity(&self) -> &Identity {

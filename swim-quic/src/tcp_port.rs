@@ -1,0 +1,189 @@
+//! The TCP port beside QUIC. It serves watches, and plain streams while a cluster changes to QUIC.
+//!
+//! A watch is a TLS handshake with both certificates, and one byte by which the server grants it.
+//! Nothing follows. The server closes a granted watch only when it ends or the watch has expired,
+//! so the client can take an earlier close for a sign of a crash.
+
+use std::collections::VecDeque;
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use swim_transport::Transport;
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
+use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::task::{AbortHandle, JoinSet};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tokio_rustls::{TlsAcceptor, TlsConnector};
+
+use crate::endpoint::Shared;
+use crate::identity::Identity;
+use crate::identity::trust::Usage;
+use crate::mode::CurrentMode;
+use crate::stream::{Kind, QuicStream};
+use crate::verifier::{PEER_NAME, tls_settings};
+
+/// The first byte of TLS. That of a plain stream is 0 or 1, because it begins a length.
+const TLS_HANDSHAKE: u8 = 0x16;
+/// The alert `handshake_failure`. It shows a peer without certificates that this port needs TLS.
+const TLS_ALERT: [u8; 7] = [0x15, 3, 3, 0, 2, 2, 40];
+const GRANT: u8 = 1;
+/// Maximum number of watches. A node has one, and more for a moment when its neighbours check it.
+const MAX_WATCHES: usize = 32;
+/// Time after which a watch is closed. Nodes replace theirs sooner.
+const WATCH_LIFETIME: Duration = Duration::from_secs(240);
+/// Maximum number of new connections, which are neither a watch nor passed on yet. A further one
+/// replaces the oldest, once that has had its minimum time.
+const MAX_NEW: usize = 64;
+const MIN_TIME: Duration = Duration::from_millis(250);
+/// Maximum time of a new connection.
+const TIMEOUT: Duration = Duration::from_secs(5);
+/// Pause before each handshake, so that a flood of them takes a small share of a processor.
+const HANDSHAKE_PAUSE: Duration = Duration::from_millis(10);
+
+type PlainStream<S> = io::Result<(QuicStream<S>, SocketAddr)>;
+
+/// The task that serves the port. Dropping this closes all its connections.
+#[derive(Debug)]
+pub(crate) struct TcpPort<S> {
+    task: AbortHandle,
+    plain: Mutex<mpsc::Receiver<PlainStream<S>>>,
+    watches: Arc<Semaphore>,
+}
+
+/// State that the connections of the port share.
+struct Server<S> {
+    shared: Arc<Shared>,
+    mode: Arc<CurrentMode>,
+    plain: mpsc::Sender<PlainStream<S>>,
+    watches: Arc<Semaphore>,
+    /// Locked during the pause before a handshake.
+    turn: Mutex<()>,
+}
+
+impl<S: AsyncRead + AsyncWrite + Send + Unpin + 'static> TcpPort<S> {
+    /// Starts to accept the streams of `inner`.
+    pub(crate) fn serve(
+        inner: Arc<impl Transport<Stream = S>>,
+        shared: &Arc<Shared>,
+        mode: &Arc<CurrentMode>,
+    ) -> Self {
+        let (sender, plain) = mpsc::channel(1);
+        let watches = Arc::new(Semaphore::new(MAX_WATCHES));
+        let server = Server {
+            shared: Arc::clone(shared),
+            mode: Arc::clone(mode),
+            plain: sender,
+            watches: Arc::clone(&watches),
+            turn: Mutex::default(),
+        };
+        let task = tokio::spawn(Arc::new(server).accept(inner)).abort_handle();
+        Self { task, plain: Mutex::new(plain), watches }
+    }
+
+    /// Waits for the next stream without TLS. This is cancel safe.
+    pub(crate) async fn accept_plain(&self) -> PlainStream<S> {
+        self.plain.lock().await.recv().await.ok_or(io::ErrorKind::BrokenPipe)?
+    }
+
+    pub(crate) fn is_watched(&self) -> bool {
+        self.watches.available_permits() < MAX_WATCHES
+    }
+}
+
+impl<S> Drop for TcpPort<S> {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
+}
+
+impl<S: AsyncRead + AsyncWrite + Send + Unpin + 'static> Server<S> {
+    async fn accept(self: Arc<Self>, inner: Arc<impl Transport<Stream = S>>) {
+        let (mut handshakes, mut watches) = (JoinSet::new(), JoinSet::new());
+        let mut new: VecDeque<(Instant, AbortHandle)> = VecDeque::new();
+        loop {
+            new.retain(|(_, task)| !task.is_finished());
+            let room_at = new.front().filter(|_| new.len() == MAX_NEW).map(|it| it.0 + MIN_TIME);
+            tokio::select! {
+                // In a fixed order, so that equal seeds give equal runs.
+                biased;
+                Some(ended) = handshakes.join_next() => {
+                    if let Ok(Ok(Ok(Some(watch)))) = ended {
+                        watches.spawn(stay_open(watch));
+                    }
+                }
+                Some(_) = watches.join_next() => {}
+                () = sleep_until(room_at.unwrap_or_else(Instant::now)), if room_at.is_some() => {
+                    new.pop_front().into_iter().for_each(|(_, oldest)| oldest.abort());
+                }
+                accepted = inner.accept(), if room_at.is_none() => match accepted {
+                    Ok((stream, from)) => {
+                        let served = timeout(TIMEOUT, Arc::clone(&self).serve(stream, from));
+                        new.push_back((Instant::now(), handshakes.spawn(served)));
+                    }
+                    // The node pauses before it asks again, and so does this loop.
+                    Err(error) => drop(self.plain.send(Err(error)).await),
+                },
+            }
+        }
+    }
+
+    /// Passes a plain stream on, or makes the handshake of a watch and returns that.
+    async fn serve(
+        self: Arc<Self>,
+        mut stream: S,
+        from: SocketAddr,
+    ) -> io::Result<Option<Watch<S>>> {
+        let first = stream.read_u8().await?;
+        let mut stream = QuicStream(Kind::Plain { stream, unread: Some(first) });
+        if first != TLS_HANDSHAKE {
+            if self.mode.accepts_plain(from) {
+                let _ = self.plain.send(Ok((stream, from))).await;
+            } else {
+                stream.write_all(&TLS_ALERT).await?;
+                // Unread bytes would turn the close into a reset, which may overtake the alert.
+                tokio::io::copy(&mut stream.take(1 << 16), &mut tokio::io::sink()).await?;
+            }
+            return Ok(None);
+        }
+        let turn = self.turn.lock().await;
+        sleep(HANDSHAKE_PAUSE).await;
+        drop(turn);
+        let (_, settings) = tls_settings(&self.shared.identity());
+        let stream = TlsAcceptor::from(Arc::new(settings)).accept(stream).await?;
+        let permit = Arc::clone(&self.watches).try_acquire_owned().ok();
+        Ok(permit.map(|permit| (Box::new(stream), permit)))
+    }
+}
+
+type Watch<S> = (Box<tokio_rustls::server::TlsStream<QuicStream<S>>>, OwnedSemaphorePermit);
+
+/// Grants a watch, and leaves it open until the peer closes it or writes to it.
+async fn stay_open<S: AsyncRead + AsyncWrite + Unpin>((mut stream, _permit): Watch<S>) {
+    let served = async move {
+        stream.write_u8(GRANT).await?;
+        stream.flush().await?;
+        stream.into_inner().0.read_u8().await
+    };
+    let _ = timeout(WATCH_LIFETIME, served).await;
+}
+
+/// Asks for a watch on a new stream. Returns the stream without TLS, and the peer's names.
+pub(crate) async fn request_watch<S: AsyncRead + AsyncWrite + Unpin>(
+    stream: S,
+    identity: &Identity,
+) -> io::Result<(S, Arc<[String]>)> {
+    let (settings, _) = tls_settings(identity);
+    let name = PEER_NAME.try_into().map_err(io::Error::other)?;
+    let mut stream = TlsConnector::from(Arc::new(settings)).connect(name, stream).await?;
+    // The peer checks the certificate of this node only after the handshake.
+    if stream.read_u8().await? != GRANT {
+        return Err(io::ErrorKind::InvalidData.into());
+    }
+    let (stream, session) = stream.into_inner();
+    let peer =
+        identity.verify_chain(session.peer_certificates().unwrap_or_default(), Usage::Server);
+    let peer = peer.map_err(|_| io::ErrorKind::PermissionDenied)?;
+    Ok((stream, Arc::clone(&peer.names)))
+}

@@ -1,0 +1,95 @@
+//! The TCP port beside QUIC, at which members watch each other.
+
+use std::io;
+use std::time::Duration;
+
+use swim_cluster::diagnostics::WatchState;
+use swim_cluster::{MemberState, Node};
+use swim_quic::{Mode, QuicTransport};
+use swim_transport::{Network, Transport, WatchPort};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::time::{Instant, sleep};
+
+use crate::nodes::{addr, cluster, transport};
+use crate::support::Authority;
+
+const SECOND: Duration = Duration::from_secs(1);
+
+fn count_dead(nodes: &[Node]) -> Vec<usize> {
+    nodes.iter().map(|node| node.members().count(MemberState::Dead)).collect()
+}
+
+#[tokio::test(start_paused = true)]
+async fn crash_is_known_within_a_second_in_each_mode() {
+    use Mode::{Accept, Require, Send};
+    for modes in [[Require; 4], [Send, Require, Send, Require], [Accept, Send, Accept, Send]] {
+        let mut nodes = cluster(&Network::new(), &Authority::new(), &modes).await;
+        // The first watches have been replaced by then.
+        sleep(250 * SECOND).await;
+        assert_eq!(nodes[3].info().await.unwrap().watch, WatchState::Watched);
+        nodes.remove(3).abort().await;
+        sleep(SECOND).await;
+        assert_eq!(count_dead(&nodes), [1; 3], "{modes:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn crash_of_most_members_is_known_within_seconds() {
+    let mut nodes = cluster(&Network::new(), &Authority::new(), &[Mode::Require; 7]).await;
+    sleep(5 * SECOND).await;
+    for node in nodes.drain(2..) {
+        node.abort().await;
+    }
+    sleep(3 * SECOND).await;
+    assert_eq!(count_dead(&nodes), [5; 2]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn watch_needs_both_certificates_and_carries_nothing() {
+    let (network, authority) = (Network::new(), Authority::new());
+    let server = transport(&network, 1, authority.identity("n1"), Mode::Require);
+    let foreign = transport(&network, 2, Authority::new().identity("n2"), Mode::Require);
+    assert!(foreign.open_watch(addr(1)).await.is_err());
+    assert!(server.open_watch(addr(2)).await.is_err());
+    assert_eq!(server.watch_port(), Some(WatchPort::Unwatched));
+
+    let client = transport(&network, 3, authority.identity("n3"), Mode::Require);
+    let (mut watch, names) = client.open_watch(addr(1)).await.unwrap();
+    assert_eq!(
+        (&names[..], server.watch_port()),
+        (&["n1".to_owned()][..], Some(WatchPort::Watched))
+    );
+    let since = Instant::now();
+    watch.write_all(b"data").await.unwrap();
+    assert_eq!((watch.read(&mut [0]).await.unwrap(), since.elapsed()), (0, Duration::ZERO));
+}
+
+#[tokio::test(start_paused = true)]
+async fn silent_connections_delay_no_watch_for_long() {
+    let (network, authority) = (Network::new(), Authority::new());
+    let _server = transport(&network, 1, authority.identity("n1"), Mode::Require);
+    let (silent_host, mut silent) = (network.bind(addr(2)).unwrap(), Vec::new());
+    for _ in 0..100 {
+        silent.push(silent_host.connect(addr(1)).await.unwrap());
+        tokio::task::yield_now().await;
+    }
+    let since = Instant::now();
+    let client = transport(&network, 3, authority.identity("n3"), Mode::Require);
+    client.open_watch(addr(1)).await.unwrap();
+    assert!(since.elapsed() < SECOND, "{:?}", since.elapsed());
+}
+
+#[tokio::test]
+async fn taken_tcp_port_only_costs_the_watches() -> io::Result<()> {
+    // The system may have given the same number to another UDP socket.
+    for _ in 0..10 {
+        let taken = std::net::TcpListener::bind("127.0.0.1:0")?;
+        let identity = Authority::new().identity("n1");
+        if let Ok(bound) = QuicTransport::bind(taken.local_addr()?, identity, Mode::Require).await {
+            let Some(WatchPort::Closed(why)) = bound.watch_port() else { panic!("it is open") };
+            assert!(why.contains(&format!("TCP port {}", taken.local_addr()?.port())), "{why}");
+            return Ok(());
+        }
+    }
+    panic!("the transport must start without TCP");
+}
