@@ -175,6 +175,10 @@ impl StreamFailure {
         Self { kind, reason: NoAnswer { why: why.into(), kind: error } }
     }
 
+    pub(crate) fn is_shortage(&self) -> bool {
+        self.kind == FailureKind::Shortage
+    }
+
     /// Returns true if a host has answered that nothing listens at the address.
     pub(crate) fn is_refusal(&self) -> bool {
         self.kind == FailureKind::NoListener

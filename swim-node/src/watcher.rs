@@ -35,6 +35,8 @@ const SETTLING: [Duration; 2] = [Duration::from_millis(200), Duration::from_secs
 const CHECKS: (usize, Duration) = (4, Duration::from_millis(250));
 /// First and longest pause after a failed attempt. Each is four times the one before.
 const PAUSES: [Duration; 2] = [Duration::from_millis(500), Duration::from_secs(1_800)];
+/// Pause after an attempt for which this process lacked a descriptor.
+const SHORTAGE_PAUSE: Duration = Duration::from_secs(2);
 
 /// One run of a following member.
 struct Neighbour {
@@ -241,6 +243,10 @@ impl Watcher {
         if let Some(neighbour) = self.neighbours.iter_mut().find(|it| it.address == stream.to) {
             // Checks find out whether the firewall lets streams pass again.
             neighbour.has_answered &= !is_refused;
+            if failure.is_some_and(StreamFailure::is_shortage) {
+                // The neighbour has not failed, so its pauses do not grow.
+                neighbour.pause = SHORTAGE_PAUSE;
+            }
             match &watch {
                 Some(watch) if watch.is_granted && now >= watch.since + STABLE => {
                     neighbour.pause = PAUSES[0];

@@ -12,6 +12,7 @@ use swim_cluster::{MemberState, Node};
 use swim_transport::{MemoryStream, MemoryTransport, Network, Transport};
 use tokio::time::sleep;
 
+use crate::support::rerouted::Rerouted;
 use crate::support::{addr, alive, over, spawn, state};
 
 const MINUTE: Duration = Duration::from_secs(60);
@@ -119,6 +120,24 @@ async fn member_without_streams_stays_and_detects_failures() {
     assert_eq!(after.streams_failed, before.streams_failed);
     let contacts = agent.contacts(vec!["n1".to_owned(), "n2".to_owned()]).await.unwrap();
     assert!(contacts.iter().flat_map(|it| &it.stream).all(|it| it.failure.is_none()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn member_that_needs_streams_is_not_blamed() {
+    for count in [2, 5] {
+        let network = Network::new();
+        let blocked = over(Rerouted::firewalled(&network, 1, (true, true)), 1);
+        let mut others = vec![blocked.spawn().await.unwrap()];
+        let (agent, is_short) = limited(&network, 2, false).await;
+        for number in 3..=count {
+            others.push(spawn(&network, number).await);
+        }
+        alive(&agent, count.into()).await;
+        sleep(MINUTE / 4).await;
+        is_short.store(true, Relaxed);
+        sleep(MINUTE).await;
+        assert_eq!(agent.info().await.unwrap().stats.deaths, 0, "among {count}");
+    }
 }
 
 #[test]

@@ -54,6 +54,9 @@ impl NodeCore {
         (id, stream): (StreamId, &OpenStream),
         failure: Option<&StreamFailure>,
     ) {
+        if stream.purpose == Purpose::Probe && failure.is_some_and(StreamFailure::is_shortage) {
+            self.report(stream.to, Connection::NotOpened);
+        }
         let is_evidence = self.is_evidence(stream);
         if let Some(watcher) = self.watcher.as_mut().filter(|_| is_evidence)
             && let Some(connection) = watcher.handle_stream_end((id, stream), failure, self.env.now)

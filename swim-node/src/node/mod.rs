@@ -262,7 +262,7 @@ impl NodeCore {
                 StreamFailure::new(FailureKind::Unanswered, UNANSWERED, None)
             });
         }
-        let is_tried = failure.as_ref().is_none_or(|it| it.kind != FailureKind::Shortage);
+        let is_tried = !failure.as_ref().is_some_and(StreamFailure::is_shortage);
         if let Some(StreamFailure { reason, .. }) = &failure {
             env.counters.streams_failed += u64::from(is_tried);
             log!(DEBUG, to = %stream.to, failure = %reason.why, "a stream failed");

@@ -110,7 +110,7 @@ async fn use_watch_port(
     let opened = timeout(CONNECT_TIMEOUT, transport.open_watch(to)).await;
     drop(transport);
     let opened = opened.map_err(|_| Failure::ConnectTimeout)?;
-    let (mut stream, names) = opened.map_err(Failure::Connect)?;
+    let (mut stream, names) = opened.map_err(|error| exchange.connect_failure(error))?;
     let (reply, stays_open) = oneshot::channel();
     // An error means that the driver has ended.
     let _ = exchange.inputs.send(Input::WatchPort { id: wanted.id, names, reply }).await;

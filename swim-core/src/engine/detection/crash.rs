@@ -32,6 +32,8 @@ pub enum Connection {
     RefusedAfterClose,
     /// A packet of the member has arrived. Report it if the protocol does not get its messages.
     Received,
+    /// This process lacked the resources to connect, so the member was not asked.
+    NotOpened,
 }
 
 /// Evidence of a crash in a failed probe.
@@ -206,6 +208,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
                 self.record_packet(now, member);
                 return false;
             }
+            Connection::NotOpened => return false,
             Connection::Closed => crashes.record_sign(now, member, Sign::Closed),
             Connection::Refused | Connection::RefusedAfterClose => {
                 if connection == Connection::RefusedAfterClose {
@@ -236,6 +239,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         let Some(place) = self.detection.probes.of(member) else { return };
         let probe = &mut self.detection.probes[place];
         match connection {
+            Connection::NotOpened => probe.lacks_stream = true,
             Connection::Closed if !probe.by_stream => {
                 probe.by_stream = true;
                 let ping = Message::Ping { seq: probe.stream_seq() };

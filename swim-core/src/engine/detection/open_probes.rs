@@ -41,6 +41,8 @@ pub(crate) struct Probe {
     pub(crate) stage: ProbeStage,
     /// True if the member was also pinged by stream.
     pub(crate) by_stream: bool,
+    /// True if this process could not open such a stream.
+    pub(crate) lacks_stream: bool,
     /// True if an ack to the first ping gives a round trip. False if that ping was repeated under
     /// the same sequence number, because the ack may answer either ping.
     pub(crate) measurable: bool,

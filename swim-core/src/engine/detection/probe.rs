@@ -124,6 +124,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
             pings: 1,
             stage: ProbeStage::Direct,
             by_stream: false,
+            lacks_stream: false,
             measurable: true,
             relays: [member; MAX_RELAYS],
             asked: 0,
@@ -280,6 +281,12 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         self.update_local_health(&probe, is_new, reaches_others);
         probe.silent_relays().for_each(|it| self.detection.contacts.record_silent_relay(now, it));
         if self.suspector().apply_report(now, &probe, silence && !reaches_others) {
+            return false;
+        }
+        let needs_stream =
+            self.only_streams_reach(probe.member) || self.cx.table.is_degraded(probe.member);
+        if probe.lacks_stream && needs_stream {
+            // The member was not asked in a way that reaches it.
             return false;
         }
         // Relays ping by datagram, so they confirm nothing about a member that only streams reach.

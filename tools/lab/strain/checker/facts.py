@@ -52,8 +52,8 @@ class Facts:
         for fault in self.related_faults(violation):
             found.add(fault.kind if agents & set(fault.hosts) else f"{fault.kind} elsewhere")
         for fault in self.faults:
-            if fault.kind == "upgrade" and agents & set(fault.hosts) and violation.at < fault.until:
-                found.add("old release")
+            if fault.kind == "upgrade" and violation.at < fault.until:
+                found.add("old release" if agents & set(fault.hosts) else "old release elsewhere")
         return frozenset(found)
 
     def related_faults(self, violation: Violation) -> list[Fault]:
