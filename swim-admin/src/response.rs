@@ -10,7 +10,8 @@ use futures_util::{Stream, StreamExt as _};
 use serde::Serialize;
 #[cfg(any(feature = "kv", feature = "catalog"))]
 use swim_cluster::internal::json::JsonText;
-use tokio::task::spawn_blocking;
+use swim_cluster::swim_transport::blocking;
+use tokio::runtime::Handle;
 
 use crate::error::ApiError;
 
@@ -21,7 +22,8 @@ pub(crate) const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(15);
 pub(crate) async fn off_thread<R: Send + 'static>(
     work: impl FnOnce() -> R + Send + 'static,
 ) -> Result<R, ApiError> {
-    spawn_blocking(work).await.map_err(|_| ApiError::unavailable("the agent is shutting down"))
+    let done = blocking::spawn(&Handle::current(), work).await;
+    done.map_err(|_| ApiError::unavailable("the agent is shutting down"))
 }
 
 /// Builds and serializes a large JSON body on another thread.

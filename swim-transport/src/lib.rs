@@ -144,6 +144,8 @@
 
 #![forbid(unsafe_code)]
 
+#[doc(hidden)]
+pub mod blocking;
 #[cfg(any(test, feature = "conformance"))]
 pub mod conformance;
 /// The former name of [`conformance`].
@@ -168,4 +170,4 @@ pub use net::{NetStats, NetTransport};
 pub use shortage::Shortage;
 #[doc(hidden)]
 pub use shortage::is_shortage;
-pub use transport::Transport;
+pub use transport::{Transport, WatchPort};

@@ -44,6 +44,7 @@ mod reload;
 mod round_trip;
 #[cfg(feature = "catalog")]
 mod services;
+mod shortages;
 mod start;
 #[cfg(feature = "catalog")]
 mod stored_services;

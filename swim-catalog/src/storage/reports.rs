@@ -14,8 +14,9 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use serde::{Deserialize, Serialize};
 use swim_cluster::internal::file::{self, Readers};
 use swim_cluster::internal::lock;
+use swim_cluster::swim_transport::blocking;
+use tokio::runtime::Handle;
 use tokio::sync::Notify;
-use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 
 use crate::status::Status;
@@ -134,7 +135,7 @@ impl Reports {
         let Some(log) = &self.log else { return };
         let mut log = log.lock().await;
         let (path, header) = (log.path.clone(), Header { series: log.series });
-        let read = spawn_blocking(move || read(&path, &header)).await;
+        let read = blocking::spawn(&Handle::current(), move || read(&path, &header)).await;
         match read.map_err(io::Error::from).and_then(|read| read) {
             Ok(mut reports) => {
                 let latest = &mut lock(&self.pending).latest;
@@ -188,7 +189,7 @@ impl Reports {
             let has_revocation = std::mem::take(&mut pending.has_revocation);
             (pending.take(is_whole), is_whole, has_change, has_revocation)
         };
-        let written = spawn_blocking(move || {
+        let written = blocking::spawn(&Handle::current(), move || {
             let written = match is_whole {
                 true => log.replace(&reports),
                 false => log.append(&reports, has_change),

@@ -4,10 +4,11 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use swim_transport::{blocking, is_shortage};
 use swim_wire::seal::{Keyring, KeyringError, Mode, Seal, SealError};
 use tokio::runtime;
 use tokio::sync::{Mutex, OwnedMutexGuard};
-use tokio::task::{self, JoinHandle};
+use tokio::task::JoinHandle;
 
 use crate::internal::file::is_unconfirmed;
 use crate::internal::lock;
@@ -108,17 +109,20 @@ impl Keyholder {
         if let Some(path) = self.file.clone() {
             let (current, text) = (self.seal.keyring().to_text(), ring.to_text());
             let write = move || {
-                if is_edited(&path, [&current, &text]) {
-                    return Err(KeysError::Edited { path });
-                }
-                let written = file::write_private(&path, text.as_bytes());
+                let written = match is_edited(&path, [&current, &text]) {
+                    Ok(true) => return Err(KeysError::Edited { path }),
+                    Ok(false) => file::write_private(&path, text.as_bytes()),
+                    Err(shortage) => Err(shortage),
+                };
                 if written.as_ref().is_err_and(is_unconfirmed) {
                     // The keys in use stay, so the file must not keep the new ones.
                     let _ = file::write_private(&path, current.as_bytes());
                 }
                 written.map_err(|why| KeysError::Write { path, why })
             };
-            task::spawn_blocking(write).await.map_err(|_| crate::error::Stopped)??;
+            blocking::spawn(&runtime::Handle::current(), write)
+                .await
+                .map_err(|_| crate::error::Stopped)??;
         }
         self.seal.set_keyring(ring)?;
         Ok(true)
@@ -129,7 +133,7 @@ impl Keyholder {
         let guard = Arc::clone(&self.change_lock).lock_owned().await;
         let (path, seal) = (self.file.clone(), Arc::clone(&self.seal));
         // The thread has the lock, so a disk that hangs blocks one thread however often this runs.
-        let read = task::spawn_blocking(move || {
+        let read = blocking::spawn(&runtime::Handle::current(), move || {
             let ring = path.as_deref().map(crate::keys::ring).transpose()?;
             Ok(ReadKeys { seal, ring, _guard: guard })
         });
@@ -161,11 +165,15 @@ impl ReadKeys {
 
 /// Returns whether the file has neither the old keys nor the new ones. The new ones may come from
 /// another node that shares the file. A missing file does not count as edited.
-fn is_edited(path: &Path, known: [&str; 2]) -> bool {
+///
+/// # Errors
+/// The process lacks the resources to read the file.
+fn is_edited(path: &Path, known: [&str; 2]) -> io::Result<bool> {
     match crate::keys::ring(path) {
-        Ok(found) => !known.contains(&found.to_text().as_str()),
-        Err(KeysError::Read(error)) => error.kind() != io::ErrorKind::NotFound,
-        Err(_) => true,
+        Ok(found) => Ok(!known.contains(&found.to_text().as_str())),
+        Err(KeysError::Read(error)) if is_shortage(&error) => Err(error),
+        Err(KeysError::Read(error)) => Ok(error.kind() != io::ErrorKind::NotFound),
+        Err(_) => Ok(true),
     }
 }
 
@@ -183,7 +191,7 @@ mod tests {
         for number in 0..100 {
             let done = Arc::clone(&done);
             holder.in_order(&runtime::Handle::current(), async move {
-                task::yield_now().await;
+                tokio::task::yield_now().await;
                 done.lock().unwrap().push(number);
             });
         }

@@ -153,6 +153,9 @@ impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
         };
         if outcome != MergeOutcome::Changed {
             self.cx.stats.updates_ignored += 1;
+            if state.is_live() {
+                self.gossiper().send_missed_crash(member, &origin.source);
+            }
             return outcome;
         }
         self.cx.stats.updates_learned += 1;
@@ -267,13 +270,15 @@ impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
         if accused && !forced_out && !restarted {
             self.cx.stats.refuted += 1;
             if old == MemberState::Dead {
+                self.detection.suspicions.record_wrong_verdict(now);
                 self.suspector().report_former_death(member);
             }
         }
         self.detection.suspicions.end(member, &mut self.cx.deadlines);
         self.detection.suspicions.end_confirmed_alive(member, &mut self.cx.deadlines);
+        self.detection.suspicions.crashed.remove(&member);
         if restarted {
-            self.detection.listeners.remove(member);
+            self.detection.crashes.remove(member);
         }
         self.membership.tombstones.remove(member, &mut self.cx.deadlines);
         self.membership.forced_leaves.end(member);
@@ -287,7 +292,7 @@ impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
             former_address = Some(address);
             replaced = Some(self.cx.table.set_profile(member, profile, record.incarnation));
             if self.cx.table.address(member) != address {
-                self.detection.listeners.remove(member);
+                self.detection.crashes.remove(member);
             }
         }
         self.cx.table.set(member, MemberState::Alive, rumor.incarnation);
@@ -408,6 +413,10 @@ impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
             return MergeOutcome::Outdated;
         }
         let is_death = rumor.state == MemberState::Dead && record.is_live();
+        let reporter = origin.source.member.and_then(|sender| self.cx.table.state(sender));
+        if is_death && reporter == Some(MemberState::Dead) {
+            self.detection.suspicions.record_wrong_verdict(now);
+        }
         if is_death && self.suspector().doubts_death(now, member) {
             self.suspector().check_death(now, rumor, origin.cause(rumor), origin.spread);
             return MergeOutcome::Ignored;
