@@ -50,9 +50,18 @@ impl CurrentMode {
 
     /// Returns true if plain traffic is accepted. Logs that `from` sends some, unless it is
     /// expected.
-    pub(crate) fn accepts_plain(&self, from: SocketAddr) -> bool {
+    pub(crate) fn accepts_plain_datagram(&self, from: SocketAddr) -> bool {
+        self.accepts_plain(from, from)
+    }
+
+    /// The same for a stream. Each has another port, so the log has one line for a host.
+    pub(crate) fn accepts_plain_stream(&self, from: SocketAddr) -> bool {
+        self.accepts_plain(from, SocketAddr::new(from.ip(), 0))
+    }
+
+    fn accepts_plain(&self, from: SocketAddr, logged_as: SocketAddr) -> bool {
         let mode = self.get();
-        if mode != Mode::Accept && self.log_limit.take_line(from) {
+        if mode != Mode::Accept && self.log_limit.take_line(logged_as) {
             match mode {
                 Mode::Require => {
                     tracing::warn!("packets rejected: {from} sends them without QUIC");

@@ -138,7 +138,7 @@ impl<S: AsyncRead + AsyncWrite + Send + Unpin + 'static> Server<S> {
         let first = stream.read_u8().await?;
         let mut stream = QuicStream(Kind::Plain { stream, unread: Some(first) });
         if first != TLS_HANDSHAKE {
-            if self.mode.accepts_plain(from) {
+            if self.mode.accepts_plain_stream(from) {
                 let _ = self.plain.send(Ok((stream, from))).await;
             } else {
                 stream.write_all(&TLS_ALERT).await?;

@@ -235,7 +235,7 @@ impl<T: Transport> Transport for QuicTransport<T> {
                     (from, datagram)
                 }
                 Some(received) = plain.recv() => match received? {
-                    (from, _) if !self.mode.accepts_plain(from) => continue,
+                    (from, _) if !self.mode.accepts_plain_datagram(from) => continue,
                     received => received,
                 },
                 else => return Err(io::ErrorKind::BrokenPipe.into()),

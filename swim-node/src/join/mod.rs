@@ -283,7 +283,9 @@ impl Joiner {
         let Some(StreamFailure { kind, reason }) = failure else { return };
         self.reachability.handle_no_answer(env, to);
         let is_plain = env.transport.authenticated_names(to).is_none();
-        if *kind == FailureKind::NoListener && was_request && is_plain {
+        // An agent with QUIC has no TCP port, or answers there in TLS.
+        let may_use_quic = matches!(kind, FailureKind::NoListener | FailureKind::Rejected);
+        if may_use_quic && was_request && is_plain {
             outbox.send_empty(to);
         }
         self.handle_failure(env, to, reason, *kind);

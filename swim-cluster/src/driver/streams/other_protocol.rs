@@ -8,7 +8,7 @@ use swim_wire::FRAME_HEADER_LEN;
 pub(crate) enum OtherProtocol {
     #[error("this is an HTTP server, such as the HTTP API of an agent: join port 7946")]
     Http,
-    #[error("this is a TLS server: check the port, and that both agents use the same transport")]
+    #[error("this is a TLS server: does an agent run there, and with the same transport?")]
     Tls,
     #[error("this is an SSH server, not an agent: check the port")]
     Ssh,
