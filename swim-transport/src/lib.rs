@@ -166,6 +166,8 @@ pub use memory::stream::MemoryStream;
 pub use memory::{MemoryTransport, Network};
 #[doc(hidden)]
 pub use net::canonical;
+#[doc(hidden)]
+pub use net::explain_connect_error;
 pub use net::{NetStats, NetTransport};
 pub use shortage::Shortage;
 #[doc(hidden)]

@@ -3,18 +3,22 @@
 //! The status alone decides. The body is read all the same, because servers log an error if a
 //! client hangs up early.
 
-use std::collections::BTreeMap;
+use std::cmp::Reverse;
 use std::future::poll_fn;
+use std::io;
 use std::pin::Pin;
+use std::task::{Context, Poll, Waker};
+use std::time::Duration;
 
 use hyper::StatusCode;
 use hyper::body::{Body as _, Incoming};
 use hyper::header::LOCATION;
 use hyper_util::rt::TokioIo;
-use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::time::timeout;
 
 use super::request::Request;
-use super::{MAX_OUTPUT, Outcome};
+use super::{Check, MAX_OUTPUT, Outcome};
 
 /// Bytes of a body that are read.
 const MAX_BODY: usize = 1 << 20;
@@ -25,6 +29,10 @@ const KEPT_BODY: usize = 4 * MAX_OUTPUT + 8_192;
 const PUBLIC_HEADERS: [&str; 4] = ["accept", "content-type", "host", "user-agent"];
 /// A shorter value is no secret, and is part of many words.
 const MIN_SECRET: usize = 4;
+/// The same for a value in the query of a URL, where words such as `true` are common.
+const MIN_QUERY_SECRET: usize = 8;
+/// Time limit for the body of a redirect, so that its target gets the rest of the time.
+const REDIRECT_BODY_TIME: Duration = Duration::from_millis(250);
 
 /// What has arrived of a response.
 pub(super) struct Response {
@@ -40,21 +48,15 @@ impl Response {
         self.status.is_success() || self.status.is_redirection()
     }
 
-    /// Returns the result of a check with these headers. The body may repeat their values.
-    pub(super) fn outcome(&self, headers: &BTreeMap<String, String>) -> Outcome {
+    /// Returns the result of a check, without the secrets that the body may repeat.
+    pub(super) fn outcome(&self, check: &Check) -> Outcome {
         let status = format!("HTTP {}", self.status);
         if self.passes() {
             return Ok(status);
         }
         let mut body = String::from_utf8_lossy(&self.body).into_owned();
-        for (name, value) in headers {
-            if PUBLIC_HEADERS.iter().any(|public| public.eq_ignore_ascii_case(name)) {
-                continue;
-            }
-            // A token may be repeated without its scheme, such as `Bearer`.
-            for word in value.split_whitespace().filter(|word| word.len() >= MIN_SECRET) {
-                body = body.replace(word, "***");
-            }
+        for secret in secrets(check) {
+            body = body.replace(secret, "***");
         }
         let line = body.split_whitespace().collect::<Vec<_>>().join(" ");
         Err(if line.is_empty() { status } else { format!("{status}: {line}") })
@@ -75,6 +77,26 @@ impl Response {
     }
 }
 
+/// Returns the parts of the headers and of the URL's query that may be secrets, the longest first.
+fn secrets(check: &Check) -> Vec<&str> {
+    fn value(pair: &str) -> &str {
+        pair.split_once('=').map_or(pair, |(_, value)| value)
+    }
+    let mut secrets = Vec::new();
+    for (name, text) in &check.headers {
+        if !PUBLIC_HEADERS.iter().any(|public| public.eq_ignore_ascii_case(name)) {
+            // A token may be repeated without its scheme, and a cookie without its name.
+            let words = text.split([' ', '\t', ';', ',']).flat_map(|word| [word, value(word)]);
+            secrets.extend(words.filter(|word| word.len() >= MIN_SECRET));
+        }
+    }
+    if let Some((_, query)) = check.http.as_deref().and_then(|url| url.split_once('?')) {
+        secrets.extend(query.split('&').map(value).filter(|it| it.len() >= MIN_QUERY_SECRET));
+    }
+    secrets.sort_by_key(|secret| Reverse(secret.len()));
+    secrets
+}
+
 /// Fills `response`, which keeps what has arrived if this is dropped.
 pub(super) async fn exchange(
     stream: impl AsyncRead + AsyncWrite + Unpin,
@@ -82,6 +104,7 @@ pub(super) async fn exchange(
     response: &mut Option<Response>,
 ) -> Result<(), String> {
     let message = request.message().map_err(|error| error.to_string())?;
+    let stream = WriteFirst { stream, has_written: false, reader: None };
     let handshake = hyper::client::conn::http1::handshake(TokioIo::new(stream));
     let (mut sender, connection) = handshake.await.map_err(|error| error.to_string())?;
     let receive = async move {
@@ -90,10 +113,73 @@ pub(super) async fn exchange(
         let location = head.headers.get(LOCATION).filter(|_| is_redirect);
         let location = location.map(|it| String::from_utf8_lossy(it.as_bytes()).into_owned());
         let response = response.insert(Response { status: head.status, location, body: vec![] });
-        response.read_body(body).await;
+        match response.location {
+            Some(_) => drop(timeout(REDIRECT_BODY_TIME, response.read_body(body)).await),
+            None => response.read_body(body).await,
+        }
         Ok(())
     };
     // The connection closes when `receive` has ended, and passes its errors to it.
     let (received, _): (hyper::Result<()>, _) = tokio::join!(receive, connection);
     received.map_err(|error| error.to_string())
+}
+
+/// Reads nothing before the first write. A server such as `nc -l` answers as soon as it accepts,
+/// and hyper refuses a response that precedes the request.
+struct WriteFirst<S> {
+    stream: S,
+    has_written: bool,
+    reader: Option<Waker>,
+}
+
+impl<S: AsyncRead + Unpin> AsyncRead for WriteFirst<S> {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        if !self.has_written {
+            self.reader = Some(cx.waker().clone());
+            return Poll::Pending;
+        }
+        Pin::new(&mut self.stream).poll_read(cx, buffer)
+    }
+}
+
+impl<S: AsyncWrite + Unpin> AsyncWrite for WriteFirst<S> {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        self.has_written = true;
+        if let Some(reader) = self.reader.take() {
+            reader.wake();
+        }
+        Pin::new(&mut self.stream).poll_write(cx, bytes)
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_flush(cx)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_shutdown(cx)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::{AsyncWriteExt as _, duplex};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn response_may_precede_the_request() {
+        let ((client, mut server), mut response) = (duplex(1_000), None);
+        server.write_all(b"HTTP/1.1 204 X\r\n\r\n").await.unwrap();
+        let request = Request::of(&Check::default(), "http://a/").unwrap();
+        assert_eq!(exchange(client, &request, &mut response).await, Ok(()));
+        assert_eq!(response.unwrap().status, 204);
+    }
 }

@@ -6,6 +6,7 @@ mod authorities;
 mod blocking;
 mod capacity;
 mod command;
+mod connect;
 mod failure;
 mod http;
 mod lookups;

@@ -4,10 +4,9 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::net::TcpStream;
-
 use super::authorities::Source;
 use super::capacity::Capacity;
+use super::connect::connect;
 use super::failure::Failure;
 use super::http::{self, Response};
 use super::lookups::Name;
@@ -67,7 +66,7 @@ impl Run for Probe {
     fn early_result(&mut self, check: &Check) -> Option<Result<String, Failure>> {
         let response = self.response.take()?;
         let is_final = !check.follow_redirects || response.location.is_none();
-        is_final.then(|| response.outcome(&check.headers).map_err(Failure::Failed))
+        is_final.then(|| response.outcome(check).map_err(Failure::Failed))
     }
 
     fn timeout_failure(&self, limit: Duration) -> Failure {
@@ -124,7 +123,7 @@ impl Probe {
             let response = self.send(check, &request).await?;
             let Some(location) = response.location.as_ref().filter(|_| check.follow_redirects)
             else {
-                return response.outcome(&check.headers).map_err(Failure::Failed);
+                return response.outcome(check).map_err(Failure::Failed);
             };
             let invalid = || Failure::Failed(format!("HTTP {} to an invalid URL", response.status));
             request = request.redirect(response.status, location).ok_or_else(invalid)?;
@@ -151,20 +150,6 @@ impl Probe {
         };
         self.response.take().ok_or_else(|| Failure::Failed(sent.err().unwrap_or_default()))
     }
-}
-
-/// Connects to the first address that accepts.
-async fn connect(addresses: &[SocketAddr]) -> Result<TcpStream, Failure> {
-    let mut failure = Failure::Failed("the host has no address".to_owned());
-    for address in addresses {
-        match TcpStream::connect(address).await {
-            Ok(stream) => return Ok(stream),
-            // The service may listen on the address that the agent could not try.
-            Err(_) if matches!(failure, Failure::NotRun(_)) => {}
-            Err(error) => failure = Failure::of(&error),
-        }
-    }
-    Err(failure)
 }
 
 /// Returns the parts of `HOST:PORT`.

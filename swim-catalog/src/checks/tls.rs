@@ -10,7 +10,7 @@ use tokio_rustls::rustls::client::danger::{
 };
 use tokio_rustls::rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
 use tokio_rustls::rustls::crypto::{
-    WebPkiSupportedAlgorithms, ring, verify_tls12_signature, verify_tls13_signature,
+    WebPkiSupportedAlgorithms, ring, verify_tls12_signature, verify_tls13_signature_with_raw_key,
 };
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use tokio_rustls::rustls::server::ParsedCertificate;
@@ -35,9 +35,21 @@ impl Default for Trusted {
 impl Trusted {
     pub(super) fn new(certificates: Vec<CertificateDer<'static>>) -> Self {
         let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(certificates.iter().map(|it| it.as_ref().into()));
+        roots.add_parsable_certificates(issuers(&certificates));
         Self { certificates, roots }
     }
+}
+
+/// Leaves out the certificates that may not issue others (RFC 5280). rustls reads no key usage, and
+/// takes each trusted certificate for an authority.
+fn issuers<'a>(all: &'a [CertificateDer<'_>]) -> impl Iterator<Item = CertificateDer<'a>> {
+    let is_ruled_out = |der: &CertificateDer<'_>| {
+        parse_x509_certificate(der).is_ok_and(|(_, fields)| {
+            matches!(fields.basic_constraints(), Ok(Some(it)) if !it.value.ca)
+                || matches!(fields.key_usage(), Ok(Some(it)) if !it.value.key_cert_sign())
+        })
+    };
+    all.iter().filter(move |der| !is_ruled_out(der)).map(|der| der.as_ref().into())
 }
 
 /// Runs the handshake. Without `trusted`, the server may have any certificate.
@@ -108,11 +120,11 @@ impl ServerCertVerifier for Verifier {
             Some(trusted) if trusted.certificates.contains(der) => verify_trusted(der, name, now)?,
             Some(trusted) => {
                 let (parsed, algorithms) = (ParsedCertificate::try_from(der)?, self.algorithms.all);
-                let roots = &trusted.roots;
+                let intermediates: Vec<_> = issuers(intermediates).collect();
                 verify_server_cert_signed_by_trust_anchor(
                     &parsed,
-                    roots,
-                    intermediates,
+                    &trusted.roots,
+                    &intermediates,
                     now,
                     algorithms,
                 )?;
@@ -140,10 +152,13 @@ impl ServerCertVerifier for Verifier {
         der: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        match self.trusted {
-            Some(_) => verify_tls13_signature(message, der, signature, &self.algorithms),
-            None => Ok(HandshakeSignatureValid::assertion()),
+        if self.trusted.is_none() {
+            return Ok(HandshakeSignatureValid::assertion());
         }
+        // rustls finds no key in a certificate of version 1, which `openssl x509 -req` makes.
+        let (_, fields) = parse_x509_certificate(der).map_err(|_| CertificateError::BadEncoding)?;
+        let key = fields.public_key().raw.into();
+        verify_tls13_signature_with_raw_key(message, &key, signature, &self.algorithms)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use rcgen::{
     BasicConstraints, Certificate, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair,
+    KeyUsagePurpose,
 };
 use swim_catalog::{Check, Service, Status};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
@@ -13,7 +14,9 @@ use tokio::net::TcpListener;
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsAcceptor;
-use tokio_rustls::rustls::pki_types::PrivatePkcs8KeyDer;
+use tokio_rustls::rustls::pki_types::pem::PemObject as _;
+use tokio_rustls::rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
+use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
 use tokio_rustls::rustls::{ServerConfig, crypto};
 
 use crate::support::{SECOND, alone, until};
@@ -136,6 +139,27 @@ async fn failure_shows_the_body_without_secrets() {
 }
 
 #[tokio::test]
+async fn failure_hides_cookies_and_the_query() {
+    let body = "bad session c00kie in /?key=s3cr3t-key&all=true";
+    let (url, _) = scripted(move |_| vec![head(403, body.len()) + body]).await;
+    let mut check = with_token(format!("{url}/?key=s3cr3t-key&all=true"));
+    check.headers.insert("Cookie".to_owned(), "id=c00kie; a=b".to_owned());
+    assert_eq!(result(check).await.1, "HTTP 403 Forbidden: bad session *** in /?key=***&all=true");
+}
+
+#[tokio::test]
+async fn redirect_with_an_endless_body_is_followed() {
+    let (url, _) = scripted(|request| match request.starts_with("GET / ") {
+        true => vec!["HTTP/1.1 302 X\r\nlocation: /next\r\n\r\n".to_owned()],
+        false => vec![head(200, 0)],
+    })
+    .await;
+    let mut check = Check::http(url);
+    (check.follow_redirects, check.timeout) = (true, Some(30 * SECOND));
+    assert_eq!(result(check).await, (true, "HTTP 200 OK".to_owned()));
+}
+
+#[tokio::test]
 async fn request_has_the_method_and_the_headers() {
     let (url, mut requests) = scripted(|_| vec![head(204, 0)]).await;
     let mut check = with_token(url.replace("127.0.0.1", "localhost"));
@@ -208,11 +232,17 @@ fn self_signed(names: &[&str]) -> CertificateParams {
 
 /// Starts an HTTPS server, and returns its check.
 async fn https_check(certificate: &Certificate, key: &KeyPair) -> Check {
-    let key = PrivatePkcs8KeyDer::from(key.serialize_der()).into();
+    https_check_of(vec![certificate.der().clone()], key.serialize_der()).await
+}
+
+async fn https_check_of(chain: Vec<CertificateDer<'static>>, key: Vec<u8>) -> Check {
     #[allow(deprecated, reason = "only for its lack of post-quantum algorithms")]
-    let builder = ServerConfig::builder_with_provider(Arc::new(crypto::ring::default_provider()));
+    let provider = Arc::new(crypto::ring::default_provider());
+    let key = provider.key_provider.load_private_key(PrivatePkcs8KeyDer::from(key).into()).unwrap();
+    let builder = ServerConfig::builder_with_provider(provider);
     let builder = builder.with_safe_default_protocol_versions().unwrap().with_no_client_auth();
-    let config = builder.with_single_cert(vec![certificate.der().clone()], key).unwrap();
+    let config =
+        builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(CertifiedKey::new(chain, key))));
     let port = server(Some(Arc::new(config).into())).await;
     Check::http(format!("https://127.0.0.1:{port}/200"))
 }
@@ -248,6 +278,58 @@ async fn trusted_self_signed_certificate_needs_name_and_time() {
         check.tls_ca_file = Some(file.clone());
         let (_, output) = result(check).await;
         assert!(output.contains(expected), "{output}");
+    }
+    fs::remove_file(file).unwrap();
+}
+
+#[tokio::test]
+async fn trusted_certificate_may_have_version_1() {
+    // From `openssl x509 -req -signkey`, with the Ed25519 key of 32 sevens.
+    const CERTIFICATE: &str = "\
+-----BEGIN CERTIFICATE-----
+MIHkMIGXAhRt9FDHfB7v3WrFuZO88A6DZWDapzAFBgMrZXAwFDESMBAGA1UEAwwJ
+MTI3LjAuMC4xMCAXDTIwMDEwMTAwMDAwMFoYDzIxODQwNDEwMDAwMDAwWjAUMRIw
+EAYDVQQDDAkxMjcuMC4wLjEwKjAFBgMrZXADIQDqSmxj4pxSCr71UHsTLsX5lUd2
+rr6+e5JCHuppFEbSLDAFBgMrZXADQQDM7IGRdRPY/hUvbRjmYTDk1wSda9rtUZhH
+JxPjNNHpL//vqf/YWsWCQi0fh3GqXZ24q8Txxde4wkYh7Xh4BBYK
+-----END CERTIFICATE-----
+";
+    let file = temporary_file("version-1");
+    fs::write(&file, CERTIFICATE).unwrap();
+    for (byte, passes) in [(7, true), (8, false)] {
+        let key =
+            [&b"\x30\x2e\x02\x01\0\x30\x05\x06\x03\x2b\x65\x70\x04\x22\x04\x20"[..], &[byte; 32]];
+        let chain = vec![CertificateDer::from_pem_slice(CERTIFICATE.as_bytes()).unwrap()];
+        let mut check = https_check_of(chain, key.concat()).await;
+        check.tls_ca_file = Some(file.clone());
+        let (passed, output) = result(check).await;
+        assert_eq!(passed, passes, "{output}");
+    }
+    fs::remove_file(file).unwrap();
+}
+
+#[tokio::test]
+async fn only_authorities_issue_certificates_of_servers() {
+    let (key, file) = (|| KeyPair::generate().unwrap(), temporary_file("issuers"));
+    let root = CertifiedIssuer::self_signed(self_signed(&[]), key()).unwrap();
+    let authority = IsCa::Ca(BasicConstraints::Unconstrained);
+    for (is_ca, usage, passes) in [
+        (authority, KeyUsagePurpose::KeyCertSign, true),
+        (authority, KeyUsagePurpose::DigitalSignature, false),
+        (IsCa::ExplicitNoCa, KeyUsagePurpose::KeyCertSign, false),
+    ] {
+        let mut fields = CertificateParams::default();
+        (fields.is_ca, fields.key_usages) = (is_ca, vec![usage]);
+        let (issuer, key) = (CertifiedIssuer::signed_by(fields, key(), &root).unwrap(), key());
+        let fields = CertificateParams::new(["127.0.0.1".to_owned()]).unwrap();
+        let chain = vec![fields.signed_by(&key, &issuer).unwrap().into(), issuer.der().clone()];
+        let mut check = https_check_of(chain, key.serialize_der()).await;
+        check.tls_ca_file = Some(file.clone());
+        for trusted in [root.pem(), issuer.pem()] {
+            fs::write(&file, trusted).unwrap();
+            let (passed, output) = result(check.clone()).await;
+            assert_eq!(passed, passes, "{is_ca:?} {usage:?}: {output}");
+        }
     }
     fs::remove_file(file).unwrap();
 }

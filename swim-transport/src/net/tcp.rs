@@ -50,7 +50,11 @@ impl Tcp {
         counters: &Counters,
     ) -> io::Result<TcpStream> {
         let to = canonical(to);
-        let stream = self.socket_towards(to)?.connect(to).await.map_err(|it| explain(it, to))?;
+        let stream = self
+            .socket_towards(to)?
+            .connect(to)
+            .await
+            .map_err(|it| explain_connect_error(it, to))?;
         without_delay(&stream);
         counters.connected();
         Ok(stream)
@@ -98,7 +102,7 @@ impl Tcp {
 
 /// Marks an error of `connect` that means that no port is free. The system has the same error for a
 /// host without a source address.
-fn explain(error: io::Error, to: SocketAddr) -> io::Error {
+pub fn explain_connect_error(error: io::Error, to: SocketAddr) -> io::Error {
     use io::ErrorKind::{AddrInUse, AddrNotAvailable};
     let lacks_port = matches!(error.kind(), AddrInUse | AddrNotAvailable)
         && to.port() != 0
