@@ -7,7 +7,7 @@ use swim_cluster::internal::lock;
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use crate::checks::{Capacity, Check, Outcome, Runner, Verdict};
+use crate::checks::{Capacity, Check, LastRun, Outcome, Runner, Verdict};
 use crate::status::Status;
 use crate::storage::Report;
 
@@ -31,6 +31,8 @@ struct Health {
     deadline: Instant,
     /// Whether the status is not of this target. The first failure then needs no threshold.
     is_borrowed: bool,
+    /// Without it, an edit would put a slow service behind all those that hang.
+    last_run: LastRun,
 }
 
 impl Monitor {
@@ -44,7 +46,8 @@ impl Monitor {
             time_left -= age;
         }
         let deadline = Instant::now() + time_left;
-        Self::with_health(check, Health { verdict, deadline, is_borrowed: false })
+        let last_run = LastRun::default();
+        Self::with_health(check, Health { verdict, deadline, is_borrowed: false, last_run })
     }
 
     fn with_health(check: &Check, health: Health) -> Arc<Self> {
@@ -93,7 +96,8 @@ impl Monitor {
         let mut verdict = Verdict::default();
         (verdict.status, verdict.output) = (status, "no result since the edit".to_owned());
         let deadline = Instant::now() + check.ttl.unwrap_or_default();
-        Self::with_health(check, Health { verdict, deadline, is_borrowed: true })
+        let last_run = LastRun::default();
+        Self::with_health(check, Health { verdict, deadline, is_borrowed: true, last_run })
     }
 
     /// Runs the check on the current runtime, unless it runs already.
@@ -102,7 +106,10 @@ impl Monitor {
             let monitor = Arc::downgrade(self);
             let task = match self.check.ttl {
                 Some(ttl) => tokio::spawn(expire(monitor, ttl)),
-                None => tokio::spawn(probe(monitor, self.check.clone(), Arc::clone(capacity))),
+                None => {
+                    let (check, last_run) = (self.check.clone(), lock(&self.health).last_run);
+                    tokio::spawn(probe(monitor, Runner::new(check, Arc::clone(capacity), last_run)))
+                }
             };
             (task.abort_handle(), listener)
         });
@@ -143,11 +150,11 @@ fn has_same_target(a: &Check, b: &Check) -> bool {
     (a.kind(), &a.http, &a.tcp, &a.command) == (b.kind(), &b.http, &b.tcp, &b.command)
 }
 
-async fn probe(monitor: Weak<Monitor>, check: Check, capacity: Arc<Capacity>) {
-    let mut runner = Runner::new(check, capacity);
+async fn probe(monitor: Weak<Monitor>, mut runner: Runner) {
     loop {
         let outcome = runner.next().await;
         let Some(monitor) = monitor.upgrade() else { return };
+        lock(&monitor.health).last_run = runner.last_run();
         monitor.record(outcome);
     }
 }

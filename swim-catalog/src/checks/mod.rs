@@ -28,6 +28,7 @@ use crate::status::Status;
 pub(crate) use capacity::Capacity;
 use probe::Probe;
 use request::Request;
+pub(crate) use schedule::LastRun;
 use schedule::Schedule;
 
 const MIN_TIME: Duration = Duration::from_millis(10);
@@ -222,8 +223,12 @@ pub(crate) struct Runner {
 }
 
 impl Runner {
-    pub(crate) fn new(check: Check, capacity: Arc<Capacity>) -> Self {
-        Self { check, schedule: Schedule::new(Arc::clone(&capacity), Probe::new(capacity)) }
+    pub(crate) fn new(check: Check, capacity: Arc<Capacity>, last: LastRun) -> Self {
+        Self { check, schedule: Schedule::new(Arc::clone(&capacity), Probe::new(capacity), last) }
+    }
+
+    pub(crate) fn last_run(&self) -> LastRun {
+        self.schedule.last
     }
 
     /// Waits for the next result.

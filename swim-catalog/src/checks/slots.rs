@@ -20,15 +20,31 @@ use tokio::time::Instant;
 const COMMAND_DESCRIPTORS: usize = 3;
 /// Most commands that run at the same time. Processes have limits too, and need memory.
 const MAX_COMMANDS: usize = 512;
+/// Checks with this many timeouts in a row take turns.
+const MAX_TIMEOUTS: u8 = 3;
 
 /// How the last run of a check has ended. A lower rank runs first.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Rank {
     /// It has passed or failed in time, or there was none.
+    #[default]
     Answered,
     /// It was interrupted, so many times in a row.
     Interrupted(u8),
-    TimedOut,
+    /// It has timed out, so many times in a row. One slow answer thus waits for no long outage.
+    TimedOut(u8),
+}
+
+impl Rank {
+    pub(super) fn after_interruption(self) -> Self {
+        let before = if let Self::Interrupted(count) = self { count } else { 0 };
+        Self::Interrupted(before.saturating_add(1))
+    }
+
+    pub(super) fn after_timeout(self) -> Self {
+        let before = if let Self::TimedOut(count) = self { count } else { 0 };
+        Self::TimedOut(MAX_TIMEOUTS.min(before + 1))
+    }
 }
 
 /// The place of a run in the queue: its rank, since when it is due, and a unique number.
@@ -130,7 +146,7 @@ impl State {
         let Some(((rank, ..), first)) = self.slow.waiting.first_key_value() else { return false };
         let share = if self.quick.waiting.is_empty() { self.size * 3 / 4 } else { self.size / 4 };
         if self.slow.used + first.descriptors > share || first.descriptors > self.free() {
-            *rank != Rank::TimedOut && self.slow.interrupt()
+            !matches!(rank, Rank::TimedOut(_)) && self.slow.interrupt()
         } else {
             self.slow.start()
         }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use swim_catalog::{Catalog, Check, Service, Status};
+use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpListener;
 use tokio::time::sleep;
 
@@ -65,4 +66,30 @@ async fn edited_check_needs_no_new_successes() {
     assert_eq!(edit(&catalog, &[check, added]).await, [Status::Passing; 2]);
     until(|| catalog.checks("web").iter().all(|check| check.output == "connected")).await;
     assert_eq!(healthy(&catalog), ["n1"]);
+}
+
+#[tokio::test]
+async fn edited_slow_check_is_not_taken_for_hanging() {
+    let (catalog, server) = (alone().await, TcpListener::bind("127.0.0.1:0").await.unwrap());
+    let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let service = |id: usize, server: &TcpListener, timeout: u32| {
+        let mut check = Check::http(format!("http://{}", server.local_addr().unwrap()));
+        (check.interval, check.timeout) = (Some(3_600 * SECOND), Some(timeout * SECOND));
+        let mut service = Service::new(format!("web{id:02}"), 80);
+        service.checks.push(check);
+        service
+    };
+    let answer = async |status: u16, delay: Duration| {
+        let (mut stream, _) = server.accept().await.unwrap();
+        sleep(delay).await;
+        let _ = stream.write_all(format!("HTTP/1.1 {status} X\r\n\r\n").as_bytes()).await;
+        let _ = stream.shutdown().await;
+        until(|| catalog.checks("web00")[0].output.contains(&status.to_string())).await;
+    };
+    catalog.limit_checks(12);
+    catalog.register(service(0, &server, 600)).await.unwrap();
+    answer(200, SECOND).await;
+    catalog.register(service(0, &server, 601)).await.unwrap();
+    catalog.configure((1..40).map(|id| service(id, &silent, 600)).collect()).await.unwrap();
+    answer(202, SECOND / 2).await;
 }

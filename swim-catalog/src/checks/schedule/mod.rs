@@ -47,10 +47,16 @@ pub(super) struct Schedule<R> {
     /// Later runs start at this time plus a multiple of the interval.
     phase: Option<Instant>,
     next_start: Instant,
-    rank: Rank,
-    last_duration: Duration,
+    pub(super) last: LastRun,
     /// Set while the check is due and has no result.
     delay: Option<Delay>,
+}
+
+/// How the last run has ended. It decides which checks wait if descriptors are scarce.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct LastRun {
+    rank: Rank,
+    duration: Duration,
 }
 
 struct Delay {
@@ -61,16 +67,8 @@ struct Delay {
 }
 
 impl<R: Run> Schedule<R> {
-    pub(super) fn new(capacity: Arc<Capacity>, runs: R) -> Self {
-        Self {
-            capacity,
-            runs,
-            phase: None,
-            next_start: Instant::now(),
-            rank: Rank::Answered,
-            last_duration: Duration::ZERO,
-            delay: None,
-        }
+    pub(super) fn new(capacity: Arc<Capacity>, runs: R, last: LastRun) -> Self {
+        Self { capacity, runs, phase: None, next_start: Instant::now(), last, delay: None }
     }
 
     /// Waits for the next result.
@@ -125,7 +123,7 @@ impl<R: Run> Schedule<R> {
                 let no_slot = || Failure::NotRun(NO_SLOT.to_owned());
                 // Many new checks may hang, so a first run lets others go first for a while.
                 let due = if self.phase.is_none() { due + interval } else { due };
-                let slot = capacity.slots.acquire(self.rank, due, check.command.is_some());
+                let slot = capacity.slots.acquire(self.last.rank, due, check.command.is_some());
                 let slot = timeout(interval.max(RETRY_PAUSE), slot).await.map_err(|_| no_slot())?;
                 capacity.wait_for_turn().await;
                 started = Instant::now();
@@ -149,7 +147,7 @@ impl<R: Run> Schedule<R> {
         spent: Duration,
     ) -> Option<Result<String, Failure>> {
         let started = Instant::now();
-        let overdue_after = OVERDUE_TIME.min(limit / 16).max(2 * self.last_duration);
+        let overdue_after = OVERDUE_TIME.min(limit / 16).max(2 * self.last.duration);
         let interrupted = async {
             sleep(overdue_after).await;
             slot.interrupted().await;
@@ -163,25 +161,23 @@ impl<R: Run> Schedule<R> {
         match (ended, self.runs.early_result(check)) {
             (Some(Ok(Err(Failure::NotRun(why)))), _) => Some(Err(Failure::NotRun(why))),
             (Some(Ok(result)), _) => {
-                (self.rank, self.last_duration) = (Rank::Answered, duration);
+                self.last = LastRun { rank: Rank::Answered, duration };
                 Some(result)
             }
             // The end of such a run is not worth the descriptors of others.
             (_, Some(result)) => {
-                (self.rank, self.last_duration) = (Rank::Answered, Duration::ZERO);
+                self.last = LastRun::default();
                 Some(result)
             }
             (Some(Err(_)), None) => {
                 let failure = self.timeout_failure(limit, spent + duration);
                 if let Failure::Failed(_) = failure {
-                    (self.rank, self.last_duration) = (Rank::TimedOut, limit);
+                    self.last = LastRun { rank: self.last.rank.after_timeout(), duration: limit };
                 }
                 Some(Err(failure))
             }
             (None, None) => {
-                let before = if let Rank::Interrupted(count) = self.rank { count } else { 0 };
-                self.rank = Rank::Interrupted(before.saturating_add(1));
-                self.last_duration = duration;
+                self.last = LastRun { rank: self.last.rank.after_interruption(), duration };
                 None
             }
         }

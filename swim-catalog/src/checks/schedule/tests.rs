@@ -72,7 +72,7 @@ fn host(descriptors: usize) -> Arc<Host> {
 fn start(host: &Arc<Host>, check: &Check, behaviour: Behaviour) -> Arc<Mutex<Service>> {
     let service = Arc::new(Mutex::new(Service { behaviour, starts: vec![], results: vec![] }));
     let fake = Fake(Arc::clone(host), Arc::clone(&service));
-    let mut schedule = Schedule::new(Arc::clone(&host.capacity), fake);
+    let mut schedule = Schedule::new(Arc::clone(&host.capacity), fake, LastRun::default());
     let (check, results) = (check.clone(), Arc::clone(&service));
     tokio::spawn(async move {
         loop {
@@ -143,6 +143,21 @@ async fn first_runs_do_not_wait_for_all_timeouts() {
     let healthy = start_many(&host, 410, HEALTHY);
     sleep(INTERVAL / 2).await;
     assert!(healthy.iter().all(has_only_passed));
+}
+
+#[tokio::test(start_paused = true)]
+async fn single_timeout_waits_for_no_long_outage() {
+    let host = host(27);
+    start_many(&host, 370, Behaviour::Hangs);
+    let service = start(&host, &Check::default(), HEALTHY);
+    sleep(60 * INTERVAL).await;
+    lock(&service).behaviour = Behaviour::Hangs;
+    while !has_failed(&service) {
+        sleep(SECOND).await;
+    }
+    lock(&service).behaviour = HEALTHY;
+    sleep(2 * INTERVAL).await;
+    assert!(!has_failed(&service));
 }
 
 #[tokio::test(start_paused = true)]
