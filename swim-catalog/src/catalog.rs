@@ -208,9 +208,10 @@ impl Catalog {
     /// directory, the report stays valid across a restart. This never waits for the disk.
     ///
     /// # Errors
-    /// This member has no such service, or it has no TTL check.
+    /// This member has no such service, cannot read its stored ones, or the service has no TTL
+    /// check.
     pub fn report(&self, id: &str, outcome: Result<String, String>) -> Result<(), CatalogError> {
-        self.0.sources.registry.report(id, outcome)
+        self.0.sources.report(id, outcome)
     }
 
     /// Returns the checks of a service of this member.

@@ -14,6 +14,7 @@ use swim_cluster::internal::lock;
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
+use crate::checks::Outcome;
 use crate::error::CatalogError;
 use crate::instance::encode;
 use crate::registry::{Registry, Wanted};
@@ -63,6 +64,14 @@ struct Lists {
     limit: String,
 }
 
+/// What a stored service does when the configured one with its ID is removed.
+#[derive(Clone, Copy)]
+enum Hidden {
+    Runs,
+    /// It must not keep a configuration from applying.
+    Waits,
+}
+
 impl Lists {
     fn set_configuration(&mut self, services: Vec<Arc<Service>>) -> Vec<Arc<Service>> {
         self.configured = services.iter().map(|it| (it.id().to_owned(), Arc::clone(it))).collect();
@@ -109,11 +118,15 @@ impl Sources {
     }
 
     /// Returns the changes that lead to another configuration.
-    fn changes_for(&self, services: &[Arc<Service>]) -> Vec<Wanted> {
+    fn changes_for(&self, services: &[Arc<Service>], hidden: Hidden) -> Vec<Wanted> {
         let lists = lock(&self.lists);
         let mut all: BTreeMap<&str, _> = lists.configured.keys().map(|id| (&**id, None)).collect();
         all.extend(services.iter().map(|service| (service.id(), Some(service))));
-        all.into_iter().map(|(id, service)| wanted(id, service, &lists.stored)).collect()
+        let change = |(id, service): (&str, _)| match (service, hidden) {
+            (None, Hidden::Waits) => wanted(id, None, &Stored::default()),
+            _ => wanted(id, service, &lists.stored),
+        };
+        all.into_iter().map(change).collect()
     }
 
     pub(crate) async fn check_configuration(
@@ -121,7 +134,7 @@ impl Sources {
         services: &[Service],
     ) -> Result<(), CatalogError> {
         let services: Vec<_> = services.iter().cloned().map(Arc::new).collect();
-        Ok(self.registry.check(&self.changes_for(&services)).await?)
+        Ok(self.registry.check(&self.changes_for(&services, Hidden::Waits)).await?)
     }
 
     /// Replaces the configured services, and returns the former ones.
@@ -131,8 +144,18 @@ impl Sources {
     ) -> Result<Vec<Service>, CatalogError> {
         let services: Vec<_> = services.into_iter().map(Arc::new).collect();
         let _applying = self.applying.lock().await;
-        self.registry.apply(&self.changes_for(&services)).await?;
+        if self.registry.apply(&self.changes_for(&services, Hidden::Runs)).await.is_err() {
+            self.registry.apply(&self.changes_for(&services, Hidden::Waits)).await?;
+        }
         let former = lock(&self.lists).set_configuration(services);
+        for id in former.iter().map(|it| it.id()).filter(|id| self.registry.service(id).is_none()) {
+            let mut lists = lock(&self.lists);
+            if lists.stored.services.contains_key(id) {
+                lists.unfit.insert(id.to_owned());
+                self.needs_repair.notify_one();
+            }
+        }
+        self.admit().await;
         Ok(former.into_iter().map(Arc::unwrap_or_clone).collect())
     }
 
@@ -232,6 +255,14 @@ impl Sources {
         self.save().await.map_err(CatalogError::NotStored)
     }
 
+    /// Passes on a report. An unknown ID may be in files that are not read yet.
+    pub(crate) fn report(&self, id: &str, outcome: Outcome) -> Result<(), CatalogError> {
+        match (self.registry.report(id, outcome), &lock(&self.lists).unread) {
+            (Err(CatalogError::Unknown(_)), Some(why)) => Err(CatalogError::Storage(why.clone())),
+            (reported, _) => reported,
+        }
+    }
+
     /// Writes what the files lack. After an error, [`repair`](Self::repair) tries again.
     pub(crate) async fn save(self: Arc<Self>) -> Result<(), String> {
         let mut saved = None;
@@ -285,7 +316,7 @@ impl Sources {
             lists.configuration.clone()
         };
         // The configuration gets its room first. `configure` reports if it has none.
-        let _ = self.registry.apply(&self.changes_for(&configuration)).await;
+        let _ = self.registry.apply(&self.changes_for(&configuration, Hidden::Waits)).await;
         self.admit().await;
         self.problems().iter().for_each(|it| tracing::error!("{}", it.escape_debug()));
     }

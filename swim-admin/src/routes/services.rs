@@ -22,6 +22,7 @@ use crate::{Admin, ApiError, Shared};
 const UNKNOWN: &str = "This agent has no service with this ID.";
 const CONFIGURED: &str = "The service is in the configuration file, and can be changed only there.";
 const NOT_STORED: &str = "The data directory cannot be written. Nothing has changed.";
+const UNREAD: &str = "The service is unknown, and the stored ones cannot be read.";
 const OPEN: &str = "The outcome is open: the change applies if the disk completes its write. \
                     Repeating the request is safe.";
 
@@ -232,7 +233,7 @@ pub(crate) fn describe_maintenance() -> Operation {
         .body::<MaintenanceRequest>()
         .json::<IdBody>("The change applies, even if it is not stored yet.")
         .error(404, UNKNOWN)
-        .error(503, "The service is unknown, and the stored ones cannot be read.")
+        .error(503, UNREAD)
 }
 
 pub(crate) async fn maintenance(
@@ -253,6 +254,7 @@ pub(crate) fn describe_report() -> Operation {
         .json::<IdBody>("The report is accepted.")
         .error(400, "The service has no TTL check.")
         .error(404, UNKNOWN)
+        .error(503, UNREAD)
 }
 
 pub(crate) async fn report(

@@ -252,6 +252,7 @@ async fn unreadable_file_is_read_later() {
             Err(CatalogError::NotStored(_))
         ));
     }
+    assert!(matches!(catalog.report("web", Ok(String::new())), Err(CatalogError::Storage(_))));
     assert_eq!(catalog.summary().storage_problems, 1);
     // No attempt is under way after this, so none finds the file missing.
     sleep(SECOND).await;
@@ -283,6 +284,25 @@ async fn stored_services_wait_for_room() {
     second.deregister("web00").await.unwrap();
     until(|| second.storage_problems().len() == waiting.len() - 1).await;
     assert_eq!(restarted(&directory).await.len(), 19);
+}
+
+#[tokio::test(start_paused = true)]
+async fn hidden_stored_service_refuses_no_configuration() {
+    let (directory, mut large) = (directory("hidden"), Service::new("web", 1));
+    large.tags = vec!["x".repeat(500); 3];
+    start(&directory).await.register(large).await.unwrap();
+    let transport = Network::new().bind(address(1)).unwrap();
+    let small = Node::builder().name("n1").transport(transport);
+    let small = small.kv(Limits::default().per_member(1_000)).spawn().await.unwrap();
+    let catalog = Catalog::start(&small, Some(&directory)).await;
+    catalog.configure(vec![Service::new("web", 2)]).await.unwrap();
+    until(|| shown(&catalog) == ["web passing"]).await;
+    catalog.check_configuration(&[]).await.unwrap();
+    catalog.configure(Vec::new()).await.unwrap();
+    until(|| shown(&catalog).is_empty()).await;
+    assert!(catalog.storage_problems()[0].contains("limit of 1000"));
+    catalog.deregister("web").await.unwrap();
+    assert!(catalog.storage_problems().is_empty());
 }
 
 #[tokio::test(start_paused = true)]
