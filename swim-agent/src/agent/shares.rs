@@ -81,6 +81,9 @@ fn raise_soft_limit() -> Option<u64> {
     /// macOS has no hard limit by default, but may refuse a soft one above this.
     const OPEN_MAX: u64 = 10_240;
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
+    if let Some(former) = current.filter(|_| current != maximum) {
+        swim_cluster::internal::shell::keep_limit_of_files(former);
+    }
     let set = |current| setrlimit(Resource::Nofile, Rlimit { current, maximum });
     if set(maximum).is_err() {
         // After an error, the former limit counts.

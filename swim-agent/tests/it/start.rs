@@ -232,6 +232,14 @@ fn agent_raises_a_low_limit_of_open_files() {
     let mut shell = std::process::Command::new("sh");
     crate::common::without_settings(&mut shell).args(["-c", script, env!("CARGO_BIN_EXE_swim")]);
     shell.args(QUIET).args(["--http-addr=127.0.0.1:0", "--event-handler=query:files=ulimit -n"]);
-    let answer = Agent::of("a", shell).ok(&["query", "files", "--timeout", "30s"]);
-    assert!(answer.contains("2000"), "{answer}");
+    let agent = Agent::of("a", shell);
+    let answer = agent.ok(&["query", "files", "--timeout", "30s"]);
+    assert!(answer.contains("256"), "a handler keeps the former limit: {answer}");
+    #[cfg(target_os = "linux")]
+    {
+        let path = format!("/proc/{}/limits", agent.process.pid().as_raw_nonzero());
+        let limits = std::fs::read_to_string(path).unwrap();
+        let files = limits.lines().find(|line| line.starts_with("Max open files")).unwrap();
+        assert_eq!(files.matches("2000").count(), 2, "{files}");
+    }
 }

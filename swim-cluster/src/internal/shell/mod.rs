@@ -9,7 +9,7 @@ use std::io;
 
 use tokio::process::{Child, Command};
 #[cfg(unix)]
-pub use unix::{ProcessGroup, command, program};
+pub use unix::{ProcessGroup, command, keep_limit_of_files, program};
 #[cfg(windows)]
 pub use windows::{ProcessGroup, command, program};
 

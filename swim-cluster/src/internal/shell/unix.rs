@@ -2,6 +2,7 @@
 
 use std::io;
 use std::path::PathBuf;
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process_group, test_kill_process_group};
@@ -11,15 +12,25 @@ use tokio::time;
 /// Pause between two checks whether the processes of a command have ended after SIGTERM.
 const END_CHECK_INTERVAL: Duration = Duration::from_millis(20);
 
+static FILES: OnceLock<u64> = OnceLock::new();
+
 /// Returns the program that runs commands.
 pub fn program() -> PathBuf {
     PathBuf::from("/bin/sh")
 }
 
+/// Gives commands this soft limit of open files, which this process had before it raised its own.
+/// Programs that use `select`, or close each possible descriptor, need a low one.
+pub fn keep_limit_of_files(limit: u64) {
+    let _ = FILES.set(limit);
+}
+
 /// Returns the shell with `text` as its command.
 pub fn command(text: &str) -> Command {
+    // On the same line, so that the shell's errors keep their line numbers.
+    let limit = FILES.get().map(|limit| format!("ulimit -Sn {limit} 2>/dev/null; "));
     let mut command = Command::new(program());
-    command.arg("-c").arg(text).process_group(0);
+    command.arg("-c").arg(limit.unwrap_or_default() + text).process_group(0);
     command
 }
 
