@@ -103,6 +103,8 @@ spec:
             - --bind=$(POD_IP):7946
             - --join=swim:7946
             - --data-dir=/var/lib/swim
+            # Keys and services take up to five times this, which must fit into the memory limit.
+            - --kv-total-limit=16MiB
             # Encrypts all packets. docs/tasks/encryption.md shows how to replace the key of a
             # secret.
             - --keyring-file=/etc/swim/keyring

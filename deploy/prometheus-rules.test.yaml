@@ -185,6 +185,9 @@ tests:
       - {series: 'swim_streams_failed_total{job="swim", instance="no-tcp"}', values: '0+1x60'}
       - {series: 'swim_degradations_total{job="swim", instance="degraded"}', values: '0x50 1x10'}
       - {series: 'swim_state_errors_total{job="swim", instance="no-disk"}', values: '0x50 1x10'}
+      - {series: 'swim_service_storage_problems{job="swim", instance="bad-service"}', values: '0x50 1x10'}
+      - {series: 'swim_shortages_total{job="swim", instance="no-descriptors"}', values: '0x50 1x10'}
+      - {series: 'swim_checks_not_run{job="swim", instance="no-threads"}', values: '0x50 1x10'}
       - {series: 'swim_certificate_expires_soon{job="swim", instance="old-certificate"}', values: '0x30 1x30'}
       - {series: 'swim_certificate_rejected{job="swim", instance="revoked"}', values: '0x50 1x10'}
       - {series: 'swim_own_services_failing{job="swim", instance="failing-check"}', values: '0x30 1x30'}
@@ -233,6 +236,9 @@ tests:
           - {labels: '{alertname="SwimDegraded", instance="degraded"}', value: 1}
           - {labels: '{alertname="SwimStateNotWritten", instance="no-disk"}', value: 1}
           - {labels: '{alertname="SwimStateNotWritten", instance="hanging-disk"}', value: 1}
+          - {labels: '{alertname="SwimStateNotWritten", instance="bad-service"}', value: 1}
+          - {labels: '{alertname="SwimShortage", instance="no-descriptors"}', value: 1}
+          - {labels: '{alertname="SwimShortage", instance="no-threads"}', value: 1}
           - {labels: '{alertname="SwimServiceFailing", instance="failing-check"}', value: 1}
           - {labels: '{alertname="SwimServiceDown"}', value: 1}
           - {labels: '{alertname="SwimKeysOverLimit", instance="many-keys"}', value: 1}

@@ -214,14 +214,24 @@ groups:
       - alert: SwimStateNotWritten
         expr: >-
           increase(swim_state_errors_total[10m]) > 0 or increase(swim_state_dropped_total[10m]) > 0
-          or swim_data_dir_hang_seconds > 0
+          or swim_data_dir_hang_seconds > 0 or swim_service_storage_problems > 0
         labels: {severity: warning}
         annotations:
           summary: "Agent {{ or $labels.pod $labels.instance }} cannot write its data directory"
           runbook: >-
             The disk is full, hangs or is not writable; the agent's log has the reason. The agent
             continues, and tries again every five seconds. If it restarts before that succeeds, it
-            starts from the last state that was saved.
+            starts from the last state that was saved. `swim services` names each stored service
+            that the agent cannot use.
+
+      - alert: SwimShortage
+        expr: increase(swim_shortages_total[10m]) > 0 or swim_checks_not_run > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Agent {{ or $labels.pod $labels.instance }} lacks descriptors or threads"
+          runbook: >-
+            The agent goes on with what it has, but handlers, checks and joins wait. Its log and
+            `swim info` say what is short. Raise that limit, such as `LimitNOFILE` or `TasksMax`.
 
       - alert: SwimCertificateExpires
         expr: swim_certificate_expires_soon == 1
