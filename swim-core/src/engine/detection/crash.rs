@@ -53,6 +53,8 @@ pub(crate) enum Refusal {
 
 /// Time for which a sign counts. The verdict needs a second of it, unless this node is overloaded.
 const SIGN_LIFETIME: Duration = Duration::from_secs(30);
+/// Trouble that began this long before a close has another cause than the same crash.
+const SAME_CRASH: Duration = Duration::from_secs(1);
 
 /// The way in which the present run of a member has treated this node's streams.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -74,7 +76,7 @@ enum Sign {
 #[derive(Debug, Default, Clone, Copy)]
 struct Evidence {
     sign: Option<(Sign, Time)>,
-    was_refused: bool,
+    first_refusal: Option<Time>,
 }
 
 /// The facts that give a refused connection its meaning.
@@ -86,6 +88,8 @@ pub(crate) struct Crashes {
     /// True once any member has accepted a stream. Until then, refusals may all come from this
     /// node's own firewall.
     has_connected: bool,
+    /// The last close of a watch, unless a firewall seemed to be at work or the member had left.
+    last_close: Option<(MemberIdx, Time)>,
     /// When a member that this node watched last turned out to have crashed.
     last_crash: Option<Time>,
 }
@@ -119,22 +123,38 @@ impl Crashes {
     }
 
     /// Records that a member's host has refused this node, or the node that reports its crash.
-    pub(super) fn record_refusal(&mut self, member: MemberIdx) {
-        self.evidence.entry(member).or_default().was_refused = true;
+    pub(super) fn record_refusal(&mut self, now: Time, member: MemberIdx) {
+        self.evidence.entry(member).or_default().first_refusal.get_or_insert(now);
     }
 
-    fn record_sign(&mut self, now: Time, member: MemberIdx, sign: Sign) {
-        // A firewall that has always refused is no evidence.
-        let has_accepted = self.listeners.get(&member) == Some(&Listener::Accepts);
-        if sign == Sign::Closed || has_accepted && !self.has_sign(now, member) {
-            self.evidence.entry(member).or_default().sign = Some((sign, now));
+    fn has_accepted(&self, member: MemberIdx) -> bool {
+        self.listeners.get(&member) == Some(&Listener::Accepts)
+    }
+
+    fn record_close(&mut self, now: Time, member: MemberIdx) {
+        self.evidence.entry(member).or_default().sign = Some((Sign::Closed, now));
+        // If other members began to refuse earlier, a firewall may stand before many of them.
+        let is_unexplained = |(&other, evidence): (&MemberIdx, &Evidence)| {
+            let is_old = evidence.first_refusal.is_some_and(|at| now.since(at) > SAME_CRASH);
+            is_old && evidence.sign.is_none() && self.has_accepted(other)
+        };
+        self.last_close = (!self.evidence.iter().any(is_unexplained)).then_some((member, now));
+    }
+
+    /// Records that a member refuses after its watcher has ended. That is no sign if the member has
+    /// never accepted, or was suspect before.
+    fn record_ended_watcher(&mut self, now: Time, member: MemberIdx, suspected: Option<Time>) {
+        let Some((_, close)) = self.last_close else { return };
+        let was_suspect = suspected.is_some_and(|at| close.since(at) > SAME_CRASH);
+        if self.has_accepted(member) && !was_suspect && !self.has_sign(now, member) {
+            self.evidence.entry(member).or_default().sign = Some((Sign::WatcherEnded, now));
         }
     }
 
     /// Records a packet of a member. Returns true if it outweighs refusals. A packet before the
     /// first refusal does not, because it may have been sent before the crash.
     fn record_packet(&mut self, member: MemberIdx) -> bool {
-        let was_refused = self.evidence.get(&member).is_some_and(|it| it.was_refused);
+        let was_refused = self.evidence.get(&member).is_some_and(|it| it.first_refusal.is_some());
         if was_refused {
             self.evidence.remove(&member);
             self.listeners.insert(member, Listener::BehindFirewall);
@@ -152,11 +172,17 @@ impl Crashes {
         }
     }
 
-    /// Drops the evidence against a member that is gone.
-    pub(super) fn record_end(&mut self, now: Time, member: MemberIdx, state: MemberState) {
-        let was_closed = self.sign(now, member) == Some(Sign::Closed);
-        let was_refused = self.evidence.remove(&member).is_some_and(|it| it.was_refused);
-        if state == MemberState::Dead && was_closed && was_refused {
+    /// Drops the evidence against a member whose run has ended. `has_left` is false after a death
+    /// or a restart, which then confirm a crash.
+    pub(crate) fn record_end(&mut self, now: Time, member: MemberIdx, has_left: bool) {
+        let evidence = self.evidence.remove(&member).unwrap_or_default();
+        // The first packet of a new run has removed the evidence.
+        let last_close = self.last_close.filter(|&(closed, _)| closed == member);
+        let was_closed = last_close.is_some_and(|(_, at)| now.since(at) < SIGN_LIFETIME)
+            || matches!(evidence.sign, Some((Sign::Closed, _)));
+        if has_left {
+            self.last_close.take_if(|(closed, _)| *closed == member);
+        } else if was_closed {
             self.last_crash = Some(now);
         }
     }
@@ -209,12 +235,13 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
                 return false;
             }
             Connection::NotOpened => return false,
-            Connection::Closed => crashes.record_sign(now, member, Sign::Closed),
+            Connection::Closed => crashes.record_close(now, member),
             Connection::Refused | Connection::RefusedAfterClose => {
                 if connection == Connection::RefusedAfterClose {
-                    crashes.record_sign(now, member, Sign::WatcherEnded);
+                    let suspected = self.detection.suspicions.get(member).map(|it| it.started);
+                    crashes.record_ended_watcher(now, member, suspected);
                 }
-                crashes.record_refusal(member);
+                crashes.record_refusal(now, member);
                 // A host that refuses is reachable, so this node is not isolated.
                 if crashes.has_connected {
                     self.detection.receive_clock.record_message(now, self.cx.config.probe_interval);

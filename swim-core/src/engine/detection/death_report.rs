@@ -116,7 +116,7 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         if self.cx.table.state(member) == Some(MemberState::Dead) {
             suspicions.crashed.insert(member);
         } else if suspicions.reports.contains_key(&member) && suspicions.crashed.insert(member) {
-            self.detection.crashes.record_refusal(member);
+            self.detection.crashes.record_refusal(now, member);
             // An earlier report without the mark may wait for the end of the pause.
             if self.detection.suspicions.get(member).is_some() {
                 self.check_again(now, member, Duration::ZERO);

@@ -278,6 +278,7 @@ impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
         self.detection.suspicions.end_confirmed_alive(member, &mut self.cx.deadlines);
         self.detection.suspicions.crashed.remove(&member);
         if restarted {
+            self.detection.crashes.record_end(now, member, false);
             self.detection.crashes.remove(member);
         }
         self.membership.tombstones.remove(member, &mut self.cx.deadlines);
