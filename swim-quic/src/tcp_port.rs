@@ -1,18 +1,20 @@
 //! The TCP port beside QUIC. It serves watches, and plain streams while a cluster changes to QUIC.
 //!
 //! A watch is a TLS handshake with both certificates, and one byte by which the server grants it.
-//! Nothing follows. The server closes a granted watch only when it ends or the watch has expired,
-//! so the client can take an earlier close for a sign of a crash.
+//! Nothing follows. The server writes a further byte before it closes a watch, so the client can
+//! take any other close for a sign of a crash.
 
+use std::cmp::Reverse;
 use std::collections::VecDeque;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use swim_transport::Transport;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
-use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::sync::{Mutex, mpsc, oneshot};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
@@ -30,12 +32,15 @@ const TLS_HANDSHAKE: u8 = 0x16;
 const TLS_ALERT: [u8; 7] = [0x15, 3, 3, 0, 2, 2, 40];
 const GRANT: u8 = 1;
 /// Maximum number of watches. A node has one, and more for a moment when its neighbours check it.
+/// A further one replaces the oldest.
 const MAX_WATCHES: usize = 32;
 /// Time after which a watch is closed. Nodes replace theirs sooner.
-const WATCH_LIFETIME: Duration = Duration::from_secs(240);
+const WATCH_LIFETIME: Duration = Duration::from_secs(3_600);
 /// Maximum number of new connections, which are neither a watch nor passed on yet. A further one
-/// replaces the oldest, once that has had its minimum time.
+/// replaces the oldest of the host that has most.
 const MAX_NEW: usize = 64;
+/// While no host has more than this number, each connection gets its minimum time.
+const FEW: usize = 4;
 const MIN_TIME: Duration = Duration::from_millis(250);
 /// Maximum time of a new connection.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -49,7 +54,7 @@ type PlainStream<S> = io::Result<(QuicStream<S>, SocketAddr)>;
 pub(crate) struct TcpPort<S> {
     task: AbortHandle,
     plain: Mutex<mpsc::Receiver<PlainStream<S>>>,
-    watches: Arc<Semaphore>,
+    is_watched: Arc<AtomicBool>,
 }
 
 /// State that the connections of the port share.
@@ -57,7 +62,7 @@ struct Server<S> {
     shared: Arc<Shared>,
     mode: Arc<CurrentMode>,
     plain: mpsc::Sender<PlainStream<S>>,
-    watches: Arc<Semaphore>,
+    is_watched: Arc<AtomicBool>,
     /// Locked during the pause before a handshake.
     turn: Mutex<()>,
 }
@@ -70,16 +75,16 @@ impl<S: AsyncRead + AsyncWrite + Send + Unpin + 'static> TcpPort<S> {
         mode: &Arc<CurrentMode>,
     ) -> Self {
         let (sender, plain) = mpsc::channel(1);
-        let watches = Arc::new(Semaphore::new(MAX_WATCHES));
+        let is_watched = Arc::default();
         let server = Server {
             shared: Arc::clone(shared),
             mode: Arc::clone(mode),
             plain: sender,
-            watches: Arc::clone(&watches),
+            is_watched: Arc::clone(&is_watched),
             turn: Mutex::default(),
         };
         let task = tokio::spawn(Arc::new(server).accept(inner)).abort_handle();
-        Self { task, plain: Mutex::new(plain), watches }
+        Self { task, plain: Mutex::new(plain), is_watched }
     }
 
     /// Waits for the next stream without TLS. This is cancel safe.
@@ -88,7 +93,7 @@ impl<S: AsyncRead + AsyncWrite + Send + Unpin + 'static> TcpPort<S> {
     }
 
     pub(crate) fn is_watched(&self) -> bool {
-        self.watches.available_permits() < MAX_WATCHES
+        self.is_watched.load(Relaxed)
     }
 }
 
@@ -100,27 +105,38 @@ impl<S> Drop for TcpPort<S> {
 
 impl<S: AsyncRead + AsyncWrite + Send + Unpin + 'static> Server<S> {
     async fn accept(self: Arc<Self>, inner: Arc<impl Transport<Stream = S>>) {
+        let mut new: VecDeque<NewConnection> = VecDeque::new();
+        let mut evictions: VecDeque<oneshot::Sender<()>> = VecDeque::new();
+        // Dropped first, so that the end of this node is no eviction.
         let (mut handshakes, mut watches) = (JoinSet::new(), JoinSet::new());
-        let mut new: VecDeque<(Instant, AbortHandle)> = VecDeque::new();
         loop {
-            new.retain(|(_, task)| !task.is_finished());
-            let room_at = new.front().filter(|_| new.len() == MAX_NEW).map(|it| it.0 + MIN_TIME);
+            new.retain(|it| !it.task.is_finished());
+            evictions.retain(|eviction| !eviction.is_closed());
+            self.is_watched.store(!evictions.is_empty(), Relaxed);
+            let replaced = next_to_replace(&new);
+            let room_at = replaced.map_or_else(Instant::now, |(_, due)| due);
             tokio::select! {
                 // In a fixed order, so that equal seeds give equal runs.
                 biased;
                 Some(ended) = handshakes.join_next() => {
                     if let Ok(Ok(Ok(Some(watch)))) = ended {
-                        watches.spawn(stay_open(watch));
+                        let (eviction, evicted) = oneshot::channel();
+                        watches.spawn(stay_open(watch, evicted));
+                        evictions.push_back(eviction);
+                        evictions.drain(..evictions.len().saturating_sub(MAX_WATCHES));
                     }
                 }
                 Some(_) = watches.join_next() => {}
-                () = sleep_until(room_at.unwrap_or_else(Instant::now)), if room_at.is_some() => {
-                    new.pop_front().into_iter().for_each(|(_, oldest)| oldest.abort());
+                () = sleep_until(room_at), if replaced.is_some() => {
+                    if let Some(connection) = replaced.and_then(|(at, _)| new.remove(at)) {
+                        connection.task.abort();
+                    }
                 }
-                accepted = inner.accept(), if room_at.is_none() => match accepted {
+                accepted = inner.accept(), if replaced.is_none() => match accepted {
                     Ok((stream, from)) => {
                         let served = timeout(TIMEOUT, Arc::clone(&self).serve(stream, from));
-                        new.push_back((Instant::now(), handshakes.spawn(served)));
+                        let task = handshakes.spawn(served);
+                        new.push_back(NewConnection { host: from.ip(), since: Instant::now(), task });
                     }
                     // The node pauses before it asks again, and so does this loop.
                     Err(error) => drop(self.plain.send(Err(error)).await),
@@ -134,7 +150,7 @@ impl<S: AsyncRead + AsyncWrite + Send + Unpin + 'static> Server<S> {
         self: Arc<Self>,
         mut stream: S,
         from: SocketAddr,
-    ) -> io::Result<Option<Watch<S>>> {
+    ) -> io::Result<Option<QuicStream<S>>> {
         let first = stream.read_u8().await?;
         let mut stream = QuicStream(Kind::Plain { stream, unread: Some(first) });
         if first != TLS_HANDSHAKE {
@@ -151,22 +167,40 @@ impl<S: AsyncRead + AsyncWrite + Send + Unpin + 'static> Server<S> {
         sleep(HANDSHAKE_PAUSE).await;
         drop(turn);
         let (_, settings) = tls_settings(&self.shared.identity());
-        let stream = TlsAcceptor::from(Arc::new(settings)).accept(stream).await?;
-        let permit = Arc::clone(&self.watches).try_acquire_owned().ok();
-        Ok(permit.map(|permit| (Box::new(stream), permit)))
+        let mut stream = TlsAcceptor::from(Arc::new(settings)).accept(stream).await?;
+        stream.write_u8(GRANT).await?;
+        stream.flush().await?;
+        Ok(Some(stream.into_inner().0))
     }
 }
 
-type Watch<S> = (Box<tokio_rustls::server::TlsStream<QuicStream<S>>>, OwnedSemaphorePermit);
+struct NewConnection {
+    host: IpAddr,
+    since: Instant,
+    task: AbortHandle,
+}
 
-/// Grants a watch, and leaves it open until the peer closes it or writes to it.
-async fn stay_open<S: AsyncRead + AsyncWrite + Unpin>((mut stream, _permit): Watch<S>) {
-    let served = async move {
-        stream.write_u8(GRANT).await?;
-        stream.flush().await?;
-        stream.into_inner().0.read_u8().await
-    };
-    let _ = timeout(WATCH_LIFETIME, served).await;
+/// Returns which connection must make room and when, or `None` if there is room.
+fn next_to_replace(new: &VecDeque<NewConnection>) -> Option<(usize, Instant)> {
+    if new.len() < MAX_NEW {
+        return None;
+    }
+    let share = |at: usize| new.iter().filter(|it| it.host == new[at].host).count();
+    let at = (0..new.len()).max_by_key(|&at| (share(at), Reverse(at)))?;
+    Some((at, new[at].since + if share(at) > FEW { Duration::ZERO } else { MIN_TIME }))
+}
+
+/// Leaves a watch open until the peer closes it or writes to it, or until it is `evicted`.
+async fn stay_open(
+    mut stream: impl AsyncRead + AsyncWrite + Unpin,
+    evicted: oneshot::Receiver<()>,
+) {
+    tokio::select! {
+        biased;
+        _ = stream.read_u8() => return,
+        _ = timeout(WATCH_LIFETIME, evicted) => {}
+    }
+    let _ = timeout(TIMEOUT, stream.write_u8(0)).await;
 }
 
 /// Asks for a watch on a new stream. Returns the stream without TLS, and the peer's names.

@@ -65,18 +65,42 @@ async fn watch_needs_both_certificates_and_carries_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn silent_connections_delay_no_watch_for_long() {
+async fn flooding_host_delays_no_watch_for_long() {
+    // Nothing, or the first byte of a handshake.
+    for bytes in [&[][..], &[0x16]] {
+        let (network, authority) = (Network::new(), Authority::new());
+        let _server = transport(&network, 1, authority.identity("n1"), Mode::Require);
+        let flooder = network.bind(addr(2)).unwrap();
+        let flood = tokio::spawn(async move {
+            let mut open = Vec::new();
+            loop {
+                let mut stream = flooder.connect(addr(1)).await.unwrap();
+                stream.write_all(bytes).await.unwrap();
+                open.push(stream);
+                sleep(SECOND / 500).await;
+            }
+        });
+        sleep(SECOND).await;
+        let client = transport(&network, 3, authority.identity("n3"), Mode::Require);
+        let since = Instant::now();
+        client.open_watch(addr(1)).await.unwrap();
+        assert!(since.elapsed() < SECOND && !flood.is_finished(), "{:?}", since.elapsed());
+        flood.abort();
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn replaced_watch_ends_with_a_byte() {
     let (network, authority) = (Network::new(), Authority::new());
     let _server = transport(&network, 1, authority.identity("n1"), Mode::Require);
-    let (silent_host, mut silent) = (network.bind(addr(2)).unwrap(), Vec::new());
-    for _ in 0..100 {
-        silent.push(silent_host.connect(addr(1)).await.unwrap());
-        tokio::task::yield_now().await;
+    let client = transport(&network, 2, authority.identity("n2"), Mode::Require);
+    let mut watches = Vec::new();
+    for _ in 0..33 {
+        watches.push(client.open_watch(addr(1)).await.unwrap().0);
     }
-    let since = Instant::now();
-    let client = transport(&network, 3, authority.identity("n3"), Mode::Require);
-    client.open_watch(addr(1)).await.unwrap();
-    assert!(since.elapsed() < SECOND, "{:?}", since.elapsed());
+    let mut rest = Vec::new();
+    watches[0].read_to_end(&mut rest).await.unwrap();
+    assert_eq!(rest, [0]);
 }
 
 #[tokio::test]
