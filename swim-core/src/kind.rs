@@ -7,7 +7,7 @@
 use crate::message_ref::MessageRef;
 
 /// The meaning of a sequence number. An answer repeats that of its request, except for
-/// [`Refused`](Self::Refused) and [`Grant`](Self::Grant).
+/// [`Refused`](Self::Refused) and the grants.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Seq {
     /// The number of a ping in a probe. A node counts from below 2^20, and never reaches 2^61.
@@ -24,6 +24,8 @@ pub enum Seq {
     Watch,
     /// Answers a `Watch`: the stream stays open.
     Grant,
+    /// Goes before a `Grant`: the stream stays open for an hour, and not only for 200 seconds.
+    LongGrant,
     /// Goes with the question whether a member is still at its address.
     Namesake,
     /// The random number of a challenge. Its highest bit is set when it is written.
@@ -46,6 +48,7 @@ impl Seq {
             (0b100, 2) => Self::Watch,
             (0b100, 3) => Self::Grant,
             (0b100, 4) => Self::Namesake,
+            (0b100, 5) => Self::LongGrant,
             _ => Self::Cookie(seq),
         }
     }
@@ -62,6 +65,7 @@ impl Seq {
             Self::Watch => (0b100, 2),
             Self::Grant => (0b100, 3),
             Self::Namesake => (0b100, 4),
+            Self::LongGrant => (0b100, 5),
             Self::Cookie(random) => (0b100, random),
         };
         kind << NUMBER_BITS | number

@@ -13,9 +13,11 @@ use crate::clock::{Moment, NodeClock};
 use crate::error::{JoinError, Joined};
 use crate::requests::types::{IncomingRequest, RequestError, RequestId};
 use crate::stored::Change;
+use crate::transport::StreamId;
 
 /// An event of a node; from [`NodeCore::poll_event`](crate::NodeCore::poll_event). A node with
-/// seeds needs an answer to [`LookUp`](Self::LookUp). The caller may ignore all other events.
+/// seeds needs an answer to [`LookUp`](Self::LookUp). The caller may ignore all other events,
+/// except that it should [close watches](Self::CloseWatch).
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub enum Event {
@@ -46,6 +48,8 @@ pub enum Event {
     LookUp(Vec<String>),
     /// A call of [`join`](crate::NodeCore::join) has ended.
     JoinEnded(JoinId, Result<Joined, JoinError>),
+    /// Close this [watch](crate::OutboundStream::is_watch), without a further call.
+    CloseWatch(StreamId),
     /// Store this change for the next start.
     Store(Change),
     /// The node has sent its leave message.

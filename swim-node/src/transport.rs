@@ -101,8 +101,8 @@ pub struct OutboundStream {
     /// Whether the stream stays open, so that its end shows a crash of the receiver. Leave its
     /// write half open. If `handle_answer` returns true, wait for the end of the stream until
     /// `timeout`. Report the end as `Ok` only if the peer has closed the stream in order, and has
-    /// written nothing more. A watch replaces the one before it: close that one, without a further
-    /// call.
+    /// written nothing more. Close the stream at [`Event::CloseWatch`](crate::Event::CloseWatch).
+    /// A caller that closes each watch when the next one opens works too, but misses some crashes.
     pub is_watch: bool,
     /// Whether the stream goes to the receiver's [port for watches](TransportInfo::has_watch_port).
     /// It carries no packet. Once it is open, call

@@ -75,8 +75,8 @@
 //! - **Streams**: each carries one request and its answer. The opener connects, writes, shuts down
 //!   its write half and reads. The other node reads, writes, shuts down and drops the stream. There
 //!   may be no answer. If the transport [reports crashes](Transport::reports_crashes), one stream
-//!   of each node stays open and idle after its answer, for up to 200 seconds.
-//! - **Limits**: a node has up to 81 outbound streams open, possibly all to one peer. It gives up
+//!   of each node stays open and idle after its answer, usually for three minutes.
+//! - **Limits**: a node has up to 96 outbound streams open, possibly all to one peer. It gives up
 //!   `connect` after 5 seconds, and an inbound stream whose first byte takes 2 seconds.
 //! - **Errors** of `recv_from` and `accept` are logged, and the node calls them again.
 //! - **End**: the node drops the transport when it stops. Its `Drop` must end its tasks, free the

@@ -191,8 +191,8 @@ pub trait Transport: Send + Sync + 'static {
     /// Opens a stream to the [port for watches](Self::watch_port) of the member at `to`. Returns it
     /// with the names that the peer has proved there.
     ///
-    /// The stream carries nothing. The peer leaves it open for at least 200 seconds, so that an
-    /// earlier end without an error shows the end of its process.
+    /// The stream carries nothing. The peer leaves it open for an hour, or writes a byte before it
+    /// closes it. So any other end without an error shows the end of its process.
     ///
     /// # Errors
     ///

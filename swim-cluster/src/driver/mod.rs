@@ -494,6 +494,7 @@ impl Driver {
             Event::Reply(id, reply) => queries.handle_reply(id, reply),
             Event::Request(request) => self.requests.dispatch(core, request, now()),
             Event::Response(id, result) => self.requests.end(id, result),
+            Event::CloseWatch(id) => self.streams.close_watch(id),
             Event::LookUp(seeds) => self.look_up(seeds),
             Event::JoinEnded(id, result) => self.callers.end_join(id, result),
             Event::Store(change) => {

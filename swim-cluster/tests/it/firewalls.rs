@@ -14,25 +14,29 @@ use swim_wire::encode_frame_header;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::sleep;
 
-use crate::support::{addr, alive};
+use crate::support::{addr, alive, builder};
 
 const SECOND: Duration = Duration::from_secs(1);
 
-/// The arriving traffic that a host rejects. Open streams stay open.
+/// The traffic that a host rejects. Open streams stay open.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Rejects {
     Streams,
     All,
+    /// All, and all that the host itself sends.
+    BothWays,
 }
 
 type Rules = Arc<Mutex<BTreeMap<SocketAddr, Rejects>>>;
 
-/// A transport that obeys the firewalls of the other hosts.
+/// A transport that obeys the firewalls of all hosts.
 struct BehindRules(MemoryTransport, Rules);
 
 impl BehindRules {
     fn rule(&self, to: SocketAddr) -> Option<Rejects> {
-        self.1.lock().unwrap().get(&to).copied()
+        let rules = self.1.lock().unwrap();
+        let own = rules.get(&self.local_addr()).filter(|&&rule| rule == Rejects::BothWays);
+        own.or(rules.get(&to)).copied()
     }
 }
 
@@ -52,7 +56,10 @@ impl Transport for BehindRules {
     }
 
     fn send_to(&self, to: SocketAddr, datagram: &[u8]) -> io::Result<()> {
-        if self.rule(to) == Some(Rejects::All) { Ok(()) } else { self.0.send_to(to, datagram) }
+        match self.rule(to) {
+            Some(Rejects::All | Rejects::BothWays) => Ok(()),
+            Some(Rejects::Streams) | None => self.0.send_to(to, datagram),
+        }
     }
 
     async fn recv_from(&self, buf: &mut BytesMut) -> io::Result<SocketAddr> {
@@ -140,7 +147,6 @@ async fn rejecting_host_lives_until_it_really_crashes() {
         cluster.reject_for(3, seconds * SECOND).await;
     }
     assert_eq!(cluster.deaths(), []);
-    sleep(200 * SECOND).await;
     cluster.reject_for(3, 2 * SECOND).await;
     cluster.crash(3).await;
     sleep(SECOND).await;
@@ -169,6 +175,53 @@ async fn sending_member_survives_the_crash_of_its_watcher() {
         cluster.reject_for(3, 10 * SECOND).await;
         assert_eq!(cluster.deaths(), [("n2".to_owned(), 5)], "seed {seed}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn crash_convicts_nobody_behind_an_earlier_firewall() {
+    // The firewall of the watcher, or that of the member after the crashed one.
+    for (behind_firewall, seed) in [1, 3].into_iter().flat_map(|it| [(it, 1), (it, 2)]) {
+        let mut cluster = Cluster::start(seed).await;
+        cluster.set(behind_firewall, Some(Rejects::BothWays));
+        sleep(if behind_firewall == 1 { 3 } else { 8 } * SECOND).await;
+        cluster.crash(2).await;
+        sleep(20 * SECOND).await;
+        assert!(cluster.deaths().iter().all(|(name, _)| name == "n2"), "{behind_firewall}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn member_that_hangs_past_the_renewal_is_watched() {
+    let mut cluster = Cluster::start(1).await;
+    sleep(150 * SECOND).await;
+    cluster.network.freeze(addr(3));
+    sleep(90 * SECOND).await;
+    cluster.crash(3).await;
+    sleep(2 * SECOND).await;
+    assert_eq!(cluster.deaths(), [("n3".to_owned(), 5)]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn member_after_a_suspect_is_watched() {
+    let mut cluster = Cluster::start(1).await;
+    cluster.network.freeze(addr(2));
+    sleep(8 * SECOND).await;
+    cluster.crash(3).await;
+    sleep(2 * SECOND).await;
+    assert_eq!(cluster.deaths(), [("n3".to_owned(), 4)]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn restart_of_the_first_victim_hides_no_crash() {
+    let mut cluster = Cluster::start(1).await;
+    cluster.crash(3).await;
+    cluster.crash(2).await;
+    sleep(SECOND / 10).await;
+    let options = Options { boot_epoch: u32::MAX / 2 + 1, ..Options::lan() };
+    let restarted = builder(&cluster.network, 2).options(options).tolerate_pause(120 * SECOND);
+    let _restarted = restarted.spawn().await.unwrap();
+    sleep(3 * SECOND).await;
+    assert_eq!(cluster.deaths(), [("n3".to_owned(), 4)]);
 }
 
 #[tokio::test(start_paused = true)]

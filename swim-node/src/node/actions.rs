@@ -181,8 +181,12 @@ impl NodeCore {
             matches!(event.kind, EventKind::Joined | EventKind::Died | EventKind::Left)
                 || event.reason == Reason::Restarted
                 || event.old_address.is_some();
-        if let Some(watcher) = self.watcher.as_mut().filter(|_| is_new_run) {
-            watcher.note_change(self.env.now);
+        match &mut self.watcher {
+            Some(watcher) if is_new_run => watcher.note_change(self.env.now),
+            Some(watcher) if event.old_state != event.state => {
+                watcher.note_state(event.address, self.env.now);
+            }
+            _ => {}
         }
         self.renewal.after_refutation(&self.env, &event);
         self.view.handle_event(&mut self.env, event);

@@ -5,7 +5,7 @@
 use std::net::SocketAddr;
 use std::time::Instant;
 
-use swim_core::Connection;
+use swim_core::{Connection, Seq};
 
 use crate::node::NodeCore;
 use crate::outbox::streams::{OpenStream, Purpose};
@@ -22,7 +22,9 @@ impl NodeCore {
                 names.iter().any(|proved| env.transport.matches_name(proved, member.id.as_str()))
             });
             if let Some(watcher) = watcher.as_mut().filter(|_| is_member) {
-                watcher.handle_acceptance(stream.to, stream.purpose == Purpose::Watch);
+                let is_watch = stream.purpose == Purpose::Watch;
+                let seq = if is_watch { Seq::LongGrant } else { Seq::StreamCheck };
+                watcher.handle_acceptance(stream.to, seq, env.now);
                 node.report_acceptance(&stream);
             }
             node.is_watch(id)

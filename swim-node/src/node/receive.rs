@@ -113,9 +113,9 @@ impl NodeCore {
         match Kind::read(message) {
             Kind::Ack(Seq::Reachability, _) => joiner.reachability.handle_ack(env, packet.from),
             Kind::Ack(Seq::Namesake, name) => guard.namesakes.handle_ack(packet.from, name),
-            Kind::Ack(seq @ (Seq::StreamCheck | Seq::Watch | Seq::Grant), _) => {
+            Kind::Ack(seq @ (Seq::StreamCheck | Seq::Watch | Seq::Grant | Seq::LongGrant), _) => {
                 if let (Some(watcher), Via::Answer { .. }) = (watcher, packet.via) {
-                    watcher.handle_acceptance(packet.from, seq == Seq::Grant);
+                    watcher.handle_acceptance(packet.from, seq, env.now);
                 }
             }
             Kind::Ping(Seq::Watch, _)
@@ -125,8 +125,11 @@ impl NodeCore {
             {
                 watcher.iter_mut().for_each(|watcher| watcher.record_grant(env.now));
                 packet.is_watch = true;
-                let grant = Kind::Ack(Seq::Grant, env.own_name()).write();
-                outbox.reply(packet.from, grant, &mut packet.origin);
+                // Agents of 0.3.0 know only the second.
+                for seq in [Seq::LongGrant, Seq::Grant] {
+                    let grant = Kind::Ack(seq, env.own_name()).write();
+                    outbox.reply(packet.from, grant, &mut packet.origin);
+                }
             }
             Kind::Ack(Seq::Cookie(cookie), name) => {
                 if let Some(response) = guard.handle_response((env, joiner, outbox), cookie, name) {

@@ -10,8 +10,9 @@ use crate::encryption::Carrier;
 use crate::guard::challenge::address::STREAM_TIMEOUT;
 use crate::transport::{OutboundStream, StreamId};
 
-/// Age at which both ends close a watch that was not replaced.
-pub(crate) const WATCH_LIFETIME: Duration = Duration::from_secs(200);
+/// Age at which both ends close a watch that was not replaced. A member that hangs grants no new
+/// watch, and may be killed much later.
+pub(crate) const WATCH_LIFETIME: Duration = Duration::from_secs(3_600);
 /// Maximum streams that this node opens at a time. Packets beyond that are dropped, except for
 /// [`Purpose::Transfer`]. Authors of transports read this number, the timeouts and
 /// `MAX_SEPARATE_STREAMS` in the documentation of `swim-transport`.
@@ -21,8 +22,8 @@ const FOR_PROBES: usize = 16;
 /// Number of further streams that gossip and transfers must leave free for requests, so that they
 /// delay no join. Lost gossip is repeated by the next comparison of views, and transfers wait.
 const FOR_REQUESTS: usize = 16;
-/// Maximum further streams that validate addresses, and as many for extensions and for neighbours.
-/// They are separate, so that they delay nothing else.
+/// Maximum further streams that validate addresses, and as many for extensions, for checks of
+/// neighbours and for watches. They are separate, so that they delay nothing else.
 const MAX_SEPARATE_STREAMS: usize = 8;
 /// Maximum streams with frames to one member, so that a frozen one does not occupy all of them. It
 /// also leaves the receiver slots for probes.
@@ -76,7 +77,7 @@ impl Purpose {
             Self::Validate => (1, MAX_SEPARATE_STREAMS),
             Self::Frame => (2, MAX_SEPARATE_STREAMS),
             Self::Check => (3, MAX_SEPARATE_STREAMS),
-            Self::Watch => (4, 1),
+            Self::Watch => (4, MAX_SEPARATE_STREAMS),
             Self::PortProbe => (5, FOR_PROBES),
         }
     }

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use bytes::BytesMut;
-use swim_node::OutboundStream;
+use swim_node::{OutboundStream, StreamId};
 use tokio::sync::oneshot;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::timeout;
@@ -21,13 +21,12 @@ pub(crate) struct OutboundStreams {
     pub(crate) transport: Arc<dyn DynTransport>,
     pub(crate) exchange: Arc<Exchange>,
     tasks: JoinSet<()>,
-    /// The task of the latest watch.
-    watch: Option<AbortHandle>,
+    watches: Vec<(StreamId, AbortHandle)>,
 }
 
 impl OutboundStreams {
     pub(crate) fn new(transport: Arc<dyn DynTransport>, exchange: Arc<Exchange>) -> Self {
-        Self { transport, exchange, tasks: JoinSet::new(), watch: None }
+        Self { transport, exchange, tasks: JoinSet::new(), watches: Vec::new() }
     }
 
     /// Sends `packet` to `to` on a new stream, and reports its answers and its end to the driver.
@@ -51,11 +50,14 @@ impl OutboundStreams {
             let _ = exchange.inputs.send(end).await;
         };
         let task = self.tasks.spawn(task.in_current_span());
-        if stream.is_watch
-            && let Some(former) = self.watch.replace(task)
-        {
-            former.abort();
+        if stream.is_watch {
+            self.watches.retain(|(_, task)| !task.is_finished());
+            self.watches.push((stream.id, task));
         }
+    }
+
+    pub(crate) fn close_watch(&mut self, id: StreamId) {
+        self.watches.iter().filter(|(watch, _)| *watch == id).for_each(|(_, task)| task.abort());
     }
 
     /// Reports a stream as failed without opening it, because the host has lost the node's address.

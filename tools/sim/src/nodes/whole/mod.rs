@@ -108,7 +108,10 @@ impl WholeNode {
     /// Passes all outputs of the member to the world.
     fn pass_on_outputs(&mut self, now: Instant, io: &mut Io<WirePacket>) {
         while let Some(event) = self.core.poll_event() {
-            events::report(event, self.me, io);
+            match event {
+                swim_node::Event::CloseWatch(id) => self.outbound.close(id),
+                event => events::report(event, self.me, io),
+            }
         }
         loop {
             let mut packet = io.packet();

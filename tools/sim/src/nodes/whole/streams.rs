@@ -20,22 +20,20 @@ pub(super) struct StreamTag {
 pub(super) struct OpenStreams {
     boot: u32,
     deadlines: BTreeMap<StreamId, Instant>,
-    /// The latest watch, with the end of its lifetime.
-    watch: Option<(StreamId, Instant)>,
+    /// The watches, with the ends of their lifetimes.
+    watches: BTreeMap<StreamId, Instant>,
 }
 
 impl OpenStreams {
     pub(super) fn new(boot: u32) -> Self {
-        Self { boot, deadlines: BTreeMap::new(), watch: None }
+        Self { boot, deadlines: BTreeMap::new(), watches: BTreeMap::new() }
     }
 
     pub(super) fn open(&mut self, stream: OutboundStream, now: Instant) -> StreamTag {
         let timeout = stream.timeout.min(HANDSHAKE + stream.first_byte_timeout);
         self.deadlines.insert(stream.id, now + timeout);
-        if stream.is_watch
-            && let Some((former, _)) = self.watch.replace((stream.id, now + stream.timeout))
-        {
-            self.close(former);
+        if stream.is_watch {
+            self.watches.insert(stream.id, now + stream.timeout);
         }
         StreamTag { boot: self.boot, id: stream.id }
     }
@@ -45,20 +43,21 @@ impl OpenStreams {
         (tag.boot == self.boot && self.deadlines.contains_key(&tag.id)).then_some(tag.id)
     }
 
-    /// Leaves an answered stream open if it is the watch. Returns false for another one.
+    /// Leaves an answered stream open if it is a watch. Returns false for another one.
     pub(super) fn keep_watch(&mut self, id: StreamId) -> bool {
-        let Some((_, end)) = self.watch.filter(|(watch, _)| *watch == id) else { return false };
+        let Some(&end) = self.watches.get(&id) else { return false };
         self.deadlines.insert(id, end);
         true
     }
 
     pub(super) fn close(&mut self, id: StreamId) {
+        self.watches.remove(&id);
         self.deadlines.remove(&id);
     }
 
     pub(super) fn close_expired(&mut self, now: Instant) -> Option<StreamId> {
         let (&id, _) = self.deadlines.iter().find(|(_, deadline)| **deadline <= now)?;
-        self.deadlines.remove(&id);
+        self.close(id);
         Some(id)
     }
 
