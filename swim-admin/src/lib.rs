@@ -19,9 +19,6 @@ pub mod flags;
 mod host;
 mod listener;
 mod metrics;
-#[cfg(feature = "server")]
-#[doc(hidden)]
-pub mod open_files;
 mod openapi;
 #[doc(hidden)]
 pub mod patterns;
@@ -33,6 +30,8 @@ pub mod routes;
 #[cfg(feature = "server")]
 #[doc(hidden)]
 pub mod server;
+#[cfg(feature = "server")]
+mod spare_descriptor;
 #[doc(hidden)]
 pub mod time;
 

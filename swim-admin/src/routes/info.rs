@@ -7,7 +7,7 @@ use axum::Json;
 use axum::extract::State;
 use schemars::{JsonSchema, schema_for};
 use serde::{Deserialize, Serialize};
-use swim_cluster::diagnostics::Coordinate;
+use swim_cluster::diagnostics::{Coordinate, WatchState};
 
 use crate::body::Parameters;
 use crate::openapi::Operation;
@@ -93,6 +93,10 @@ pub struct InfoBody {
     /// A member that is silent for less than this is not reported dead.
     #[serde(default)]
     pub tolerate_pause_ms: u64,
+    /// Whether other members would report a crash of the agent before that pause is over. Agents
+    /// before 0.4.0 do not say.
+    #[serde(default)]
+    pub watch: Option<WatchBody>,
     /// Number of members in each state. Dead members are listed for a day by default.
     pub members: MemberCounts,
     /// Size of the member table, including dead members that are not removed yet.
@@ -139,6 +143,10 @@ pub struct InfoBody {
     /// time. Other members may suspect it after that.
     #[serde(default)]
     pub standstill: Option<StandstillBody>,
+    /// Last time that the agent was short of file descriptors, threads, ports or memory. It goes on
+    /// with what it has, and recovers by itself.
+    #[serde(default)]
+    pub last_shortage: Option<ShortageBody>,
     /// Members that were live before this agent restarted and have not been seen since. Needs a
     /// data directory. swim force-leave removes one.
     #[serde(default)]
@@ -158,12 +166,32 @@ pub struct InfoBody {
     pub glossary: Option<BTreeMap<String, String>>,
 }
 
+/// The idle connection by which another member notices a crash of the agent.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Watch")]
+pub struct WatchBody {
+    /// false if a crash of the agent is reported only after the tolerated pause.
+    pub watched: bool,
+    /// The reason, for people.
+    pub why: String,
+}
+
 /// A time in which the process was paused or had no CPU time.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Standstill")]
 pub struct StandstillBody {
     pub lasted_ms: u64,
     /// Milliseconds since it ended.
+    pub age_ms: u64,
+}
+
+/// A resource that the agent has lacked.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Shortage")]
+pub struct ShortageBody {
+    /// Its name, such as "file descriptors".
+    pub resource: String,
+    /// Milliseconds since a call last failed for lack of it.
     pub age_ms: u64,
 }
 
@@ -282,6 +310,10 @@ pub(crate) async fn info(
         probe_interval_ms: millis(info.probe_interval),
         suspicion_timeout_ms: millis(info.suspicion_timeout),
         tolerate_pause_ms: millis(info.tolerate_pause),
+        watch: Some(WatchBody {
+            watched: info.watch == WatchState::Watched,
+            why: info.watch.to_string(),
+        }),
         updates_waiting: info.updates_waiting,
         events_waiting: info.notices_waiting,
         notices_waiting: info.notices_waiting,
@@ -299,6 +331,10 @@ pub(crate) async fn info(
         counters: counters.into_iter().map(|(name, counter)| (name, counter.value)).collect(),
         standstill: info.standstill.map(|last| StandstillBody {
             lasted_ms: millis(last.lasted),
+            age_ms: millis(last.ago),
+        }),
+        last_shortage: info.last_shortage.map(|last| ShortageBody {
+            resource: last.shortage.resource().to_owned(),
             age_ms: millis(last.ago),
         }),
         members_missing: MissingBody {

@@ -18,14 +18,13 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 use tracing::{error, warn};
 
+use crate::agent::shares::{CATALOG_DISK_THREADS, Listeners, Shares};
 use crate::settings::Settings;
 
 /// Time limit for the last write.
 const SAVE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Time limit for killing the commands of checks.
 const STOP_TIMEOUT: Duration = Duration::from_millis(200);
-/// Maximum number of threads that resolve the names in checks, or wait for the disk.
-const BLOCKING_THREADS: usize = 8;
 
 /// The bound ports, which answer nothing yet.
 pub(crate) struct Ports {
@@ -52,6 +51,10 @@ impl Ports {
         })
     }
 
+    pub(super) fn listeners(&self) -> Listeners {
+        Listeners { dns: self.dns.is_some(), consul: self.consul.is_some() }
+    }
+
     /// Returns the lines for the banner.
     pub(crate) fn addresses(&self) -> Vec<(&'static str, SocketAddr)> {
         let dns = self.dns.as_ref().map(|server| ("dns", server.local_addr()));
@@ -63,7 +66,7 @@ impl Ports {
 /// Starts a runtime on a thread of its own.
 fn spawn_thread(name: &str) -> io::Result<(Handle, Stop)> {
     let mut builder = runtime::Builder::new_current_thread();
-    let runtime = builder.enable_all().max_blocking_threads(BLOCKING_THREADS).build()?;
+    let runtime = builder.enable_all().max_blocking_threads(CATALOG_DISK_THREADS).build()?;
     let (handle, (mut ended, stop)) = (runtime.handle().clone(), oneshot::channel());
     let (alive, is_dead) = oneshot::channel::<()>();
     thread::Builder::new().name(name.to_owned()).spawn(move || {
@@ -89,9 +92,10 @@ pub(crate) struct Services {
 
 impl Services {
     /// Starts the checks and the servers. Handlers subscribe to instances by `changes`.
-    pub(crate) async fn start(
+    pub(super) async fn start(
         (node, settings): (&Node, &Settings),
         ports: Ports,
+        shares: Shares,
         changes: mpsc::UnboundedReceiver<Subscription>,
     ) -> Result<Self, Failure> {
         let failed = cannot("start the catalog");
@@ -104,10 +108,11 @@ impl Services {
         });
         let catalog = started.await.map_err(|error| failed(error.into()))?;
         catalog.set_policy(policy).await;
+        catalog.limit_checks(shares.checks);
         let configured = catalog.configure(settings.services.clone()).await;
         configured.map_err(|error| Failure::Usage(format!("services: {error}")))?;
         runtime.spawn(swim_handlers::services::forward(catalog.clone(), changes));
-        let servers = serve(&catalog, settings, ports).map_err(failed)?;
+        let servers = serve(&catalog, settings, ports, shares).map_err(failed)?;
         Ok(Self { catalog, checks, _servers: servers })
     }
 
@@ -131,7 +136,12 @@ fn policy(node: &Node, settings: &Settings) -> Policy {
     policy
 }
 
-fn serve(catalog: &Catalog, settings: &Settings, ports: Ports) -> io::Result<Vec<Stop>> {
+fn serve(
+    catalog: &Catalog,
+    settings: &Settings,
+    ports: Ports,
+    shares: Shares,
+) -> io::Result<Vec<Stop>> {
     let mut threads = Vec::new();
     let log = |server: &str, ended: io::Result<()>| {
         if let Err(error) = ended {
@@ -140,14 +150,15 @@ fn serve(catalog: &Catalog, settings: &Settings, ports: Ports) -> io::Result<Vec
     };
     if let Some(server) = ports.dns {
         let domain = settings.dns_domain.clone();
-        let serving = server.serve(Responder::new(catalog.clone(), domain));
+        let responder = Responder::new(catalog.clone(), domain);
+        let serving = server.max_connections(shares.dns).serve(responder);
         let (runtime, stop) = spawn_thread("dns")?;
         runtime.spawn(async move { log("DNS", serving.await) });
         threads.push(stop);
     }
     if let Some(listener) = ports.consul {
         let token = settings.http_token_file.as_ref().map(|file| file.token.clone());
-        let serving = consul::serve(listener, catalog.clone(), token);
+        let serving = consul::serve(listener, catalog.clone(), token, shares.consul);
         let (runtime, stop) = spawn_thread("consul")?;
         runtime.spawn(async move { log("Consul's clients", serving.await) });
         threads.push(stop);

@@ -6,6 +6,7 @@ mod catalog;
 pub(crate) mod logging;
 mod orphans;
 mod reload;
+mod shares;
 mod systemd;
 
 use std::cell::Cell;
@@ -17,23 +18,18 @@ use swim_admin::{Admin, EndpointSettings, LeaveRequest};
 use swim_cli::output::failure::{Failure, cannot};
 use swim_cli::output::{log_line, printable};
 use swim_cli::signals::{Hangups, Signals};
+use swim_cluster::swim_transport::blocking;
 use swim_cluster::{Node, SpawnError};
 use swim_handlers::{Handlers, Surroundings};
 use tokio::sync::mpsc;
-use tokio::{runtime, task, time};
+use tokio::{runtime, time};
 use tracing::{info, warn};
 
 use crate::early_signals::EarlySignals;
 use crate::settings::{self, Certificates, Flags, Loaded, Scope, Settings, Tls};
 use logging::{Log, LogFormat};
 use reload::{Reload, Targets};
-
-/// Maximum number of threads for blocking work, such as filters over all members and reading files.
-/// Tokio's default of 512 exceeds the task limit of many services.
-const BLOCKING_THREADS: usize = 16;
-
-/// Number of files that an agent may need to have open. The default limit of macOS is 256.
-const OPEN_FILES: usize = 1_024;
+use shares::{BLOCKING_THREADS, Shares};
 
 /// Time limit for the leave. With the API and the log, a stop then takes less than 10 s.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(7);
@@ -72,11 +68,11 @@ pub(crate) fn run(args: Args, early_signals: EarlySignals) -> Result<(), Failure
     for warning in &loaded.warnings {
         warn!("{}", printable(warning));
     }
-    swim_admin::open_files::allow(OPEN_FILES);
+    let open_files = shares::raise_limit();
     let mut runtime = runtime::Builder::new_current_thread();
     let runtime = runtime.enable_all().max_blocking_threads(BLOCKING_THREADS).build();
     let runtime = runtime.map_err(cannot("start"))?;
-    let done = runtime.block_on(serve(flags, loaded, log.clone(), early_signals));
+    let done = runtime.block_on(serve(flags, loaded, open_files, log.clone(), early_signals));
     // An open DNS lookup must not delay the exit.
     runtime.shutdown_background();
     log.finish();
@@ -86,6 +82,7 @@ pub(crate) fn run(args: Args, early_signals: EarlySignals) -> Result<(), Failure
 async fn serve(
     flags: Flags,
     Loaded { settings, tls, .. }: Loaded,
+    open_files: usize,
     log: Log,
     early_signals: EarlySignals,
 ) -> Result<(), Failure> {
@@ -96,6 +93,10 @@ async fn serve(
     let certificates = Certificates::default();
     #[cfg(feature = "catalog")]
     let ports = catalog::Ports::bind(&settings)?;
+    #[cfg(feature = "catalog")]
+    let shares = Shares::new(open_files, ports.listeners());
+    #[cfg(not(feature = "catalog"))]
+    let shares = Shares::new(open_files, shares::Listeners::default());
     let (bound, handle) = tokio::select! {
         started = start(&settings, tls.clone(), certificates.clone()) => started?,
         signal = signals.next() => {
@@ -104,6 +105,7 @@ async fn serve(
             return Ok(());
         }
     };
+    logging::report_missing_threads(handle.shortages().clone());
     let http_addr = bound.as_ref().map_or(&HttpAddr::None, |bound| &bound.address);
     let token_file = settings.http_token_file.as_ref();
     let surroundings = Surroundings {
@@ -111,14 +113,17 @@ async fn serve(
         http_addr: http_addr.for_commands(),
         token_file: token_file.map(|file| file.path.clone().into()).unwrap_or_default(),
         data_dir: settings.data_dir.clone(),
+        descriptors: shares.handlers,
     };
     // No member has joined yet, so handlers receive every event.
     let (services, changes) = mpsc::unbounded_channel();
     let mut handlers = Handlers::start(surroundings, settings.handlers(), services)
         .map_err(cannot("start event handlers"))?;
     #[cfg(feature = "catalog")]
-    let (ports, services) =
-        (ports.addresses(), catalog::Services::start((&handle, &settings), ports, changes).await?);
+    let (ports, services) = (
+        ports.addresses(),
+        catalog::Services::start((&handle, &settings), ports, shares, changes).await?,
+    );
     #[cfg(not(feature = "catalog"))]
     let (ports, ()) = ([], drop(changes));
     let (sender, mut leave) = mpsc::channel(1);
@@ -138,7 +143,7 @@ async fn serve(
         Server::start(admin.with_reload(reload_sender), bound)
     });
     // The start does not wait for this output, because a stopped terminal must not stop the agent.
-    let banner = task::spawn_blocking(move || banner::print(&banner));
+    let banner = blocking::spawn(&runtime::Handle::current(), move || banner::print(&banner));
     let watched = handle.clone();
     let ready = tokio::spawn(async move {
         // This fails only when the runtime ends.

@@ -13,7 +13,7 @@ use super::rate_limit::RateLimit;
 use super::responder::{Carrier, Origin, Responder};
 use super::socket::{BoundSocket, Socket};
 
-/// Maximum number of TCP connections. A further one replaces the oldest.
+/// Default maximum number of TCP connections. A further one replaces the oldest.
 const MAX_CONNECTIONS: usize = 128;
 /// Time for a question and its answer on a connection.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -29,6 +29,7 @@ pub struct Server {
     udp: BoundSocket,
     tcp: std::net::TcpListener,
     address: SocketAddr,
+    max_connections: usize,
 }
 
 impl Server {
@@ -42,10 +43,17 @@ impl Server {
             let address = udp.local_addr()?;
             let tcp = std::net::TcpListener::bind(address)?;
             tcp.set_nonblocking(true)?;
-            Ok(Self { udp, tcp, address })
+            Ok(Self { udp, tcp, address, max_connections: MAX_CONNECTIONS })
         };
         let retries = if address.port() == 0 { PORT_TRIES } else { 0 };
         (0..retries).find_map(|_| bind().ok()).map_or_else(bind, Ok)
+    }
+
+    /// Sets the maximum number of TCP connections.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn max_connections(self, max_connections: usize) -> Self {
+        Self { max_connections, ..self }
     }
 
     /// Returns the bound address.
@@ -70,7 +78,7 @@ impl Server {
             };
             while tasks.try_join_next().is_some() {}
             connections.retain(|task| !task.is_finished());
-            if connections.len() >= MAX_CONNECTIONS
+            if connections.len() >= self.max_connections
                 && let Some(oldest) = connections.pop_front()
             {
                 oldest.abort();

@@ -5,8 +5,9 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use swim_cluster::swim_transport::blocking;
+use tokio::runtime::Handle;
 use tokio::sync::{Mutex, OwnedMutexGuard, watch};
-use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep_until};
 
 use super::services::{Files, Stored};
@@ -83,7 +84,8 @@ impl Turn {
             return Ok(R::default());
         };
         self.access.send_replace(Some(Instant::now()));
-        let done = spawn_blocking(move || (files.as_mut().map(access), files)).await;
+        let done =
+            blocking::spawn(&Handle::current(), move || (files.as_mut().map(access), files)).await;
         self.access.send_replace(None);
         let (result, files) = done?;
         self.files = Some(files);

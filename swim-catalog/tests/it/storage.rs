@@ -252,6 +252,7 @@ async fn unreadable_file_is_read_later() {
             Err(CatalogError::NotStored(_))
         ));
     }
+    assert!(matches!(catalog.report("web", Ok(String::new())), Err(CatalogError::Storage(_))));
     assert_eq!(catalog.summary().storage_problems, 1);
     // No attempt is under way after this, so none finds the file missing.
     sleep(SECOND).await;
@@ -283,4 +284,36 @@ async fn stored_services_wait_for_room() {
     second.deregister("web00").await.unwrap();
     until(|| second.storage_problems().len() == waiting.len() - 1).await;
     assert_eq!(restarted(&directory).await.len(), 19);
+}
+
+#[tokio::test(start_paused = true)]
+async fn hidden_stored_service_refuses_no_configuration() {
+    let (directory, mut large) = (directory("hidden"), Service::new("web", 1));
+    large.tags = vec!["x".repeat(500); 3];
+    start(&directory).await.register(large).await.unwrap();
+    let transport = Network::new().bind(address(1)).unwrap();
+    let small = Node::builder().name("n1").transport(transport);
+    let small = small.kv(Limits::default().per_member(1_000)).spawn().await.unwrap();
+    let catalog = Catalog::start(&small, Some(&directory)).await;
+    catalog.configure(vec![Service::new("web", 2)]).await.unwrap();
+    until(|| shown(&catalog) == ["web passing"]).await;
+    catalog.check_configuration(&[]).await.unwrap();
+    catalog.configure(Vec::new()).await.unwrap();
+    until(|| shown(&catalog).is_empty()).await;
+    assert!(catalog.storage_problems()[0].contains("limit of 1000"));
+    catalog.deregister("web").await.unwrap();
+    assert!(catalog.storage_problems().is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn later_options_stay_out_of_the_released_file() {
+    let (directory, mut web) = (directory("later"), Service::new("web", 1));
+    web.checks.push(Check::http("http://127.0.0.1:1/"));
+    let released = json!(web);
+    web.checks[0].headers.insert("Authorization".to_owned(), "secret".to_owned());
+    start(&directory).await.register(web.clone()).await.unwrap();
+    assert_eq!(read(directory.join("services.json"))["services"]["web"], released);
+    start(&directory).await.register(Service::new("other", 1)).await.unwrap();
+    let extended = read(directory.join("services.extended.json"));
+    assert_eq!(extended["services"], json!({"web": [{"service": web, "reduced": released}]}));
 }

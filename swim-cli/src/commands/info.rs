@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 use std::time::Duration;
 
 use swim_admin::routes::info::{
-    CoordinateBody, InfoBody, IsolatedBody, MemberCounts, MissingBody, StandstillBody,
+    CoordinateBody, InfoBody, IsolatedBody, MemberCounts, MissingBody, ShortageBody, StandstillBody,
 };
 use swim_admin::routes::members::MemberDetailBody;
 use swim_cluster::diagnostics::new_name;
@@ -83,11 +83,21 @@ fn standstill(standstill: &StandstillBody) -> String {
     format!("{:.1} s, until {} ago", duration.as_secs_f64(), output::age_of_ms(standstill.age_ms))
 }
 
+fn shortage(ShortageBody { resource, age_ms }: &ShortageBody) -> String {
+    format!("{}, {} ago", output::printable(resource), output::age_of_ms(*age_ms))
+}
+
 fn certificate(info: &InfoBody) -> String {
     let Some(certificate) = &info.certificate else { return "none".to_owned() };
     let expiry = format!("expires in {}", output::age_of_ms(certificate.expires_in_ms));
     let text = certificate.problem.as_ref().unwrap_or(&expiry);
     output::printable(&format!("{text} ({})", certificate.expires)).into_owned()
+}
+
+fn watch(info: &InfoBody) -> String {
+    let Some(watch) = &info.watch else { return "unknown".to_owned() };
+    let answer = if watch.watched { "yes" } else { "no, a crash looks like a pause" };
+    format!("{answer}: {}", output::printable(&watch.why))
 }
 
 /// Describes the catalog in one line.
@@ -143,10 +153,16 @@ fn fields(info: &InfoBody) -> Vec<(&'static str, &'static str, String)> {
         ("probe interval", "probe_interval_ms", format!("{} ms", info.probe_interval_ms)),
         ("suspicion timeout", "suspicion_timeout_ms", format!("{} ms", info.suspicion_timeout_ms)),
         ("tolerated pause", "tolerate_pause_ms", format!("{} ms", info.tolerate_pause_ms)),
+        ("crash evidence", "watch", watch(info)),
         (
             "last pause",
             "standstill",
             info.standstill.as_ref().map_or("never".to_owned(), standstill),
+        ),
+        (
+            "last shortage",
+            "last_shortage",
+            info.last_shortage.as_ref().map_or("never".to_owned(), shortage),
         ),
         ("updates waiting", "updates_waiting", info.updates_waiting.to_string()),
         // Agents of older releases send only `notices_waiting`.

@@ -11,6 +11,8 @@ use swim_node::diagnostics::{
 use swim_transport::{CertificateProblem, NetStats};
 
 use crate::access::Subnet;
+use crate::diagnostics::shortage::LastShortage;
+use crate::diagnostics::watch::WatchState;
 use crate::error::Unanswered;
 use crate::internal::lock;
 use crate::shared::NodeContext;
@@ -32,6 +34,9 @@ pub struct Info {
     pub lost_addr: Option<SocketAddr>,
     /// How long the data directory has not responded, if that is three seconds or more.
     pub disk_hang: Option<Duration>,
+    /// The last time that the process was short of file descriptors, threads, ports or memory. The
+    /// node goes on with what it has, and recovers by itself.
+    pub last_shortage: Option<LastShortage>,
     /// State of the node itself: Alive, or Left once it is leaving.
     pub state: MemberState,
     /// Incarnation of the node itself.
@@ -95,6 +100,8 @@ pub struct Info {
     pub suspicion_timeout: Duration,
     /// How long a member may be silent without being reported dead.
     pub tolerate_pause: Duration,
+    /// Whether other members would report a crash of the node before that pause is over.
+    pub watch: WatchState,
     /// Network coordinate of the node; `None` if coordinates are switched off.
     pub coordinate: Option<Coordinate>,
     /// Hash of the live members. Nodes with equal views have equal hashes.
@@ -122,6 +129,7 @@ impl Info {
             advertise_addr: protocol.local_member().address,
             lost_addr: None,
             disk_hang: None,
+            last_shortage: context.shortages.last(),
             state: protocol.local_member().state,
             incarnation: protocol.local_member().incarnation,
             overlay: status.overlay,
@@ -149,6 +157,7 @@ impl Info {
             probe_interval: protocol.probe_interval(),
             suspicion_timeout: protocol.suspicion_timeout(),
             tolerate_pause: protocol.tolerated_pause(),
+            watch: WatchState::new(status.is_watched),
             coordinate: protocol.coordinate(),
             view_hash: protocol.view_hash(),
             standstill: status.standstill,

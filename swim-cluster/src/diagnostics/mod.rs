@@ -3,15 +3,22 @@
 pub(crate) mod info;
 pub(crate) mod meter;
 pub(crate) mod metrics;
+pub(crate) mod shortage;
+mod watch;
 
 pub use info::Info;
 /// Used by the program `swim`, which also knows the old names.
 #[doc(hidden)]
 pub use metrics::new_name;
 pub use metrics::{Metric, MetricKind};
+pub use shortage::LastShortage;
+/// Used by the program `swim`, whose other parts note their shortages too.
+#[doc(hidden)]
+pub use shortage::ShortageLog;
 pub use swim_core::{ConvergenceStats, Coordinate, RoundTripEstimate, Stats, UnreachedReason};
 pub use swim_node::diagnostics::{
     Contact, Counters, FailedProbe, Impairment, Incident, Isolation, Missing, RelayReport,
     RoundTrip, RoundTripError, SessionCounts, Standstill, StateCounts, StreamContact, Unreached,
 };
-pub use swim_transport::NetStats;
+pub use swim_transport::{NetStats, Shortage};
+pub use watch::WatchState;

@@ -288,7 +288,9 @@ impl Joiner {
         let Some(StreamFailure { kind, reason }) = failure else { return };
         self.reachability.handle_no_answer(env, to);
         let is_plain = env.transport.authenticated_names(to).is_none();
-        if *kind == FailureKind::NoListener && was_request && is_plain {
+        // An agent with QUIC has no TCP port, or answers there in TLS.
+        let may_use_quic = matches!(kind, FailureKind::NoListener | FailureKind::Rejected);
+        if may_use_quic && was_request && is_plain {
             outbox.send_empty(to);
         }
         self.handle_failure(env, to, reason, *kind);
@@ -318,6 +320,9 @@ impl Joiner {
         let why = &explain_failure(to, why);
         self.open_requests.remove(&to);
         self.has_unanswered |= kind.was_connected();
+        if kind == FailureKind::Shortage {
+            self.rejoin.handle_shortage(to, now);
+        }
         self.seeds.handle_failure(to, why, kind, now);
         self.calls.note_failure(to, why);
         self.calls.handle_failure(to, kind, now)

@@ -14,6 +14,7 @@ use crate::guard::packet::Packet;
 use crate::guard::rules::{FollowUp, is_forced_leave, rule, updates};
 use crate::node::NodeCore;
 use crate::outbox::origin::Origin;
+use crate::outbox::streams::Purpose;
 use crate::queries;
 use crate::stored::Standing;
 
@@ -188,8 +189,12 @@ impl NodeCore {
             matches!(event.kind, EventKind::Joined | EventKind::Died | EventKind::Left)
                 || event.reason == Reason::Restarted
                 || event.old_address.is_some();
-        if let Some(watcher) = self.watcher.as_mut().filter(|_| is_new_run) {
-            watcher.note_change(self.env.now);
+        match &mut self.watcher {
+            Some(watcher) if is_new_run => watcher.note_change(self.env.now),
+            Some(watcher) if event.old_state != event.state => {
+                watcher.note_state(event.address, self.env.now);
+            }
+            _ => {}
         }
         self.renewal.after_refutation(&self.env, &event);
         self.view.handle_event(&mut self.env, event);
@@ -209,6 +214,11 @@ impl NodeCore {
             && env.is_validated(&to);
         if by_stream {
             outbox.send_by_stream(to, message);
+            let is_ping = matches!(message, MessageRef::Ping { .. });
+            if is_ping && outbox.streams.has_watch_port && env.protocol.awaits_refusal(env.now, to)
+            {
+                outbox.ask_by_stream(to, &[], Purpose::PortProbe);
+            }
         } else if is_new_member {
             outbox.send(to, message);
         } else {

@@ -1,10 +1,11 @@
 //! The node: its inputs and outputs, and the order in which the mechanisms run.
 //!
-//! [`receive`] has the steps of a packet, [`actions`] passes
-//! the results of the protocol on, and [`commands`] and [`status`] serve the user.
+//! [`receive`] has the steps of a packet, [`actions`] passes the results of the protocol on,
+//! [`crashes`] reports streams to it, and [`commands`] and [`status`] serve the user.
 
 mod actions;
 mod commands;
+mod crashes;
 mod receive;
 mod status;
 
@@ -14,7 +15,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::BytesMut;
-use swim_core::{Connection, GossipAction, MemberState};
+use swim_core::{GossipAction, MemberState};
 use swim_wire::Messages;
 
 use crate::access::Allowed;
@@ -110,7 +111,9 @@ impl NodeCore {
             actions: Vec::new(),
             events: VecDeque::new(),
         };
-        let outbox = config.outbox(Arc::clone(&codec), clock);
+        let mut outbox = config.outbox(Arc::clone(&codec), clock);
+        let watcher = config.uses_crash_evidence().then(Watcher::default);
+        outbox.streams.has_watch_port = watcher.is_some() && config.transport.has_watch_port();
         config
             .optional_extensions
             .retain(|it| announcement::has(env.protocol.local_member(), it.id()));
@@ -121,7 +124,7 @@ impl NodeCore {
             )));
         }
         let mut node = Self {
-            watcher: config.uses_crash_evidence().then(Watcher::default),
+            watcher,
             guard: Guard::new(&mut config, &outbox, secret.derive("guard"), now),
             joiner: Joiner::new(&config, &mut env),
             view: View::new(&config, &env),
@@ -217,7 +220,7 @@ impl NodeCore {
             let mut failure = None;
             if stream.purpose != Purpose::Frame {
                 match node.receive(packet, stream.answer_carrier, answer) {
-                    Ok(()) => node.report_connection(stream.to, Connection::Accepted),
+                    Ok(()) => node.report_acceptance(&stream),
                     Err(error) => {
                         let why = format!("a packet was rejected: {error}");
                         failure = Some(StreamFailure::new(FailureKind::Rejected, why, None));
@@ -230,17 +233,6 @@ impl NodeCore {
             node.end_stream(id, failure);
             false
         })
-    }
-
-    /// Returns true if a member has agreed to leave this stream open.
-    fn is_watch(&self, id: StreamId) -> bool {
-        self.watcher.as_ref().is_some_and(|watcher| watcher.is_granted(id))
-    }
-
-    fn report_connection(&mut self, to: SocketAddr, connection: Connection) {
-        if self.watcher.is_some() {
-            self.env.actions.extend(self.env.protocol.handle_connection(to, connection));
-        }
     }
 
     /// Handles the end of a stream that this node has asked for.
@@ -256,36 +248,38 @@ impl NodeCore {
     fn end_stream(&mut self, id: StreamId, mut failure: Option<StreamFailure>) {
         let Some(stream) = self.outbox.streams.end(id, self.env.now) else { return };
         let is_refused = failure.as_ref().is_some_and(StreamFailure::is_refusal);
-        if self.is_watch(id) {
-            // A watch ends in many ways, and none is a failure of the stream.
-            failure = None;
-            self.report_connection(stream.to, Connection::Closed);
-        } else if is_refused {
-            self.guard.namesakes.handle_refusal(stream.to);
-            self.report_connection(stream.to, Connection::Refused);
-        } else if failure.as_ref().is_some_and(StreamFailure::is_silence) {
-            self.view.record_silent_host(&self.env, &stream.to);
+        // A watch ends in many ways, and a port for watches may be closed. Neither is a failure.
+        let is_expected = self.is_watch(id) || self.is_to_watch_port(&stream);
+        self.report_end((id, &stream), failure.as_ref());
+        if is_expected {
+            return;
         }
-        let Self { env, guard, joiner, outbox, watcher, .. } = self;
+        let Self { env, guard, joiner, outbox, view, .. } = self;
+        if is_refused {
+            guard.namesakes.handle_refusal(stream.to);
+        } else if failure.as_ref().is_some_and(StreamFailure::is_silence) {
+            view.record_silent_host(env, &stream.to);
+        }
         if stream.purpose == Purpose::Request && stream.answers == 0 {
             failure.get_or_insert_with(|| {
                 StreamFailure::new(FailureKind::Unanswered, UNANSWERED, None)
             });
         }
+        let is_tried = !failure.as_ref().is_some_and(StreamFailure::is_shortage);
         if let Some(StreamFailure { reason, .. }) = &failure {
-            env.counters.streams_failed += 1;
+            env.counters.streams_failed += u64::from(is_tried);
             log!(DEBUG, to = %stream.to, failure = %reason.why, "a stream failed");
         }
-        if stream.purpose == Purpose::Frame {
+        if stream.purpose == Purpose::Frame || stream.purpose.is_about_crashes() {
             return;
         }
-        if let (Purpose::Check | Purpose::Watch, Some(watcher)) = (stream.purpose, watcher) {
-            return watcher.handle_stream_end(id, stream.to, env.now);
+        joiner.handle_stream_end(env, outbox, stream.to, failure.as_ref());
+        if !is_tried {
+            return;
         }
         if failure.is_some() && !is_refused {
             self.renewal.after_failed_stream(env);
         }
-        joiner.handle_stream_end(env, outbox, stream.to, failure.as_ref());
         guard.contacts.record_stream(stream.to, failure.map(|it| it.reason.why), env.now);
         self.tidy_contacts();
     }
@@ -299,6 +293,12 @@ impl NodeCore {
     /// last ones to [`handle_lookup`](Self::handle_lookup).
     pub fn handle_partial_lookup(&mut self, now: Instant, found: Vec<Lookup>) {
         self.add_seed_addresses(now, found, false);
+    }
+
+    /// Notes that the lookup under way, if there is one, waits for a resource of this process. A
+    /// seed then waits longer before it starts a cluster of its own.
+    pub fn handle_delayed_lookup(&mut self, now: Instant) {
+        self.joiner.seeds.handle_delayed_lookup(now);
     }
 
     fn add_seed_addresses(&mut self, now: Instant, found: Vec<Lookup>, is_last: bool) {

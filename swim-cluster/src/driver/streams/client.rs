@@ -4,7 +4,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use bytes::BytesMut;
-use swim_node::OutboundStream;
+use swim_node::{OutboundStream, StreamId};
+use tokio::sync::oneshot;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::timeout;
 use tracing::Instrument as _;
@@ -20,13 +21,12 @@ pub(crate) struct OutboundStreams {
     pub(crate) transport: Arc<dyn DynTransport>,
     pub(crate) exchange: Arc<Exchange>,
     tasks: JoinSet<()>,
-    /// The task of the latest watch.
-    watch: Option<AbortHandle>,
+    watches: Vec<(StreamId, AbortHandle)>,
 }
 
 impl OutboundStreams {
     pub(crate) fn new(transport: Arc<dyn DynTransport>, exchange: Arc<Exchange>) -> Self {
-        Self { transport, exchange, tasks: JoinSet::new(), watch: None }
+        Self { transport, exchange, tasks: JoinSet::new(), watches: Vec::new() }
     }
 
     /// Sends `packet` to `to` on a new stream, and reports its answers and its end to the driver.
@@ -34,7 +34,12 @@ impl OutboundStreams {
         while self.tasks.try_join_next().is_some() {}
         let (transport, exchange) = (Arc::clone(&self.transport), Arc::clone(&self.exchange));
         let task = async move {
-            let exchanged = send_and_receive(&exchange, transport, (to, stream), packet);
+            let exchanged = async {
+                match stream.is_to_watch_port {
+                    true => use_watch_port(&exchange, transport, (to, stream)).await,
+                    false => send_and_receive(&exchange, transport, (to, stream), packet).await,
+                }
+            };
             // The slot of the stream must become free even if the transport panics.
             let result = match catch_future(timeout(stream.timeout, exchanged)).await {
                 Some(ended) => ended.unwrap_or(Err(Failure::Timeout(stream.timeout))),
@@ -45,11 +50,14 @@ impl OutboundStreams {
             let _ = exchange.inputs.send(end).await;
         };
         let task = self.tasks.spawn(task.in_current_span());
-        if stream.is_watch
-            && let Some(former) = self.watch.replace(task)
-        {
-            former.abort();
+        if stream.is_watch {
+            self.watches.retain(|(_, task)| !task.is_finished());
+            self.watches.push((stream.id, task));
         }
+    }
+
+    pub(crate) fn close_watch(&mut self, id: StreamId) {
+        self.watches.iter().filter(|(watch, _)| *watch == id).for_each(|(_, task)| task.abort());
     }
 
     /// Reports a stream as failed without opening it, because the host has lost the node's address.
@@ -77,7 +85,8 @@ async fn send_and_receive(
     let connected = timeout(CONNECT_TIMEOUT, transport.connect(to)).await;
     // The address must be free as soon as the driver ends.
     drop(transport);
-    let mut stream = connected.map_err(|_| Failure::ConnectTimeout)?.map_err(Failure::Connect)?;
+    let connected = connected.map_err(|_| Failure::ConnectTimeout)?;
+    let mut stream = connected.map_err(|error| exchange.connect_failure(error))?;
     exchange.meter.streams_opened.one();
     exchange.write(&mut stream, packet, wanted.is_watch).await?;
     let large =
@@ -88,9 +97,27 @@ async fn send_and_receive(
             break;
         }
         if wanted.is_watch {
-            frame::wait_for_end(&mut stream).await;
+            frame::wait_for_end(&mut stream).await?;
             break;
         }
+    }
+    Ok(())
+}
+
+async fn use_watch_port(
+    exchange: &Exchange,
+    transport: Arc<dyn DynTransport>,
+    (to, wanted): (SocketAddr, OutboundStream),
+) -> Result<(), Failure> {
+    let opened = timeout(CONNECT_TIMEOUT, transport.open_watch(to)).await;
+    drop(transport);
+    let opened = opened.map_err(|_| Failure::ConnectTimeout)?;
+    let (mut stream, names) = opened.map_err(|error| exchange.connect_failure(error))?;
+    let (reply, stays_open) = oneshot::channel();
+    // An error means that the driver has ended.
+    let _ = exchange.inputs.send(Input::WatchPort { id: wanted.id, names, reply }).await;
+    if stays_open.await == Ok(true) {
+        frame::wait_for_end(&mut stream).await?;
     }
     Ok(())
 }

@@ -124,6 +124,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
             pings: 1,
             stage: ProbeStage::Direct,
             by_stream: false,
+            lacks_stream: false,
             measurable: true,
             relays: [member; MAX_RELAYS],
             asked: 0,
@@ -187,7 +188,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         for timer in [Some(probe.timer), probe.ping_timer.take()].into_iter().flatten() {
             self.cx.deadlines.cancel(timer);
         }
-        let shows_crash = probe.refused && self.detection.listeners.is_expected(now, member);
+        let shows_crash = probe.refused && self.detection.crashes.has_sign(now, member);
         let request = if shows_crash { Seq::TryStream(seq) } else { Seq::Probe(seq) };
         let relays = self.pick_relays(now, member, shows_crash);
         for &relay in relays.iter() {
@@ -279,7 +280,13 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         let is_new = self.cx.table.state(probe.member) == Some(MemberState::Alive);
         self.update_local_health(&probe, is_new, reaches_others);
         probe.silent_relays().for_each(|it| self.detection.contacts.record_silent_relay(now, it));
-        if self.suspector().apply_report(now, probe.member, silence && !reaches_others) {
+        if self.suspector().apply_report(now, &probe, silence && !reaches_others) {
+            return false;
+        }
+        let needs_stream =
+            self.only_streams_reach(probe.member) || self.cx.table.is_degraded(probe.member);
+        if probe.lacks_stream && needs_stream {
+            // The member was not asked in a way that reaches it.
             return false;
         }
         // Relays ping by datagram, so they confirm nothing about a member that only streams reach.
@@ -295,7 +302,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
             reaches_others,
             silence,
             confirming,
-            refusal: self.refusal_in(now, &probe),
+            refusal: self.detection.crashes.refusal_in(now, &probe),
         };
         self.suspector().handle_probe_failure(now, &failure);
         is_new
@@ -390,9 +397,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         let by_stream = seq == probe.stream_seq();
         self.record_answer(now, source, &probe, by_stream);
         self.note_answer(source, &probe, seq);
-        if probe.refused {
-            self.detection.listeners.record_firewall(member);
-        }
+        self.detection.crashes.record_answer(&probe);
         if self.cx.config.mechanisms.local_health {
             self.detection.local_health.improve();
         }

@@ -1,0 +1,160 @@
+//! One run of a check by HTTP, TCP or command, step by step.
+
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::authorities::Source;
+use super::capacity::Capacity;
+use super::connect::connect;
+use super::failure::Failure;
+use super::http::{self, Response};
+use super::lookups::Name;
+use super::request::{Request, Target};
+use super::schedule::Run;
+use super::tls::{self, Trusted};
+use super::{Check, command};
+
+const MAX_REDIRECTS: usize = 10;
+
+/// What a run waits for.
+enum Step {
+    Lookup(String, Arc<Name>),
+    Authorities,
+    Service,
+}
+
+/// Runs one check. It records its progress, which explains a run that is dropped.
+pub(super) struct Probe {
+    capacity: Arc<Capacity>,
+    step: Step,
+    request: Option<Box<Request>>,
+    addresses: Vec<SocketAddr>,
+    trusted: Option<Arc<Trusted>>,
+    response: Option<Response>,
+    /// These keep their last results from one run to the next.
+    name: Option<Arc<Name>>,
+    authorities: Option<Arc<Source>>,
+}
+
+impl Run for Probe {
+    async fn prepare(&mut self, check: &Check) -> Result<(), Failure> {
+        self.request = match &check.http {
+            Some(url) => Some(Box::new(Request::of(check, url).map_err(Failure::Failed)?)),
+            None => None,
+        };
+        if let Some(target) = self.request.as_ref().map(|request| request.target.clone()) {
+            self.prepare_request(check, &target).await
+        } else if let Some((host, port)) = check.tcp.as_deref().and_then(split_address) {
+            self.resolve(host, port).await
+        } else {
+            Ok(())
+        }
+    }
+
+    async fn run(&mut self, check: &Check) -> Result<String, Failure> {
+        self.step = Step::Service;
+        if let Some(request) = self.request.take() {
+            self.run_http(check, *request).await
+        } else if let Some(command) = &check.command {
+            command::run(command).await
+        } else {
+            connect(&self.addresses).await.map(|_| "connected".to_owned())
+        }
+    }
+
+    fn early_result(&mut self, check: &Check) -> Option<Result<String, Failure>> {
+        let response = self.response.take()?;
+        let is_final = !check.follow_redirects || response.location.is_none();
+        is_final.then(|| response.outcome(check).map_err(Failure::Failed))
+    }
+
+    fn timeout_failure(&self, limit: Duration) -> Failure {
+        match &self.step {
+            Step::Lookup(_, name) if name.is_queued() => {
+                Failure::NotRun("all threads for lookups wait for a name server".to_owned())
+            }
+            Step::Lookup(host, _) => {
+                Failure::Failed(format!("cannot resolve {host}: no result within {limit:?}"))
+            }
+            Step::Authorities => {
+                Failure::NotRun("the disk with the trusted certificates is slow".to_owned())
+            }
+            Step::Service => Failure::Failed(format!("no result within {limit:?}")),
+        }
+    }
+}
+
+impl Probe {
+    pub(super) fn new(capacity: Arc<Capacity>) -> Self {
+        let (request, addresses, trusted, response, name, authorities) = Default::default();
+        let step = Step::Service;
+        Self { capacity, step, request, addresses, trusted, response, name, authorities }
+    }
+
+    async fn prepare_request(&mut self, check: &Check, target: &Target) -> Result<(), Failure> {
+        if target.is_https && !check.tls_skip_verify {
+            self.step = Step::Authorities;
+            let source = self.capacity.authorities.start(check.tls_ca_file.as_deref());
+            self.trusted = Some(self.authorities.insert(source).trusted().await?);
+        }
+        self.resolve(&target.host, target.port).await
+    }
+
+    async fn resolve(&mut self, host: &str, port: u16) -> Result<(), Failure> {
+        if let Ok(address) = host.parse::<IpAddr>() {
+            self.addresses = vec![(address, port).into()];
+            return Ok(());
+        }
+        let name = self.capacity.lookups.start(host);
+        self.name.get_or_insert_with(|| Arc::clone(&name));
+        self.step = Step::Lookup(host.to_owned(), Arc::clone(&name));
+        let found = name.addresses().await;
+        self.addresses = found.map_err(|it| it.within(&format!("cannot resolve {host}")))?;
+        self.addresses.iter_mut().for_each(|address| address.set_port(port));
+        Ok(())
+    }
+
+    async fn run_http(&mut self, check: &Check, mut request: Request) -> Result<String, Failure> {
+        for redirects in 0..=MAX_REDIRECTS {
+            if redirects > 0 {
+                self.prepare_request(check, &request.target).await?;
+            }
+            let response = self.send(check, &request).await?;
+            let Some(location) = response.location.as_ref().filter(|_| check.follow_redirects)
+            else {
+                return response.outcome(check).map_err(Failure::Failed);
+            };
+            let invalid = || Failure::Failed(format!("HTTP {} to an invalid URL", response.status));
+            request = request.redirect(response.status, location).ok_or_else(invalid)?;
+        }
+        Err(Failure::Failed(format!("more than {MAX_REDIRECTS} redirects")))
+    }
+
+    async fn send(&mut self, check: &Check, request: &Request) -> Result<Response, Failure> {
+        self.step = Step::Service;
+        // A check that rests must not keep old certificates in memory.
+        let trusted = self.trusted.take().unwrap_or_default();
+        let stream = connect(&self.addresses).await?;
+        let sent = if request.target.is_https {
+            let trusted = (!check.tls_skip_verify).then_some(trusted);
+            // Other checks do not need the memory for TLS.
+            Box::pin(async {
+                let stream = tls::connect(stream, &request.target.host, trusted).await;
+                let stream = stream.map_err(|why| format!("TLS: {why}"))?;
+                http::exchange(stream, request, &mut self.response).await
+            })
+            .await
+        } else {
+            http::exchange(stream, request, &mut self.response).await
+        };
+        self.response.take().ok_or_else(|| Failure::Failed(sent.err().unwrap_or_default()))
+    }
+}
+
+/// Returns the parts of `HOST:PORT`.
+pub(super) fn split_address(text: &str) -> Option<(&str, u16)> {
+    let (host, port) = text.rsplit_once(':')?;
+    let port = port.parse().ok().filter(|port| *port > 0)?;
+    (!host.is_empty() && !host.contains('/')).then(|| (host.trim_matches(['[', ']']), port))
+}
