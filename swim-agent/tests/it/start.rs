@@ -238,7 +238,7 @@ fn agent_raises_a_low_limit_of_open_files() {
     #[cfg(target_os = "linux")]
     {
         let path = format!("/proc/{}/limits", agent.process.pid().as_raw_nonzero());
-        let limits = std::fs::read_to_string(path).unwrap();
+        let limits = fs::read_to_string(path).unwrap();
         let files = limits.lines().find(|line| line.starts_with("Max open files")).unwrap();
         assert_eq!(files.matches("2000").count(), 2, "{files}");
     }
