@@ -65,7 +65,7 @@ def _instances(rng: random.Random, agents: list[str], crowded: str) -> list[Inst
             instances.append(Instance(member, service, port, check, target, *timing, tags))
 
     servers = agents[:-1]
-    # The largest size does not fit into the 8,192 bytes that HAProxy accepts.
+    # The largest size needs a DNS answer of more than 8,192 bytes.
     web = [servers[it % len(servers)] for it in range(_size(rng, 5, 400))]
     add("web", web, "http", rng.choice(("127.0.0.1", "localhost")))
     databases = rng.sample(servers, rng.randint(1, len(servers))) * rng.randint(1, 4)
