@@ -3,7 +3,7 @@
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 
-use swim_core::{MemberIdx, Time};
+use swim_core::{Connection, MemberIdx, Time};
 use swim_sim::node::Io;
 use swim_sim::nodes::swim::SwimPacket;
 
@@ -143,7 +143,10 @@ impl Cluster {
             }
             Action::Reject(node) => {
                 self.remaining_faults.firewalls -= 1;
-                let refusal = self.hosts.reject(MemberIdx(node));
+                let mut refusal = self.hosts.reject(MemberIdx(node));
+                if mistake == Mistake::TrustsRefusal {
+                    refusal.content = Content::Connection(Connection::Closed);
+                }
                 self.insert(refusal);
             }
         }

@@ -93,9 +93,6 @@ impl Machine {
                 self.silences.record_acks(packet, is_alive);
             }
             Content::Connection(connection) => {
-                if mistake == Mistake::TrustsEveryRefusal {
-                    self.node.handle_connection(self.now, flight.from, Connection::Closed, &mut io);
-                }
                 self.node.handle_connection(self.now, flight.from, *connection, &mut io);
             }
         }

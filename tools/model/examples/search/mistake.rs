@@ -24,8 +24,8 @@ pub(crate) enum Mistake {
     NoSuspicion,
     /// A node is configured without the tolerated pause.
     IgnoresPause,
-    /// A refusal counts although no idle stream was closed.
-    TrustsEveryRefusal,
+    /// The first refusal by a firewall counts like the close of an idle stream.
+    TrustsRefusal,
 }
 
 impl Mistake {

@@ -198,7 +198,10 @@ impl Model for Check {
             Property::sometimes("refusals end a suspicion", |check: &Self, cluster: &Cluster| {
                 let Scenario { hosts, budget, .. } = check.scenario;
                 let is_possible = hosts.survive_crashes && budget.crashes > 0;
-                !is_possible || cluster.observations.crash_verdicts != 0
+                // The prober ignores a nack that is too early by its clock, and the search advances
+                // a clock only to a timeout. So the verdict comes in the run that follows.
+                let end = cluster.end.map_or(cluster.observations, |end| end.observations);
+                !is_possible || end.crash_verdicts != 0
             }),
             Property::sometimes("a live member is held dead", |_, cluster: &Cluster| {
                 cluster.observations.accused

@@ -146,9 +146,10 @@ impl Scenario {
         Self { name: "firewall", budget, hosts, horizon, ..Self::refusals() }
     }
 
-    /// Three members without a crash. One host has accepted connections, and begins to reject all.
+    /// Three members, of which one may crash. One host has accepted connections, and begins to reject
+    /// all.
     pub(crate) fn new_firewall() -> Self {
-        let budget = Budget { firewalls: 1, ..Budget::default() };
+        let budget = Budget { firewalls: 1, crashes: 1, ..Budget::default() };
         Self { name: "new-firewall", budget, ..Self::refusals() }
     }
 

@@ -79,13 +79,13 @@ fn plain_swim_does_not_heal_by_itself() {
 fn refusals_convict_only_crashed_members() {
     assert!(!search(Scenario::refusals()).unseen.contains(&"refusals end a suspicion"));
     search(Scenario::firewall());
-    search(Scenario::new_firewall());
+    assert!(!search(Scenario::new_firewall()).unseen.contains(&"refusals end a suspicion"));
 }
 
 #[test]
 #[ignore = "needs --release"]
-fn trusting_every_refusal_convicts_a_running_member() {
-    let broken = broken(Scenario::new_firewall().with(Mistake::TrustsEveryRefusal));
+fn trusting_a_refusal_convicts_a_running_member() {
+    let broken = broken(Scenario::new_firewall().with(Mistake::TrustsRefusal));
     assert!(broken.contains(&"no running member is declared crashed"), "{broken:?}");
 }
 
