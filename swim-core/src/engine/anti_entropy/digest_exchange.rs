@@ -204,7 +204,11 @@ impl<P: Profile> Engine<P> {
                 self.probe_reported(now, &origin, &rumor, out);
                 continue;
             }
-            if self.merger(out).apply(now, &origin, update) != MergeOutcome::Outdated {
+            let outcome = self.merger(out).apply(now, &origin, update);
+            // The other side has missed the end of a suspicion.
+            let is_gone = matches!(self.state(rumor.member), Some(it) if !it.is_live());
+            let is_decided = rumor.state == MemberState::Suspect && is_gone;
+            if outcome != MergeOutcome::Outdated && !is_decided {
                 continue;
             }
             answer.push(self.full_rumor(rumor.member));

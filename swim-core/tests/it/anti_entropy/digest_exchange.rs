@@ -1,8 +1,8 @@
 //! Digest exchange: the hashes that a node sends, how often it sends them, and how it answers.
 
-use swim_core::{Digest, GossipMessage, Mechanisms, Options};
+use swim_core::{Digest, GossipMessage, Mechanisms, MemberState, Options};
 
-use crate::support::lone::Lone;
+use crate::support::lone::{Lone, claim};
 use crate::support::with;
 
 #[test]
@@ -59,6 +59,22 @@ fn requested_versions_are_answered_with_updates() {
         _ => None,
     });
     assert_eq!(answered, Some(3));
+}
+
+#[test]
+fn suspicion_of_a_dead_member_is_answered() {
+    let mut lone = Lone::settled(8, Options::default());
+    lone.silence(5);
+    lone.nacks([1, 2, 3, 4, 6, 7, 8]);
+    lone.run_until(|lone| lone.state(5) == Some(MemberState::Dead));
+    lone.clear_log();
+    let updates = vec![claim(5, MemberState::Suspect)];
+    lone.receive(1, GossipMessage::Delta { updates, wanted: vec![] });
+    let answered = lone.sent.iter().find_map(|(_, _, message)| match message {
+        GossipMessage::Delta { updates, .. } => Some(updates[0].state),
+        _ => None,
+    });
+    assert_eq!(answered, Some(MemberState::Dead));
 }
 
 #[test]
