@@ -34,7 +34,8 @@ pub struct Config {
     pub name: String,
     /// The address that other members send to.
     pub address: SocketAddr,
-    /// The system time at the start. It gives a restarted node a higher incarnation.
+    /// The system time at the start. It gives a restarted node a higher incarnation, and lets
+    /// members take turns with their probes.
     pub started: SystemTime,
     /// The name of the cluster. Default: `swim`.
     pub cluster: String,
@@ -180,6 +181,15 @@ impl Config {
 
     fn unix_time(&self) -> Duration {
         self.started.duration_since(UNIX_EPOCH).unwrap_or_default()
+    }
+
+    /// Returns the Unix time of the start for the probe schedule. A run with a given seed must be
+    /// repeatable, so it does not depend on the system time.
+    pub(crate) fn schedule_origin(&self) -> Duration {
+        match self.options.seed {
+            Some(_) => Duration::from_secs(self.options.boot_epoch.into()),
+            None => self.unix_time(),
+        }
     }
 
     pub(crate) fn codec(&self) -> Result<Arc<dyn Codec>, CodecError> {

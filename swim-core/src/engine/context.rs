@@ -109,7 +109,11 @@ impl<P: Profile> Context<P> {
 
     /// Returns the member to probe in this period.
     #[inline]
-    pub(crate) fn target_of_period(&mut self) -> Option<MemberIdx> {
+    pub(crate) fn target_of_period(&mut self, now: Time) -> Option<MemberIdx> {
+        if let Some(member) = self.table.scheduled_target(now) {
+            self.adopt_neighbour(member);
+            return Some(member);
+        }
         let others = self.table.others();
         if let Some(neighbours) = &mut self.table.neighbours
             && !self.table.ring.has_promoted()

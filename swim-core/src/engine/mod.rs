@@ -263,7 +263,7 @@ impl<P: Profile> Engine<P> {
             Timer::Period => {
                 if self.cx.deadlines.disarm(timer) {
                     self.start_period(now, out);
-                    let delay = self.probe_interval();
+                    let delay = self.until_next_period(now);
                     self.cx.arm(Timer::Period, now, delay, out);
                 }
             }

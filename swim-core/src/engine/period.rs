@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::Engine;
 use super::budget::Budget;
+use super::membership::probe_schedule::ProbeSchedule;
 use super::output::{Output, Profile};
 use crate::time::Time;
 
@@ -35,9 +36,10 @@ impl<P: Profile> Engine<P> {
         if !self.detection.suspicions.suspects.is_empty() && self.cx.config.mechanisms.buddy {
             self.suspector(out).remind_suspects(now);
         }
-        let Some(member) = self.cx.target_of_period() else { return };
+        let Some(member) = self.cx.target_of_period(now) else { return };
         let carried_updates = self.probe(now, member, out);
-        if !carried_updates {
+        let carried_death = self.gossiper(out).repeat_latest_death(member, carried_updates);
+        if !carried_updates && !carried_death {
             self.check_view(member, out);
             self.check_recent_events(now, member, out);
         }
@@ -47,6 +49,26 @@ impl<P: Profile> Engine<P> {
     /// Makes this node probe and gossip mostly among its neighbours.
     pub(crate) fn prefer_neighbours(&mut self) {
         self.cx.table.neighbours = Some(Box::default());
+    }
+
+    /// Makes this node follow the shared probe schedule. `origin` is the Unix time at
+    /// [`Time::ZERO`]. Call it before other members are known.
+    pub(crate) fn follow_schedule(&mut self, origin: Duration) {
+        let (table, interval) = (&mut self.cx.table, self.cx.config.probe_interval);
+        let identity = table.profile(table.me).identity(table.me);
+        table.schedule = Some(Box::new(ProbeSchedule::new(table.me, identity, origin, interval)));
+    }
+
+    /// The time from the start of a period to the next one. A node that has slowed down does not
+    /// keep the times of the schedule.
+    pub(super) fn until_next_period(&self, now: Time) -> Duration {
+        let interval = self.probe_interval();
+        match self.cx.table.followed_schedule() {
+            Some(schedule) if interval == self.cx.config.probe_interval => {
+                schedule.until_next_probe(now).unwrap_or(interval)
+            }
+            _ => interval,
+        }
     }
 
     /// The length of a protocol period, scaled by local health and automatic tuning.

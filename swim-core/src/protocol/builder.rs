@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::GossipProtocol;
 use super::clock::{Clock, SystemClock};
-use crate::config::{AdvancedGossipConfig, Config, Options};
+use crate::config::{AdvancedGossipConfig, Config, Options, Timers};
 use crate::error::ConfigError;
 use crate::member::{Member, MemberId};
 use crate::wire_size::metadata_len;
@@ -27,6 +27,7 @@ pub struct Builder {
     tolerate_pause: Option<Duration>,
     prefer_neighbours: bool,
     boot_nanos: u32,
+    unix_time: Option<Duration>,
     clock: Box<dyn Clock>,
 }
 
@@ -56,6 +57,7 @@ impl Builder {
             tolerate_pause: None,
             prefer_neighbours: false,
             boot_nanos: 0,
+            unix_time: None,
             clock,
         }
     }
@@ -123,6 +125,17 @@ impl Builder {
         self
     }
 
+    /// Sets the present system time, since the Unix epoch. Members that know it take turns, so that
+    /// each one is probed once in every probe interval and a silent host is found sooner.
+    ///
+    /// Without it, and with named timers, this node probes in random order. A wrong time is no
+    /// worse than that. The schedule takes up to 16 bytes for each member.
+    #[must_use]
+    pub fn unix_time(mut self, now: Duration) -> Self {
+        self.unix_time = Some(now);
+        self
+    }
+
     /// Sets the source of the time; the system's monotonic clock by default.
     #[must_use]
     pub fn clock(mut self, clock: impl Clock + 'static) -> Self {
@@ -161,6 +174,7 @@ impl Builder {
             }
             config = config.tolerate_pause(pause);
         }
+        let unix_time = self.unix_time.filter(|_| config.timers == Timers::Owned);
         let Self {
             id, address, mut metadata, extensions, options, clock, prefer_neighbours, ..
         } = self;
@@ -171,6 +185,9 @@ impl Builder {
             GossipProtocol::assemble(id, address, metadata, (&options, config), clock);
         if prefer_neighbours {
             protocol.engine.prefer_neighbours();
+        }
+        if let Some(origin) = unix_time {
+            protocol.engine.follow_schedule(origin);
         }
         Ok(protocol)
     }

@@ -90,13 +90,14 @@ impl NodeCore {
     /// A setting is invalid.
     pub fn new(mut config: Config, now: Instant) -> Result<Self, StartError> {
         let secret = config.secret.map_or_else(Secret::random, Secret::new);
+        let origin = config.schedule_origin();
         let seed = *config.options.seed.get_or_insert(secret.derive("seed").hash(()));
         let host = HostClocks { monotonic: config.monotonic_clock, system: config.system_clock };
         let clock = NodeClock::new((now, config.started), host);
         let codec = config.codec()?;
         let mut env = Env {
             now,
-            protocol: config.protocol(&*codec)?.clock(clock.clone()).build()?,
+            protocol: config.protocol(&*codec)?.unix_time(origin).clock(clock.clone()).build()?,
             clock: clock.clone(),
             transport: Arc::clone(&config.transport),
             encryption: config.encryption(),

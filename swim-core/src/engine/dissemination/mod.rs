@@ -11,7 +11,7 @@ use super::context::Context;
 use super::detection::stream_fallback::StreamFallback;
 use super::detection::suspicion::Suspicions;
 use super::membership::Membership;
-use super::message::Rumor;
+use super::message::{MemberIdx, Rumor};
 use super::output::Profile;
 
 /// The state of gossip about members at one node.
@@ -20,6 +20,8 @@ pub(crate) struct Dissemination {
     pub(crate) queue: BroadcastQueue,
     /// The updates of the message that is being filled. A buffer, so that messages do not allocate.
     pub(crate) rumors: Vec<Rumor>,
+    /// The latest death that was queued in this period, if this node follows the probe schedule.
+    latest_death: Option<MemberIdx>,
 }
 
 /// The handler that queues and sends updates about members. It changes no member's state.

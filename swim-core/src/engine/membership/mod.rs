@@ -10,6 +10,7 @@ pub(crate) mod merge;
 pub(crate) mod name_conflict;
 pub(crate) mod neighbours;
 pub(crate) mod probe_order;
+pub(crate) mod probe_schedule;
 pub(crate) mod reconnect;
 pub(crate) mod records;
 pub(crate) mod refutation;

@@ -27,6 +27,11 @@ fn wanted(others: usize) -> usize {
 }
 
 impl Neighbours {
+    /// Returns true if all `others` can be neighbours at once.
+    pub(crate) fn can_hold(others: usize) -> bool {
+        others <= 2 * wanted(others)
+    }
+
     pub(crate) fn members(&self) -> &[MemberIdx] {
         &self.members
     }

@@ -3,14 +3,17 @@
 //! Each pass is a new permutation, drawn step by step: the next member is a random one of those
 //! that this pass has not probed. So a new member gets a random place wherever it is inserted,
 //! except before the few that a long list draws in advance. No step costs O(n).
+//!
+//! A caller with a schedule proposes each next member instead. The passes then only make sure that
+//! no member is left out for long.
 
 use crate::engine::message::MemberIdx;
 use crate::engine::vec_growth::make_room;
 use crate::rng::SwimRng;
 
 /// The order in which members are probed. Those before `cursor` were already probed in this pass.
-/// Every member is probed within 2n - 1 steps. Methods pass each member that changes its place to
-/// `moved`.
+/// Every member is probed within 2n - 1 steps, or 4n - 1 with any proposals. Methods pass each
+/// member that changes its place to `moved`.
 #[derive(Debug, Default, Clone)]
 pub(crate) struct ProbeOrder {
     order: Vec<MemberIdx>,
@@ -20,6 +23,8 @@ pub(crate) struct ProbeOrder {
     promoted: usize,
     /// Number of members after these that were drawn in advance.
     drawn: usize,
+    /// Number of proposals of members that this pass had already probed.
+    repeats: usize,
 }
 
 /// Number of members drawn at once from a long list. Each is at a random place in memory, and the
@@ -81,9 +86,7 @@ impl ProbeOrder {
         rng: &mut SwimRng,
         moved: &mut impl FnMut(MemberIdx, u32),
     ) -> Option<MemberIdx> {
-        if self.cursor >= self.order.len() {
-            (self.cursor, self.drawn) = (0, 0);
-        }
+        self.start_pass_if_due();
         let left = self.order.len() - self.cursor;
         if left == 0 {
             return None;
@@ -101,6 +104,32 @@ impl ProbeOrder {
         }
         self.cursor += 1;
         Some(self.order[self.cursor - 1])
+    }
+
+    /// Takes the member at `place` as the next one to probe. Returns false if the caller must use
+    /// [`next`](Self::next) instead.
+    ///
+    /// A schedule skips members when the view changes or a period is late, and reaches them in its
+    /// next lap. So a pass accepts as many repeats as it has members.
+    pub(crate) fn propose(&mut self, place: u32, moved: &mut impl FnMut(MemberIdx, u32)) -> bool {
+        if self.has_promoted() {
+            return false;
+        }
+        self.start_pass_if_due();
+        if (place as usize) < self.cursor {
+            self.repeats += 1;
+            return self.repeats <= self.order.len();
+        }
+        self.swap(place as usize, self.cursor, moved);
+        self.cursor += 1;
+        self.drawn = self.drawn.saturating_sub(1);
+        true
+    }
+
+    fn start_pass_if_due(&mut self) {
+        if self.cursor >= self.order.len() {
+            (self.cursor, self.drawn, self.repeats) = (0, 0, 0);
+        }
     }
 
     /// Moves the member at `place` to the front of those that this pass has not probed yet.
@@ -158,6 +187,14 @@ mod tests {
             self.ring.promote(place, &mut |m, p| _ = places.insert(m, p));
         }
 
+        /// Returns the member that is probed after `member` was proposed.
+        fn propose(&mut self, member: u32, rng: &mut SwimRng) -> u32 {
+            let place = self.places[&MemberIdx(member)];
+            let places = &mut self.places;
+            let is_accepted = self.ring.propose(place, &mut |m, p| _ = places.insert(m, p));
+            if is_accepted { member } else { self.next(rng).unwrap() }
+        }
+
         fn check(&self) {
             for (place, member) in self.ring.members().iter().enumerate() {
                 assert_eq!(self.places[member], place as u32);
@@ -178,6 +215,39 @@ mod tests {
             orders.insert(pass);
         }
         assert_eq!(orders.len(), 10);
+    }
+
+    #[test]
+    fn schedule_that_jumps_once_is_followed() {
+        for jump in 0..20 {
+            let (mut owned, mut rng) = (Owned::default(), SwimRng::new(1));
+            (0..20).for_each(|member| owned.insert(member));
+            for member in (0..27).chain(27 + jump..100).map(|step| step % 20) {
+                assert_eq!(owned.propose(member, &mut rng), member);
+            }
+        }
+    }
+
+    #[test]
+    fn no_proposals_starve_a_member() {
+        for stride in [0, 2, 5, 10] {
+            let (mut owned, mut rng) = (Owned::default(), SwimRng::new(1));
+            (0..20).for_each(|member| owned.insert(member));
+            let mut last_probed = [0; 20];
+            for step in 1..2_000 {
+                last_probed[owned.propose(step * stride % 20, &mut rng) as usize] = step;
+                owned.check();
+                assert!(last_probed.iter().all(|last| step - last < 4 * 20), "stride {stride}");
+            }
+        }
+    }
+
+    #[test]
+    fn promoted_member_precedes_a_proposal() {
+        let (mut owned, mut rng) = (Owned::default(), SwimRng::new(1));
+        (0..20).for_each(|member| owned.insert(member));
+        owned.promote(7);
+        assert_eq!([3, 4].map(|member| owned.propose(member, &mut rng)), [7, 4]);
     }
 
     #[test]

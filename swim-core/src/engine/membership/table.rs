@@ -2,12 +2,14 @@
 
 use super::neighbours::Neighbours;
 use super::probe_order::ProbeOrder;
+use super::probe_schedule::ProbeSchedule;
 use crate::engine::anti_entropy::view_hash::{ViewHash, version};
 use crate::engine::detection::rtt::Rtt;
 use crate::engine::message::MemberIdx;
 use crate::engine::output::Profile;
 use crate::engine::vec_growth::make_room;
 use crate::member::{Incarnation, MemberState};
+use crate::time::Time;
 
 /// The record of one member. It has 16 bytes, because a simulation holds 10^8 of them.
 #[derive(Debug, Clone, Copy)]
@@ -62,6 +64,8 @@ pub(crate) struct Table<P> {
     rtts: Vec<Rtt>,
     pub(crate) profiles: Vec<P>,
     pub(crate) ring: ProbeOrder,
+    /// `None` if this node does not know the system time.
+    pub(crate) schedule: Option<Box<ProbeSchedule>>,
     /// `None` if this node talks to all members alike.
     pub(crate) neighbours: Option<Box<Neighbours>>,
     pub(crate) view: ViewHash,
@@ -77,6 +81,7 @@ impl<P: Profile> Table<P> {
             rtts: Vec::new(),
             profiles: Vec::new(),
             ring: ProbeOrder::default(),
+            schedule: None,
             neighbours: None,
             view: ViewHash::default(),
             alive: 0,
@@ -293,6 +298,10 @@ impl<P: Profile> Table<P> {
     }
 
     fn move_in_probe_order(&mut self, member: MemberIdx, live: bool) {
+        if let Some(schedule) = &mut self.schedule {
+            let identity = self.profiles[member.0 as usize].identity(member);
+            if live { schedule.insert(member, identity) } else { schedule.remove(member, identity) }
+        }
         let Self { records, ring, .. } = self;
         let place = records[member.0 as usize].place;
         let moved = &mut |member: MemberIdx, place| records[member.0 as usize].place = place;
@@ -312,6 +321,23 @@ impl<P: Profile> Table<P> {
     pub(crate) fn next_target(&mut self, rng: &mut crate::rng::SwimRng) -> Option<MemberIdx> {
         let Self { records, ring, .. } = self;
         ring.next(rng, &mut |member, place| records[member.0 as usize].place = place)
+    }
+
+    /// The schedule, if this node follows one. A node that cannot keep all members as neighbours
+    /// does not, because each probe would cost a handshake.
+    pub(crate) fn followed_schedule(&self) -> Option<&ProbeSchedule> {
+        let is_affordable = self.neighbours.is_none() || Neighbours::can_hold(self.others());
+        self.schedule.as_deref().filter(|_| is_affordable)
+    }
+
+    /// The member to probe by the schedule; `None` if the probe order must decide.
+    #[inline]
+    pub(crate) fn scheduled_target(&mut self, now: Time) -> Option<MemberIdx> {
+        let member = self.followed_schedule()?.target(now)?;
+        let place = self.get(member)?.place;
+        let Self { records, ring, .. } = self;
+        let moved = &mut |member: MemberIdx, place| records[member.0 as usize].place = place;
+        ring.propose(place, moved).then_some(member)
     }
 
     /// Returns the members that cost least as targets: the neighbours, or else all live ones.

@@ -7,6 +7,7 @@ mod death_report;
 mod isolation;
 mod path_health;
 mod probe;
+mod probe_schedule;
 mod relay;
 mod reprobe;
 mod stream_fallback;

@@ -56,8 +56,32 @@ fn crash_is_known_within_a_second() {
 }
 
 #[test]
-fn silent_host_is_known_within_seven_seconds() {
-    assert!(median(5, Disturbance::HostFailure(1), 15) < 7.0);
+fn silent_host_is_known_in_six_seconds() {
+    assert!(median(4, Disturbance::HostFailure(1), 31) < 6.0);
+}
+
+#[test]
+fn no_silent_host_waits_long_for_a_probe() {
+    for (nodes, seeds, limit) in [(4, 30, 6.5), (40, 10, 7.5)] {
+        let runs = runs(nodes, Disturbance::HostFailure(1), seeds);
+        assert!(runs.iter().all(|run| run.all_know.unwrap() < limit), "{runs:?}");
+    }
+}
+
+#[test]
+fn member_that_starts_later_follows_the_schedule() {
+    for seed in 0..10 {
+        let mut world = world(seed, 1);
+        for member in (1..4).map(MemberIdx) {
+            world.run_for(SECOND * 13 / 10);
+            world.start(member);
+            world.join(member, &[MemberIdx(0)]);
+        }
+        world.run_for(10 * SECOND + SECOND * seed as u32 / 10);
+        world.crash(MemberIdx(0));
+        world.run_for(SECOND * 13 / 2);
+        assert_eq!(world.observer.deaths.len(), 3, "seed {seed}");
+    }
 }
 
 #[test]

@@ -24,6 +24,8 @@ use streams::{OpenStreams, StreamTag};
 
 /// Source port of streams. As with TCP, it is not the port that the member listens on.
 const EPHEMERAL_PORT: u16 = 50_000;
+/// Unix time at the start of a simulation.
+const FIRST_TIME: Duration = Duration::from_secs(1_790_000_000);
 
 thread_local! {
     /// The host's clock of the node whose snapshot is read. It goes on while that node stands
@@ -44,6 +46,8 @@ pub struct WirePacket {
 pub struct WholeNode {
     core: NodeCore,
     me: MemberIdx,
+    /// The options and the seed of `core`.
+    settings: (Options, u64),
     /// The start of the node on the clock of `core`. No decision depends on its value.
     origin: Instant,
     /// The same moment on the simulated clock. The first call sets it.
@@ -69,21 +73,16 @@ impl WholeNode {
     }
 
     fn create(options: &Options, (me, boot): (MemberIdx, u32), seed: u64, is_quic: bool) -> Self {
-        let started = UNIX_EPOCH + Duration::from_secs(epoch(me, boot).into());
-        let mut config = Config::new(name(me), address(me), started);
-        config.options = options.clone();
-        config.secret = Some(u128::from(seed).to_le_bytes());
-        config.monotonic_clock = Some(|| HOST_CLOCK.get());
+        let options = Options { boot_epoch: epoch(me, boot), ..options.clone() };
         let origin = Instant::now();
         let connections = is_quic.then(|| Arc::new(Connections::new(me, origin)));
-        if let Some(connections) = &connections {
-            config.transport = Arc::clone(connections) as _;
-        }
+        let config = config(me, (options.clone(), seed), connections.as_ref());
         let core = NodeCore::new(config, origin).expect("valid options");
         let (outbound, inbound) = (OpenStreams::new(boot), core.stream_queue());
         Self {
             core,
             me,
+            settings: (options, seed),
             origin,
             started: None,
             outbound,
@@ -99,7 +98,18 @@ impl WholeNode {
         &self.core
     }
 
+    /// Creates the member again with the right system time, which only the first call shows.
+    fn start_at(&mut self, now: Time) {
+        let mut config = config(self.me, self.settings.clone(), self.connections.as_ref());
+        config.started += now.since(Time::ZERO);
+        self.core = NodeCore::new(config, self.origin).expect("valid options");
+        self.inbound = self.core.stream_queue();
+    }
+
     fn instant(&mut self, now: Time) -> Instant {
+        if self.started.is_none() && now > Time::ZERO {
+            self.start_at(now);
+        }
         let now = self.origin + now.since(*self.started.get_or_insert(now));
         self.connections.iter().for_each(|connections| connections.set_time(now));
         now
@@ -157,6 +167,22 @@ impl WholeNode {
     fn member(&self, member: MemberIdx) -> Option<&Member> {
         self.core.protocol().member_named(&name(member))
     }
+}
+
+/// Returns the settings of a node that starts with the simulation.
+fn config(
+    me: MemberIdx,
+    (options, seed): (Options, u64),
+    connections: Option<&Arc<Connections>>,
+) -> Config {
+    let mut config = Config::new(name(me), address(me), UNIX_EPOCH + FIRST_TIME);
+    config.options = options;
+    config.secret = Some(u128::from(seed).to_le_bytes());
+    config.monotonic_clock = Some(|| HOST_CLOCK.get());
+    if let Some(connections) = connections {
+        config.transport = Arc::clone(connections) as _;
+    }
+    config
 }
 
 fn send(io: &mut Io<WirePacket>, to: MemberIdx, via: Via, packet: WirePacket) {
