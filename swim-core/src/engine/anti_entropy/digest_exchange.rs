@@ -205,9 +205,11 @@ impl<P: Profile> Engine<P> {
                 continue;
             }
             let outcome = self.merger(out).apply(now, &origin, update);
-            // The other side has missed the end of a suspicion.
-            let is_gone = matches!(self.state(rumor.member), Some(it) if !it.is_live());
-            let is_decided = rumor.state == MemberState::Suspect && is_gone;
+            // The other side has missed the end of a suspicion. An end at a lower incarnation is
+            // outdated there, and the two sides would answer each other without end.
+            let is_decided = rumor.state == MemberState::Suspect
+                && !self.cx.table.is_live(rumor.member)
+                && self.incarnation_of(rumor.member) == Some(rumor.incarnation);
             if outcome != MergeOutcome::Outdated && !is_decided {
                 continue;
             }

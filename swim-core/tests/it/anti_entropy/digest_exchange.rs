@@ -1,6 +1,6 @@
 //! Digest exchange: the hashes that a node sends, how often it sends them, and how it answers.
 
-use swim_core::{Digest, GossipMessage, Mechanisms, MemberState, Options};
+use swim_core::{Digest, GossipMessage, Mechanisms, MemberState, MemberUpdate, Options};
 
 use crate::support::lone::{Lone, claim};
 use crate::support::with;
@@ -75,6 +75,16 @@ fn suspicion_of_a_dead_member_is_answered() {
         _ => None,
     });
     assert_eq!(answered, Some(MemberState::Dead));
+}
+
+#[test]
+fn suspicion_newer_than_a_leave_is_not_answered() {
+    let mut lone = Lone::settled(8, Options::default());
+    lone.gossip(5, vec![claim(5, MemberState::Left)]);
+    lone.clear_log();
+    let updates = vec![MemberUpdate { incarnation: 1, ..claim(5, MemberState::Suspect) }];
+    lone.receive(1, GossipMessage::Delta { updates, wanted: vec![] });
+    assert!(!lone.sent.iter().any(|(.., it)| matches!(it, GossipMessage::Delta { .. })));
 }
 
 #[test]
