@@ -88,6 +88,7 @@ impl<P: Profile> Engine<P> {
         probes.last_seq.hash(to);
         if self.measures() {
             hash_text(&probes.typical, to);
+            probes.late_acks.fingerprint(now).hash(to);
         }
         for probe in &probes.open {
             (probe.member, probe.seq, probe.pings, probe.measurable).hash(to);

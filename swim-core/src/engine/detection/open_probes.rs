@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use hashbrown::HashTable;
 
-use super::rtt::Rtt;
+use super::rtt::{LateAcks, Rtt};
 use crate::config::MAX_RELAYS;
 use crate::engine::message::{Accusers, MemberIdx};
 use crate::engine::timers::{Deadlines, TimerKey};
@@ -136,6 +136,7 @@ pub(crate) struct Probes {
     pub(crate) last_seq: u64,
     /// Smoothed round trip over all members.
     pub(crate) typical: Rtt,
+    pub(crate) late_acks: LateAcks,
 }
 
 fn hash(member: MemberIdx) -> u64 {
@@ -151,6 +152,7 @@ impl Probes {
             members: HashTable::new(),
             last_seq: last_seq as u64,
             typical: Rtt::default(),
+            late_acks: LateAcks::default(),
         }
     }
 

@@ -403,29 +403,32 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         self.detection.path_health.record_answer(now, directly);
         let ping = (seq - probe.seq) as usize;
         if ping < probe.pings && (ping > 0 || probe.measurable) {
-            self.measure(source, member, now.since(probe.sent[ping]), coordinate);
+            self.measure(now, source, member, probe.sent[ping], coordinate);
         }
         self.suspector().confirm_alive(now, member);
     }
 
-    /// Records a round trip and the coordinate that came with the ack. Both count only if the ack
-    /// came directly from the member's own address.
+    /// Records the round trip of a ping that was `sent` then, and the coordinate that came with its
+    /// ack. Both count only if the ack came directly from the member's own address.
     pub(crate) fn measure(
         &mut self,
+        now: Time,
         source: &Source<P::Address>,
         member: MemberIdx,
-        round_trip: Duration,
+        sent: Time,
         coordinate: Option<Coordinate>,
     ) {
         if !self.cx.table.lives_at(member, source.address) {
             return;
         }
         self.cx.stats.round_trips += 1;
-        let rtt = self.cx.table.rtt(member);
+        let (rtt, round_trip) = (self.cx.table.rtt(member), now.since(sent));
         // A delayed packet must not move the coordinates.
         let usual = rtt.usual().map_or(round_trip, |usual| round_trip.min(usual));
-        rtt.sample(round_trip);
-        self.detection.probes.typical.sample(round_trip);
+        if self.detection.probes.late_acks.record(now, member, sent, *rtt) {
+            rtt.sample(round_trip);
+            self.detection.probes.typical.sample(round_trip);
+        }
         if let Some(coordinates) = self.coordinates {
             coordinates.locate(self.cx, member, usual, coordinate);
         }

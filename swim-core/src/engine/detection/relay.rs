@@ -177,7 +177,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         self.detection.contacts.record_relayed_ack(now, self.cx.config.probe_interval);
         // An ack by stream has waited for a handshake.
         if !is_for_stream(relay.asker_seq) {
-            self.measure(source, member, now.since(relay.sent), coordinate);
+            self.measure(now, source, member, relay.sent, coordinate);
         }
         // The requesting member measures the way through this node, so the target's coordinate
         // would mislead it.

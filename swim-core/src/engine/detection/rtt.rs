@@ -1,9 +1,11 @@
 //! Smoothed round-trip times, and the ping timeout that follows from them.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
+use crate::engine::message::MemberIdx;
 use crate::formulas::PING_TIMEOUT_FLOOR;
-use crate::time::micros;
+use crate::time::{Time, micros};
 
 /// Smoothed round trip and its deviation as TCP keeps them (Jacobson 1988), in units of 64 us.
 #[derive(Debug, Clone, Copy, Default)]
@@ -45,9 +47,42 @@ impl Rtt {
     /// Smoothed round trip plus four deviations, within the floor and `cap`; `None` if none was
     /// measured.
     pub(crate) fn timeout(self, cap: Duration) -> Option<Duration> {
+        (self.smoothed > 0).then(|| self.longest().max(PING_TIMEOUT_FLOOR).min(cap))
+    }
+
+    /// Returns true if the jitter seen so far does not explain this round trip.
+    pub(crate) fn is_late(self, round_trip: Duration) -> bool {
+        self.smoothed > 0 && round_trip > (2 * self.longest()).max(PING_TIMEOUT_FLOOR)
+    }
+
+    fn longest(self) -> Duration {
         let units = u64::from(self.smoothed) + 4 * u64::from(self.deviation);
-        let learned = (units * UNIT_MICROS).max(micros(PING_TIMEOUT_FLOOR));
-        (self.smoothed > 0).then(|| Duration::from_micros(learned).min(cap))
+        Duration::from_micros(units * UNIT_MICROS)
+    }
+}
+
+/// The members whose latest acks were late, each with the arrival of the first such ack.
+///
+/// A late ack has either waited for the end of a pause, or its link has become slow. A pause delays
+/// only the pings that were sent before its end, so the next ping shows which it was.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct LateAcks(BTreeMap<MemberIdx, Time>);
+
+impl LateAcks {
+    /// Records the ack of a ping that was `sent` then. Returns true if it measures the link.
+    #[inline]
+    pub(crate) fn record(&mut self, now: Time, member: MemberIdx, sent: Time, rtt: Rtt) -> bool {
+        if rtt.is_late(now.since(sent)) {
+            return *self.0.entry(member).or_insert(now) <= sent;
+        }
+        self.0.remove(&member);
+        true
+    }
+
+    /// The state as a model checker compares it, with ages in place of times.
+    #[cfg(feature = "model")]
+    pub(crate) fn fingerprint(&self, now: Time) -> Vec<(MemberIdx, Duration)> {
+        self.0.iter().map(|(&member, &at)| (member, now.since(at))).collect()
     }
 }
 

@@ -127,6 +127,42 @@ fn ack_measures_round_trip_of_its_ping() {
 }
 
 #[test]
+fn pauses_do_not_lengthen_the_round_trip() {
+    let mut lone = Lone::settled(4, Options::lan());
+    lone.nacks(1..=3);
+    let before = lone.protocol.round_trip(&id(4));
+    for seconds in [0.05, 0.2, 0.3, 1.8, 0.25] {
+        lone.silence(4);
+        lone.clear_log();
+        lone.run_to_ping_of(4);
+        lone.run(seconds - 0.04);
+        lone.receive(1, GossipMessage::PingReq { seq: 1, from: id(1), target: id(4) });
+        lone.run(0.04);
+        // The member wakes, and answers all pings that have waited.
+        for (_, seq) in lone.pings_of(4) {
+            lone.receive(4, GossipMessage::Ack { seq, from: id(4) });
+        }
+        lone.answers([4], 1);
+        lone.run(10.0);
+        let after = lone.protocol.round_trip(&id(4));
+        assert!(after < before.map(|before| 2 * before), "{after:?} after {seconds} s");
+    }
+}
+
+#[test]
+fn slow_link_is_learned_from_its_second_ack() {
+    let mut lone = Lone::settled(4, Options::lan());
+    lone.answers([4], 150);
+    let mut needs_relays = || {
+        lone.clear_log();
+        lone.run_to_ping_of(4);
+        lone.run(0.5);
+        !lone.requests_for(4).is_empty()
+    };
+    assert_eq!([(); 4].map(|()| needs_relays()), [true, true, false, false]);
+}
+
+#[test]
 fn ack_with_unsent_seq_is_ignored() {
     // These are the `seq`s of the second ping, of the third, and of the ping by stream.
     for ahead in [1, 2, 7] {
