@@ -44,6 +44,19 @@ impl<P: Profile> Engine<P> {
             self.check_recent_events(now, member, out);
         }
         self.offer_events(now, member, out);
+        if self.must_resume_search(now) {
+            self.search_for_failures(now, out);
+        }
+    }
+
+    /// Returns true if a mass failure may have victims that this node has not found. The schedule
+    /// leaves each of them to one member a round, which may have failed too.
+    fn must_resume_search(&self, now: Time) -> bool {
+        // An isolated node has silent relays too, but its suspects have no accusers.
+        let mut suspects = self.detection.suspicions.suspects.values();
+        self.cx.table.followed_schedule().is_some()
+            && self.detection.contacts.suggests_mass_failure(now, self.cx.config.probe_interval)
+            && suspects.any(|suspicion| !suspicion.accusers.is_empty())
     }
 
     /// Makes this node probe and gossip mostly among its neighbours.
