@@ -21,8 +21,10 @@ const TIME_TO_REFUTE: u32 = 3;
 /// Number of probe intervals over which checks are spread when the budget of a period is used up.
 const LATE_CHECK_INTERVALS: u32 = 4;
 
-/// Time after a wrong verdict, beyond the shortest silence, in which more of them may circulate.
+/// Time after a wrong verdict, beyond the shortest silence, in which views may hold more of them.
 const OLD_VERDICTS: Duration = Duration::from_secs(30);
+/// The same for gossip, in probe intervals. Its queues drain long before all views are compared.
+const OLD_GOSSIP_INTERVALS: u32 = 10;
 
 /// Expected number of members that send its death to a member that returns.
 const FORMER_DEATH_REPORTS: usize = 8;
@@ -49,14 +51,14 @@ impl DeathReport {
 
 impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
     /// Returns true if this node must probe a live member before it applies its gossiped death.
-    pub(crate) fn doubts_death(&self, now: Time, member: MemberIdx) -> bool {
+    pub(crate) fn doubts_death(&self, now: Time, member: MemberIdx, reason: Reason) -> bool {
         if !self.cx.checks_verdicts() || self.membership.leave.is_some() {
             return false;
         }
         let suspicion = self.detection.suspicions.get(member);
         let suspected_for = suspicion.map_or(Duration::ZERO, |it| now.since(it.started));
         suspected_for < self.shortest_silence() / TIME_TO_REFUTE
-            || !self.missing_silence(now, member).is_zero()
+            || !self.missing_silence(now, member, reason).is_zero()
             || self.detection.contacts.is_bridge(now, self.cx.config.probe_interval)
     }
 
@@ -66,17 +68,21 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
     }
 
     /// Returns true if a running member was recently called dead. A split has then healed, and each
-    /// side gossips its old verdicts about the other.
-    fn expects_old_verdicts(&self, now: Time) -> bool {
+    /// side passes on its old verdicts about the other. `reason` is the way in which one arrives.
+    fn expects_old_verdicts(&self, now: Time, reason: Reason) -> bool {
+        let circulation = match reason {
+            Reason::Rumor => self.cx.config.probe_interval * OLD_GOSSIP_INTERVALS,
+            _ => OLD_VERDICTS,
+        };
         let last = self.detection.suspicions.last_wrong_verdict;
-        last.is_some_and(|last| now.since(last) < self.shortest_silence() + OLD_VERDICTS)
+        last.is_some_and(|last| now.since(last) < self.shortest_silence() + circulation)
     }
 
     /// The time until a member has been silent for the shortest silence, as far as this node has
     /// reason to count that itself.
-    fn missing_silence(&self, now: Time, member: MemberIdx) -> Duration {
+    fn missing_silence(&self, now: Time, member: MemberIdx, reason: Reason) -> Duration {
         let mut since = self.detection.contacts.last_message_of(member);
-        if self.expects_old_verdicts(now) {
+        if self.expects_old_verdicts(now, reason) {
             let suspicion = self.detection.suspicions.get(member);
             since = since.max(Some(suspicion.map_or(now, |it| it.silent_since)));
         }
@@ -127,8 +133,10 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
     /// Gossips a reported death, because the member's host has refused a connection. Returns false
     /// if there is no report, or if it may be an old verdict.
     pub(super) fn confirm_report(&mut self, now: Time, member: MemberIdx) -> bool {
+        let Some(report) = self.detection.suspicions.reports.get(&member) else { return false };
         // Agents of 0.3.0 mark no crash, so a report without the mark counts in quiet times.
-        if !self.detection.suspicions.crashed.contains(&member) && self.expects_old_verdicts(now) {
+        let is_marked = self.detection.suspicions.crashed.contains(&member);
+        if !is_marked && self.expects_old_verdicts(now, report.cause.reason) {
             return false;
         }
         let Some(report) = self.detection.suspicions.reports.get_mut(&member) else { return false };
@@ -148,11 +156,12 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         let DeathReport { mut cause, gossip, is_confirmed, .. } = *report;
         let Some(record) = self.cx.table.get(member).copied() else { return false };
         let is_crash = is_confirmed || self.detection.suspicions.crashed.contains(&member);
-        let was_early = !is_crash && !self.missing_silence(probe.sent[0], member).is_zero();
+        let was_early =
+            !is_crash && !self.missing_silence(probe.sent[0], member, cause.reason).is_zero();
         if !is_confirmed && (is_isolated || was_early) {
             let delay = match is_isolated {
                 true => self.cx.config.probe_interval,
-                false => self.missing_silence(now, member),
+                false => self.missing_silence(now, member, cause.reason),
             };
             self.check_again(now, member, delay);
             return false;

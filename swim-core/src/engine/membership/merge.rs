@@ -418,7 +418,7 @@ impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
         if is_death && reporter == Some(MemberState::Dead) {
             self.detection.suspicions.record_wrong_verdict(now);
         }
-        if is_death && self.suspector().doubts_death(now, member) {
+        if is_death && self.suspector().doubts_death(now, member, origin.reason) {
             self.suspector().check_death(now, rumor, origin.cause(rumor), origin.spread);
             return MergeOutcome::Ignored;
         }

@@ -89,6 +89,25 @@ fn old_verdict_after_a_split_waits_for_the_pause() {
 }
 
 #[test]
+fn views_hold_old_verdicts_for_longer_than_gossip() {
+    let gossip = |updates| GossipMessage::Gossip { updates };
+    let delta = |updates| GossipMessage::Delta { updates, wanted: vec![] };
+    let state_after = |report: fn(Vec<MemberUpdate>) -> GossipMessage| {
+        let mut lone = Lone::settled(40, Options::lan());
+        lone.run_to_ping_of(5);
+        lone.gossip(1, vec![claim(0, MemberState::Dead)]);
+        lone.run(16.0);
+        lone.silence(5);
+        lone.nacks((1..=40).filter(|&member| member != 5));
+        lone.receive(1, report(vec![claim(5, MemberState::Dead)]));
+        lone.run(1.0);
+        lone.state(5)
+    };
+    assert_eq!(state_after(gossip), Some(MemberState::Dead));
+    assert_eq!(state_after(delta), Some(MemberState::Suspect));
+}
+
+#[test]
 fn isolated_node_applies_no_death() {
     let mut lone = Lone::settled(8, Options::lan());
     (1..=8).for_each(|member| lone.silence(member));
