@@ -6,6 +6,7 @@ use std::time::Duration;
 use super::Gossiper;
 use super::piggyback::{Filled, Room};
 use crate::engine::Engine;
+use crate::engine::membership::sample::Sample;
 use crate::engine::message::{Dest, Message};
 use crate::engine::output::{Output, Profile};
 use crate::engine::timers::Timer;
@@ -64,7 +65,7 @@ impl<P: Profile> Engine<P> {
         let targets = if self.dissemination.queue.len() == 0 && self.user_events.has_waiting() {
             self.next_event_targets()
         } else {
-            self.cx.sample(self.cx.config.fanout, |_| true)
+            self.round_targets(now)
         };
         // After a healed partition or a mass join, one datagram for each target would take too many
         // rounds.
@@ -101,6 +102,22 @@ impl<P: Profile> Engine<P> {
             self.dissemination.queue.heap.give_back(RARE_QUEUE);
         }
         self.arm_gossip(now, out);
+    }
+
+    /// Picks the members for a round. After a mass crash, suspects are left out if possible. Only a
+    /// watcher has the evidence of each crash, and most of its gossip would go to other victims.
+    fn round_targets(&mut self, now: Time) -> Sample {
+        let (fanout, interval) = (self.cx.config.fanout, self.cx.config.probe_interval);
+        let suspicions = &self.detection.suspicions;
+        if !suspicions.crashed.is_empty()
+            && self.detection.contacts.suggests_mass_failure(now, interval)
+        {
+            let targets = self.cx.sample(fanout, |member| suspicions.get(member).is_none());
+            if !targets.is_empty() {
+                return targets;
+            }
+        }
+        self.cx.sample(fanout, |_| true)
     }
 
     /// Arms the next gossip round if there is something to send.
