@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::Engine;
 use super::budget::Budget;
+use super::membership::probe_schedule::ProbeSchedule;
 use super::output::{Output, Profile};
 use crate::time::Time;
 
@@ -35,18 +36,52 @@ impl<P: Profile> Engine<P> {
         if !self.detection.suspicions.suspects.is_empty() && self.cx.config.mechanisms.buddy {
             self.suspector(out).remind_suspects(now);
         }
-        let Some(member) = self.cx.target_of_period() else { return };
+        let Some(member) = self.cx.target_of_period(now) else { return };
         let carried_updates = self.probe(now, member, out);
-        if !carried_updates {
+        let carried_death = self.gossiper(out).repeat_latest_death(member, carried_updates);
+        if !carried_updates && !carried_death {
             self.check_view(member, out);
             self.check_recent_events(now, member, out);
         }
         self.offer_events(now, member, out);
+        if self.must_resume_search(now) {
+            self.search_for_failures(now, out);
+        }
+    }
+
+    /// Returns true if a mass failure may have victims that this node has not found. The schedule
+    /// leaves each of them to one member a round, which may have failed too.
+    fn must_resume_search(&self, now: Time) -> bool {
+        // An isolated node has silent relays too, but its suspects have no accusers.
+        let mut suspects = self.detection.suspicions.suspects.values();
+        self.cx.table.followed_schedule().is_some()
+            && self.detection.contacts.suggests_mass_failure(now, self.cx.config.probe_interval)
+            && suspects.any(|suspicion| !suspicion.accusers.is_empty())
     }
 
     /// Makes this node probe and gossip mostly among its neighbours.
     pub(crate) fn prefer_neighbours(&mut self) {
         self.cx.table.neighbours = Some(Box::default());
+    }
+
+    /// Makes this node follow the shared probe schedule. `origin` is the Unix time at
+    /// [`Time::ZERO`]. Call it before other members are known.
+    pub(crate) fn follow_schedule(&mut self, origin: Duration) {
+        let (table, interval) = (&mut self.cx.table, self.cx.config.probe_interval);
+        let identity = table.profile(table.me).identity(table.me);
+        table.schedule = Some(Box::new(ProbeSchedule::new(table.me, identity, origin, interval)));
+    }
+
+    /// The time from the start of a period to the next one. A node that has slowed down does not
+    /// keep the times of the schedule.
+    pub(super) fn until_next_period(&self, now: Time) -> Duration {
+        let interval = self.probe_interval();
+        match self.cx.table.followed_schedule() {
+            Some(schedule) if interval == self.cx.config.probe_interval => {
+                schedule.until_next_probe(now).unwrap_or(interval)
+            }
+            _ => interval,
+        }
     }
 
     /// The length of a protocol period, scaled by local health and automatic tuning.

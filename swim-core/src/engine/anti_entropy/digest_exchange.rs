@@ -204,7 +204,13 @@ impl<P: Profile> Engine<P> {
                 self.probe_reported(now, &origin, &rumor, out);
                 continue;
             }
-            if self.merger(out).apply(now, &origin, update) != MergeOutcome::Outdated {
+            let outcome = self.merger(out).apply(now, &origin, update);
+            // The other side has missed the end of a suspicion. An end at a lower incarnation is
+            // outdated there, and the two sides would answer each other without end.
+            let is_decided = rumor.state == MemberState::Suspect
+                && !self.cx.table.is_live(rumor.member)
+                && self.incarnation_of(rumor.member) == Some(rumor.incarnation);
+            if outcome != MergeOutcome::Outdated && !is_decided {
                 continue;
             }
             answer.push(self.full_rumor(rumor.member));
