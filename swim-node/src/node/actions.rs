@@ -78,6 +78,7 @@ impl NodeCore {
         if env.protocol.stats().updates_learned > learned {
             view.note_incarnations(message, &env.protocol);
         }
+        view.outliers.record_message(env.now);
         if let Some((member, answer)) = env.protocol.take_answer() {
             view.outliers.record_answer(member.as_str(), answer, env.now);
         }

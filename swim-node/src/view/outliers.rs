@@ -25,6 +25,10 @@ const CLEAN_PROBES: u8 = 4;
 /// Time without a loss that clears it too, because a large cluster has few probes of each member.
 const PATH_MEMORY: Duration = Duration::from_secs(300);
 
+/// Probe intervals without any message that show an outage of this node. Its probes may end just as
+/// long after it.
+const OUTAGE_INTERVALS: u32 = 2;
+
 /// Quiet time after the return from a second death. It doubles with each further one.
 const FIRST_QUIET_TIME: Duration = Duration::from_secs(30);
 const MAX_QUIET_TIME: Duration = Duration::from_secs(300);
@@ -161,30 +165,62 @@ pub(crate) struct Outliers {
     interval: Duration,
     /// Whether pings wait for a handshake. A late answer then follows an outage as well as a pause.
     pings_can_wait: bool,
+    last_message: Instant,
+    /// Losses before this time are due to an outage of this node.
+    recovery_end: Instant,
     next_review: Instant,
 }
 
 impl Outliers {
     pub(super) fn new(interval: Duration, pings_can_wait: bool, now: Instant) -> Self {
         let (paths, deaths) = Default::default();
-        Self { paths, deaths, interval, pings_can_wait, next_review: now }
+        Self {
+            paths,
+            deaths,
+            interval,
+            pings_can_wait,
+            last_message: now,
+            recovery_end: now,
+            next_review: now,
+        }
+    }
+
+    /// Notes a message from any member. An outage of this node that ends with it explains the
+    /// probes at its start and at its end.
+    #[inline]
+    pub(crate) fn record_message(&mut self, now: Instant) {
+        let outage = OUTAGE_INTERVALS * self.interval;
+        if now > self.last_message + outage {
+            self.recovery_end = now + outage;
+            for path in self.paths.values_mut() {
+                path.unanswered.take_if(|it| *it == Unanswered::Failed);
+            }
+        }
+        self.last_message = now;
     }
 
     #[inline]
     pub(crate) fn record_answer(&mut self, member: &str, answer: ProbeAnswer, now: Instant) {
+        let shows_loss =
+            !matches!(answer, ProbeAnswer::Direct { lost_pings: 0 } | ProbeAnswer::Late);
+        if shows_loss && now < self.recovery_end {
+            return;
+        }
         if let Some(path) = self.paths.get_mut(member) {
             let was_relayed = matches!(path.unanswered, Some(Unanswered::Relayed(_)));
             if answer != ProbeAnswer::Late || was_relayed || !self.pings_can_wait {
                 path.record_answer(answer, now);
             }
-        } else if !matches!(answer, ProbeAnswer::Direct { lost_pings: 0 } | ProbeAnswer::Late) {
+        } else if shows_loss {
             self.path(member, now).record_answer(answer, now);
         }
     }
 
     /// Notes a probe that has failed while this node received other messages.
     pub(super) fn record_failed_probe(&mut self, member: &str, now: Instant) {
-        self.path(member, now).record_failed_probe(now);
+        if now >= self.recovery_end {
+            self.path(member, now).record_failed_probe(now);
+        }
     }
 
     /// Notes that the host of a suspect has neither accepted nor refused a connection.
