@@ -130,7 +130,7 @@ impl Shown {
             return;
         }
         let has_changed = |name: &&str| {
-            policy.impairment(before, name).is_some() != policy.impairment(now, name).is_some()
+            policy.impairment(before, name) != policy.impairment(now, name)
                 || policy.zone(before.get(name)) != policy.zone(now.get(name))
         };
         let names = self.hosts.iter().map(|(host, _)| &*host.name);

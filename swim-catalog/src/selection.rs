@@ -1,8 +1,10 @@
 //! Decides which instances of a service a client of DNS or of Consul's API gets.
 //!
-//! The steps are health and tags, then the zone, then avoided hosts. No step after the first one
-//! leaves a client without an instance. If a further input of the choice changes, the follower must
-//! raise the version of the service, or blocking queries miss the change.
+//! The steps are the client's selection, then the zone, then avoided hosts. No step after the first
+//! one leaves a client without an instance. If a further input of the choice changes, the follower
+//! must raise the version of the service, or blocking queries miss the change.
+
+use std::collections::HashSet;
 
 use swim_cluster::diagnostics::Impairment;
 use swim_cluster::{MemberInfo, Members};
@@ -41,6 +43,13 @@ impl Policy {
     }
 }
 
+/// A version of IP.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Family {
+    V4,
+    V6,
+}
+
 /// The instances that a client asks for.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Selection {
@@ -48,13 +57,16 @@ pub(crate) struct Selection {
     pub(crate) only_healthy: bool,
     /// An instance must have all of them, in any case.
     pub(crate) tags: Vec<String>,
+    /// The client gets only the IP addresses of this family, without ports.
+    pub(crate) family: Option<Family>,
 }
 
 impl Selection {
-    pub(crate) const HEALTHY: Self = Self { only_healthy: true, tags: Vec::new() };
+    pub(crate) const HEALTHY: Self = Self { only_healthy: true, tags: Vec::new(), family: None };
 
-    fn selects(&self, listing: &Listing) -> bool {
+    pub(crate) fn selects(&self, listing: &Listing) -> bool {
         (listing.is_healthy() || !self.only_healthy)
+            && self.family.is_none_or(|it| (it == Family::V4) == listing.address().is_ipv4())
             && self.tags.iter().all(|tag| listing.labels.has_tag(tag))
     }
 }
@@ -100,13 +112,20 @@ impl Candidates {
         report: impl FnMut(&Listing, Impairment),
     ) -> Vec<&Listing> {
         let mut found: Vec<_> = self.listed.iter().filter(|it| selection.selects(it)).collect();
-        // The healthy instances that remain may all lack a tag.
+        // The healthy instances that remain may all lack a tag, or have the other family.
         if !found.iter().any(|it| it.is_healthy()) {
             found.extend(self.reserve.iter().filter(|it| selection.selects(it)));
         }
         if selection.only_healthy {
             self.prefer_zone(&mut found);
-            self.avoid_hosts(&mut found, report);
+            if self.policy.avoid_hosts && self.members.has_impairments() {
+                if selection.family.is_some() {
+                    // The limit counts the records that the client gets.
+                    let mut addresses = HashSet::new();
+                    found.retain(|it| addresses.insert(it.address().ip()));
+                }
+                self.avoid_hosts(&mut found, report);
+            }
         }
         found
     }
@@ -129,24 +148,20 @@ impl Candidates {
         }
     }
 
-    /// Removes instances on impaired hosts, but at most half of each address family: DNS gives each
-    /// family in an answer of its own.
+    /// Removes instances on impaired hosts, but at most half of all.
     fn avoid_hosts(&self, found: &mut Vec<&Listing>, mut report: impl FnMut(&Listing, Impairment)) {
-        if !self.members.has_impairments() {
-            return;
+        let mut avoided = Vec::new();
+        for (at, listing) in found.iter().enumerate() {
+            avoided.extend(self.members.impairment(&listing.host.name).map(|why| (at, why)));
         }
-        let ipv6 = found.iter().filter(|it| it.address().is_ipv6()).count();
-        let mut quotas = [(found.len() - ipv6) / 2, ipv6 / 2];
-        found.retain(|listing| {
-            let quota = &mut quotas[usize::from(listing.address().is_ipv6())];
-            match self.policy.impairment(&self.members, &listing.host.name) {
-                Some(impairment) if *quota > 0 => {
-                    *quota -= 1;
-                    report(listing, impairment);
-                    false
-                }
-                _ => true,
-            }
-        });
+        // A flapping host is the last to go, because it may work at the moment.
+        avoided.sort_by_key(|(_, why)| *why == Impairment::Flapping);
+        let mut is_kept = vec![true; found.len()];
+        for (at, why) in avoided.into_iter().take(found.len() / 2) {
+            is_kept[at] = false;
+            report(found[at], why);
+        }
+        let mut is_kept = is_kept.into_iter();
+        found.retain(|_| is_kept.next() == Some(true));
     }
 }

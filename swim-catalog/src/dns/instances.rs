@@ -12,15 +12,15 @@ use rand::seq::SliceRandom as _;
 use rand_pcg::Pcg64;
 
 use super::names::Domain;
-use super::reply::{POINTER_RANGE, QUESTION, RECORD, Reply, Section, address_type, pointer};
+use super::reply::{POINTER_RANGE, QUESTION, RECORD, Reply, Section, pointer};
 use crate::listing::Listing;
+use crate::selection::Family;
 
 /// Bytes of the priority, the weight and the port in an SRV record.
 const SRV_NUMBERS: usize = 6;
 
-/// The instances that one client gets.
-pub(super) struct Instances<'a> {
-    pub(super) found: &'a [&'a Listing],
+/// Writes the records for one client.
+pub(super) struct Records<'a> {
     /// A hasher that has read the identity of the client. It has no secret, so that all agents and
     /// all their runs give the same subset.
     pub(super) client: DefaultHasher,
@@ -36,12 +36,16 @@ struct Target<'a> {
     offset: usize,
 }
 
-impl<'a> Instances<'a> {
-    /// Adds the A or the AAAA records. Returns false if some do not fit.
-    pub(super) fn add_addresses(&mut self, reply: &mut Reply, kind: RecordType) -> bool {
-        let ip = |it: &Listing| Some(it.address().ip()).filter(|ip| address_type(*ip) == kind);
-        let mut ranked = self.ranked(ip);
-        let size = QUESTION.len() + RECORD + if kind == RecordType::A { 4 } else { 16 };
+impl Records<'_> {
+    /// Adds the addresses of instances of one family. Returns false if some do not fit.
+    pub(super) fn add_addresses(
+        &mut self,
+        reply: &mut Reply,
+        found: &[&Listing],
+        family: Family,
+    ) -> bool {
+        let mut ranked = self.ranked(found, |it| it.address().ip());
+        let size = QUESTION.len() + RECORD + if family == Family::V4 { 4 } else { 16 };
         let (count, most) = (ranked.len(), reply.room() / size);
         ranked.truncate(most);
         ranked.shuffle(self.random);
@@ -53,8 +57,13 @@ impl<'a> Instances<'a> {
 
     /// Adds the SRV records, and then the addresses of their targets. Returns false if some SRV
     /// records do not fit. A client asks for the addresses that are missing.
-    pub(super) fn add_targets(&mut self, reply: &mut Reply, domain: &Domain) -> bool {
-        let ranked = self.ranked(|it| Some(it.address()));
+    pub(super) fn add_targets(
+        &mut self,
+        reply: &mut Reply,
+        found: &[&Listing],
+        domain: &Domain,
+    ) -> bool {
+        let ranked = self.ranked(found, Listing::address);
         let (mut targets, mut room) = (Vec::new(), reply.room());
         for instance in &ranked {
             let name = domain.target(instance);
@@ -75,19 +84,21 @@ impl<'a> Instances<'a> {
         targets.len() == ranked.len()
     }
 
-    /// Returns one instance for each key, in the client's order. It skips those without a key.
-    fn ranked<K: Hash>(&self, key: impl Fn(&Listing) -> Option<K>) -> Vec<&'a Listing> {
-        let mut ranked = Vec::with_capacity(self.found.len());
-        for (at, instance) in self.found.iter().enumerate() {
-            if let Some(key) = key(instance) {
-                let mut hasher = self.client.clone();
-                key.hash(&mut hasher);
-                ranked.push((hasher.finish(), at));
-            }
+    /// Returns one instance for each key, in the client's order.
+    fn ranked<'a, K: Hash>(
+        &self,
+        found: &[&'a Listing],
+        key: impl Fn(&Listing) -> K,
+    ) -> Vec<&'a Listing> {
+        let mut ranked = Vec::with_capacity(found.len());
+        for (at, instance) in found.iter().enumerate() {
+            let mut hasher = self.client.clone();
+            key(instance).hash(&mut hasher);
+            ranked.push((hasher.finish(), at));
         }
         ranked.sort_unstable();
         ranked.dedup_by_key(|(rank, _)| *rank);
-        ranked.into_iter().map(|(_, at)| self.found[at]).collect()
+        ranked.into_iter().map(|(_, at)| found[at]).collect()
     }
 }
 

@@ -9,13 +9,12 @@ use hickory_proto::rr::{DNSClass, RecordType};
 use rand::{RngExt as _, SeedableRng as _};
 use rand_pcg::Pcg64;
 
-use super::instances::Instances;
+use super::instances::Records;
 use super::names::{Domain, NAME_SERVER, Subject, is_below};
 use super::reply::{HEADER, QUESTION, RESPONSE, Reply, Section, address_type, pointer};
 use crate::catalog::Catalog;
-use crate::index::Index;
 use crate::listing::Listing;
-use crate::selection::Selection;
+use crate::selection::{Candidates, Family, Selection};
 
 /// Size limit of an answer by UDP: without EDNS, and the most that IPv4 carries.
 const UDP_LIMITS: (usize, usize) = (512, 65_507);
@@ -92,8 +91,8 @@ impl Responder {
             }
             Carrier::Stream => u16::MAX.into(),
         };
-        let index = self.catalog.index();
-        let options = if index.is_stale && !origin.is_over_rate { STALE } else { &[] };
+        let is_stale = self.catalog.index().is_stale;
+        let options = if is_stale && !origin.is_over_rate { STALE } else { &[] };
         let mut reply = Reply::new(header, limit, request.edns.as_ref().map(|_| options));
         let [query] = &request.queries[..] else {
             return Some(reply.finish(ResponseCode::FormErr));
@@ -110,8 +109,7 @@ impl Responder {
                     reply: &mut reply,
                     kind,
                     origin,
-                    index: &index,
-                    member: self.catalog.node().name(),
+                    catalog: &self.catalog,
                     domain: &self.domain,
                     apex: pointer(name_end - self.domain.encoded_len()),
                     random: &mut self.random,
@@ -129,9 +127,8 @@ struct Answer<'a> {
     reply: &'a mut Reply,
     kind: RecordType,
     origin: Origin,
-    index: &'a Index,
-    /// Our own name.
-    member: &'a str,
+    /// Borrow its index only briefly: a large answer must not delay the changes.
+    catalog: &'a Catalog,
     domain: &'a Domain,
     /// Points to the domain in the question.
     apex: [u8; 2],
@@ -146,8 +143,8 @@ impl Answer<'_> {
             return ResponseCode::NoError;
         }
         // An empty answer would make a load balancer drop all of its servers.
-        if !self.index.is_synced && matches!(subject, Subject::Service { .. } | Subject::Member(_))
-        {
+        let needs_cluster = matches!(subject, Subject::Service { .. } | Subject::Member(_));
+        if needs_cluster && !self.catalog.index().is_synced {
             return ResponseCode::ServFail;
         }
         // NXDOMAIN also says that no name below this one exists (RFC 8020).
@@ -214,8 +211,9 @@ impl Answer<'_> {
 
     /// Returns whether the name or one below it exists.
     fn add_member(&mut self, name: &str) -> bool {
-        let Some(ip) = self.index.address_of(name) else {
-            return self.index.members.live().any(|it| is_below(&it.name, name));
+        let Some(ip) = self.catalog.index().address_of(name) else {
+            let members = self.catalog.index().members.clone();
+            return members.live().any(|it| is_below(&it.name, name));
         };
         self.add_address(ip);
         true
@@ -224,34 +222,38 @@ impl Answer<'_> {
     /// Returns whether the name or one below it exists.
     fn add_service(&mut self, name: &str, tag: &str) -> bool {
         let tags = if tag.is_empty() { Vec::new() } else { vec![tag.to_owned()] };
-        let candidates = self.index.candidates(name);
-        let found = candidates.choose(&Selection { only_healthy: true, tags });
-        if found.is_empty() {
+        let selection = Selection { tags, ..Selection::HEALTHY };
+        let candidates = self.catalog.index().candidates(name);
+        if !candidates.iter().any(|it| selection.selects(it)) {
             // HAProxy takes an empty answer for a fault of the server, and keeps its last one. So
             // a name without instances does not exist, unless it ends a tag with dots.
             let has_longer_tag = |it: &Listing| it.labels.tags().any(|own| is_below(own, tag));
             let mut all = candidates.iter();
             return !tag.is_empty() && all.any(|it| it.is_healthy() && has_longer_tag(it));
         }
-        self.add_instances(&found);
+        self.add_instances(&candidates, selection);
         true
     }
 
-    fn add_instances(&mut self, found: &[&Listing]) {
+    fn add_instances(&mut self, candidates: &Candidates, mut selection: Selection) {
         let mut client = DefaultHasher::new();
         match self.origin.other_host {
             Some(ip) => ip.hash(&mut client),
             // Local clients have the same address on all hosts.
-            None => self.member.hash(&mut client),
+            None => self.catalog.node().name().hash(&mut client),
         }
-        let families = [RecordType::A, RecordType::AAAA].map(|kind| (kind, self.is_for(kind)));
-        let mut instances = Instances { found, client, random: self.random };
+        let families = [(RecordType::A, Family::V4), (RecordType::AAAA, Family::V6)];
+        let families = families.map(|(kind, family)| self.is_for(kind).then_some(family));
+        let mut records = Records { client, random: self.random };
         let mut is_complete = true;
-        for (kind, _) in families.into_iter().filter(|(_, is_asked)| *is_asked) {
-            is_complete &= instances.add_addresses(self.reply, kind);
-        }
         if self.kind == RecordType::SRV {
-            is_complete = instances.add_targets(self.reply, self.domain);
+            let found = candidates.choose(&selection);
+            is_complete = records.add_targets(self.reply, &found, self.domain);
+        }
+        for family in families.into_iter().flatten() {
+            selection.family = Some(family);
+            let found = candidates.choose(&selection);
+            is_complete &= records.add_addresses(self.reply, &found, family);
         }
         if !is_complete {
             self.reply.set_truncated();

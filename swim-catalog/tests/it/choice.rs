@@ -2,12 +2,14 @@
 
 use std::collections::BTreeSet;
 
+use hickory_proto::rr::RecordType;
 use swim_catalog::{Catalog, Policy, Service};
 use swim_cluster::diagnostics::Impairment;
 use swim_cluster::swim_transport::Network;
 use swim_cluster::{Node, Options, Query};
 use tokio::time::sleep;
 
+use crate::dns::records;
 use crate::faulty::{Faulty, Losses};
 use crate::support::{SECOND, address, healthy, until};
 
@@ -67,7 +69,6 @@ impl Cluster {
         let mut count = 0;
         for _ in 0..seconds {
             sleep(SECOND).await;
-
             count += u32::from(self.chosen() == expected);
         }
         count
@@ -84,6 +85,16 @@ impl Cluster {
             node.update_metadata(Policy::ZONE, zone).await.unwrap();
         }
         sleep(2 * SECOND).await;
+    }
+
+    /// Gives a member further instances of `web` on these ports.
+    async fn add_ports(&self, number: usize, ports: &[u16]) {
+        for port in ports {
+            let mut service = Service::new("web", *port);
+            service.id = Some(port.to_string());
+            self.members[number - 1].1.register(service).await.unwrap();
+        }
+        sleep(SECOND).await;
     }
 
     async fn take_out(&self, number: usize, is_out: bool) {
@@ -153,6 +164,18 @@ async fn lossy_asker_avoids_no_host() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn outages_of_the_asker_blame_no_host() {
+    let cluster = Cluster::new(6).await;
+    for _ in 0..6 {
+        cluster.losses.set(|[low, _]| all_if(low == 1, 1.0));
+        sleep(7 * SECOND).await;
+        cluster.losses.set(|_| (0.0, 0.0));
+        sleep(6 * SECOND).await;
+    }
+    assert_eq!(cluster.count(10, &[1, 2, 3, 4, 5, 6]).await, 10);
+}
+
+#[tokio::test(start_paused = true)]
 async fn at_most_half_of_a_zone_is_avoided() {
     let cluster = Cluster::new(7).await;
     cluster.set_zones("aaabbcc").await;
@@ -162,6 +185,54 @@ async fn at_most_half_of_a_zone_is_avoided() {
     assert_eq!((cluster.chosen(), cluster.reasons().len()), (vec![1, 3], 1));
     cluster.change_policy(|_| {}).await;
     assert_eq!(cluster.chosen(), [1, 4, 5, 6, 7]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn limit_of_half_counts_the_address_records() {
+    let cluster = Cluster::new(7).await;
+    for number in 4..=7 {
+        cluster.take_out(number, true).await;
+    }
+    cluster.add_ports(1, &[81, 82]).await;
+    cluster.losses.set(|pair| all_if(matches!(pair, [1, 2 | 3]), 1.0));
+    until(|| cluster.chosen() == [1]).await;
+    assert_eq!(records(cluster.asked(), RecordType::A), "10.0.0.1, 10.0.0.3");
+
+    cluster.take_out(3, true).await;
+    cluster.add_ports(2, &[81, 82, 83, 84]).await;
+    assert_eq!(records(cluster.asked(), RecordType::A), "10.0.0.1");
+}
+
+#[tokio::test(start_paused = true)]
+async fn unreachable_host_goes_before_flapping_one() {
+    let cluster = Cluster::new(7).await;
+    for number in 4..=7 {
+        cluster.take_out(number, true).await;
+    }
+    for _ in 0..3 {
+        cluster.losses.set(|pair| all_if(pair.contains(&2), 1.0));
+        until(|| healthy(cluster.asked()).len() == 2).await;
+        cluster.losses.set(|_| (0.0, 0.0));
+        until(|| healthy(cluster.asked()).len() == 3).await;
+        sleep(10 * SECOND).await;
+    }
+    assert_eq!(cluster.reasons(), [Impairment::Flapping]);
+    cluster.network.cut(address(1), address(3));
+    sleep(25 * SECOND).await;
+    assert_eq!(cluster.members[0].0.members().impairment("2"), Some(Impairment::Flapping));
+    assert_eq!(cluster.chosen(), [1, 2]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn other_zones_fill_in_a_missing_family() {
+    let cluster = Cluster::new(2).await;
+    let mut service = Service::new("web", 80);
+    (service.id, service.address) = (Some("v6".to_owned()), "fd00::2".parse().ok());
+    cluster.members[1].1.register(service).await.unwrap();
+    cluster.set_zones("ab").await;
+    cluster.change_policy(|policy| policy.prefer_zone = true).await;
+    let answers = [RecordType::A, RecordType::AAAA].map(|kind| records(cluster.asked(), kind));
+    assert_eq!(answers, ["10.0.0.1", "fd00::2"]);
 }
 
 #[tokio::test(start_paused = true)]

@@ -54,6 +54,11 @@ fn sorted(records: &[Record]) -> String {
     Vec::from_iter(data).join(", ")
 }
 
+/// Returns the data of the records of `web`.
+pub(crate) fn records(catalog: &Catalog, kind: RecordType) -> String {
+    sorted(&ask(&mut responder(catalog), "web.service.consul.", kind).answers)
+}
+
 #[tokio::test(start_paused = true)]
 async fn each_name_gets_its_records_and_its_code() {
     use RecordType::{A, AAAA, AXFR, NS, SRV, TXT};
