@@ -51,8 +51,8 @@ pub(crate) struct Coordinates {
     error: f64,
     /// The usual force of a sample; 0 before the first sample.
     spread: f64,
-    /// Number of acks since the last one that carried this node's coordinate.
-    acks: u8,
+    /// Number of acks until the next one that carries this node's coordinate.
+    acks_left: u8,
     /// A separate generator, so that coordinates do not change other random draws.
     rng: SwimRng,
     of: Vec<Option<Coordinate>>,
@@ -65,7 +65,7 @@ impl Coordinates {
             height: LEAST_HEIGHT,
             error: Coordinate::UNKNOWN,
             spread: 0.0,
-            acks: ACKS_PER_COORDINATE,
+            acks_left: 0,
             rng: SwimRng::new(mix(seed)),
             of: Vec::new(),
         }
@@ -79,15 +79,16 @@ impl Coordinates {
         cx: &Context<P>,
         source: &Source<P::Address>,
     ) -> Option<Coordinate> {
-        self.acks = self.acks.saturating_add(1);
-        if self.acks < ACKS_PER_COORDINATE {
+        self.acks_left = self.acks_left.saturating_sub(1);
+        if self.acks_left > 0 {
             return None;
         }
         let member = source.member.filter(|&member| cx.table.is_live(member))?;
         if source.address != cx.table.address(member) {
             return None;
         }
-        self.acks = 0;
+        // Members ping in a fixed order, so with a fixed gap some would never get the coordinate.
+        self.acks_left = ACKS_PER_COORDINATE - 1 + self.rng.below(3) as u8;
         Some(self.own())
     }
 

@@ -208,18 +208,15 @@ fn located(seq: u64, from: usize, coordinate: Coordinate) -> GossipMessage {
 
 #[test]
 fn one_ack_in_eight_carries_coordinate() {
-    let mut lone = Lone::knowing(3, Options::default());
-    for seq in 0..32 {
-        lone.receive(1, GossipMessage::Ping { seq, from: id(1) });
+    let mut lone = Lone::knowing(4, Options::default());
+    for (seq, member) in (0..800).zip((1..=4).cycle()) {
+        lone.receive(member, GossipMessage::Ping { seq, from: id(member) });
     }
-    let carrying = |(_, _, message): &(u64, usize, GossipMessage)| match message {
-        GossipMessage::Ack { .. } => Some(false),
-        GossipMessage::LocatedAck { .. } => Some(true),
-        _ => None,
-    };
-    let acks: Vec<bool> = lone.sent.iter().filter_map(carrying).collect();
-    let expected: Vec<bool> = (0..32).map(|i| i % 8 == 0).collect();
-    assert_eq!(acks, expected);
+    let is_located = |sent: &&(_, _, _)| matches!(sent.2, GossipMessage::LocatedAck { .. });
+    let receivers: Vec<usize> = lone.sent.iter().filter(is_located).map(|sent| sent.1).collect();
+    assert!((97..=103).contains(&receivers.len()), "{}", receivers.len());
+    assert_eq!(receivers[0], 1, "the first ack has one");
+    assert!((1..=4).all(|member| receivers.contains(&member)), "pings in a fixed order");
 }
 
 #[test]
