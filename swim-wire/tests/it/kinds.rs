@@ -8,7 +8,7 @@ use crate::common::{decode, packet};
 
 #[test]
 fn each_kind_keeps_its_bytes() {
-    const COOKIE: u64 = (1 << 63) + 5;
+    const COOKIE: u64 = (1 << 63) + 0x7f;
     let request =
         |seq: Seq| Kind::Plain(MessageRef::PingReq { seq: seq.write(), from: "a", target: "b" });
     let nack = |seq: Seq| Kind::Plain(MessageRef::Nack { seq: seq.write(), from: "a" });
@@ -20,9 +20,9 @@ fn each_kind_keeps_its_bytes() {
         (Kind::Ack(Seq::Grant, "a"), "2210120e0883808080808080808001120161"),
         (Kind::Ack(Seq::LongGrant, "a"), "2210120e0885808080808080808001120161"),
         (Kind::Ping(Seq::Namesake, "a"), "22100a0e0884808080808080808001120161"),
-        (Kind::Ping(Seq::Cookie(COOKIE), "a"), "22100a0e0885808080808080808001120161"),
+        (Kind::Ping(Seq::Cookie(COOKIE), "a"), "22100a0e08ff808080808080808001120161"),
         (Kind::Ack(Seq::Cookie(u64::MAX), "a"), "2210120e08ffffffffffffffffff01120161"),
-        (Kind::MembershipQuestion(COOKIE, "a"), "22131a1108858080808080808080011201611a0161"),
+        (Kind::MembershipQuestion(COOKIE, "a"), "22131a1108ff8080808080808080011201611a0161"),
         (request(Seq::Probe(7)), "220a1a0808071201611a0162"),
         (request(Seq::TryStream(7)), "22121a10088780808080808080401201611a0162"),
         (nack(Seq::Refused(7)), "220f3a0d08878080808080808060120161"),
