@@ -273,9 +273,7 @@ impl Watcher {
                 self.obsolete.push(former);
                 neighbour.watches = Backoff::new(now);
             }
-            // This neighbour runs, and watches the further ones.
-            let watched = self.neighbours.iter_mut().skip_while(|it| it.address != from);
-            watched.for_each(|it| it.unwatched_until = now);
+            neighbour.unwatched_until = now;
             self.step_by(now);
         }
     }
@@ -314,8 +312,11 @@ impl Watcher {
             }
             return is_sign.then_some(Connection::Closed);
         }
-        // Checks find out whether a firewall lets streams pass again.
-        neighbour.has_answered &= !is_refused;
+        // Checks find out whether a firewall lets streams pass again. They also get the refusal of a
+        // member that ended during an attempt, if a restarted one before it takes the watch.
+        if is_refused || was_attempt && now < neighbour.unwatched_until {
+            neighbour.has_answered = false;
+        }
         if was_attempt {
             neighbour.watches.record_failure(now, failure);
         } else if stream.purpose == Purpose::Check {

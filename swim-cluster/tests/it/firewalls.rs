@@ -213,15 +213,20 @@ async fn member_after_a_suspect_is_watched() {
 
 #[tokio::test(start_paused = true)]
 async fn restart_of_the_first_victim_hides_no_crash() {
-    let mut cluster = Cluster::start(1).await;
-    cluster.crash(3).await;
-    cluster.crash(2).await;
-    sleep(SECOND / 10).await;
-    let options = Options { boot_epoch: u32::MAX / 2 + 1, ..Options::lan() };
-    let restarted = builder(&cluster.network, 2).options(options).tolerate_pause(120 * SECOND);
-    let _restarted = restarted.spawn().await.unwrap();
-    sleep(3 * SECOND).await;
-    assert_eq!(cluster.deaths(), [("n3".to_owned(), 4)]);
+    // The second victim refuses the next watch, or has accepted its connection when it ends.
+    for victims in [[3, 2], [2, 3]] {
+        let mut cluster = Cluster::start(1).await;
+        cluster.network.freeze(addr(3));
+        for number in victims {
+            cluster.crash(number).await;
+            sleep(SECOND / 100).await;
+        }
+        let options = Options { boot_epoch: u32::MAX / 2 + 1, ..Options::lan() };
+        let restarted = builder(&cluster.network, 2).options(options).tolerate_pause(120 * SECOND);
+        let _restarted = restarted.spawn().await.unwrap();
+        sleep(3 * SECOND).await;
+        assert_eq!(cluster.deaths(), [("n3".to_owned(), 4)], "{victims:?}");
+    }
 }
 
 #[tokio::test(start_paused = true)]
