@@ -51,6 +51,7 @@ impl<P: Profile> Engine<P> {
             detection.contacts.fingerprint(now).hash(to);
             // No search lasts until it expires.
             detection.suspicions.last_wrong_verdict.is_some().hash(to);
+            detection.suspicions.last_return.map(|(member, _)| member).hash(to);
         }
         hash_text(&(&detection.crashes, &detection.suspicions.crashed), to);
         detection.path_health.fingerprint(now).hash(to);

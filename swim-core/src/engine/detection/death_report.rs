@@ -69,12 +69,12 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
 
     /// Returns true if a running member was recently called dead. A split has then healed, and each
     /// side passes on its old verdicts about the other. `reason` is the way in which one arrives.
-    fn expects_old_verdicts(&self, now: Time, reason: Reason) -> bool {
+    fn expects_old_verdicts(&self, now: Time, member: MemberIdx, reason: Reason) -> bool {
         let circulation = match reason {
             Reason::Rumor => self.cx.config.probe_interval * OLD_GOSSIP_INTERVALS,
             _ => OLD_VERDICTS,
         };
-        let last = self.detection.suspicions.last_wrong_verdict;
+        let last = self.detection.suspicions.last_wrong_verdict_beside(member);
         last.is_some_and(|last| now.since(last) < self.shortest_silence() + circulation)
     }
 
@@ -82,7 +82,7 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
     /// reason to count that itself.
     fn missing_silence(&self, now: Time, member: MemberIdx, reason: Reason) -> Duration {
         let mut since = self.detection.contacts.last_message_of(member);
-        if self.expects_old_verdicts(now, reason) {
+        if self.expects_old_verdicts(now, member, reason) {
             let suspicion = self.detection.suspicions.get(member);
             since = since.max(Some(suspicion.map_or(now, |it| it.silent_since)));
         }
@@ -136,7 +136,7 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         let Some(report) = self.detection.suspicions.reports.get(&member) else { return false };
         // Agents of 0.3.0 mark no crash, so a report without the mark counts in quiet times.
         let is_marked = self.detection.suspicions.crashed.contains(&member);
-        if !is_marked && self.expects_old_verdicts(now, report.cause.reason) {
+        if !is_marked && self.expects_old_verdicts(now, member, report.cause.reason) {
             return false;
         }
         let Some(report) = self.detection.suspicions.reports.get_mut(&member) else { return false };

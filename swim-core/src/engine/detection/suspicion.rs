@@ -73,11 +73,26 @@ pub(crate) struct Suspicions {
     pub(crate) crashed: BTreeSet<MemberIdx>,
     /// When a member that was called dead last turned out to run.
     pub(crate) last_wrong_verdict: Option<Time>,
+    /// The member that has last refuted its death, which is not yet counted above.
+    pub(crate) last_return: Option<(MemberIdx, Time)>,
 }
 
 impl Suspicions {
     pub(crate) fn record_wrong_verdict(&mut self, now: Time) {
         self.last_wrong_verdict = Some(now);
+    }
+
+    /// Records that a member has refuted its death.
+    pub(crate) fn record_return(&mut self, now: Time, member: MemberIdx) {
+        self.last_wrong_verdict = self.last_wrong_verdict_beside(member);
+        self.last_return = Some((member, now));
+    }
+
+    /// Returns the last wrong verdict, except for the return of this member. No old verdict has the
+    /// incarnation with which it has returned.
+    pub(crate) fn last_wrong_verdict_beside(&self, member: MemberIdx) -> Option<Time> {
+        let other = self.last_return.filter(|&(returned, _)| returned != member);
+        self.last_wrong_verdict.max(other.map(|(_, at)| at))
     }
 
     pub(crate) fn get(&self, member: MemberIdx) -> Option<&Suspicion> {

@@ -270,7 +270,7 @@ impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
         if accused && !forced_out && !restarted {
             self.cx.stats.refuted += 1;
             if old == MemberState::Dead {
-                self.detection.suspicions.record_wrong_verdict(now);
+                self.detection.suspicions.record_return(now, member);
                 self.suspector().report_former_death(member);
             }
         }

@@ -108,6 +108,21 @@ fn views_hold_old_verdicts_for_longer_than_gossip() {
 }
 
 #[test]
+fn return_casts_doubt_only_on_other_verdicts() {
+    for (returned, expected) in [(5, MemberState::Dead), (6, MemberState::Suspect)] {
+        let mut lone = silent_fifth();
+        lone.silence(returned);
+        lone.run_until(|lone| lone.state(returned) == Some(MemberState::Dead));
+        for member in [5, returned] {
+            lone.gossip(1, vec![MemberUpdate { incarnation: 1, ..alive(member) }]);
+        }
+        lone.gossip(1, vec![MemberUpdate { incarnation: 1, ..claim(5, MemberState::Dead) }]);
+        lone.run(1.0);
+        assert_eq!(lone.state(5), Some(expected));
+    }
+}
+
+#[test]
 fn isolated_node_applies_no_death() {
     let mut lone = Lone::settled(8, Options::lan());
     (1..=8).for_each(|member| lone.silence(member));
