@@ -50,7 +50,6 @@ const HANDSHAKE_PAUSE: Duration = Duration::from_millis(10);
 type PlainStream<S> = io::Result<(QuicStream<S>, SocketAddr)>;
 
 /// The task that serves the port. Dropping this closes all its connections.
-#[derive(Debug)]
 pub(crate) struct TcpPort<S> {
     task: AbortHandle,
     plain: Mutex<mpsc::Receiver<PlainStream<S>>>,

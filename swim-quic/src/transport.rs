@@ -1,5 +1,6 @@
 //! [`QuicTransport`].
 
+use std::fmt;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -46,7 +47,6 @@ const BIND_PAUSE: Duration = Duration::from_millis(20);
 /// Datagrams and streams over QUIC. Each peer proves its names with a certificate.
 ///
 /// The [crate documentation](crate) has an example. `T` carries the QUIC packets.
-#[derive(Debug)]
 pub struct QuicTransport<T: Transport = NetTransport> {
     inner: Arc<T>,
     socket: Arc<Socket<T>>,
@@ -347,6 +347,17 @@ impl<T: Transport> Transport for QuicTransport<T> {
 
     fn verify(&self, text: &[u8], signature: &[u8]) -> Option<Arc<[String]>> {
         self.identity().verify(text, signature)
+    }
+}
+
+/// Not derived, because the streams of `T` need not have `Debug`.
+impl<T: Transport + fmt::Debug> fmt::Debug for QuicTransport<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("QuicTransport")
+            .field("inner", &self.inner)
+            .field("mode", &self.mode())
+            .field("connections", &self.connections())
+            .finish_non_exhaustive()
     }
 }
 
