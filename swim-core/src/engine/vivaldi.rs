@@ -237,8 +237,8 @@ mod tests {
     }
 
     fn copy(of: &Coordinates) -> Coordinates {
-        let Coordinates { position, height, error, spread, acks, ref rng, .. } = *of;
-        Coordinates { position, height, error, spread, acks, rng: rng.clone(), of: Vec::new() }
+        let Coordinates { position, height, error, spread, acks_left, ref rng, .. } = *of;
+        Coordinates { position, height, error, spread, acks_left, rng: rng.clone(), of: Vec::new() }
     }
 
     #[test]
