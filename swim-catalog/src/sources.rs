@@ -64,7 +64,7 @@ struct Lists {
     limit: String,
 }
 
-/// What a stored service does when the configured one with its ID is removed.
+/// The behaviour of a stored service when the configured one with its ID is removed.
 #[derive(Clone, Copy)]
 enum Hidden {
     Runs,

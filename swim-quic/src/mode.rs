@@ -1,4 +1,4 @@
-//! Which traffic a node accepts while its cluster changes to QUIC.
+//! The traffic that a node accepts while its cluster changes to QUIC.
 
 use std::fmt;
 use std::net::SocketAddr;

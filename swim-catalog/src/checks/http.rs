@@ -34,7 +34,7 @@ const MIN_QUERY_SECRET: usize = 8;
 /// Time limit for the body of a redirect, so that its target gets the rest of the time.
 const REDIRECT_BODY_TIME: Duration = Duration::from_millis(250);
 
-/// What has arrived of a response.
+/// The part of a response that has arrived.
 pub(super) struct Response {
     pub(super) status: StatusCode,
     /// The target of a redirect.

@@ -17,7 +17,7 @@ use super::{Check, command};
 
 const MAX_REDIRECTS: usize = 10;
 
-/// What a run waits for.
+/// The step for which a run waits.
 enum Step {
     Lookup(String, Arc<Name>),
     Authorities,

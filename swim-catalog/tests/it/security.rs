@@ -1,4 +1,4 @@
-//! What one member can do to the services of another, and what it learns of them. Virtual time.
+//! Tests of how far one member can change and read the services of another. Virtual time.
 
 use swim_catalog::{Catalog, CatalogError, Check, KEY_PREFIX, Service};
 use swim_cluster::Node;

@@ -42,7 +42,7 @@ pub(crate) struct AddressWatch {
     pub(crate) rebind: Rebind,
 }
 
-/// What the checks of an address have found so far.
+/// The results of the checks of an address so far.
 struct Findings {
     /// Whether a check has ever found the address on this host.
     was_local: bool,

@@ -5,7 +5,7 @@ use super::open_probes::Probe;
 use crate::engine::message::{MemberIdx, Source};
 use crate::engine::output::{Output, Profile};
 
-/// What an ack shows about the path to its member.
+/// The evidence in an ack about the path to its member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ProbeAnswer {
     /// The member has answered a probe itself.
