@@ -8,7 +8,7 @@ use std::time::Duration;
 use crate::engine::message::MemberIdx;
 use crate::time::Time;
 
-/// Number of messages whose senders are remembered. An idle node receives two in a period.
+/// Number of members whose last message is remembered. An idle node receives two in a period.
 const SENDERS: usize = 16;
 /// Number of relays that are asked again after they have reached a member.
 const USEFUL_RELAYS: usize = 2;
@@ -21,12 +21,20 @@ const MASS_FAILURE_INTERVALS: u32 = 5;
 /// Number of silent relays in that time after which a probe asks more relays.
 const MANY_SILENT: usize = 4;
 
+/// The last message of a member.
+#[derive(Debug, Clone, Copy)]
+struct Contact {
+    member: MemberIdx,
+    at: Time,
+    /// False if the message was relayed or late, or the member has been a silent relay since.
+    can_relay: bool,
+}
+
 /// The latest evidence of working paths. Its size does not depend on the cluster.
 #[derive(Debug, Default, Clone)]
 pub(crate) struct Contacts {
-    /// Senders of pings, acks and nacks, in a ring. The oldest one is at `next`.
-    senders: [Option<(MemberIdx, Time)>; SENDERS],
-    next: usize,
+    /// Senders of pings, acks and nacks, each once and the latest first.
+    senders: [Option<Contact>; SENDERS],
     /// Relays that passed on an ack to this node, the latest first.
     useful_relays: [Option<(MemberIdx, Time)>; USEFUL_RELAYS],
     /// When this node passed on acks as a relay, the latest first. A burst counts once, because it
@@ -44,19 +52,25 @@ impl Contacts {
     /// Records a message that a member has sent itself.
     #[inline]
     pub(crate) fn record_sender(&mut self, now: Time, member: MemberIdx) {
-        self.senders[self.next % SENDERS] = Some((member, now));
-        self.next = (self.next + 1) % SENDERS;
+        self.remember(Contact { member, at: now, can_relay: true });
     }
 
-    /// Returns the remembered senders with their times, the latest first.
-    fn senders(&self) -> impl Iterator<Item = (MemberIdx, Time)> {
-        let (newer, older) = self.senders.split_at(self.next);
-        older.iter().chain(newer).rev().flatten().copied()
+    /// Records a relayed or late ack. It shows that the member runs, but no good path to it.
+    pub(crate) fn record_sign_of_life(&mut self, now: Time, member: MemberIdx) {
+        self.remember(Contact { member, at: now, can_relay: false });
+    }
+
+    #[inline]
+    fn remember(&mut self, contact: Contact) {
+        let is_same = |known: &Option<Contact>| known.is_some_and(|it| it.member == contact.member);
+        let replaced = self.senders.iter().position(is_same).unwrap_or(SENDERS - 1);
+        self.senders.copy_within(..replaced, 1);
+        self.senders[0] = Some(contact);
     }
 
     /// Returns the time of a member's last message, if it is among the remembered ones.
     pub(crate) fn last_message_of(&self, member: MemberIdx) -> Option<Time> {
-        self.senders().find(|&(sender, _)| sender == member).map(|(_, at)| at)
+        self.senders.iter().flatten().find(|it| it.member == member).map(|it| it.at)
     }
 
     /// Records that a relay has reached a member that this node did not.
@@ -85,15 +99,18 @@ impl Contacts {
         interval: Duration,
     ) -> impl Iterator<Item = MemberIdx> {
         let senders = if self.suggests_mass_failure(now, interval) { SENDERS } else { 0 };
-        let senders = self.senders().take(senders).map(|(sender, _)| sender);
-        self.useful_relays(now, interval).chain(senders)
+        let senders = self.senders[..senders].iter().flatten().filter(|it| it.can_relay);
+        self.useful_relays(now, interval).chain(senders.map(|it| it.member))
     }
 
     /// Records that a relay sent neither ack nor nack. It is no longer preferred.
     pub(crate) fn record_silent_relay(&mut self, now: Time, relay: MemberIdx) {
         self.silent_relays.rotate_right(1);
         self.silent_relays[0] = Some(now);
-        for known in self.senders.iter_mut().chain(&mut self.useful_relays) {
+        for sender in self.senders.iter_mut().flatten() {
+            sender.can_relay &= sender.member != relay;
+        }
+        for known in &mut self.useful_relays {
             known.take_if(|(member, _)| *member == relay);
         }
     }
@@ -127,7 +144,9 @@ impl Contacts {
     #[cfg(feature = "model")]
     pub(crate) fn fingerprint(&self, now: Time) -> impl std::hash::Hash + use<> {
         let with_age = |(member, at)| (member, now.since(at));
-        let senders: Vec<_> = self.senders().map(with_age).collect();
+        let senders = self.senders.iter().flatten();
+        let senders: Vec<_> =
+            senders.map(|it| (it.member, now.since(it.at), it.can_relay)).collect();
         let relays = self.useful_relays.map(|relay| relay.map(with_age));
         let age = |at: Option<Time>| at.map(|at| now.since(at));
         (senders, relays, self.relayed_at.map(age), self.silent_relays.map(age))
@@ -161,5 +180,13 @@ mod tests {
         contacts.record_silent_relay(Time::ZERO, MemberIdx(18));
         assert_eq!(preferred(&contacts, 4)[..3], [19, 17, 16]);
         assert_eq!(preferred(&contacts, 5), []);
+    }
+
+    #[test]
+    fn silent_relay_keeps_its_last_message() {
+        let mut contacts = Contacts::default();
+        contacts.record_sender(Time::ZERO, MemberIdx(1));
+        contacts.record_silent_relay(Time(1), MemberIdx(1));
+        assert_eq!(contacts.last_message_of(MemberIdx(1)), Some(Time::ZERO));
     }
 }

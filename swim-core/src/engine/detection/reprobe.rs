@@ -249,6 +249,7 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
             let by_stream = seq.wrapping_sub(first) == SEQS - 1;
             self.cx.table.record_path(member, by_stream);
         }
+        self.detection.contacts.record_sign_of_life(now, member);
         self.confirm_alive(now, member);
         true
     }

@@ -133,7 +133,10 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         self.detection.stream_fallback.record_answer(by_stream);
         let mut relays = probe.asked_relays().iter().filter(|_| !from_member);
         match relays.find(|&&relay| self.cx.table.lives_at(relay, source.address)) {
-            Some(&relay) => self.detection.contacts.record_useful_relay(now, relay),
+            Some(&relay) => {
+                self.detection.contacts.record_useful_relay(now, relay);
+                self.detection.contacts.record_sign_of_life(now, probe.member);
+            }
             None => {
                 self.detection.contacts.record_sender(now, probe.member);
                 self.cx.table.record_path(probe.member, by_stream);

@@ -54,13 +54,31 @@ fn death_is_applied_and_gossiped_after_a_failed_probe() {
 
 #[test]
 fn recent_sender_keeps_its_whole_pause() {
-    let mut lone = silent_fifth();
-    lone.receive(5, ping(5));
-    report_death(&mut lone);
-    lone.run(5.0);
-    assert_eq!(lone.state(5), Some(MemberState::Suspect));
-    lone.run(0.6);
-    assert_eq!(lone.state(5), Some(MemberState::Dead));
+    let pings = |lone: &mut Lone| lone.receive(5, ping(5));
+    let pings_before_many_messages = |lone: &mut Lone| {
+        lone.receive(5, ping(5));
+        (0..100).for_each(|_| lone.receive(2, ping(2)));
+    };
+    let answers_through_relay = |lone: &mut Lone| {
+        let (_, seq) = lone.run_to_ping_of(5);
+        lone.run_until(|lone| !lone.requests_for(5).is_empty());
+        let (_, relay) = lone.requests_for(5)[0];
+        lone.receive(relay, GossipMessage::Ack { seq, from: id(5) });
+    };
+    let answers_late = |lone: &mut Lone| {
+        let (_, seq) = lone.run_to_ping_of(5);
+        lone.run_until(|lone| lone.state(5) == Some(MemberState::Suspect));
+        lone.receive(5, GossipMessage::Ack { seq, from: id(5) });
+    };
+    for show_life in [pings, pings_before_many_messages, answers_through_relay, answers_late] {
+        let mut lone = silent_fifth();
+        show_life(&mut lone);
+        report_death(&mut lone);
+        lone.run(5.0);
+        assert_eq!(lone.state(5), Some(MemberState::Suspect));
+        lone.run(0.6);
+        assert_eq!(lone.state(5), Some(MemberState::Dead));
+    }
 }
 
 #[test]
