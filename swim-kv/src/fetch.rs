@@ -14,6 +14,7 @@ use crate::frame::{Frame, Item, Request};
 use crate::replica::Stamp;
 use crate::send::{Datagrams, send};
 use crate::store::{Age, Store};
+use crate::tree::Tree;
 
 /// Time for the answer to a first fetch. It doubles with each further one.
 const TIMEOUT: Duration = Duration::from_millis(300);
@@ -109,9 +110,8 @@ impl Fetcher {
         self.wants.values().filter(|want| want.tries > 0).map(|want| want.since)
     }
 
-    /// Returns true if a version that was missing at this time still is.
-    pub(crate) fn lacks_since(&self, time: Instant) -> bool {
-        self.open().any(|since| since <= time)
+    pub(crate) fn is_wanted(&self, member: &str) -> bool {
+        self.wants.contains_key(member)
     }
 
     pub(crate) fn next_timeout(&self) -> Option<Instant> {
@@ -119,7 +119,7 @@ impl Fetcher {
     }
 
     /// Sends the fetches that are due.
-    pub(crate) fn run(&mut self, cx: &mut Context<'_>, store: &Store) {
+    pub(crate) fn run(&mut self, cx: &mut Context<'_>, store: &Store, tree: &Tree) {
         let now = cx.now();
         if self.next.is_none_or(|next| next > now) {
             return;
@@ -136,7 +136,10 @@ impl Fetcher {
         for (member, want) in self.wants.iter_mut().filter(|(_, want)| want.due <= now) {
             // The owner has every version, and a signature that is valid now.
             let owner = MemberId::from(&**member);
-            let asks_owner = want.tries % 2 == 1 || !is_peer(cx, &want.source);
+            // One lost datagram is no reason to fetch from another zone.
+            let is_farther = tree.is_in_other_zone(&owner) && !tree.is_in_other_zone(&want.source);
+            let is_owners_turn = want.tries % 2 == 1 && (want.tries > 1 || !is_farther);
+            let asks_owner = is_owners_turn || !is_peer(cx, &want.source);
             let source =
                 if asks_owner && is_peer(cx, &owner) { owner } else { want.source.clone() };
             due.entry(source).or_default().push((member, want));
@@ -260,7 +263,7 @@ impl Answers {
 fn next_frame(store: &Store, asked: &mut Asked) -> Vec<u8> {
     let mut members: Vec<Arc<str>> = asked.keys().cloned().collect();
     members.sort_by_cached_key(|member| store.get(member).map(|it| it.snapshot.size()));
-    let mut frame = Frame::Items(Vec::new()).encode();
+    let mut frame = Frame::Items(None, Vec::new()).encode();
     for member in &members {
         let Some((history, version)) = asked.remove(member) else { continue };
         if let Some(item) = answer(store, Request { member, history, version }) {

@@ -13,6 +13,10 @@
 //! name, key   length (1) ‖ UTF-8
 //! ```
 //!
+//! Items that are passed on by zones have the form of Heads without buckets, with the depth + 1 in
+//! the upper six bits of the flags. Release 0.3.0 ignores these bits. It covers the members of all
+//! zones in the range, which includes those that were meant.
+//!
 //! Numbers without a size are varints. Protobuf would add a tenth to a small change, which every
 //! member sends once.
 
@@ -20,6 +24,7 @@ use bytes::{Buf as _, BufMut as _};
 use prost::encoding::{decode_varint, encode_varint};
 
 use crate::snapshot::{self, ChangeRef};
+use crate::tree::ONE_ZONE;
 
 /// Maximum number of buckets. Their hashes fit into a datagram.
 pub(crate) const MAX_BUCKETS: usize = 192;
@@ -88,8 +93,12 @@ pub(crate) enum Frame<'a> {
     Check(u64),
     Buckets(Vec<u32>),
     Heads(Heads<'a>),
-    Fetch { by_stream: bool, requests: Vec<Request<'a>> },
-    Items(Vec<Item<'a>>),
+    Fetch {
+        by_stream: bool,
+        requests: Vec<Request<'a>>,
+    },
+    /// With a depth, the ranges are those of [`Reach::Zones`](crate::tree::Reach::Zones).
+    Items(Option<u8>, Vec<Item<'a>>),
 }
 
 impl<'a> Frame<'a> {
@@ -117,8 +126,11 @@ impl<'a> Frame<'a> {
                     encode_varint(*version, &mut out);
                 }
             }
-            Self::Items(items) => {
-                out.put_u8(4);
+            Self::Items(depth, items) => {
+                match depth {
+                    Some(depth) => out.extend([2, (depth + 1) << 2, 0]),
+                    None => out.put_u8(4),
+                }
                 items.iter().for_each(|item| item.encode(&mut out));
             }
         }
@@ -134,7 +146,11 @@ impl<'a> Frame<'a> {
             2 => {
                 let (flags, wanted) = (from.byte()?, from.bytes()?);
                 let (is_all, is_synced) = (flags & 1 != 0, flags & 2 != 0);
-                Self::Heads(Heads { is_all, is_synced, wanted, items: from.list(Item::decode)? })
+                let items = from.list(Item::decode)?;
+                match (flags >> 2).checked_sub(1) {
+                    Some(depth) => Self::Items(Some(depth.min(ONE_ZONE)), items),
+                    None => Self::Heads(Heads { is_all, is_synced, wanted, items }),
+                }
             }
             3 => {
                 let by_stream = from.byte()? & 1 != 0;
@@ -143,7 +159,7 @@ impl<'a> Frame<'a> {
                 })?;
                 Self::Fetch { by_stream, requests }
             }
-            4 => Self::Items(from.list(Item::decode)?),
+            4 => Self::Items(None, from.list(Item::decode)?),
             _ => return None,
         })
     }
@@ -294,10 +310,13 @@ mod tests {
         let item = item(vec![("k", Some(b"v")), ("l", None)]);
         let bytes = b"\x04\x07\0\0\0\0\0\0\0\x01\x05\x01a\0\0\0\0\0\0\0\x02\x03\0\0\0\x06\
                       \x01\x02\x01k\x02v\x01l\0\x01s";
-        assert_eq!(Frame::Items(vec![item.clone()]).encode(), bytes);
-        assert!(item.max_len() >= bytes.len());
+        assert_eq!(Frame::Items(None, vec![item.clone()]).encode(), bytes);
+        let by_zones = Frame::Items(Some(ONE_ZONE), vec![item.clone()]);
+        assert_eq!(by_zones.encode(), [b"\x02\x84\0", &bytes[1..]].concat());
+        assert!(item.max_len() >= by_zones.encode().len());
         let requests = vec![Request { member: "a", history: 1, version: 0 }];
         for frame in [
+            by_zones,
             Frame::Check(7),
             Frame::Buckets(vec![1, 2]),
             Frame::Heads(Heads {
@@ -317,7 +336,7 @@ mod tests {
     #[test]
     fn keys_must_be_valid_and_sorted() {
         for keys in [["b", "a"], ["a", "a"], ["", "a"]] {
-            let bytes = Frame::Items(vec![item(keys.map(|key| (key, None)).into())]).encode();
+            let bytes = Frame::Items(None, vec![item(keys.map(|key| (key, None)).into())]).encode();
             assert_eq!(Frame::decode(&bytes), None);
         }
     }

@@ -36,8 +36,9 @@
 //!
 //! | module | job |
 //! |---|---|
-//! | `broadcast` | A new version travels down a tree, so that each member receives it once. |
+//! | `broadcast`, `tree` | A new version travels down a tree. It reaches each member and zone once. |
 //! | `fetch` | A member that is behind asks for the changes since its version. |
+//! | `first_fetch` | A new member fetches the data of the cluster, and is then synced. |
 //! | `repair` | Members compare a hash of all versions, and find what the tree has lost. |
 //! | `store` | Decides whether a version replaces the copy, and enforces the limits. |
 //!
@@ -48,7 +49,9 @@
 mod broadcast;
 mod copies;
 mod fetch;
+mod first_fetch;
 mod frame;
+mod hash;
 mod limits;
 mod list;
 mod owner;
@@ -60,6 +63,7 @@ mod signature;
 mod snapshot;
 mod stats;
 mod store;
+mod tree;
 
 pub use copies::{Copies, Update};
 pub use limits::{Limits, MAX_KEY, MAX_VALUE, WriteError};

@@ -30,7 +30,8 @@ impl Limits {
         Self { member: bytes.min(Self::MAX_MEMBER), ..self }
     }
 
-    /// Sets the limit for all members together. Above it, the largest copies are dropped.
+    /// Sets the limit for all members together. Above it, the copies of members that have died or
+    /// left are dropped, and then the largest ones.
     #[must_use]
     pub fn in_all(self, bytes: usize) -> Self {
         Self { total: bytes, ..self }

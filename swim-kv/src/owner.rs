@@ -10,6 +10,7 @@ use crate::replica::Stamp;
 use crate::signature;
 use crate::snapshot::Batch;
 use crate::store::Store;
+use crate::tree::Reach;
 
 /// Least pause between two published versions. Writes in between merge.
 const PAUSE: Duration = Duration::from_millis(50);
@@ -59,7 +60,7 @@ impl Owner {
         }
         let stamp = Stamp { version: stamp.version + 1, ..stamp };
         let after = before.apply(&changes, stamp.version);
-        let dropped = store.find_room((&name, &name), after.size())?;
+        let dropped = store.find_room(cx.members(), &name, after.size())?;
         store.make_room(dropped);
         store.put(&name, (stamp, after), Some(&changes));
         self.publish_soon(cx.now());
@@ -67,11 +68,16 @@ impl Owner {
     }
 
     /// Returns the error that [`write`](Self::write) would return, and changes no key.
-    pub(crate) fn check(name: &str, store: &mut Store, batch: &Batch) -> Result<(), WriteError> {
+    pub(crate) fn check(
+        cx: &Context<'_>,
+        store: &mut Store,
+        batch: &Batch,
+    ) -> Result<(), WriteError> {
+        let name = cx.name().as_str();
         let before = store.get(name).map(|own| own.snapshot.clone()).unwrap_or_default();
         let changes = batch.effect_on(&before).inspect_err(|error| store.stats.count(*error))?;
         let size = before.apply(&changes, before.version()).size();
-        store.find_room((name, name), size).map(drop)
+        store.find_room(cx.members(), name, size).map(drop)
     }
 
     fn publish_soon(&mut self, now: Instant) {
@@ -142,7 +148,7 @@ impl Owner {
         }
         self.sign(cx, store);
         let Some(own) = store.get(name) else { return };
-        let mut duty = Duty { stamp: own.stamp, base: None, range_end: None };
+        let mut duty = Duty { stamp: own.stamp, base: None, reach: Reach::All };
         if is_published {
             let is_same = self.published.history == own.stamp.history;
             let base = if is_same { self.published.version } else { 0 };

@@ -1,6 +1,7 @@
 //! The copy of one member's data, with the log from which other members catch up.
 
 use crate::frame::{Body, Header, Item};
+use crate::hash::hash_version;
 use crate::snapshot::{ChangeRef, Snapshot};
 
 /// Bytes that the log may have besides a quarter of the map, if the map has as many. A member that
@@ -19,6 +20,12 @@ pub(crate) struct Stamp {
     pub(crate) version: u64,
     /// A random number. Changes apply only to a copy of the same history.
     pub(crate) history: u64,
+}
+
+impl Stamp {
+    pub(crate) fn hash(self) -> u64 {
+        hash_version(self.history, self.version)
+    }
 }
 
 /// The latest version that this node has of a member.

@@ -12,26 +12,39 @@ use swim_node::swim_core::{EventKind, MemberId, MemberState};
 use crate::broadcast::{Broadcast, Duty};
 use crate::copies::Copies;
 use crate::fetch::{Answers, Fetcher};
+use crate::first_fetch::FirstFetch;
 use crate::frame::{Body, Frame, Item};
 use crate::limits::{Limits, WriteError};
 use crate::owner::Owner;
-use crate::repair::{Repair, Start};
+use crate::repair::Repair;
 use crate::replica::Stamp;
 use crate::signature::Checks;
 use crate::snapshot::{Batch, Snapshot};
 use crate::stats::Stats;
 use crate::store::{Age, Store};
+use crate::tree::{Reach, zone};
 
 const ID: ExtensionId = ExtensionId::new("swim.kv.v1");
 
 type Listener = Box<dyn FnMut(&Copies) + Send>;
+
+/// The reason why a peer has sent items.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Origin {
+    /// The tree with the depth of its branch, or the answer to a fetch.
+    Items(Option<u8>),
+    /// These are all heads of the peer.
+    FirstFetch,
+    Repair,
+}
 
 /// The extension that holds this node's keys and the copies of all others.
 #[derive(Default)]
 pub struct Replicator {
     store: Store,
     owner: Owner,
-    tree: Broadcast,
+    broadcast: Broadcast,
+    first_fetch: FirstFetch,
     fetcher: Fetcher,
     answers: Answers,
     repair: Repair,
@@ -67,7 +80,7 @@ impl Replicator {
     /// Returns the error that [`write`](Self::write) would return now, and changes no key.
     #[doc(hidden)]
     pub fn check(&mut self, cx: &Context<'_>, batch: &Batch) -> Result<(), WriteError> {
-        Owner::check(cx.name().as_str(), &mut self.store, batch)
+        Owner::check(cx, &mut self.store, batch)
     }
 
     /// Returns the data of all members.
@@ -76,9 +89,9 @@ impl Replicator {
     }
 
     /// Returns true if this node has fetched what another member had after the join, or if no other
-    /// member has the extension.
+    /// member has the extension. Members that die before the fetch is done do not end the wait.
     pub fn is_synced(&self) -> bool {
-        matches!(self.repair.start, Start::Alone | Start::Done)
+        self.first_fetch.is_synced()
     }
 
     /// Returns sizes and counters.
@@ -93,32 +106,32 @@ impl Replicator {
 
     /// Does the work that is due, and informs the listener. Every input ends with this.
     fn finish(&mut self, cx: &mut Context<'_>) {
-        let Self { store, owner, tree, fetcher, answers, repair, .. } = self;
+        let Self { store, owner, broadcast, first_fetch, fetcher, answers, repair, .. } = self;
         let mut is_news = std::mem::take(&mut store.has_changed);
         if is_news {
             repair.handle_change(cx.now());
-            tree.wake(cx.now());
+            broadcast.wake(cx.now());
         }
-        owner.run(cx, store, tree);
-        if [tree.next_timeout(), answers.next_timeout()].iter().flatten().any(|at| *at <= cx.now())
+        owner.run(cx, store, broadcast);
+        if [broadcast.next_timeout(), answers.next_timeout()]
+            .iter()
+            .flatten()
+            .any(|at| *at <= cx.now())
         {
             owner.sign(cx, store);
         }
-        tree.run(cx, store);
-        fetcher.run(cx, store);
+        broadcast.run(cx, store);
+        fetcher.run(cx, store, &broadcast.tree);
         answers.run(cx, store);
-        repair.run(cx, store, tree);
-        if let Start::Fetching(since) = repair.start
-            && !fetcher.lacks_since(since)
-        {
-            (repair.start, is_news) = (Start::Done, true);
-        }
+        repair.run(cx, store, &broadcast.tree);
+        is_news |= first_fetch.run(cx, &broadcast.tree, fetcher);
         let timeouts = [
             owner.next_timeout(),
-            tree.next_timeout(),
+            broadcast.next_timeout(),
             fetcher.next_timeout(),
             answers.next_timeout(),
             repair.next_timeout(),
+            first_fetch.next_timeout(),
         ];
         if let Some(at) = timeouts.into_iter().flatten().min() {
             cx.wake_at(at);
@@ -134,19 +147,33 @@ impl Replicator {
         }
     }
 
+    /// Starts a comparison with a peer whose data may differ.
+    fn compare(&mut self, cx: &mut Context<'_>, peer: &MemberId) {
+        if self.first_fetch.is_asking() {
+            self.first_fetch.ask_sender(cx, &self.broadcast.tree, peer);
+        } else {
+            self.repair.compare(cx, &self.store, peer);
+        }
+    }
+
     /// Handles the items of a frame.
-    fn handle_items(&mut self, cx: &mut Context<'_>, from: &MemberId, items: &[Item<'_>]) {
+    fn handle_items(
+        &mut self,
+        cx: &mut Context<'_>,
+        (from, origin): (&MemberId, Origin),
+        items: &[Item<'_>],
+    ) {
         let mut has_unknown = false;
         for item in items {
             match self.identify(item) {
                 Some((member, stamp, size)) => {
-                    self.handle_item(cx, from, (&member, stamp, size), item);
+                    self.handle_item(cx, (from, origin), (&member, stamp, size), item);
                 }
                 None => has_unknown = true,
             }
         }
         if has_unknown {
-            self.repair.compare(cx, &self.store, from);
+            self.compare(cx, from);
         }
     }
 
@@ -167,13 +194,17 @@ impl Replicator {
     fn handle_item(
         &mut self,
         cx: &mut Context<'_>,
-        from: &MemberId,
+        (from, origin): (&MemberId, Origin),
         (member, stamp, size): (&str, Stamp, usize),
         item: &Item<'_>,
     ) {
-        if let range_end @ Some(_) = item.range_end {
+        if let Some(end) = item.range_end {
             let base = item.body.as_ref().map(|body| body.base);
-            self.tree.add(member, Duty { stamp, base, range_end }, cx.now());
+            let reach = match origin {
+                Origin::Items(Some(depth)) => Reach::Zones { depth, end },
+                _ => Reach::Ring(end),
+            };
+            self.broadcast.add(member, Duty { stamp, base, reach }, cx.now());
         }
         if member == cx.name().as_str() {
             return self.owner.handle_own_stamp(cx, &mut self.store, stamp);
@@ -183,10 +214,34 @@ impl Replicator {
             (Age::Old, _) => true,
             (Age::Early, _) => false,
             (Age::New, Some(body)) => self.apply(cx, from, (member, stamp), body),
-            (Age::New, None) => self.store.find_room((member, cx.name().as_str()), size).is_err(),
+            (Age::New, None) => self.store.find_room(cx.members(), member, size).is_err(),
         };
-        if !is_done {
-            self.fetcher.want((member, from), (stamp, size, age), cx.now());
+        if is_done {
+            return self.first_fetch.settle(member, stamp);
+        }
+        self.fetcher.want((member, from), (stamp, size, age), cx.now());
+        match origin {
+            // A member that has died before this node's join stays unknown.
+            Origin::FirstFetch if cx.members().get(member).is_some() => {
+                self.first_fetch.expect(member, stamp);
+            }
+            Origin::Repair if age == Age::New => self.pass_into_zone(cx, from, (member, stamp)),
+            _ => {}
+        }
+    }
+
+    /// Lets a version enter this node's zone, if the delegate has found it in another one.
+    fn pass_into_zone(
+        &mut self,
+        cx: &Context<'_>,
+        from: &MemberId,
+        (member, stamp): (&str, Stamp),
+    ) {
+        let tree = &self.broadcast.tree;
+        if self.first_fetch.is_done() && tree.is_delegate() && tree.is_in_other_zone(from) {
+            let copy = self.store.get(member).filter(|it| it.stamp.history == stamp.history);
+            let base = Some(copy.map_or(0, |it| it.stamp.version));
+            self.broadcast.add(member, Duty { stamp, base, reach: tree.whole_zone() }, cx.now());
         }
     }
 
@@ -212,18 +267,24 @@ impl Replicator {
                     self.store.stats.frames_refused += 1;
                     // The certificate in it may have expired. The owner signs anew.
                     self.fetcher.retry(member, from.as_str() == member, cx.now());
+                    let is_live = cx.members().get(member).is_some_and(|it| it.state.is_live());
+                    if from.as_str() == member || !is_live {
+                        // No better signature will come, and one member must not block the others.
+                        self.first_fetch.settle(member, stamp);
+                    }
                     return false;
                 }
                 None => return false,
             }
         }
-        let Ok(dropped) = self.store.find_room((member, cx.name().as_str()), snapshot.size())
-        else {
+        let Ok(dropped) = self.store.find_room(cx.members(), member, snapshot.size()) else {
             self.fetcher.give_up(member);
             return true;
         };
         self.store.make_room(dropped);
         self.store.put(member, (stamp, snapshot), changes);
+        // The last version of a member can arrive after its leave.
+        self.store.follow_member(cx.members(), member);
         self.store.set_signature(member, body.signature);
         self.store.stats.versions_received += 1;
         self.fetcher.handle_progress(member, stamp, cx.now());
@@ -239,22 +300,33 @@ impl Extension for Replicator {
     fn on_frame(&mut self, cx: &mut Context<'_>, from: &MemberId, frame: &[u8]) {
         match Frame::decode(frame) {
             Some(Frame::Check(hash)) => {
-                if hash != self.store.hash() || matches!(self.repair.start, Start::Asking { .. }) {
-                    self.repair.compare(cx, &self.store, from);
+                if hash != self.store.hash() || self.first_fetch.is_asking() {
+                    self.compare(cx, from);
                 }
             }
             Some(Frame::Buckets(hashes)) => {
-                self.repair.handle_buckets(cx, &self.store, from, &hashes);
+                self.repair.handle_buckets(
+                    cx,
+                    (&self.store, self.first_fetch.is_done()),
+                    from,
+                    &hashes,
+                );
             }
             Some(Frame::Heads(heads)) => {
                 self.repair.handle_heads(cx, &self.store, from, &heads);
-                self.handle_items(cx, from, &heads.items);
+                let origin = if heads.is_all { Origin::FirstFetch } else { Origin::Repair };
+                self.handle_items(cx, (from, origin), &heads.items);
+                if heads.is_all {
+                    self.first_fetch.handle_answer(cx, from, &heads);
+                }
             }
             Some(Frame::Fetch { by_stream, requests }) => {
                 self.owner.sign(cx, &mut self.store);
                 self.answers.handle_fetch(cx, &self.store, (from, by_stream), requests);
             }
-            Some(Frame::Items(items)) => self.handle_items(cx, from, &items),
+            Some(Frame::Items(depth, items)) => {
+                self.handle_items(cx, (from, Origin::Items(depth)), &items);
+            }
             None => self.store.stats.frames_refused += 1,
         }
         self.finish(cx);
@@ -262,34 +334,36 @@ impl Extension for Replicator {
 
     fn on_member(&mut self, cx: &mut Context<'_>, event: &MemberEvent) {
         let (member, now) = (event.name.as_str(), cx.now());
+        let tree = &mut self.broadcast.tree;
+        tree.set_own(cx.name().as_str(), zone(cx.members().local()));
         if member == cx.name().as_str() {
             self.owner.follow_incarnation(cx, &mut self.store);
             return self.finish(cx);
         }
         let is_peer = cx.peers().binary_search_by(|peer| peer.as_str().cmp(member)).is_ok();
-        let is_alive = cx.members().get(member).is_some_and(|it| it.state == MemberState::Alive);
-        self.tree.set_peer(member, is_peer && is_alive);
+        let alive = cx.members().get(member).filter(|it| is_peer && it.state == MemberState::Alive);
+        tree.set_peer(member, alive.map(zone));
         self.store.follow_member(cx.members(), member);
         self.fetcher.retry(member, true, now);
         if is_peer
+            && self.first_fetch.is_done()
             && event.kind == EventKind::Joined
             && event.by.as_ref().is_none_or(|by| by == member)
         {
             self.repair.greet(member, now);
         }
-        if is_peer && event.old_state != Some(MemberState::Alive) && !self.store.is_empty() {
+        let has_returned = is_peer && event.old_state != Some(MemberState::Alive);
+        let frees_room = !is_peer && self.store.lacks_room();
+        // A member that fails may have been the way into a zone.
+        if (has_returned || frees_room || tree.is_delegate()) && !self.store.is_empty() {
             self.repair.handle_change(now);
         }
-        match (self.repair.start, cx.peers().is_empty()) {
-            (Start::Alone, false) => {
-                self.repair.start = Start::Asking { due: now, asks: 0 };
-                self.owner.handle_first_peer(now);
-            }
-            (Start::Alone, true) | (_, false) => {}
-            (_, true) => {
-                self.repair.start = Start::Alone;
-                self.notify();
-            }
+        let had_no_peers = self.first_fetch.has_no_peers();
+        self.first_fetch.handle_member(cx, event);
+        match (had_no_peers, self.first_fetch.has_no_peers()) {
+            (true, false) => self.owner.handle_first_peer(now),
+            (false, true) => self.notify(),
+            _ => {}
         }
         // The other members of a join follow in the same input, and the work waits for them.
         if self.store.has_changed {
@@ -298,8 +372,9 @@ impl Extension for Replicator {
         cx.wake_at(now);
     }
 
-    fn fill(&mut self, _: &MemberId, room: usize, out: &mut BytesMut) {
-        out.extend_from_slice(&self.repair.fill(&self.store, room).unwrap_or_default());
+    fn fill(&mut self, to: &MemberId, room: usize, out: &mut BytesMut) {
+        let check = self.repair.fill((&self.store, &self.broadcast.tree), to, room);
+        out.extend_from_slice(&check.unwrap_or_default());
     }
 
     fn on_timeout(&mut self, cx: &mut Context<'_>) -> Option<Instant> {

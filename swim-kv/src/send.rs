@@ -17,16 +17,24 @@ pub(crate) fn send(cx: &mut Context<'_>, to: &MemberId, frame: &[u8]) {
 
 /// Packs short items into few datagrams.
 #[derive(Debug, Default)]
-pub(crate) struct Datagrams(BTreeMap<MemberId, Vec<u8>>);
+pub(crate) struct Datagrams {
+    frames: BTreeMap<MemberId, Vec<u8>>,
+    depth: Option<u8>,
+}
 
 impl Datagrams {
+    /// Packs items that their receivers pass on to the zones below this depth.
+    pub(crate) fn at_depth(depth: Option<u8>) -> Self {
+        Self { depth, ..Self::default() }
+    }
+
     pub(crate) fn fits(cx: &Context<'_>, item: &Item<'_>) -> bool {
         item.max_len() < cx.max_datagram_frame()
     }
 
     pub(crate) fn add(&mut self, cx: &mut Context<'_>, to: &MemberId, item: &Item<'_>) {
-        let empty = || Frame::Items(Vec::new()).encode();
-        let frame = self.0.entry(to.clone()).or_insert_with(empty);
+        let empty = || Frame::Items(self.depth, Vec::new()).encode();
+        let frame = self.frames.entry(to.clone()).or_insert_with(empty);
         if frame.len() + item.max_len() > cx.max_datagram_frame() {
             send(cx, to, &std::mem::replace(frame, empty()));
         }
@@ -34,6 +42,6 @@ impl Datagrams {
     }
 
     pub(crate) fn flush(self, cx: &mut Context<'_>) {
-        self.0.iter().for_each(|(to, frame)| send(cx, to, frame));
+        self.frames.iter().for_each(|(to, frame)| send(cx, to, frame));
     }
 }

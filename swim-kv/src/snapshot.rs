@@ -11,6 +11,9 @@ use crate::list::pairs;
 /// Least bytes that an entry counts. It takes that much memory besides its key and value.
 const MIN_SIZE: usize = 32;
 
+/// The prefix of the keys that belong to this project, such as those of services.
+const RESERVED: &str = "swim.";
+
 /// A key with its new value, or with `None` if it is removed.
 pub(crate) type ChangeRef<'a> = (&'a str, Option<&'a [u8]>);
 
@@ -148,7 +151,8 @@ impl Snapshot {
     }
 
     /// Returns the differences from an older snapshot, among the keys with this prefix.
-    pub(crate) fn changes_since(&self, older: &Self, prefix: &str) -> Vec<Change> {
+    #[doc(hidden)]
+    pub fn changes_since(&self, older: &Self, prefix: &str) -> Vec<Change> {
         let change = |(old, new): (Option<&Entry>, Option<&Entry>)| match new {
             _ if old == new => None,
             Some(new) => Some(Change { entry: new.clone(), is_removed: false }),
@@ -202,31 +206,53 @@ impl fmt::Debug for Change {
 
 /// Changes that make one version. The last change of a key counts.
 #[derive(Debug, Clone, Default)]
-pub struct Batch(BTreeMap<String, Option<Vec<u8>>>);
+pub struct Batch {
+    changes: BTreeMap<String, Option<Vec<u8>>>,
+    /// Their keys are removed before the other changes apply.
+    prefixes: Vec<String>,
+}
 
 impl Batch {
     /// Sets the value of a key.
     pub fn set(&mut self, key: impl Into<String>, value: impl AsRef<[u8]>) {
-        self.0.insert(key.into(), Some(value.as_ref().to_vec()));
+        self.changes.insert(key.into(), Some(value.as_ref().to_vec()));
     }
 
     /// Removes a key, if it exists.
     pub fn remove(&mut self, key: impl Into<String>) {
-        self.0.insert(key.into(), None);
+        self.changes.insert(key.into(), None);
     }
 
-    /// Returns the changes that have an effect on a snapshot.
-    pub(crate) fn effect_on(&self, snapshot: &Snapshot) -> Result<Vec<ChangeRef<'_>>, WriteError> {
-        let mut changes = Vec::new();
-        for (key, value) in &self.0 {
-            let value = value.as_deref();
-            check((key, value))?;
-            if snapshot.get(key) != value {
-                changes.push((key.as_str(), value));
-            }
-        }
-        Ok(changes)
+    /// Removes all keys that begin with `prefix` when the batch is written. A later
+    /// [`set`](Self::set) of this batch still counts, so one version can replace a group of keys.
+    ///
+    /// The reserved keys that begin with `swim.` stay, unless `prefix` begins with that too.
+    pub fn remove_prefix(&mut self, prefix: impl Into<String>) {
+        let prefix = prefix.into();
+        self.changes.retain(|key, _| !is_removed_by(&prefix, key));
+        self.prefixes.push(prefix);
     }
+
+    /// Returns the changes that have an effect on a snapshot, sorted by key.
+    pub(crate) fn effect_on<'a>(
+        &'a self,
+        snapshot: &'a Snapshot,
+    ) -> Result<Vec<ChangeRef<'a>>, WriteError> {
+        let mut changes = BTreeMap::new();
+        for prefix in &self.prefixes {
+            let removed = snapshot.prefix(prefix).filter(|(key, _)| is_removed_by(prefix, key));
+            changes.extend(removed.map(|(key, _)| (key, None)));
+        }
+        for (key, value) in &self.changes {
+            check((key, value.as_deref()))?;
+            changes.insert(key.as_str(), value.as_deref());
+        }
+        Ok(changes.into_iter().filter(|(key, value)| snapshot.get(key) != *value).collect())
+    }
+}
+
+fn is_removed_by(prefix: &str, key: &str) -> bool {
+    key.starts_with(prefix) && (prefix.starts_with(RESERVED) || !key.starts_with(RESERVED))
 }
 
 pub(crate) fn check((key, value): ChangeRef<'_>) -> Result<(), WriteError> {

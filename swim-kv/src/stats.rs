@@ -20,7 +20,7 @@ pub struct Stats {
     pub members_behind: usize,
     /// How long the oldest of these versions has been missing.
     pub lag: Duration,
-    /// Members whose copy is old or missing because of a limit.
+    /// Live members whose copy is old or missing because of a limit.
     pub members_over_limit: usize,
     /// Versions of other members that were applied.
     pub versions_received: u64,

@@ -25,17 +25,27 @@ pub(crate) enum Age {
     New,
 }
 
+/// Orders the copies by their claim to memory: those of live members first, and then small ones.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Rank {
+    has_departed: bool,
+    size: usize,
+}
+
 /// All copies, this node's own data included.
 #[derive(Debug, Default)]
 pub(crate) struct Store {
     limits: Limits,
     replicas: BTreeMap<Arc<str>, Replica>,
     by_history: BTreeMap<u64, Arc<str>>,
-    by_size: BTreeSet<(usize, Arc<str>)>,
+    /// The last of these are dropped first.
+    by_rank: BTreeSet<(Rank, Arc<str>)>,
+    /// The owners of copies that have died or left.
+    departed: BTreeSet<Arc<str>>,
     /// The last stamps of dropped copies, and their order. A reaped member may return, and another
     /// member may still have an older version of it.
     floors: (BTreeMap<Arc<str>, Stamp>, VecDeque<Arc<str>>),
-    /// Members whose copy is old or missing because of a limit.
+    /// Live members whose copy is old or missing because of a limit.
     over_limit: BTreeSet<Arc<str>>,
     /// The sum of the hashes of all versions.
     hash: u64,
@@ -44,21 +54,8 @@ pub(crate) struct Store {
     pub(crate) stats: Stats,
 }
 
-/// Returns the hash of a name, which is the same on all members.
-pub(crate) fn hash_name(name: &str) -> u64 {
-    let step = |hash: u64, byte| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
-    mix(name.bytes().fold(0xcbf2_9ce4_8422_2325, step))
-}
-
-pub(crate) fn hash_version(stamp: Stamp) -> u64 {
-    mix(stamp.history.wrapping_add(mix(stamp.version)))
-}
-
-/// The finalizer of SplitMix64.
-fn mix(word: u64) -> u64 {
-    let word = (word ^ word >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    let word = (word ^ word >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);
-    word ^ word >> 31
+fn has_departed(members: &Members, member: &str) -> bool {
+    member != members.local().name && members.get(member).is_none_or(|it| !it.state.is_live())
 }
 
 impl Store {
@@ -86,6 +83,10 @@ impl Store {
         self.replicas.is_empty()
     }
 
+    pub(crate) fn lacks_room(&self) -> bool {
+        !self.over_limit.is_empty()
+    }
+
     pub(crate) fn stats(&self) -> Stats {
         Stats {
             members: self.replicas.len(),
@@ -105,25 +106,28 @@ impl Store {
         }
     }
 
-    /// Returns the larger copies that must be dropped, so that a member's data can have this size.
-    /// The data of small members so gets through, whatever the large ones do.
+    /// Returns the copies that must be dropped, so that a member's data can have this size. The
+    /// data of small live members so gets through, whatever large and departed ones have.
     pub(crate) fn find_room(
         &mut self,
-        (member, own): (&str, &str),
+        members: &Members,
+        member: &str,
         size: usize,
     ) -> Result<Vec<Arc<str>>, WriteError> {
+        let own = members.local().name.as_str();
+        let rank = Rank { has_departed: has_departed(members, member), size };
         let others = self.stats.bytes - self.get(member).map_or(0, |it| it.snapshot.size());
         let (mut total, mut dropped) = (others.saturating_add(size), Vec::new());
         let error = if size > self.limits.member {
             WriteError::MemberLimit { size, limit: self.limits.member }
         } else {
             let error = WriteError::TotalLimit { size: total, limit: self.limits.total };
-            let larger = self.by_size.iter().rev().take_while(|(other, _)| *other > size);
-            for (other, name) in larger.filter(|(_, name)| ![member, own].contains(&&**name)) {
+            let lesser = self.by_rank.iter().rev().take_while(|(other, _)| *other > rank);
+            for (other, name) in lesser.filter(|(_, name)| ![member, own].contains(&&**name)) {
                 if total <= self.limits.total {
                     break;
                 }
-                total -= other;
+                total -= other.size;
                 dropped.push(Arc::clone(name));
             }
             if total <= self.limits.total {
@@ -131,6 +135,9 @@ impl Store {
             }
             error
         };
+        if rank.has_departed {
+            return Err(error);
+        }
         self.stats.count(error);
         if member != own {
             self.note_over_limit(member, &error);
@@ -148,8 +155,10 @@ impl Store {
     /// Drops the copies that [`find_room`](Self::find_room) has returned.
     pub(crate) fn make_room(&mut self, dropped: Vec<Arc<str>>) {
         for member in dropped {
+            if !self.departed.contains(&member) {
+                self.note_over_limit(&member, &"it is the largest, and all are above their limit");
+            }
             self.remove(&member);
-            self.note_over_limit(&member, &"it is the largest, and all are above their limit");
         }
     }
 
@@ -169,18 +178,22 @@ impl Store {
         };
         debug_assert_eq!(replica.stamp, stamp, "`take` subtracts the hash of this stamp");
         self.over_limit.remove(member);
-        self.hash = self.hash.wrapping_add(hash_version(stamp));
+        self.hash = self.hash.wrapping_add(stamp.hash());
         self.stats.bytes += replica.snapshot.size();
         self.stats.keys += replica.snapshot.len();
         self.by_history.insert(stamp.history, Arc::clone(&name));
-        self.by_size.insert((replica.snapshot.size(), Arc::clone(&name)));
+        self.by_rank.insert((self.rank(member, &replica), Arc::clone(&name)));
         self.copies.insert(Arc::clone(&name), replica.snapshot.clone());
         self.replicas.insert(name, replica);
-        debug_assert_eq!([self.by_size.len(), self.copies.len()], [self.replicas.len(); 2]);
+        debug_assert_eq!([self.by_rank.len(), self.copies.len()], [self.replicas.len(); 2]);
         // A member can copy the number of another one's history.
         debug_assert!(self.by_history.len() <= self.replicas.len());
         debug_assert!(self.stats.bytes <= self.limits.total, "`find_room` comes first");
         self.has_changed = true;
+    }
+
+    fn rank(&self, member: &str, replica: &Replica) -> Rank {
+        Rank { has_departed: self.departed.contains(member), size: replica.snapshot.size() }
     }
 
     pub(crate) fn set_signature(&mut self, member: &str, signature: &[u8]) {
@@ -192,31 +205,45 @@ impl Store {
     /// Removes a copy from the sums and indices, but not from the copies of readers.
     fn take(&mut self, member: &str) -> Option<(Arc<str>, Replica)> {
         let (name, replica) = self.replicas.remove_entry(member)?;
-        self.hash = self.hash.wrapping_sub(hash_version(replica.stamp));
+        self.hash = self.hash.wrapping_sub(replica.stamp.hash());
         self.stats.bytes -= replica.snapshot.size();
         self.stats.keys -= replica.snapshot.len();
         self.by_history.remove(&replica.stamp.history);
-        self.by_size.remove(&(replica.snapshot.size(), Arc::clone(&name)));
+        self.by_rank.remove(&(self.rank(member, &replica), Arc::clone(&name)));
         debug_assert!(
             !self.is_empty() || (self.hash, self.stats.bytes, self.stats.keys) == (0, 0, 0)
         );
         Some((name, replica))
     }
 
-    /// Drops the data of another member if it has restarted or was reaped.
+    /// Drops the data of another member if it has restarted or was reaped, and ranks it by whether
+    /// the member is live.
     pub(crate) fn follow_member(&mut self, members: &Members, member: &str) {
         let incarnation = self.get(member).map(|replica| replica.stamp.incarnation);
         let is_current = members.get(member).is_some_and(|owner| {
             incarnation.is_none_or(|before| !has_restarted(before, owner.incarnation))
         });
         if !is_current {
-            self.over_limit.remove(member);
             self.remove(member);
+        }
+        let has_departed = has_departed(members, member);
+        if has_departed || !is_current {
+            self.over_limit.remove(member);
+        }
+        if let Some((name, replica)) = self.replicas.get_key_value(member)
+            && has_departed != self.departed.contains(member)
+        {
+            self.by_rank.remove(&(self.rank(member, replica), Arc::clone(name)));
+            if !self.departed.remove(member) {
+                self.departed.insert(Arc::clone(name));
+            }
+            self.by_rank.insert((self.rank(member, replica), Arc::clone(name)));
         }
     }
 
     fn remove(&mut self, member: &str) {
         let Some((name, replica)) = self.take(member) else { return };
+        self.departed.remove(member);
         self.copies.remove(member);
         self.has_changed = true;
         let (floors, order) = &mut self.floors;

@@ -1,0 +1,191 @@
+//! Fetches the data of the cluster after a join, and decides when this node is synced.
+//!
+//! The node asks peers for all of their heads, and is synced when these versions have arrived.
+//! Silence and failed fetches never end the wait, because the fault may be this node's own network.
+//!
+//! When a whole cluster starts, no peer is synced. The heads of such peers count only if a sample
+//! of all peers has nothing better.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use swim_node::MemberEvent;
+use swim_node::extension::Context;
+use swim_node::swim_core::{EventKind, MemberId, MemberState};
+
+use crate::fetch::Fetcher;
+use crate::frame::{Frame, Heads};
+use crate::repair::partner;
+use crate::replica::Stamp;
+use crate::send::send;
+use crate::tree::Tree;
+
+/// Pause between two questions. Most peers do not know a new member at first.
+const ASK_INTERVAL: Duration = Duration::from_millis(100);
+const MAX_ASK_INTERVAL: Duration = Duration::from_secs(5);
+/// Pause while the node waits for members from before its restart. These questions do not count.
+const WAITING_INTERVAL: Duration = Duration::from_millis(250);
+/// Number of questions after which the sample is asked too, and the pauses grow.
+const QUICK_ASKS: u32 = 4;
+/// Number of questions after which a silent member of the sample is passed over. They take half a
+/// minute, in which membership finds the members that this node is cut off from.
+const MAX_SAMPLE_ASKS: u32 = 15;
+const SAMPLE: usize = 8;
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+enum Step {
+    /// There is no peer to fetch from.
+    #[default]
+    NoPeers,
+    Asking {
+        due: Instant,
+        asks: u32,
+    },
+    Fetching,
+    Done,
+}
+
+/// The progress of the first fetch.
+#[derive(Debug, Default)]
+pub(crate) struct FirstFetch {
+    step: Step,
+    /// The versions in the answers that have not arrived.
+    missing: BTreeMap<Arc<str>, Stamp>,
+    /// The members of the sample that have not answered.
+    silent: BTreeSet<MemberId>,
+    /// The members that have died since the first question.
+    dead: BTreeSet<MemberId>,
+}
+
+impl FirstFetch {
+    pub(crate) fn is_synced(&self) -> bool {
+        matches!(self.step, Step::NoPeers | Step::Done)
+    }
+
+    pub(crate) fn has_no_peers(&self) -> bool {
+        self.step == Step::NoPeers
+    }
+
+    pub(crate) fn is_done(&self) -> bool {
+        self.step == Step::Done
+    }
+
+    pub(crate) fn is_asking(&self) -> bool {
+        matches!(self.step, Step::Asking { .. })
+    }
+
+    /// Asks a peer that has sent a frame, and so knows this node. The first questions stay in the
+    /// own zone.
+    pub(crate) fn ask_sender(&self, cx: &mut Context<'_>, tree: &Tree, peer: &MemberId) {
+        let is_early = matches!(self.step, Step::Asking { asks, .. } if asks < QUICK_ASKS);
+        let has_nearer = || tree.neighbours().iter().any(|it| !tree.is_in_other_zone(it));
+        if !(is_early && tree.is_in_other_zone(peer) && has_nearer()) {
+            ask(cx, peer);
+        }
+    }
+
+    /// Handles the change of another member.
+    pub(crate) fn handle_member(&mut self, cx: &Context<'_>, event: &MemberEvent) {
+        if !self.is_synced() {
+            let member = MemberId::from(event.name.as_str());
+            if !event.state.is_some_and(MemberState::is_live) {
+                self.silent.remove(&member);
+            }
+            if event.kind == EventKind::Died {
+                self.dead.insert(member);
+            } else if event.kind != EventKind::Forgotten || event.reason.is_removal() {
+                self.dead.remove(&member);
+            }
+        }
+        if cx.peers().is_empty() {
+            if self.dead.is_empty() {
+                *self = Self::default();
+            }
+        } else if self.step == Step::NoPeers {
+            self.step = Step::Asking { due: cx.now(), asks: 0 };
+        } else if let Step::Asking { due, .. } = &mut self.step
+            && event.old_state == Some(MemberState::Dead)
+            && event.kind == EventKind::Joined
+        {
+            *due = (*due).min(cx.now() + ASK_INTERVAL);
+        }
+    }
+
+    /// Notes a version in an answer that this node has to fetch.
+    pub(crate) fn expect(&mut self, member: &str, stamp: Stamp) {
+        if self.is_asking() {
+            let expected = self.missing.entry(member.into()).or_default();
+            *expected = stamp.max(*expected);
+        }
+    }
+
+    /// Notes that a version has arrived, or that this node refuses it.
+    pub(crate) fn settle(&mut self, member: &str, stamp: Stamp) {
+        if self.missing.get(member).is_some_and(|expected| *expected <= stamp) {
+            self.missing.remove(member);
+        }
+    }
+
+    /// Handles an answer, after its versions were [expected](Self::expect).
+    pub(crate) fn handle_answer(&mut self, cx: &Context<'_>, from: &MemberId, heads: &Heads<'_>) {
+        let Step::Asking { asks, .. } = self.step else { return };
+        self.silent.remove(from);
+        let has_sample = asks >= QUICK_ASKS && self.silent.is_empty() || asks >= MAX_SAMPLE_ASKS;
+        // New members that are cut off together must not confirm each other.
+        let has_majority = self.dead.len() <= cx.peers().len();
+        if heads.is_synced || has_sample && has_majority {
+            self.step = Step::Fetching;
+        }
+    }
+
+    pub(crate) fn next_timeout(&self) -> Option<Instant> {
+        if let Step::Asking { due, .. } = self.step { Some(due) } else { None }
+    }
+
+    /// Sends the questions that are due. Returns true if the node has become synced.
+    pub(crate) fn run(&mut self, cx: &mut Context<'_>, tree: &Tree, fetcher: &Fetcher) -> bool {
+        let now = cx.now();
+        match (self.step, self.missing.keys().next()) {
+            (Step::Asking { due, asks }, _) if due <= now => self.ask_peers(cx, tree, asks),
+            (Step::Fetching, None) => {
+                *self = Self { step: Step::Done, ..Self::default() };
+                return true;
+            }
+            (Step::Fetching, Some(member)) if !fetcher.is_wanted(member) => {
+                // The fetch has failed. A new answer shows whether the version still exists.
+                self.missing.clear();
+                self.step = Step::Asking { due: now + ASK_INTERVAL, asks: 0 };
+            }
+            _ => {}
+        }
+        false
+    }
+
+    fn ask_peers(&mut self, cx: &mut Context<'_>, tree: &Tree, asks: u32) {
+        let (pause, asks) = if cx.awaits_members() {
+            // Peers that have restarted with this node lack the keys of the missing members.
+            (WAITING_INTERVAL, 0)
+        } else {
+            let factor = 1 << asks.saturating_sub(QUICK_ASKS).min(8);
+            (MAX_ASK_INTERVAL.min(ASK_INTERVAL * factor), asks.saturating_add(1))
+        };
+        self.step = Step::Asking { due: cx.now() + pause, asks };
+        if asks <= QUICK_ASKS {
+            self.silent = if asks == QUICK_ASKS { sample(cx) } else { BTreeSet::new() };
+        }
+        let partner = partner(cx, tree).filter(|it| !self.silent.contains(it));
+        partner.iter().chain(&self.silent).for_each(|peer| ask(cx, peer));
+    }
+}
+
+fn ask(cx: &mut Context<'_>, peer: &MemberId) {
+    send(cx, peer, &Frame::Buckets(Vec::new()).encode());
+}
+
+/// Returns peers whose names lie far apart, because members that start together have similar ones.
+fn sample(cx: &mut Context<'_>) -> BTreeSet<MemberId> {
+    let step = cx.peers().len().div_ceil(SAMPLE).max(1);
+    let first = cx.random() as usize % step;
+    cx.peers().iter().skip(first).step_by(step).cloned().collect()
+}
