@@ -60,9 +60,8 @@ pub(crate) struct Settings {
     pub(crate) patterns: Patterns,
     pub(crate) keys: Option<GivenKeys>,
     pub(crate) has_own_thread: bool,
-    /// `None` if the node neither has keys and values nor holds those of others.
     #[cfg(feature = "kv")]
-    pub(crate) kv: Option<swim_kv::Limits>,
+    pub(crate) kv: crate::kv::setup::KvSetup,
     /// The settings of the core. The start adds the name, the addresses and the time.
     pub(crate) core: Config,
 }
@@ -141,7 +140,7 @@ impl Default for NodeBuilder {
             keys: None,
             has_own_thread: false,
             #[cfg(feature = "kv")]
-            kv: Some(swim_kv::Limits::default()),
+            kv: Default::default(),
             core,
         };
         let codec = |cluster: &str| ProtobufCodec::new(cluster);
@@ -359,7 +358,20 @@ impl<T: Transport, C: Codec> NodeBuilder<T, C> {
     /// announces them in a reserved key of its metadata, which nodes of 0.2.0 show to their users.
     #[cfg(feature = "kv")]
     pub fn kv(mut self, limits: impl Into<Option<swim_kv::Limits>>) -> Self {
-        self.settings.kv = limits.into();
+        self.settings.kv.limits = limits.into();
+        self
+    }
+
+    /// Sets the [keys and values](crate::kv) with which the node starts. They are its first
+    /// version, so no member sees its map without them. The node does not start if they exceed a
+    /// limit, or if keys and values are turned off.
+    #[cfg(feature = "kv")]
+    pub fn initial_keys<K: Into<String>, V: AsRef<[u8]>>(
+        mut self,
+        keys: impl IntoIterator<Item = (K, V)>,
+    ) -> Self {
+        let keys = keys.into_iter().map(|(key, value)| (key.into(), value.as_ref().to_vec()));
+        self.settings.kv.initial_keys = keys.collect();
         self
     }
 

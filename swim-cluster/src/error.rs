@@ -25,6 +25,12 @@ pub enum SpawnError {
     /// The codec rejected its settings, such as the name of the cluster.
     #[error(transparent)]
     Codec(#[from] CodecError),
+    /// The [initial keys](crate::NodeBuilder::initial_keys) cannot be written.
+    #[error("cannot set `initial_keys`: {why}")]
+    InitialKeys {
+        /// Reason, as text.
+        why: String,
+    },
     /// The address cannot be bound.
     #[error(transparent)]
     Bind(#[from] BindError),

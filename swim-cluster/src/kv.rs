@@ -26,18 +26,23 @@
 //!
 //! The crate [`swim_kv`] has the guarantees.
 
+mod member_watch;
+pub(crate) mod setup;
+
 use std::collections::VecDeque;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
 use swim_kv::Replicator;
 pub use swim_kv::{
     Batch, Change, Copies, Limits, MAX_KEY, MAX_VALUE, Snapshot, Stats, Update, WriteError,
 };
 use swim_node::extension::Context;
-use swim_node::{Config, MemberInfo, Stopped};
+use swim_node::{MemberInfo, Stopped};
 use tokio::sync::watch;
 
 use crate::diagnostics::Metric;
 use crate::node::Node;
+pub use member_watch::{MemberChange, MemberChangeKind, MemberWatch};
 
 /// Why a call has failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -55,16 +60,6 @@ pub enum KvError {
     /// The node has stopped.
     #[error(transparent)]
     Stopped(#[from] Stopped),
-}
-
-/// Adds the extension to a node, and returns the channel of its copies.
-pub(crate) fn install(config: &mut Config, limits: Option<Limits>) -> watch::Receiver<Copies> {
-    let (sender, copies) = watch::channel(Copies::default());
-    if let Some(limits) = limits {
-        let publish = move |copies: &Copies| drop(sender.send_replace(copies.clone()));
-        config.optional_extensions.push(Box::new(Replicator::new(limits).on_change(publish)));
-    }
-    copies
 }
 
 impl Node {
@@ -113,6 +108,39 @@ impl Kv {
         Ok(self.call(|replicator, cx| replicator.write(cx, batch)).await??)
     }
 
+    /// Reads the keys of this node and changes them, with no other write in between. Returns the
+    /// result of `change`.
+    ///
+    /// ```
+    /// # async fn example(kv: swim_cluster::kv::Kv) -> Result<(), swim_cluster::kv::KvError> {
+    /// let released = kv.modify(|keys, batch| {
+    ///     batch.remove_prefix("shard/");
+    ///     keys.prefix("shard/").count()
+    /// });
+    /// println!("released {} shards", released.await?);
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// `change` runs in the node's task, so it must not block. If it panics, the caller does, and
+    /// nothing has changed.
+    ///
+    /// # Errors
+    /// As for [`update`](Self::update).
+    pub async fn modify<R: Send + 'static>(
+        &self,
+        change: impl FnOnce(&Snapshot, &mut Batch) -> R + Send + 'static,
+    ) -> Result<R, KvError> {
+        let modified = self.call(|replicator, cx| {
+            let keys = replicator.copies().of(cx.name().as_str()).cloned().unwrap_or_default();
+            let mut batch = Batch::default();
+            // The node would stop an extension that panics.
+            let result = catch_unwind(AssertUnwindSafe(|| change(&keys, &mut batch)));
+            result.map(|result| replicator.write(cx, batch).map(|_| result))
+        });
+        Ok(modified.await?.unwrap_or_else(|panic| resume_unwind(panic))?)
+    }
+
     /// Returns the error that [`update`](Self::update) would return now, and changes no key.
     #[doc(hidden)]
     pub async fn check(&self, batch: Batch) -> Result<(), KvError> {
@@ -146,6 +174,12 @@ impl Kv {
         Watch { copies, prefix: prefix.into(), seen: Copies::default(), ready: VecDeque::new() }
     }
 
+    /// Returns the live members with their keys, and then their joins, changes, restarts and
+    /// departures. A change of keys is reported only if one of them begins with `prefix`.
+    pub fn watch_members(&self, prefix: impl Into<String>) -> MemberWatch {
+        MemberWatch::new(&self.node, prefix.into())
+    }
+
     /// Returns the channel of [`all`](Self::all), for a reader that finds the changes itself.
     #[doc(hidden)]
     pub fn subscribe(&self) -> watch::Receiver<Copies> {
@@ -153,6 +187,10 @@ impl Kv {
     }
 
     /// Waits until the node has joined, and has fetched the data that another member had then.
+    /// Copies above a [limit](Limits) are not awaited.
+    ///
+    /// A node whose network fails before that keeps waiting, even if it reports all others dead. So
+    /// you may want a timeout. Cancel safe.
     ///
     /// # Errors
     /// The node has stopped, or has no keys and values.

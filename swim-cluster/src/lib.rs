@@ -47,6 +47,7 @@
 //!
 //! `examples/embed.rs` shows more of the events; `examples/admission.rs` rejects new members.
 //! `examples/cache.rs` is a sharded cache, and `examples/job.rs` runs a job on one member.
+//! `examples/balance.rs` is a tower client that follows the members and their keys.
 //!
 //! # Guarantees
 //!

@@ -50,7 +50,7 @@ impl<T: Transport, C: Codec> NodeBuilder<T, C> {
         let Self { mut settings, codec, .. } = self;
         configure(&mut settings, Box::new(|cluster| Ok(Box::new(codec(cluster)?))))?;
         #[cfg(feature = "kv")]
-        crate::kv::install(&mut settings.core, settings.kv);
+        settings.kv.install(&mut settings.core)?;
         settings.core.extensions.append(&mut settings.core.optional_extensions);
         settings.core.check().map_err(SpawnError::from_start)
     }
@@ -77,7 +77,7 @@ async fn start(
     let keys = configure(&mut settings, make_codec)?;
     let Settings { core: mut config, resolver, .. } = settings;
     #[cfg(feature = "kv")]
-    let copies = crate::kv::install(&mut config, settings.kv);
+    let copies = settings.kv.install(&mut config)?;
     // The settings are checked before any resource is taken. The address is not known yet.
     config.check().map_err(SpawnError::from_start)?;
     let meter = Arc::new(Meter::default());
@@ -153,6 +153,8 @@ async fn start(
         tracing::info!(%address, bound = %local_addr, cluster, "agent started");
         NodeCore::new(config, driver::now()).map_err(SpawnError::from_start)
     })?;
+    #[cfg(feature = "kv")]
+    let core = settings.kv.write_initial_keys(core, driver::now())?;
     let setup = Setup { context: Arc::clone(&context), core, meter, writer, announcement, watch };
     let (commands, outputs) = driver::start(setup, bound);
     Ok(Node { context, commands, outputs })

@@ -9,6 +9,8 @@ mod callers;
 pub(crate) mod command;
 pub(crate) mod dyn_transport;
 pub(crate) mod input;
+#[cfg(feature = "kv")]
+pub(crate) mod kv_view;
 mod late_state;
 mod publisher;
 mod query_router;
@@ -115,6 +117,8 @@ pub(crate) struct Setup {
 pub(crate) struct Outputs {
     pub(crate) members: watch::Receiver<Members>,
     pub(crate) events: EventLog,
+    #[cfg(feature = "kv")]
+    pub(crate) kv_view: watch::Receiver<kv_view::KvView>,
     pub(crate) queries: broadcast::WeakSender<Arc<SharedQuery>>,
     pub(crate) query_handlers: Weak<QueryHandlers>,
     pub(crate) request_handlers: Weak<RequestHandlers>,
@@ -159,12 +163,14 @@ pub(crate) fn start(setup: Setup, bound: BoundTransport) -> (mpsc::Sender<Comman
     let BoundTransport { transport, run } = bound;
     let (commands, received_commands) = mpsc::channel(MAX_COMMANDS);
     let (inputs, received_inputs) = mpsc::channel(MAX_INPUTS);
-    let publisher = Publisher::new(&core);
+    let publisher = Publisher::new(&core, &context);
     let queries = QueryRouter::new(&context, commands.downgrade(), inputs.clone(), &meter);
     let requests = RequestRouter::default();
     let outputs = Outputs {
         members: publisher.members.subscribe(),
         events: publisher.events.log(),
+        #[cfg(feature = "kv")]
+        kv_view: publisher.kv.view.subscribe(),
         queries: queries.received.downgrade(),
         query_handlers: Arc::downgrade(&queries.handlers),
         request_handlers: Arc::downgrade(&requests.handlers),

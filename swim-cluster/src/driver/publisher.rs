@@ -3,13 +3,18 @@
 use swim_node::{Members, NodeCore};
 use tokio::sync::watch;
 
+#[cfg(feature = "kv")]
+use crate::driver::kv_view::KvViewSender;
 use crate::events::ring_buffer::Writer;
 use crate::events::{EventItem, EventStream};
+use crate::shared::NodeContext;
 
 /// The sending ends of what users read.
 pub(super) struct Publisher {
     pub(super) members: watch::Sender<Members>,
     pub(super) events: Writer,
+    #[cfg(feature = "kv")]
+    pub(super) kv: KvViewSender,
     /// Whether the join is done, for callers of `joined`.
     pub(super) ready: watch::Sender<bool>,
     /// The value of `ready`, which is read without its lock.
@@ -21,10 +26,14 @@ pub(super) struct Publisher {
 }
 
 impl Publisher {
-    pub(super) fn new(core: &NodeCore) -> Self {
+    #[cfg_attr(not(feature = "kv"), expect(unused_variables, reason = "it has the keys"))]
+    pub(super) fn new(core: &NodeCore, context: &NodeContext) -> Self {
+        let events = Writer::default();
         Self {
             members: watch::Sender::new(core.members().clone()),
-            events: Writer::default(),
+            #[cfg(feature = "kv")]
+            kv: KvViewSender::new(core.members().clone(), context.copies.clone(), events.log()),
+            events,
             ready: watch::Sender::new(core.is_ready()),
             is_ready: core.is_ready(),
             has_new_members: false,
@@ -41,12 +50,15 @@ impl Publisher {
 
     /// Publishes the snapshot and then the events, so that a reader of an event sees its result.
     pub(super) fn publish(&mut self, core: &NodeCore) {
-        if std::mem::take(&mut self.has_new_members) {
+        let has_new_members = std::mem::take(&mut self.has_new_members);
+        if has_new_members {
             self.members.send_replace(core.members().clone());
         }
         if !self.new_events.is_empty() {
             self.events.extend(std::mem::take(&mut self.new_events));
         }
+        #[cfg(feature = "kv")]
+        self.kv.publish(core.members(), has_new_members);
         if self.is_ready != core.is_ready() {
             self.is_ready = !self.is_ready;
             self.ready.send_replace(self.is_ready);

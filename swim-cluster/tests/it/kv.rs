@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use swim_cluster::kv::{KvError, Limits, WriteError};
-use swim_cluster::{EventItem, EventKind, Node, Options};
+use swim_cluster::{EventItem, EventKind, Node, Options, SpawnError};
 use swim_transport::Network;
 use tokio::time::{Instant, sleep};
 
@@ -125,6 +125,110 @@ async fn large_members_displace_no_small_one() {
     let before = bytes(&network);
     sleep(60 * SECOND).await;
     assert!(bytes(&network) - before < 150_000, "refused data is not sent again and again");
+}
+
+/// Replaces each of four workers, whose keys fill the limit but for one more. Returns the fewest
+/// live workers whose keys a reader had, a second after a replacement.
+pub(crate) async fn rolling_deployment() -> usize {
+    let network = Network::new();
+    let start = async |number: u8| {
+        let keys = (number > 1).then(|| ("shards", vec![number; 20_000]));
+        let builder = builder(&network, number).kv(Limits::default().in_all(110_000));
+        builder.initial_keys(keys).spawn().await.unwrap()
+    };
+    let (reader, mut workers, mut fewest) = (start(1).await, Vec::new(), usize::MAX);
+    for number in 2..=9 {
+        workers.push(start(number).await);
+        sleep(SECOND).await;
+        if workers.len() > 4 {
+            workers.remove(0).leave().await.unwrap();
+            sleep(SECOND).await;
+            fewest = fewest.min(reader.kv().find("shards").len());
+        }
+    }
+    let stats = reader.kv().stats().await.unwrap();
+    assert_eq!((stats.members, stats.members_over_limit), (5, 0), "one departed member fits");
+    fewest
+}
+
+#[tokio::test(start_paused = true)]
+async fn departed_members_displace_no_live_one() {
+    assert_eq!(rolling_deployment().await, 4);
+}
+
+#[tokio::test(start_paused = true)]
+async fn death_makes_room_for_a_refused_copy() {
+    let network = Network::new();
+    let reader = builder(&network, 1).kv(Limits::default().in_all(50_000)).spawn().await.unwrap();
+    let mut writers = Vec::new();
+    for (number, size) in [(2, 20_000), (3, 40_000)] {
+        writers.push(spawn(&network, number).await);
+        fill(writers.last().unwrap(), 1, size).await.unwrap();
+        sleep(5 * SECOND).await;
+    }
+    assert_eq!(reader.kv().stats().await.unwrap().members_over_limit, 1);
+    writers[0].abort().await;
+    alive(&reader, 2).await;
+    sleep(10 * SECOND).await;
+    assert!(reader.kv().of("n3").is_some() && reader.kv().of("n2").is_none());
+    assert_eq!(reader.kv().stats().await.unwrap().members_over_limit, 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn initial_keys_are_the_first_version() {
+    let network = Network::new();
+    let reader = spawn(&network, 1).await;
+    let mut watch = reader.kv().watch("");
+    let node = builder(&network, 2).initial_keys([("a", "1"), ("b", "2")]).spawn().await.unwrap();
+    assert_eq!(node.kv().of("n2").unwrap().len(), 2);
+    let update = watch.next().await.unwrap();
+    assert_eq!((update.version, update.changes.len()), (1, 2));
+
+    let small = Limits::default().per_member(10);
+    for (limits, key, why) in [
+        (Some(Limits::default()), "", "a key of 0 bytes"),
+        (Some(small), "k", "limit of 10 for one member"),
+        (None, "k", "turns keys and values off"),
+    ] {
+        let refused = builder(&network, 3).kv(limits).initial_keys([(key, "")]).spawn().await;
+        let error = refused.unwrap_err();
+        assert!(matches!(error, SpawnError::InitialKeys { .. }) && error.to_string().contains(why));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn batch_replaces_the_keys_of_a_prefix() {
+    let keys = ["load", "s/1", "s/2", "swim.x"].map(|key| (key, "old"));
+    let kv = builder(&Network::new(), 1).initial_keys(keys).spawn().await.unwrap().kv();
+    let replaced = kv.update(|batch| {
+        batch.set("s/0", "new");
+        batch.remove_prefix("s");
+        batch.set("s/2", "old");
+        batch.set("s/3", "new");
+    });
+    assert_eq!(replaced.await, Ok(2));
+    let keys = kv.of("n1").unwrap();
+    assert!(keys.iter().map(|(key, _)| key).eq(["load", "s/2", "s/3", "swim.x"]), "{keys:?}");
+    assert_eq!(kv.update(|batch| batch.remove_prefix("x")).await, Ok(2));
+    kv.update(|batch| batch.remove_prefix("swim.")).await.unwrap();
+    assert_eq!(kv.of("n1").unwrap().get("swim.x"), None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn concurrent_modifications_lose_nothing() {
+    let kv = spawn(&Network::new(), 1).await.kv();
+    let add_one = || {
+        kv.modify(|keys, batch| {
+            let count = keys.get("count").map_or(0, |count| count[0]) + 1;
+            batch.set("count", [count]);
+            count
+        })
+    };
+    assert_eq!(tokio::join!(add_one(), add_one(), add_one()), (Ok(1), Ok(2), Ok(3)));
+    let other = kv.clone();
+    let panicking = tokio::spawn(async move { other.modify::<()>(|_, _| panic!("a bug")).await });
+    assert!(panicking.await.unwrap_err().is_panic());
+    assert_eq!(add_one().await, Ok(4));
 }
 
 #[tokio::test(start_paused = true)]

@@ -29,7 +29,13 @@ mod keys;
 #[cfg(feature = "kv")]
 mod kv;
 #[cfg(feature = "kv")]
+mod kv_members;
+#[cfg(feature = "kv")]
 mod kv_model;
+#[cfg(feature = "kv")]
+mod kv_synced;
+#[cfg(feature = "kv")]
+mod kv_zones;
 mod leader;
 mod mdns;
 mod own_thread;

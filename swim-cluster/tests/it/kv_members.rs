@@ -1,0 +1,74 @@
+//! The stream of members with their keys. Virtual time.
+
+use std::time::Duration;
+
+use swim_cluster::kv::{MemberChangeKind, MemberWatch};
+use swim_cluster::{Node, Options};
+use swim_transport::Network;
+use tokio::time::{sleep, timeout};
+
+use crate::support::{builder, options, spawn};
+
+/// Returns the items until none has come for half a minute.
+async fn read(watch: &mut MemberWatch) -> Vec<String> {
+    let mut items = Vec::new();
+    while let Ok(Some(it)) = timeout(Duration::from_secs(30), watch.next()).await {
+        items.push(format!("{} {:?} {:?}", it.member.name, it.kind, it.changes));
+    }
+    items
+}
+
+async fn start(network: &Network, number: u8, boot_epoch: u32, key: &str) -> Node {
+    let options = Options { boot_epoch, ..options(boot_epoch.into()) };
+    builder(network, number).options(options).initial_keys([(key, "v")]).spawn().await.unwrap()
+}
+
+#[tokio::test(start_paused = true)]
+async fn life_of_a_member_comes_in_order() {
+    let network = Network::new();
+    let reader = spawn(&network, 1).await;
+    let mut watch = reader.kv().watch_members("s/");
+    assert_eq!(read(&mut watch).await, ["n1 Joined []"]);
+    // The delay keeps the join and the keys apart.
+    network.set_delay(crate::support::addr(2), Duration::from_millis(5));
+    let node = start(&network, 2, 1, "s/1").await;
+    assert_eq!(read(&mut watch).await, ["n2 Joined []", r#"n2 Changed ["s/1": Some("v")]"#]);
+    node.kv().set("other", "v").await.unwrap();
+    assert_eq!(read(&mut watch).await, [""; 0]);
+    node.update_metadata("role", "db").await.unwrap();
+    assert_eq!(read(&mut watch).await, ["n2 Changed []"]);
+
+    node.abort().await;
+    let node = start(&network, 2, 2, "s/2").await;
+    let restart = [r#"n2 Restarted ["s/1": None]"#, r#"n2 Changed ["s/2": Some("v")]"#];
+    assert_eq!(read(&mut watch).await, restart);
+    node.abort().await;
+    let last = watch.next().await.unwrap();
+    assert_eq!((last.kind, last.keys.len()), (MemberChangeKind::Departed, 1));
+    sleep(Duration::from_secs(400)).await;
+    assert_eq!(read(&mut watch).await, [""; 0], "reaping is no second departure");
+    drop(reader);
+    assert_eq!(watch.next().await, None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn slow_reader_gets_the_final_state() {
+    for unread_events in [0, 700] {
+        let network = Network::new();
+        let reader = spawn(&network, 1).await;
+        let (restarting, leaving) = (start(&network, 2, 1, "a").await, spawn(&network, 4).await);
+        let mut watch = reader.kv().watch_members("");
+        read(&mut watch).await;
+        restarting.abort().await;
+        let restarted = start(&network, 2, 2, "b").await;
+        sleep(Duration::from_secs(5)).await;
+        leaving.leave().await.unwrap();
+        let _joined = spawn(&network, 3).await;
+        for round in 0..=unread_events {
+            restarted.update_metadata("round", round.to_string()).await.unwrap();
+            sleep(Duration::from_millis(300)).await;
+        }
+        let merged = r#"n2 Restarted ["a": None, "b": Some("v")]"#;
+        assert_eq!(read(&mut watch).await, [merged, "n4 Departed []", "n3 Joined []"]);
+    }
+}
