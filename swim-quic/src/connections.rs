@@ -16,7 +16,7 @@ use crate::identity::certificate::Certificate;
 
 /// Time for which the certificate of a peer is kept after its connection has ended. Its last
 /// packets are handled within it.
-const RETENTION: Duration = Duration::from_secs(10);
+pub(crate) const RETENTION: Duration = Duration::from_secs(10);
 /// Lower and upper limit of the time without an answer after which this node opens another
 /// connection. A peer that has restarted, or whose NAT port has changed, does not answer on the old
 /// one.
@@ -294,9 +294,20 @@ impl Connections {
             peer.end_attempt(Progress::Failed(Arc::new(failure)));
             self.attempts -= 1;
         }
-        if peer.is_over(Instant::now()) {
-            self.peers.remove(&to);
+        self.remove_if_over(to);
+    }
+
+    /// Removes the entry of an address if it has nothing to keep.
+    pub(crate) fn remove_if_over(&mut self, address: SocketAddr) {
+        if self.peers.get(&address).is_some_and(|peer| peer.is_over(Instant::now())) {
+            self.peers.remove(&address);
         }
+    }
+
+    /// Returns the connections with an address.
+    pub(crate) fn with(&self, address: SocketAddr) -> Vec<Connection> {
+        let both = self.peers.get(&address).into_iter().flat_map(|it| [&it.newest, &it.older]);
+        both.flatten().map(|established| established.connection.clone()).collect()
     }
 
     /// Adds a connection, which is used from then on. Sends the datagrams that waited for it.

@@ -17,7 +17,7 @@ use tokio::sync::mpsc;
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::connections::{Connections, Progress, Route};
+use crate::connections::{Connections, Progress, RETENTION, Route};
 use crate::error::Failure;
 use crate::handshakes::{Decision, Handshakes};
 use crate::identity::Identity;
@@ -46,6 +46,10 @@ const PREFERENCE_TIME: Duration = Duration::from_secs(1);
 const REPLACED_LINGER: Duration = Duration::from_secs(5);
 /// Time for the last streams of a connection whose certificates are outdated.
 const RETIRED_LINGER: Duration = Duration::from_secs(2);
+/// Time for the last packets of a member that has left, and the time without a packet after that
+/// which closes a connection.
+const GONE_LINGER: Duration = Duration::from_secs(2);
+const GONE_SILENCE: Duration = Duration::from_secs(2);
 /// Time after a renewal in which older peers, whose clocks are behind, reject the new certificate.
 /// Also the time before its expiry from which peers may reject the old one.
 const CLOCK_DIFFERENCE: Duration = Duration::from_secs(90);
@@ -194,6 +198,28 @@ impl Shared {
             for connection in retired.into_iter().flatten() {
                 connection.close(0_u32.into(), b"the certificates have changed");
             }
+        });
+    }
+
+    /// Closes the connections to a member that is gone. Those that still receive packets stay,
+    /// because the member has returned or restarted.
+    pub(crate) fn close_when_silent(self: &Arc<Self>, peer: SocketAddr) {
+        let shared = Arc::downgrade(self);
+        self.runtime.spawn(async move {
+            let received = |connection: &Connection| connection.stats().udp_rx.datagrams;
+            sleep(GONE_LINGER).await;
+            let open = shared.upgrade()?.connections().with(peer);
+            let before: Vec<u64> = open.iter().map(received).collect();
+            sleep(GONE_SILENCE).await;
+            for (connection, before) in open.into_iter().zip(before) {
+                if received(&connection) == before {
+                    connection.close(0_u32.into(), b"the member has left or died");
+                }
+            }
+            // The certificate is kept for a while after the end of the connection.
+            sleep(2 * RETENTION).await;
+            shared.upgrade()?.connections().remove_if_over(peer);
+            Some(())
         });
     }
 

@@ -24,6 +24,7 @@
 //!   it was not used for 30 minutes.
 //! - There are at most 1,024 connections. A further one replaces the one that was unused for the
 //!   longest time.
+//! - The connections of a member that has left or died are closed four seconds later.
 //! - A restarted node resets its old connections. It needs the same private key as before.
 //!   Otherwise its peers open new connections when it has not answered for two seconds.
 //! - If the address of a node changes, its connections end, and it opens new ones.

@@ -298,6 +298,10 @@ impl<T: Transport> Transport for QuicTransport<T> {
         self.mode() == Mode::Accept || self.shared.may_connect(canonical(to))
     }
 
+    fn disconnect(&self, peer: SocketAddr) {
+        self.shared.close_when_silent(canonical(peer));
+    }
+
     fn has_validated(&self, peer: SocketAddr) -> bool {
         self.shared.connections().certificate(canonical(peer)).is_some()
     }

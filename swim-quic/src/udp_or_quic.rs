@@ -68,6 +68,10 @@ impl Transport for UdpOrQuic {
         forward!(self, transport => transport.may_connect(to))
     }
 
+    fn disconnect(&self, peer: SocketAddr) {
+        forward!(self, transport => transport.disconnect(peer));
+    }
+
     fn has_validated(&self, peer: SocketAddr) -> bool {
         forward!(self, transport => transport.has_validated(peer))
     }

@@ -120,6 +120,15 @@ pub trait Transport: Send + Sync + 'static {
         true
     }
 
+    /// Frees the connections to `peer`, because its member has left or died. Close them only once
+    /// they are silent: a member that leaves still exchanges packets for two seconds, and one that
+    /// was reported dead may return.
+    ///
+    /// The default does nothing: this transport has no connections.
+    fn disconnect(&self, peer: SocketAddr) {
+        let _ = peer;
+    }
+
     /// Returns true if this transport has validated `peer`: a peer receives at this address (RFC
     /// 9000, section 8). An example is a completed handshake.
     ///
@@ -284,6 +293,10 @@ impl<T: Transport> Transport for Arc<T> {
 
     fn may_connect(&self, to: SocketAddr) -> bool {
         (**self).may_connect(to)
+    }
+
+    fn disconnect(&self, peer: SocketAddr) {
+        (**self).disconnect(peer);
     }
 
     fn has_validated(&self, peer: SocketAddr) -> bool {

@@ -153,6 +153,10 @@ impl<T: Transport> Transport for Faulty<T> {
         self.inner.may_connect(to)
     }
 
+    fn disconnect(&self, peer: SocketAddr) {
+        self.inner.disconnect(peer);
+    }
+
     fn has_validated(&self, peer: SocketAddr) -> bool {
         self.inner.has_validated(peer)
     }
