@@ -94,7 +94,7 @@ impl UserQuery {
 pub enum Decline {
     /// No program on that member handles such queries.
     NoHandler,
-    /// Too many queries wait on that member.
+    /// Too many queries wait on that member, or it is leaving.
     Busy,
     /// The handler failed, or the reason is not known to this version.
     Failed,
@@ -110,6 +110,9 @@ impl Decline {
         }
     }
 }
+
+/// Lets a handler return it among other errors.
+impl std::error::Error for Decline {}
 
 impl fmt::Display for Decline {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -25,6 +25,8 @@ use crate::transport::{Plain, TransportInfo};
 const MAX_MEMBERS: usize = 65_536;
 /// How long dead members are listed by default.
 const FAILED_RETENTION: Duration = Duration::from_secs(24 * 3_600);
+/// Default time limit of a leave: half of the time that Docker gives a process to stop.
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The settings of a [`NodeCore`](crate::NodeCore). The methods of `swim_cluster::NodeBuilder` with
 /// the same names describe them in detail.
@@ -73,6 +75,8 @@ pub struct Config {
     pub rate_limits: RateLimits,
     /// How long dead members are listed. Default: 24 hours.
     pub failed_retention: Duration,
+    /// The time limit of a [leave](crate::NodeCore::leave). Default: 5 seconds.
+    pub leave_timeout: Duration,
     /// Whether the caller matches the patterns of queries, after
     /// [`Event::MatchQuery`](crate::Event::MatchQuery). By default, values must equal them.
     pub has_own_patterns: bool,
@@ -140,6 +144,7 @@ impl Config {
             admit_merge: None,
             rate_limits: RateLimits::default(),
             failed_retention: FAILED_RETENTION,
+            leave_timeout: LEAVE_TIMEOUT,
             has_own_patterns: false,
             stored: None,
             transport: Arc::new(Plain),

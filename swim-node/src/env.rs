@@ -14,6 +14,7 @@ use crate::encryption::Encryption;
 use crate::event::Event;
 use crate::guard::member_hosts::Hosts;
 use crate::random::Random;
+use crate::received_queries::ReceivedQueries;
 use crate::stored::{Change, Place, Standing};
 use crate::transport::TransportInfo;
 
@@ -34,6 +35,11 @@ pub(crate) struct Env {
     pub(crate) awaits_members_until: Option<Instant>,
     /// Whether the caller stores changes for the next start.
     pub(crate) is_stored: bool,
+    /// Whether a leave has begun. New requests and queries are then declined.
+    pub(crate) is_leaving: bool,
+    /// Whether that leave no longer waits for handlers.
+    pub(crate) is_closing: bool,
+    pub(crate) queries: ReceivedQueries,
     pub(crate) counters: Counters,
     pub(crate) random: Random,
     /// Results of the calls that mechanisms have made of the protocol. The node executes them.

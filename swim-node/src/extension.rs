@@ -53,6 +53,16 @@ pub trait Extension: Any + Send {
     fn on_timeout(&mut self, _cx: &mut Context<'_>) -> Option<Instant> {
         None
     }
+
+    /// Handles the start of a graceful leave. The node is still a member, and exchanges frames.
+    fn on_leave(&mut self, _cx: &mut Context<'_>) {}
+
+    /// Returns true to delay the leave message, after which no member accepts a frame of this node.
+    /// It is called after [`on_leave`](Self::on_leave) and each later input, until the node has no
+    /// unfinished work or its [time](crate::Config::leave_timeout) is over.
+    fn has_unfinished_work(&self, _cx: &Context<'_>) -> bool {
+        false
+    }
 }
 
 /// Identifies an extension among the members, by a 32-bit hash of its name.

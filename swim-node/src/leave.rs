@@ -1,6 +1,9 @@
-//! A graceful leave. The node runs until the leave message has spread. A node that leaves while it
-//! joins waits for the answer first. A seed may already list the node, and would report it as
-//! failed.
+//! A graceful leave: the node finishes its work, sends the leave message, and runs until that has
+//! spread.
+//!
+//! The work comes first, because members accept no frame of a node that has left, and end their
+//! requests and queries to it. A node that leaves while it joins also waits for the answer. A seed
+//! may already list the node, and would report it as failed.
 
 use std::time::{Duration, Instant};
 
@@ -15,52 +18,103 @@ use crate::join::Joiner;
 const LAST_ROUNDS: u32 = 2;
 /// Longest time that a leave waits for the answer to a join request.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(1);
+/// The end of the time limit that is kept for the leave message, and after that for the caller to
+/// close its sockets and files.
+const MESSAGE_TIME: Duration = Duration::from_millis(400);
+const CLOSING_TIME: Duration = Duration::from_millis(100);
+/// Longest time between two looks at unfinished work, which can end by its age alone.
+const CHECK_INTERVAL: Duration = Duration::from_millis(20);
+/// A longer time limit counts as this one, so that its end is a valid instant.
+const MAX_TIMEOUT: Duration = Duration::from_secs(24 * 3_600);
 
-/// Progress of a leave.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) enum Leave {
-    #[default]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Step {
     NotAsked,
-    /// The leave waits for the answer to a join request, at most until this time.
-    AwaitsJoin(Instant),
-    Sent,
-    /// Two members have received the leave message, and the node stops at this time.
+    /// The leave message waits for a join and for unfinished work.
+    Finishing {
+        since: Instant,
+        next_check: Instant,
+    },
+    /// The node waits for confirmations, at most until this time.
+    Sent(Instant),
+    /// The node needs no further confirmation, and stops at this time.
     Confirmed(Instant),
     Stopped,
 }
 
+/// Progress of a leave.
+#[derive(Debug)]
+pub(crate) struct Leave {
+    step: Step,
+    /// The part of the time limit before the leave message.
+    work_time: Duration,
+}
+
 impl Leave {
-    pub(crate) fn is_asked(self) -> bool {
-        self != Self::NotAsked
+    pub(crate) fn new(timeout: Duration) -> Self {
+        let work_time = timeout.min(MAX_TIMEOUT).saturating_sub(MESSAGE_TIME + CLOSING_TIME);
+        Self { step: Step::NotAsked, work_time }
+    }
+
+    pub(crate) fn is_finishing(&self) -> bool {
+        matches!(self.step, Step::Finishing { .. })
+    }
+
+    pub(crate) fn is_sent(&self) -> bool {
+        !matches!(self.step, Step::NotAsked | Step::Finishing { .. })
+    }
+
+    pub(crate) fn is_confirmed(&self) -> bool {
+        matches!(self.step, Step::Confirmed(_) | Step::Stopped)
     }
 
     /// Returns when the next step is due.
-    pub(crate) fn next_timeout(self) -> Option<Instant> {
-        match self {
-            Self::AwaitsJoin(at) | Self::Confirmed(at) => Some(at),
-            Self::NotAsked | Self::Sent | Self::Stopped => None,
+    pub(crate) fn next_timeout(&self) -> Option<Instant> {
+        match self.step {
+            Step::Finishing { next_check: at, .. } | Step::Sent(at) | Step::Confirmed(at) => {
+                Some(at)
+            }
+            Step::NotAsked | Step::Stopped => None,
         }
     }
 
-    pub(crate) fn start(&mut self, now: Instant) {
-        if !self.is_asked() {
-            *self = Self::AwaitsJoin(now + JOIN_TIMEOUT);
+    /// Returns false if the leave has started before.
+    pub(crate) fn start(&mut self, env: &mut Env) -> bool {
+        let is_first = !std::mem::replace(&mut env.is_leaving, true);
+        if is_first {
+            self.step = Step::Finishing { since: env.now, next_check: env.now };
         }
+        is_first
     }
 
-    /// Sends the leave message once no join request waits for an answer.
-    pub(crate) fn send_after_join(&mut self, env: &mut Env, joiner: &mut Joiner) {
-        if let Self::AwaitsJoin(latest) = *self
-            && (latest <= env.now || !joiner.delays_leave(env))
-        {
-            self.send(env, joiner);
+    /// Sends the leave message if nothing delays it, or if the time for work is over.
+    pub(crate) fn send_when_finished(
+        &mut self,
+        env: &mut Env,
+        joiner: &mut Joiner,
+        has_work: bool,
+    ) {
+        let Step::Finishing { since, next_check } = &mut self.step else { return };
+        let (now, end) = (env.now, *since + self.work_time);
+        let awaits_join = now < *since + JOIN_TIMEOUT && joiner.delays_leave(env);
+        if now < end && (has_work || awaits_join) {
+            if *next_check <= now {
+                *next_check = end.min(now + CHECK_INTERVAL);
+            }
+            return;
         }
+        if has_work {
+            log!(WARN, "leaving with unfinished work: a handler or a member has not answered");
+        }
+        self.send(env, joiner);
     }
 
     /// Sends the events that waited for the join, and the leave message, unless that is done.
     pub(crate) fn send(&mut self, env: &mut Env, joiner: &mut Joiner) {
-        if matches!(self, Self::NotAsked | Self::AwaitsJoin(_)) {
-            *self = Self::Sent;
+        self.start(env);
+        if let Step::Finishing { since, .. } = self.step {
+            self.step = Step::Sent(env.now.max(since + self.work_time) + MESSAGE_TIME);
+            env.is_closing = true;
             joiner.leave(env);
             env.actions.extend(env.protocol.leave());
             env.events.push_back(Event::Leaving);
@@ -70,16 +124,17 @@ impl Leave {
     /// Stops the node [`LAST_ROUNDS`] gossip rounds after the confirmations. A node that no other
     /// member can list needs none, and a single-node cluster stops at once.
     pub(crate) fn stop_when_spread(&mut self, env: &mut Env, joiner: &Joiner) {
-        if *self == Self::Sent {
+        if let Step::Sent(latest) = self.step {
             let is_listed = !env.is_single_node || joiner.may_be_listed();
             let is_left = env.protocol.local_member().state == MemberState::Left;
-            if env.protocol.has_left() || is_left && !is_listed {
+            if env.protocol.has_left() || is_left && !is_listed || latest <= env.now {
                 let rounds = if env.is_single_node { 0 } else { LAST_ROUNDS };
-                *self = Self::Confirmed(env.now + env.protocol.gossip_interval() * rounds);
+                let end = env.now + env.protocol.gossip_interval() * rounds;
+                self.step = Step::Confirmed(end.min(latest));
             }
         }
-        if matches!(*self, Self::Confirmed(at) if at <= env.now) {
-            *self = Self::Stopped;
+        if matches!(self.step, Step::Confirmed(at) if at <= env.now) {
+            self.step = Step::Stopped;
             env.events.push_back(Event::Stopped);
         }
     }

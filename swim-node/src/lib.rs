@@ -57,6 +57,7 @@ mod overlay;
 mod panics;
 mod queries;
 mod random;
+mod received_queries;
 mod requests;
 mod signatures;
 pub mod stored;
@@ -73,7 +74,9 @@ pub use extension::Extension;
 pub use guard::stream_queue::StreamQueue;
 pub use join::lookup::Lookup;
 pub use node::NodeCore;
-pub use requests::types::{IncomingRequest, MAX_REQUEST_PAYLOAD, RequestError, RequestId};
+pub use requests::types::{
+    IncomingRequest, MAX_FAILURE_MESSAGE, MAX_REQUEST_PAYLOAD, RequestError, RequestId,
+};
 pub use transport::{
     Answer, FailureKind, OutboundStream, StreamFailure, StreamId, Transmit, TransportInfo,
 };

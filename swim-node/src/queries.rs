@@ -8,6 +8,7 @@ use crate::env::Env;
 use crate::error::RespondError;
 use crate::event::{Event, IncomingQuery, UserEvent};
 use crate::metadata::LocalMetadata;
+use crate::outbox::Outbox;
 
 /// Handles a query of any member. With `has_own_patterns`, the caller matches its patterns.
 pub(crate) fn handle_query(
@@ -51,14 +52,18 @@ pub(crate) fn handle_match(env: &mut Env, incoming: IncomingQuery, is_match: boo
             decline(env, &incoming, Decline::NoHandler);
         }
     } else if query.name == IncomingQuery::KEYS && env.encryption.has_keyring() {
+        env.queries.add(&incoming, env.now);
         env.events.push_back(Event::KeyQuery(incoming));
     } else if query.name == IncomingQuery::KEYS {
         decline(env, &incoming, Decline::NoHandler);
+    } else if env.is_leaving && query.name != IncomingQuery::PING {
+        decline(env, &incoming, Decline::Busy);
     } else {
         if query.ack {
             env.actions.extend(env.protocol.ack_query(incoming.id, query));
         }
         if query.name != IncomingQuery::PING {
+            env.queries.add(&incoming, env.now);
             env.events.push_back(Event::Query(incoming));
         }
     }
@@ -75,10 +80,24 @@ pub(crate) fn answer(
     }
     let actions = env.protocol.answer_query(to.id, &to.query, payload);
     env.actions.extend(actions.map_err(RespondError::Refused)?);
+    env.queries.record_answer(to, env.now);
     Ok(())
 }
 
 /// Informs the asking node that this one will not answer.
 pub(crate) fn decline(env: &mut Env, incoming: &IncomingQuery, why: Decline) {
     env.actions.extend(env.protocol.decline_query(incoming.id, &incoming.query, why));
+    env.queries.remove(incoming);
+}
+
+/// Returns true if a live member waits for the answer to a query.
+pub(crate) fn has_waiting(env: &Env) -> bool {
+    env.queries.waiting(env.now).any(|member| env.is_live(member.as_str()))
+}
+
+/// Returns true if the answer to a query may be on a stream that has not ended.
+pub(crate) fn has_answer_on_stream(env: &Env, outbox: &Outbox) -> bool {
+    let mut addresses =
+        env.queries.answered(env.now).filter_map(|it| env.live_address(it.as_str()));
+    addresses.any(|to| outbox.streams.has_transfer_to(to))
 }

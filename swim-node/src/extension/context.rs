@@ -11,6 +11,7 @@ use crate::event::Event;
 use crate::extension::ExtensionId;
 use crate::guard::rate_limit::{Bucket, Rate, SourceLimits};
 use crate::outbox::Outbox;
+use crate::outbox::streams::Purpose;
 use crate::random::{Random, Secret};
 use crate::view::members::Members;
 
@@ -127,6 +128,26 @@ impl Context<'_> {
     /// Returns the other live members that run this extension, sorted by name.
     pub fn peers(&self) -> &[MemberId] {
         &self.slot.peers
+    }
+
+    pub(crate) fn is_peer(&self, member: &MemberId) -> bool {
+        self.slot.find_peer(member.as_str()).is_ok()
+    }
+
+    /// Returns true if this node leaves, and no longer waits for its handlers of requests and
+    /// queries. Refuse new work from then on, or the leave may not finish it.
+    pub fn is_closing(&self) -> bool {
+        self.env.is_closing
+    }
+
+    pub(crate) fn is_leaving(&self) -> bool {
+        self.env.is_leaving
+    }
+
+    /// Returns true if a frame is on its way to this member by stream.
+    pub(crate) fn is_sending_to(&self, member: &MemberId) -> bool {
+        let address = self.env.live_address(member.as_str());
+        address.is_some_and(|to| self.outbox.streams.is_open_to(to, Purpose::Frame))
     }
 
     /// Returns one of the [`peers`](Self::peers), if there is any.

@@ -99,6 +99,18 @@ impl Extensions {
         }
     }
 
+    pub(crate) fn handle_leave(&mut self, (env, outbox, members): Parts<'_>) {
+        for running in &mut self.all {
+            running.call((env, outbox, members), |extension, cx| extension.on_leave(cx));
+        }
+    }
+
+    pub(crate) fn has_unfinished_work(&mut self, (env, outbox, members): Parts<'_>) -> bool {
+        self.all.iter_mut().any(|running| {
+            running.call((env, outbox, members), |it, cx| it.has_unfinished_work(cx)) == Some(true)
+        })
+    }
+
     /// Passes on the member events in the queue, from the position `first` on.
     pub(crate) fn handle_member_events(&mut self, (env, outbox, members): Parts<'_>, first: usize) {
         let mut events = std::mem::take(&mut env.events);

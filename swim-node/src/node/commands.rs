@@ -16,6 +16,7 @@ use crate::join::lookup::Lookup;
 use crate::node::NodeCore;
 use crate::queries;
 use crate::requests::Requests;
+use crate::requests::frame::Body;
 use crate::requests::types::{IncomingRequest, RequestError, RequestId};
 use crate::stored::Standing;
 use crate::transport::TransportInfo;
@@ -36,7 +37,8 @@ impl NodeCore {
 
     fn start_join(&mut self, now: Instant, seeds: Vec<Lookup>, waits_for_all: bool) -> JoinId {
         self.input(now, |node| {
-            node.joiner.add_call(&mut node.env, (seeds, waits_for_all), node.leave.is_asked())
+            let is_leaving = node.env.is_leaving;
+            node.joiner.add_call(&mut node.env, (seeds, waits_for_all), is_leaving)
         })
     }
 
@@ -60,13 +62,22 @@ impl NodeCore {
         self.joiner.set_bound(bound);
     }
 
-    /// Starts a graceful leave, which ends with [`Event::Stopped`](crate::Event::Stopped). During a
-    /// join, it first waits at most a second for the answer.
+    /// Starts a graceful leave, which ends with [`Event::Stopped`](crate::Event::Stopped) within
+    /// [`Config::leave_timeout`](crate::Config::leave_timeout).
+    ///
+    /// The leave message waits until the caller has answered or declined the requests and queries
+    /// that it has received, and until no extension
+    /// [has unfinished work](Extension::has_unfinished_work). New requests and queries are declined
+    /// as [busy](Decline::Busy). During a join, the node waits at most a second for the answer.
     pub fn leave(&mut self, now: Instant) {
-        self.input(now, |node| node.leave.start(now));
+        self.input(now, |Self { env, outbox, view, extensions, leave, .. }| {
+            if leave.start(env) {
+                extensions.handle_leave((env, outbox, view.members()));
+            }
+        });
     }
 
-    /// Like [`leave`](Self::leave), but sends the leave message at once.
+    /// Like [`leave`](Self::leave), but finishes no work and sends the leave message at once.
     pub fn leave_at_once(&mut self, now: Instant) {
         self.input(now, |node| node.leave.send(&mut node.env, &mut node.joiner));
     }
@@ -147,7 +158,7 @@ impl NodeCore {
         payload: Vec<u8>,
     ) -> Result<(), EventError> {
         self.input(now, |Self { env, joiner, leave, .. }| {
-            if leave.is_asked() {
+            if leave.is_sent() {
                 return Err(EventError::Left);
             }
             joiner.delay_events(env, joiner.is_joining(env));
@@ -223,7 +234,16 @@ impl NodeCore {
     /// Answers an [`Event::Request`](crate::Event::Request). A second or a late answer is ignored,
     /// and one above [`MAX_REQUEST_PAYLOAD`](crate::MAX_REQUEST_PAYLOAD) counts as a failure.
     pub fn respond(&mut self, now: Instant, to: &IncomingRequest, result: Result<&[u8], Decline>) {
-        self.with_extension(now, |it: &mut Requests, cx| it.respond(cx, to, result));
+        self.with_extension(now, |it: &mut Requests, cx| it.respond(cx, to, Body::Result(result)));
+    }
+
+    /// Like [`respond`](Self::respond) with a failure, whose message the member gets as
+    /// [`RequestError::FailedWith`]. A message above
+    /// [`MAX_FAILURE_MESSAGE`](crate::MAX_FAILURE_MESSAGE) is cut.
+    pub fn fail_request(&mut self, now: Instant, to: &IncomingRequest, message: &str) {
+        self.with_extension(now, |it: &mut Requests, cx| {
+            it.respond(cx, to, Body::failure(message));
+        });
     }
 
     /// Calls a function with the extension of type `E`. Returns `None` if the node has none, or if

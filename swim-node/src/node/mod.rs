@@ -26,8 +26,8 @@ use crate::encryption::Carrier;
 use crate::encryption::session_renewal::SessionRenewal;
 use crate::env::Env;
 use crate::event::Event;
-use crate::extension::announcement;
 use crate::extension::runner::Extensions;
+use crate::extension::{Context, announcement};
 use crate::guard::Guard;
 use crate::guard::decoder::PacketError;
 use crate::guard::packet::{Packet, Via};
@@ -39,7 +39,9 @@ use crate::metadata::LocalMetadata;
 use crate::outbox::Outbox;
 use crate::outbox::origin::{AnswerPacket, Origin};
 use crate::outbox::streams::{Purpose, WATCH_LIFETIME};
+use crate::queries;
 use crate::random::{Random, Secret};
+use crate::received_queries::ReceivedQueries;
 use crate::requests::{self, Requests};
 use crate::transport::{Answer, FailureKind, StreamFailure, StreamId, Transmit};
 use crate::view::View;
@@ -106,6 +108,9 @@ impl NodeCore {
             is_single_node: true,
             awaits_members_until: None,
             is_stored: config.stored.is_some(),
+            is_leaving: false,
+            is_closing: false,
+            queries: ReceivedQueries::default(),
             counters: Counters::default(),
             // Members with equal seeds must not make the same choices.
             random: Random::new(Secret::default().hash((seed, &config.name))),
@@ -143,7 +148,7 @@ impl NodeCore {
             env,
             renewal: SessionRenewal::default(),
             wake_up: WakeUp::default(),
-            leave: Leave::default(),
+            leave: Leave::new(config.leave_timeout),
             has_own_patterns: config.has_own_patterns,
             messages: Messages::default(),
             actions: Vec::new(),
@@ -404,7 +409,9 @@ impl NodeCore {
     fn complete_outputs(&mut self) {
         self.execute_queued();
         self.joiner.send_delayed_events(&mut self.env);
-        self.leave.send_after_join(&mut self.env, &mut self.joiner);
+        if self.leave.is_finishing() {
+            self.continue_leave();
+        }
         self.execute_queued();
         self.guard.send_challenges(&mut self.env, &mut self.outbox);
         self.publish();
@@ -415,6 +422,21 @@ impl NodeCore {
         }
         self.joiner.publish_results(&mut self.env);
         self.leave.stop_when_spread(&mut self.env, &self.joiner);
+    }
+
+    /// Sends the leave message if the handlers and the extensions have finished their work.
+    fn continue_leave(&mut self) {
+        // New members can give an extension work.
+        self.publish();
+        let Self { env, outbox, extensions, view, joiner, leave, .. } = self;
+        let has_running = |it: &mut Requests, cx: &mut Context<'_>| it.has_running(cx);
+        let has_handlers = queries::has_waiting(env)
+            || extensions.with((env, outbox, view.members()), has_running) == Some(true);
+        env.is_closing |= !has_handlers;
+        let has_work = has_handlers
+            || queries::has_answer_on_stream(env, outbox)
+            || extensions.has_unfinished_work((env, outbox, view.members()));
+        leave.send_when_finished(env, joiner, has_work);
     }
 
     /// Publishes the changes of the members. A single-node cluster that gets its first member joins

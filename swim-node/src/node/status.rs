@@ -11,7 +11,6 @@ use crate::diagnostics::history::Incident;
 use crate::diagnostics::round_trip::{self, RoundTrip};
 use crate::diagnostics::status::Status;
 use crate::error::RoundTripError;
-use crate::leave::Leave;
 use crate::node::NodeCore;
 use crate::view::members::Members;
 
@@ -49,7 +48,7 @@ impl NodeCore {
 
     /// Returns whether the node has left, and no longer waits for confirmations.
     pub fn has_left(&self) -> bool {
-        matches!(self.leave, Leave::Confirmed(_) | Leave::Stopped)
+        self.leave.is_confirmed()
     }
 
     /// Returns the progress of the join, the counters, and more.

@@ -200,6 +200,15 @@ impl OutboundStreams {
         self.has_slot(Purpose::Frame) && frames.count() < MAX_FRAMES_PER_MEMBER
     }
 
+    /// Returns whether messages that nothing repeats are on their way to this member.
+    pub(crate) fn has_transfer_to(&self, to: SocketAddr) -> bool {
+        self.is_open_to(to, Purpose::Transfer) || self.waiting.iter().any(|it| it.to == to)
+    }
+
+    pub(crate) fn is_open_to(&self, to: SocketAddr, purpose: Purpose) -> bool {
+        self.open.values().any(|it| it.to == to && it.purpose == purpose)
+    }
+
     fn has_slot(&self, purpose: Purpose) -> bool {
         let (set, limit) = purpose.slots();
         self.used[set] < limit

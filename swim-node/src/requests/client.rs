@@ -237,6 +237,11 @@ impl Client {
         self.open.get(&id).is_some_and(|request| request.to == *member)
     }
 
+    /// Returns the open requests with their members. Those to one member are sorted by age.
+    pub(super) fn open_requests(&self) -> impl Iterator<Item = (u64, &MemberId)> {
+        self.open.iter().map(|(id, request)| (*id, &request.to))
+    }
+
     /// Notes that the handler runs. A slow handler then delays no other request.
     pub(super) fn record_running(&mut self, cx: &mut Context<'_>, id: u64) {
         let Some(request) = self.open.get_mut(&id) else { return };

@@ -5,22 +5,42 @@
 //! | 0 request; 1 the same, to be answered by stream | timeout in ms (4), length of the name (1), name, payload |
 //! | 2 the handler is running | |
 //! | 3 answer | payload |
-//! | 4 no handler; 5 overloaded; 6 failed | |
+//! | 4 no handler; 5 overloaded | |
+//! | 6 failed | a message in UTF-8, if any; 0.3.0 ignores it |
 //! | 7 asks for the result again, in place of a large request | |
+//! | 8 the sender leaves, and asks for kind 9; the ID is 0 | |
+//! | 9 the oldest requests whose results the sender awaits; the ID is 0 | their IDs |
 
 use std::time::Duration;
 
 use swim_core::Decline;
 
+use super::types::MAX_FAILURE_MESSAGE;
+
 /// Bytes of a request beside its name and its payload.
 pub(super) const REQUEST_HEADER: usize = 14;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Body<'a> {
+pub(crate) enum Body<'a> {
     Request { by_stream: bool, timeout: Duration, name: &'a str, payload: &'a [u8] },
     Running,
     Repetition,
     Result(Result<&'a [u8], Decline>),
+    Failure(&'a str),
+    Leaving,
+    Awaited(&'a [[u8; 8]]),
+}
+
+impl<'a> Body<'a> {
+    /// Returns a failure with as much of the message as its limit allows.
+    pub(crate) fn failure(message: &'a str) -> Self {
+        Self::failure_from_bytes(message.as_bytes())
+    }
+
+    fn failure_from_bytes(message: &'a [u8]) -> Self {
+        let start = message[..message.len().min(MAX_FAILURE_MESSAGE)].utf8_chunks().next();
+        start.map_or(Self::Result(Err(Decline::Failed)), |it| Self::Failure(it.valid()))
+    }
 }
 
 pub(super) fn encode(id: u64, body: Body<'_>) -> Vec<u8> {
@@ -38,6 +58,9 @@ pub(super) fn encode(id: u64, body: Body<'_>) -> Vec<u8> {
         Body::Result(Err(Decline::NoHandler)) => head(4, &[]),
         Body::Result(Err(Decline::Busy)) => head(5, &[]),
         Body::Result(Err(_)) => head(6, &[]),
+        Body::Failure(message) => head(6, &[message.as_bytes()]),
+        Body::Leaving => head(8, &[]),
+        Body::Awaited(ids) => head(9, &[ids.as_flattened()]),
     }
 }
 
@@ -62,8 +85,10 @@ pub(super) fn decode(frame: &[u8]) -> Option<(u64, Body<'_>)> {
         3 => Body::Result(Ok(rest)),
         4 => Body::Result(Err(Decline::NoHandler)),
         5 => Body::Result(Err(Decline::Busy)),
-        6 => Body::Result(Err(Decline::Failed)),
+        6 => Body::failure_from_bytes(rest),
         7 => Body::Repetition,
+        8 => Body::Leaving,
+        9 => Body::Awaited(rest.as_chunks().0),
         _ => return None,
     };
     Some((u64::from_be_bytes(*id), body))
@@ -87,7 +112,8 @@ mod tests {
     fn answers_survive_encoding() {
         let declines = [Decline::NoHandler, Decline::Busy, Decline::Failed].map(Err);
         let results = declines.into_iter().chain([Ok(&b""[..]), Ok(b"value")]).map(Body::Result);
-        for body in results.chain([Body::Running, Body::Repetition]) {
+        let others = [Body::Failure("why"), Body::Leaving, Body::Awaited(&[[1; 8], [2; 8]])];
+        for body in results.chain([Body::Running, Body::Repetition]).chain(others) {
             assert_eq!(decode(&encode(u64::MAX, body)), Some((u64::MAX, body)));
         }
     }

@@ -3,7 +3,8 @@
 //! Frames can be lost or repeated. So the client repeats a request, and the server runs it once.
 
 mod client;
-mod frame;
+mod delivery;
+pub(crate) mod frame;
 mod seen;
 mod server;
 pub(crate) mod types;
@@ -21,16 +22,20 @@ use types::{IncomingRequest, MAX_REQUEST_PAYLOAD, RequestError, RequestId};
 
 pub(crate) const ID: ExtensionId = ExtensionId::new("swim.requests.v1").with_window();
 const MAX_TIMEOUT: Duration = Duration::from_secs(3_600);
+/// Maximum number of IDs in the reply to a member that leaves. They fit into a datagram.
+const MAX_AWAITED: usize = 64;
 
 /// The requests of a node, in both directions.
 pub(crate) struct Requests {
     client: Client,
     server: Server,
+    /// The requests of this node that were open when it began to leave, with their members.
+    begun: Vec<(u64, MemberId)>,
 }
 
 impl Requests {
     pub(crate) fn new(random: u64) -> Self {
-        Self { client: Client::new(random), server: Server::default() }
+        Self { client: Client::new(random), server: Server::default(), begun: Vec::new() }
     }
 
     pub(crate) fn start(
@@ -59,6 +64,9 @@ impl Requests {
         if !is_local && cx.peers().binary_search(&to).is_err() {
             return Err(RequestError::Unsupported);
         }
+        if is_local && cx.is_leaving() {
+            return Err(RequestError::Overloaded);
+        }
         let id = self.client.open(cx, &to, (name, payload), timeout)?;
         if is_local {
             let (name, payload, deadline) = (name.to_owned(), payload.to_vec(), cx.now() + timeout);
@@ -77,14 +85,14 @@ impl Requests {
         &mut self,
         cx: &mut Context<'_>,
         to: &IncomingRequest,
-        mut result: Result<&[u8], Decline>,
+        mut result: Body<'_>,
     ) {
-        if let Ok(payload) = result
+        if let Body::Result(Ok(payload)) = result
             && payload.len() > MAX_REQUEST_PAYLOAD
         {
             let (request, len) = (to.name.escape_debug(), payload.len());
             log!(ERROR, %request, "an answer of {len} bytes is above the limit of 1 MiB");
-            result = Err(Decline::Failed);
+            result = Body::Result(Err(Decline::Failed));
         }
         if to.from == *cx.name() {
             self.end(cx, to.id, result);
@@ -93,8 +101,30 @@ impl Requests {
         }
     }
 
-    fn end(&mut self, cx: &mut Context<'_>, id: u64, result: Result<&[u8], Decline>) {
-        self.client.end(cx, id, Some(result.map(<[u8]>::to_vec).map_err(RequestError::from)));
+    /// Returns true if a handler has not answered a live member. For a node that leaves.
+    pub(crate) fn has_running(&self, cx: &Context<'_>) -> bool {
+        self.server.has_running(cx) || self.awaits_result().any(|to| to == cx.name())
+    }
+
+    /// Returns the members that have not answered a request from before the leave of this node.
+    fn awaits_result(&self) -> impl Iterator<Item = &MemberId> {
+        self.begun.iter().filter(|(id, to)| self.client.is_open_at(*id, to)).map(|(_, to)| to)
+    }
+
+    /// Replies to a member that leaves.
+    fn send_awaited(&self, cx: &mut Context<'_>, member: &MemberId) {
+        let open = self.client.open_requests().filter(|(_, to)| *to == member);
+        let ids: Vec<_> = open.take(MAX_AWAITED).map(|(id, _)| id.to_be_bytes()).collect();
+        delivery::send(cx, member, Body::Awaited(&ids));
+    }
+
+    fn end(&mut self, cx: &mut Context<'_>, id: u64, result: Body<'_>) {
+        let result = match result {
+            Body::Result(result) => result.map(<[u8]>::to_vec).map_err(RequestError::from),
+            Body::Failure(message) => Err(RequestError::FailedWith(message.to_owned())),
+            _ => return,
+        };
+        self.client.end(cx, id, Some(result));
     }
 }
 
@@ -115,9 +145,14 @@ impl Extension for Requests {
                 self.server.handle_request(cx, request, by_stream);
             }
             Body::Repetition => self.server.handle_repetition(cx, &(from.clone(), id), false),
+            Body::Leaving => self.send_awaited(cx, from),
+            Body::Awaited(ids) => {
+                let ids = ids.iter().take(MAX_AWAITED).map(|id| u64::from_be_bytes(*id));
+                self.server.handle_awaited(cx, from, ids);
+            }
             _ if !self.client.is_open_at(id, from) => {}
             Body::Running => self.client.record_running(cx, id),
-            Body::Result(result) => self.end(cx, id, result),
+            Body::Result(_) | Body::Failure(_) => self.end(cx, id, body),
         }
     }
 
@@ -134,5 +169,14 @@ impl Extension for Requests {
 
     fn on_timeout(&mut self, cx: &mut Context<'_>) -> Option<Instant> {
         [self.client.handle_timeout(cx), self.server.handle_timeout(cx)].into_iter().flatten().min()
+    }
+
+    fn on_leave(&mut self, cx: &mut Context<'_>) {
+        self.begun = self.client.open_requests().map(|(id, to)| (id, to.clone())).collect();
+        self.server.start_delivery(cx);
+    }
+
+    fn has_unfinished_work(&self, _: &Context<'_>) -> bool {
+        !self.server.has_delivered() || self.awaits_result().next().is_some()
     }
 }

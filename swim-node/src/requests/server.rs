@@ -6,7 +6,8 @@ use std::time::{Duration, Instant};
 
 use swim_core::{Decline, MemberId};
 
-use super::frame::{self, Body, REQUEST_HEADER};
+use super::delivery::Delivery;
+use super::frame::{self, Body};
 use super::seen::SeenIds;
 use super::types::IncomingRequest;
 use crate::event::Event;
@@ -24,6 +25,8 @@ const MAX_UNSENT_BYTES: usize = 256 * 1024 * 1024;
 /// Shortest time between two streams with the same result. The first may still be under way.
 const STREAM_PAUSE: Duration = Duration::from_secs(1);
 
+const BUSY: Body<'_> = Body::Result(Err(Decline::Busy));
+
 /// A request by its sender and its ID.
 type Key = (MemberId, u64);
 
@@ -38,6 +41,8 @@ struct Stored {
     /// The result is not sent by stream again before this time.
     next_stream: Instant,
     waits_for_stream: bool,
+    /// False if the request was declined as busy.
+    has_run: bool,
 }
 
 #[derive(Default)]
@@ -53,6 +58,7 @@ pub(super) struct Server {
     seen: BTreeMap<MemberId, SeenIds>,
     /// Results that wait for a free stream, by member.
     waiting: BTreeMap<MemberId, VecDeque<u64>>,
+    delivery: Delivery,
 }
 
 impl Server {
@@ -76,8 +82,8 @@ impl Server {
             // Even the rejections wait for streams. The member asks again.
         } else if !self.seen.entry(key.0.clone()).or_default().insert(key.1) || is_in_use {
             self.handle_repetition(cx, &key, by_stream);
-        } else if is_full {
-            self.finish(cx, &key, Err(Decline::Busy), (request.deadline, by_stream));
+        } else if is_full || cx.is_leaving() {
+            self.finish(cx, &key, BUSY, (request.deadline, by_stream));
         } else {
             self.running_bytes += bytes;
             self.running_ends.insert((request.deadline, key.clone()));
@@ -99,14 +105,50 @@ impl Server {
     }
 
     /// Stores and sends the result of a running request.
-    pub(super) fn respond(
+    pub(super) fn respond(&mut self, cx: &mut Context<'_>, key: &Key, result: Body<'_>) {
+        let Some(running) = self.end_running(key) else { return };
+        // A member of 0.3.0 may ask for a lost result only after this node has left.
+        let by_stream = running.by_stream || cx.is_leaving();
+        self.finish(cx, key, result, (running.deadline, by_stream));
+        if cx.is_leaving() {
+            self.delivery.add(cx, &key.0);
+        }
+    }
+
+    /// Returns true if a live member waits for a handler.
+    pub(super) fn has_running(&self, cx: &Context<'_>) -> bool {
+        self.running.keys().any(|(member, _)| cx.is_peer(member))
+    }
+
+    /// Starts to ask the members whether they have their results, because this node leaves.
+    pub(super) fn start_delivery(&mut self, cx: &mut Context<'_>) {
+        for (member, _) in self.results.keys() {
+            self.delivery.add(cx, member);
+        }
+    }
+
+    pub(super) fn has_delivered(&self) -> bool {
+        self.delivery.is_done()
+    }
+
+    /// Sends the results for which a member still waits, before this node leaves.
+    pub(super) fn handle_awaited(
         &mut self,
         cx: &mut Context<'_>,
-        key: &Key,
-        result: Result<&[u8], Decline>,
+        from: &MemberId,
+        ids: impl Iterator<Item = u64>,
     ) {
-        let Some(running) = self.end_running(key) else { return };
-        self.finish(cx, key, result, (running.deadline, running.by_stream));
+        if !cx.is_leaving() {
+            return;
+        }
+        self.delivery.remove(from);
+        for id in ids {
+            let key = (from.clone(), id);
+            if self.results.get(&key).is_some_and(|it| it.has_run) {
+                self.delivery.add(cx, from);
+            }
+            self.send_result(cx, &key, cx.prefers_stream(from));
+        }
     }
 
     fn end_running(&mut self, key: &Key) -> Option<Running> {
@@ -122,18 +164,17 @@ impl Server {
         &mut self,
         cx: &mut Context<'_>,
         key: &Key,
-        mut result: Result<&[u8], Decline>,
+        result: Body<'_>,
         (deadline, by_stream): (Instant, bool),
     ) {
-        let len = result.map_or(0, <[u8]>::len);
-        self.make_room(len + REQUEST_HEADER);
-        if self.result_bytes + len > MAX_UNSENT_BYTES {
-            result = Err(Decline::Failed);
+        let (mut frame, has_run) = (frame::encode(key.1, result), result != BUSY);
+        self.make_room(frame.len());
+        if has_run && self.result_bytes + frame.len() > MAX_UNSENT_BYTES {
+            frame = frame::encode(key.1, Body::Result(Err(Decline::Failed)));
         }
-        let frame = frame::encode(key.1, Body::Result(result));
         self.result_bytes += frame.len();
         self.result_ends.insert((deadline, key.clone()));
-        let stored = Stored { frame, next_stream: cx.now(), waits_for_stream: false };
+        let stored = Stored { frame, next_stream: cx.now(), waits_for_stream: false, has_run };
         self.results.insert(key.clone(), stored);
         cx.wake_at(deadline);
         self.send_result(cx, key, by_stream);
@@ -202,6 +243,6 @@ impl Server {
         }
         self.send_waiting(cx);
         let next = self.running_ends.first().into_iter().chain(self.result_ends.first());
-        next.map(|(end, _)| *end).min()
+        next.map(|(end, _)| *end).chain(self.delivery.handle_timeout(cx)).min()
     }
 }

@@ -1,11 +1,14 @@
 //! The public types of requests.
 
+use std::fmt::Write as _;
 use std::time::Instant;
 
 use swim_core::{Decline, MemberId, MemberState};
 
 /// Size limit of the payload of a request and of its answer, in bytes.
 pub const MAX_REQUEST_PAYLOAD: usize = 1024 * 1024;
+/// Size limit of the message of a failure, in bytes. Such a failure fits into a datagram.
+pub const MAX_FAILURE_MESSAGE: usize = 1_000;
 
 /// Identifies a call of [`NodeCore::request`](crate::NodeCore::request).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -27,7 +30,8 @@ pub struct IncomingRequest {
 }
 
 /// Reason why a request got no answer. Only after [`Gone`](Self::Gone), [`Failed`](Self::Failed),
-/// [`TimedOut`](Self::TimedOut) and [`Stopped`](Self::Stopped) may the handler have run.
+/// [`FailedWith`](Self::FailedWith), [`TimedOut`](Self::TimedOut) and [`Stopped`](Self::Stopped) may
+/// the handler have run.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum RequestError {
@@ -44,12 +48,16 @@ pub enum RequestError {
     /// The member has no handler of that name.
     #[error("the member has no handler for the request")]
     NoHandler,
-    /// This node or the member has too many open requests. Try again later.
-    #[error("too many requests are open")]
+    /// This node or the member has too many open requests, or the member is leaving. Try again
+    /// later, or at another member.
+    #[error("too many requests are open, or the member is leaving")]
     Overloaded,
     /// The handler has failed or panicked, or its answer is too large.
     #[error("the handler of the request has failed")]
     Failed,
+    /// The handler has failed with this message, of at most [`MAX_FAILURE_MESSAGE`] bytes.
+    #[error("the handler of the request has failed: {}", escape(.0))]
+    FailedWith(String),
     /// No answer has arrived in time.
     #[error("the request has timed out")]
     TimedOut,
@@ -74,6 +82,18 @@ pub enum RequestError {
     /// This node has stopped.
     #[error("the node has stopped")]
     Stopped,
+}
+
+/// Escapes the characters of a peer's text that could forge a line of a log.
+fn escape(text: &str) -> String {
+    let mut escaped = String::new();
+    for character in text.chars() {
+        let _ = match character {
+            '"' | '\'' => escaped.write_char(character),
+            _ => write!(escaped, "{}", character.escape_debug()),
+        };
+    }
+    escaped
 }
 
 impl From<Decline> for RequestError {
