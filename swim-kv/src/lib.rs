@@ -40,6 +40,7 @@
 //! | `fetch` | A member that is behind asks for the changes since its version. |
 //! | `first_fetch` | A new member fetches the data of the cluster, and is then synced. |
 //! | `repair` | Members compare a hash of all versions, and find what the tree has lost. |
+//! | `handover` | A node that leaves waits until a few members have its last version. |
 //! | `store` | Decides whether a version replaces the copy, and enforces the limits. |
 //!
 //! [`Extension`]: swim_node::Extension
@@ -51,6 +52,7 @@ mod copies;
 mod fetch;
 mod first_fetch;
 mod frame;
+mod handover;
 mod hash;
 mod limits;
 mod list;

@@ -70,4 +70,7 @@ pub enum WriteError {
         /// The limit.
         limit: usize,
     },
+    /// The node is about to leave, so the write would reach no other member.
+    #[error("the node is leaving")]
+    Leaving,
 }

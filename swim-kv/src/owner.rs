@@ -84,6 +84,11 @@ impl Owner {
         self.next_publication = Some(self.next_allowed.map_or(now, |allowed| allowed.max(now)));
     }
 
+    /// Ends the pause before the next version is published.
+    pub(crate) fn end_pause(&mut self, now: Instant) {
+        self.next_publication = self.next_publication.map(|_| now);
+    }
+
     pub(crate) fn handle_first_peer(&mut self, now: Instant) {
         self.next_announcement = Some(now + JOIN_TIME);
     }

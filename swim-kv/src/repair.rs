@@ -56,7 +56,7 @@ pub(crate) struct Repair {
     visits: Option<(Instant, usize)>,
 }
 
-fn bucket(member: &str, buckets: usize) -> usize {
+pub(crate) fn bucket(member: &str, buckets: usize) -> usize {
     (hash_name(member) >> 32) as usize % buckets
 }
 

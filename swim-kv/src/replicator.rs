@@ -7,13 +7,14 @@ use std::time::Instant;
 use bytes::BytesMut;
 use swim_node::MemberEvent;
 use swim_node::extension::{Context, Extension, ExtensionId};
-use swim_node::swim_core::{EventKind, MemberId, MemberState};
+use swim_node::swim_core::{EventKind, MemberId, MemberState, Reason};
 
 use crate::broadcast::{Broadcast, Duty};
 use crate::copies::Copies;
 use crate::fetch::{Answers, Fetcher};
 use crate::first_fetch::FirstFetch;
 use crate::frame::{Body, Frame, Item};
+use crate::handover::Handover;
 use crate::limits::{Limits, WriteError};
 use crate::owner::Owner;
 use crate::repair::Repair;
@@ -49,6 +50,7 @@ pub struct Replicator {
     answers: Answers,
     repair: Repair,
     checks: Checks,
+    handover: Handover,
     listener: Option<Listener>,
 }
 
@@ -70,8 +72,11 @@ impl Replicator {
     /// effect makes no new version.
     ///
     /// # Errors
-    /// A limit is exceeded. Nothing has changed.
+    /// A limit is exceeded, or the node is [closing](Context::is_closing). Nothing has changed.
     pub fn write(&mut self, cx: &mut Context<'_>, batch: Batch) -> Result<u64, WriteError> {
+        if cx.is_closing() {
+            return Err(WriteError::Leaving);
+        }
         let version = self.owner.write(cx, &mut self.store, &batch)?;
         self.finish(cx);
         Ok(version)
@@ -106,11 +111,16 @@ impl Replicator {
 
     /// Does the work that is due, and informs the listener. Every input ends with this.
     fn finish(&mut self, cx: &mut Context<'_>) {
-        let Self { store, owner, broadcast, first_fetch, fetcher, answers, repair, .. } = self;
+        let Self {
+            store, owner, broadcast, first_fetch, fetcher, answers, repair, handover, ..
+        } = self;
         let mut is_news = std::mem::take(&mut store.has_changed);
         if is_news {
             repair.handle_change(cx.now());
             broadcast.wake(cx.now());
+        }
+        if handover.has_started() {
+            owner.end_pause(cx.now());
         }
         owner.run(cx, store, broadcast);
         if [broadcast.next_timeout(), answers.next_timeout()]
@@ -124,6 +134,7 @@ impl Replicator {
         fetcher.run(cx, store, &broadcast.tree);
         answers.run(cx, store);
         repair.run(cx, store, &broadcast.tree);
+        handover.run(cx, store, &broadcast.tree);
         is_news |= first_fetch.run(cx, &broadcast.tree, fetcher);
         let timeouts = [
             owner.next_timeout(),
@@ -132,6 +143,7 @@ impl Replicator {
             answers.next_timeout(),
             repair.next_timeout(),
             first_fetch.next_timeout(),
+            handover.next_timeout(),
         ];
         if let Some(at) = timeouts.into_iter().flatten().min() {
             cx.wake_at(at);
@@ -207,6 +219,9 @@ impl Replicator {
             self.broadcast.add(member, Duty { stamp, base, reach }, cx.now());
         }
         if member == cx.name().as_str() {
+            if self.store.get(member).is_some_and(|own| own.stamp == stamp) {
+                self.handover.add_holder(cx, &self.store, from);
+            }
             return self.owner.handle_own_stamp(cx, &mut self.store, stamp);
         }
         let age = self.store.age(cx.members(), member, stamp);
@@ -298,8 +313,12 @@ impl Extension for Replicator {
     }
 
     fn on_frame(&mut self, cx: &mut Context<'_>, from: &MemberId, frame: &[u8]) {
+        self.handover.record_contact(from);
         match Frame::decode(frame) {
             Some(Frame::Check(hash)) => {
+                if hash == self.store.hash() {
+                    self.handover.add_holder(cx, &self.store, from);
+                }
                 if hash != self.store.hash() || self.first_fetch.is_asking() {
                     self.compare(cx, from);
                 }
@@ -313,6 +332,7 @@ impl Extension for Replicator {
                 );
             }
             Some(Frame::Heads(heads)) => {
+                self.handover.handle_heads(from, &heads);
                 self.repair.handle_heads(cx, &self.store, from, &heads);
                 let origin = if heads.is_all { Origin::FirstFetch } else { Origin::Repair };
                 self.handle_items(cx, (from, origin), &heads.items);
@@ -343,6 +363,9 @@ impl Extension for Replicator {
         let is_peer = cx.peers().binary_search_by(|peer| peer.as_str().cmp(member)).is_ok();
         let alive = cx.members().get(member).filter(|it| is_peer && it.state == MemberState::Alive);
         tree.set_peer(member, alive.map(zone));
+        if !is_peer || event.reason == Reason::Restarted {
+            self.handover.forget(&member.into());
+        }
         self.store.follow_member(cx.members(), member);
         self.fetcher.retry(member, true, now);
         if is_peer
@@ -380,6 +403,15 @@ impl Extension for Replicator {
     fn on_timeout(&mut self, cx: &mut Context<'_>) -> Option<Instant> {
         self.finish(cx);
         None
+    }
+
+    fn on_leave(&mut self, cx: &mut Context<'_>) {
+        self.handover.start();
+        self.finish(cx);
+    }
+
+    fn has_unfinished_work(&self, cx: &Context<'_>) -> bool {
+        !self.handover.is_done(cx, &self.store) || self.broadcast.next_timeout().is_some()
     }
 }
 

@@ -43,6 +43,7 @@ impl Stats {
             WriteError::Value { .. } => &mut self.refused_value,
             WriteError::MemberLimit { .. } => &mut self.refused_member_limit,
             WriteError::TotalLimit { .. } => &mut self.refused_total_limit,
+            WriteError::Leaving => return,
         } += 1;
     }
 }
