@@ -32,9 +32,7 @@ struct Shard {
 }
 
 impl Shard {
-    fn store(&mut self, write: &[u8]) -> std::result::Result<(), Decline> {
-        let (key, entry): (String, Entry) =
-            serde_json::from_slice(write).or(Err(Decline::Failed))?;
+    fn store(&mut self, key: String, entry: Entry) -> std::result::Result<(), Decline> {
         if self.is_draining {
             return Err(Decline::Busy);
         }
@@ -64,14 +62,14 @@ impl Cache {
         let node = node.metadata([("weight", "0")]).spawn().await?;
         let shard = Arc::<Mutex<Shard>>::default();
         let (read, written) = (Arc::clone(&shard), Arc::clone(&shard));
-        node.on_request("get", move |request| {
-            let key = String::from_utf8_lossy(request.payload());
-            let entry = read.lock().unwrap().entries.get(&*key).cloned();
-            async move { serde_json::to_vec(&entry).map_err(|_| Decline::Failed) }
+        node.handle_requests("get", async move |request| {
+            let key = str::from_utf8(request.payload())?;
+            Ok(serde_json::to_vec(&read.lock().unwrap().entries.get(key))?)
         });
-        node.on_request("put", move |request| {
-            let stored = written.lock().unwrap().store(request.payload());
-            async move { stored.map(|()| Vec::new()) }
+        node.handle_requests("put", async move |request| {
+            let (key, entry) = serde_json::from_slice(request.payload())?;
+            written.lock().unwrap().store(key, entry)?;
+            Ok(Vec::new())
         });
         node.joined().await?;
         node.update_metadata("weight", "1").await?;
@@ -86,7 +84,7 @@ impl Cache {
             let ring = self.node.members().ring();
             match self.node.request(ring.owner(key).ok_or("no member")?, "put", &*write).await {
                 Ok(_) => return Ok(()),
-                // The owner drains or has gone, and this node's ring follows soon.
+                // The owner drains, leaves or has gone, and this node's ring follows soon.
                 Err(RequestError::Overloaded | RequestError::Gone(_)) => sleep(RETRY).await,
                 Err(error) => return Err(error.into()),
             }
@@ -101,7 +99,9 @@ impl Cache {
         let all = || members.live().map(|member| member.name.as_str());
         for member in ring.owner(key).into_iter().chain(all()).chain(all()) {
             let answer = match self.node.request(member, "get", key).await {
-                Err(RequestError::Gone(_) | RequestError::NoHandler) => continue,
+                Err(RequestError::Gone(_) | RequestError::Overloaded | RequestError::NoHandler) => {
+                    continue;
+                }
                 answer => answer?,
             };
             if let Some((_, value)) = serde_json::from_slice::<Option<Entry>>(&answer)? {

@@ -48,7 +48,7 @@ pub(crate) async fn run() -> Result<(), Box<dyn Error>> {
     }
 
     // Members answer queries by name.
-    second.on_query("load", async |_query| Ok("0.7".into()));
+    second.handle_queries("load", async |_query| Ok("0.7".into()));
     let mut answers = third.query(Query::new("load").with_metadata([("role", "db")])).await?;
     while let Some((member, load)) = answers.next_answer().await {
         println!("{member} has a load of {}", String::from_utf8_lossy(&load));

@@ -383,6 +383,13 @@ impl<T: Transport, C: Codec> NodeBuilder<T, C> {
         self
     }
 
+    /// Sets the time limit of [`Node::leave`](crate::Node::leave). Default: 5 seconds. Its last half
+    /// second is for the leave message, which the node sends with any limit.
+    pub fn leave_timeout(mut self, timeout: Duration) -> Self {
+        self.settings.core.leave_timeout = timeout;
+        self
+    }
+
     /// Restricts the node to members in these networks. By default all are allowed. Packets from
     /// other addresses are dropped before they are decoded. Updates about members at other
     /// addresses are ignored. Give all nodes of a cluster the same networks. Otherwise a member

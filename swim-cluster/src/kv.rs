@@ -57,9 +57,14 @@ pub enum KvError {
          metadata_limit leaves no room to announce them"
     )]
     Unavailable,
-    /// The node has stopped.
+    /// The node has stopped, or is about to leave and accepts no further write.
     #[error(transparent)]
     Stopped(#[from] Stopped),
+}
+
+/// Reports a write that is too late for a leave like one after it.
+fn refusal(error: WriteError) -> KvError {
+    if error == WriteError::Leaving { Stopped.into() } else { error.into() }
 }
 
 impl Node {
@@ -105,7 +110,7 @@ impl Kv {
     pub async fn update(&self, change: impl FnOnce(&mut Batch)) -> Result<u64, KvError> {
         let mut batch = Batch::default();
         change(&mut batch);
-        Ok(self.call(|replicator, cx| replicator.write(cx, batch)).await??)
+        self.call(|replicator, cx| replicator.write(cx, batch)).await?.map_err(refusal)
     }
 
     /// Reads the keys of this node and changes them, with no other write in between. Returns the
@@ -138,7 +143,7 @@ impl Kv {
             let result = catch_unwind(AssertUnwindSafe(|| change(&keys, &mut batch)));
             result.map(|result| replicator.write(cx, batch).map(|_| result))
         });
-        Ok(modified.await?.unwrap_or_else(|panic| resume_unwind(panic))?)
+        modified.await?.unwrap_or_else(|panic| resume_unwind(panic)).map_err(refusal)
     }
 
     /// Returns the error that [`update`](Self::update) would return now, and changes no key.

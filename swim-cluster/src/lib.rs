@@ -11,7 +11,7 @@
 //! async fn main() -> Result<(), Box<dyn std::error::Error>> {
 //!     let any = "127.0.0.1:0".parse()?;
 //!     let db = Node::builder().name("db-1").bind(any).metadata([("role", "db")]).spawn().await?;
-//!     db.on_query("load", async |_query| Ok("0.7".into()));
+//!     db.handle_queries("load", async |_query| Ok("0.7".into()));
 //!
 //!     let seed = db.advertise_addr().to_string();
 //!     let web = Node::builder().name("web-1").bind(any).join([seed]).spawn().await?;
@@ -39,8 +39,8 @@
 //! | publish data about this node | [`Node::update_metadata`] |
 //! | publish more, and watch the keys of others | `Node::kv`, with the feature `kv` |
 //! | send a message to all members | [`Node::send_event`] |
-//! | ask members, and answer them | [`Node::query`], [`Node::on_query`] |
-//! | ask one member, and answer it | [`Node::request`], [`Node::on_request`] |
+//! | ask members, and answer them | [`Node::query`], [`Node::handle_queries`] |
+//! | ask one member, and answer it | [`Node::request`], [`Node::handle_requests`] |
 //! | follow the leader | [`Node::watch_leader`] |
 //! | stay alive while the program blocks its runtime | [`NodeBuilder::spawn_on_thread`] |
 //! | gossip data of your own | [`NodeBuilder::extension`], [`Node::with_extension`] |
@@ -87,6 +87,7 @@ mod discovery;
 mod driver;
 mod error;
 mod events;
+mod handler_call;
 mod handler_queues;
 #[doc(hidden)]
 pub mod internal;
@@ -117,6 +118,7 @@ pub use error::{
     Stopped, Unanswered, UpdateMetadataError,
 };
 pub use events::{EventItem, EventStream, MemberEvent, UserEvent};
+pub use handler_call::HandlerError;
 pub use node::Node;
 pub use node::leader::{LeaderWatch, Leadership};
 pub use node::weak::WeakNode;

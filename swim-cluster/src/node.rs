@@ -26,6 +26,7 @@ use crate::driver::Outputs;
 use crate::driver::command::{Command, reply_with};
 use crate::error::{ForceLeaveError, JoinError, Joined, Stopped};
 use crate::events::EventStream;
+use crate::handler_call;
 use crate::internal::lock;
 use crate::shared::NodeContext;
 use crate::tasks::run_on;
@@ -36,7 +37,7 @@ use crate::tasks::run_on;
 /// # use swim_cluster::{Node, Query};
 /// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
 /// let node = Node::builder().name("web-1").join(["10.0.0.1:7946"]).spawn().await?;
-/// node.on_query("load", async |_query| Ok("0.7".into()));
+/// node.handle_queries("load", async |_query| Ok("0.7".into()));
 /// // Until the join is done, the node knows only itself.
 /// node.joined().await?;
 /// let mut members = node.watch();
@@ -260,13 +261,33 @@ impl Node {
         self.force_leave(name, true).await
     }
 
-    /// Leaves the cluster and stops the node. Waits at most a second until two members have
-    /// confirmed the leave message. During a join, it first waits at most a second for the answer.
-    /// Returns when the node's address is free again.
+    /// Leaves the cluster and stops the node, within five seconds or another
+    /// [time limit](NodeBuilder::leave_timeout). Returns when the node's address is free again. A
+    /// data directory that hangs can add five seconds.
+    ///
+    /// The node first finishes what it has begun, and declines new requests and queries as
+    /// [busy](crate::Decline::Busy):
+    ///
+    /// - Running handlers give their answers, and the node's own open requests get theirs.
+    /// - The last write of keys reaches up to three members, which pass it on. Further writes fail
+    ///   once no handler runs.
+    /// - Extensions end their [unfinished work](Extension::has_unfinished_work).
+    /// - A join gets a second for its answer.
+    ///
+    /// **In a handler of this node, the call returns as soon as the leave has begun**, because the
+    /// leave waits for that handler's answer. Wait for [`stopped`](Self::stopped) elsewhere before
+    /// you exit.
     ///
     /// # Errors
     /// The node stopped before it had left.
     pub async fn leave(&self) -> Result<(), Stopped> {
+        if handler_call::is_inside(&self.context) {
+            self.call(NodeCore::leave).await?;
+            // The handler may drop the last handle.
+            let node = self.clone();
+            self.context.runtime.spawn(async move { node.stopped().await });
+            return Ok(());
+        }
         self.send_command(Command::Leave).await?;
         self.stopped().await;
         Ok(())

@@ -1,6 +1,6 @@
 //! Requests from one member to another, and their handlers.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use swim_core::Decline;
@@ -10,19 +10,23 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 use tracing::Instrument as _;
 
+use crate::handler_call::{self, HandlerError, Refusal};
 use crate::handler_queues::HandlerQueues;
 use crate::panics::{catch, catch_future};
+use crate::shared::NodeContext;
 
 /// Maximum calls of one handler at a time. As many further requests wait.
 const MAX_CALLS: usize = 256;
 
-/// A request that a [handler](crate::Node::on_request) receives.
+/// A request that a [handler](crate::Node::handle_requests) receives.
 #[derive(Debug, Clone)]
 pub struct Request(Arc<IncomingRequest>);
 
 impl Request {
     /// Size limit of the payload of a request and of its answer, in bytes.
     pub const MAX_PAYLOAD: usize = swim_node::MAX_REQUEST_PAYLOAD;
+    /// Size limit of the message of a handler's error, in bytes. A longer one is cut.
+    pub const MAX_MESSAGE: usize = swim_node::MAX_FAILURE_MESSAGE;
     /// Timeout of [`Node::request`](crate::Node::request).
     pub const TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -50,7 +54,7 @@ impl Request {
 /// The result of a handler, on its way to the driver.
 pub(crate) struct Outcome {
     pub(crate) request: Arc<IncomingRequest>,
-    pub(crate) result: Result<Vec<u8>, Decline>,
+    pub(crate) result: Result<Vec<u8>, Refusal>,
 }
 
 pub(crate) type RequestHandlers = HandlerQueues<IncomingRequest, MAX_CALLS>;
@@ -69,7 +73,10 @@ impl<R: Reporter> Drop for Queue<R> {
     fn drop(&mut self) {
         self.0.close();
         while let Ok(request) = self.0.try_recv() {
-            self.1.try_report(Outcome { request, result: Err(Decline::NoHandler) });
+            self.1.try_report(Outcome {
+                request,
+                result: Err(Refusal::Declined(Decline::NoHandler)),
+            });
         }
     }
 }
@@ -80,20 +87,22 @@ struct Call<R: Reporter>(Option<Arc<IncomingRequest>>, R);
 impl<R: Reporter> Drop for Call<R> {
     fn drop(&mut self) {
         if let Some(request) = self.0.take() {
-            self.1.try_report(Outcome { request, result: Err(Decline::Failed) });
+            self.1.try_report(Outcome { request, result: Err(Refusal::Declined(Decline::Failed)) });
         }
     }
 }
 
 /// Calls a handler for each request of a queue.
-pub(crate) fn run<F, Fut>(
+pub(crate) fn run<F, Fut, E>(
+    node: Weak<NodeContext>,
     queue: mpsc::Receiver<Arc<IncomingRequest>>,
     mut handler: F,
     reporter: impl Reporter,
 ) -> impl Future<Output = ()> + Send
 where
     F: FnMut(Request) -> Fut + Send,
-    Fut: Future<Output = Result<Vec<u8>, Decline>> + Send + 'static,
+    Fut: Future<Output = Result<Vec<u8>, E>> + Send + 'static,
+    E: Into<HandlerError> + 'static,
 {
     let (mut queue, mut calls) = (Queue(queue, reporter), JoinSet::new());
     async move {
@@ -101,6 +110,7 @@ where
             let deadline = Instant::from_std(request.deadline);
             if deadline > Instant::now() {
                 let result = catch(|| handler(Request(Arc::clone(&request))));
+                let result = result.map(|call| handler_call::run(node.clone(), call));
                 let call = Call(Some(request), queue.1.clone());
                 calls.spawn(answer(call, result, deadline).in_current_span());
             }
@@ -116,14 +126,14 @@ where
 /// Reports the result of a handler, which is `None` if it has panicked already.
 async fn answer(
     mut call: Call<impl Reporter>,
-    result: Option<impl Future<Output = Result<Vec<u8>, Decline>>>,
+    result: Option<impl Future<Output = Result<Vec<u8>, Refusal>>>,
     deadline: Instant,
 ) {
     let result = timeout_at(deadline, async { catch_future(result?).await }).await;
     let (Some(request), Ok(result)) = (call.0.take(), result) else { return };
     let result = result.unwrap_or_else(|| {
         tracing::error!(request = %request.name.escape_debug(), "a request handler panicked");
-        Err(Decline::Failed)
+        Err(Refusal::Declined(Decline::Failed))
     });
     call.1.report(Outcome { request, result }).await;
 }

@@ -32,7 +32,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     } else {
         builder.bind(address).spawn().await?
     };
-    node.on_request("shout", async |request| Ok(request.payload().to_ascii_uppercase()));
+    node.handle_requests("shout", async |request| Ok(request.payload().to_ascii_uppercase()));
     node.joined().await?;
     println!("{}", node.advertise_addr());
 

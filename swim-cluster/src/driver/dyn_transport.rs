@@ -31,6 +31,7 @@ pub(crate) trait DynTransport: TransportInfo {
     fn connect(&self, to: SocketAddr) -> BoxFuture<'_, io::Result<BoxStream>>;
     fn accept(&self) -> BoxFuture<'_, io::Result<(BoxStream, SocketAddr)>>;
     fn open_watch(&self, to: SocketAddr) -> BoxFuture<'_, io::Result<(BoxStream, Arc<[String]>)>>;
+    fn disconnect(&self, peer: SocketAddr);
     fn watch_port(&self) -> Option<WatchPort>;
     fn net_stats(&self) -> Option<NetStats>;
     fn certificate_expiry(&self) -> Option<SystemTime>;
@@ -65,6 +66,10 @@ impl<T: Transport> DynTransport for Erased<T> {
             let (stream, names) = self.0.open_watch(to).await?;
             Ok((Box::new(stream) as BoxStream, names))
         })
+    }
+
+    fn disconnect(&self, peer: SocketAddr) {
+        self.0.disconnect(peer);
     }
 
     fn watch_port(&self) -> Option<WatchPort> {

@@ -23,6 +23,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::BytesMut;
+use swim_core::EventKind;
 use swim_node::{Event, NodeCore, Transmit};
 use swim_transport::Transport;
 use tokio::sync::{broadcast, mpsc, watch};
@@ -41,7 +42,7 @@ use crate::events::ring_buffer::EventLog;
 use crate::internal::lock;
 use crate::queries::handlers::QueryHandlers;
 use crate::queries::received::SharedQuery;
-use crate::requests::{Outcome, RequestHandlers};
+use crate::requests::RequestHandlers;
 use crate::shared::NodeContext;
 use crate::state::StateWriter;
 use address_watch::AddressWatch;
@@ -434,9 +435,7 @@ impl Driver {
             Command::Decline(query, why) => core.decline_query(now, &query.incoming, why),
             Command::AwaitJoin(reply) => callers.await_join(reply),
             Command::Request(request) => self.requests.start(core, request, now),
-            Command::Outcome(Outcome { request, result }) => {
-                core.respond(now, &request, result.as_deref().map_err(|why| *why));
-            }
+            Command::Outcome(outcome) => request_router::respond(core, outcome, now),
             Command::Subscribe(reply) => {
                 callers.reply(reply_with(reply, self.publisher.subscribe()));
             }
@@ -490,7 +489,12 @@ impl Driver {
         let Self { core, publisher, queries, .. } = self;
         match event {
             Event::MembersChanged => publisher.has_new_members = true,
-            Event::Member(event) => publisher.new_events.push(EventItem::Event(event)),
+            Event::Member(event) => {
+                if matches!(event.kind, EventKind::Died | EventKind::Left) {
+                    self.transport.disconnect(event.address);
+                }
+                publisher.new_events.push(EventItem::Event(event));
+            }
             Event::User(event) => publisher.new_events.push(EventItem::User(event)),
             Event::AnyQuery(event) => publisher.new_events.push(EventItem::Query(event)),
             Event::Query(query) => queries.dispatch(core, query),

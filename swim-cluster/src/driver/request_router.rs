@@ -7,7 +7,8 @@ use std::time::{Duration, Instant};
 use swim_node::{IncomingRequest, NodeCore, RequestError, RequestId};
 use tokio::sync::oneshot;
 
-use crate::requests::RequestHandlers;
+use crate::handler_call::Refusal;
+use crate::requests::{Outcome, RequestHandlers};
 
 /// Receives the result of a request.
 pub(crate) type Caller = oneshot::Sender<Result<Vec<u8>, RequestError>>;
@@ -57,5 +58,14 @@ impl RequestRouter {
         if let Err(why) = self.handlers.dispatch(&request.name, &request) {
             core.respond(now, &request, Err(why));
         }
+    }
+}
+
+/// Passes the result of a handler to the core.
+pub(super) fn respond(core: &mut NodeCore, Outcome { request, result }: Outcome, now: Instant) {
+    match result {
+        Ok(answer) => core.respond(now, &request, Ok(&answer)),
+        Err(Refusal::Declined(why)) => core.respond(now, &request, Err(why)),
+        Err(Refusal::Failed(message)) => core.fail_request(now, &request, &message),
     }
 }

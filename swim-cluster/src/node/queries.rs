@@ -12,6 +12,7 @@ use tokio::time::Instant;
 
 use crate::driver::Command;
 use crate::error::{BroadcastError, Stopped};
+use crate::handler_call::{self, HandlerError};
 use crate::node::Node;
 use crate::queries::handlers;
 use crate::queries::received::{QueryStream, ReceivedQuery};
@@ -120,7 +121,7 @@ impl Node {
     }
 
     /// Returns the queries to this node from now on, of every name. The program answers them.
-    /// [`on_query`](Self::on_query) answers those of one name with less code.
+    /// [`handle_queries`](Self::handle_queries) answers those of one name with less code.
     pub fn queries(&self) -> QueryStream {
         let receiver = match self.outputs.queries.upgrade() {
             Some(sender) => sender.subscribe(),
@@ -136,25 +137,23 @@ impl Node {
     /// # use std::{collections::HashMap, sync::Arc};
     /// # use swim_cluster::{Decline, Node};
     /// # async fn example(node: Node, db: Arc<HashMap<String, String>>) {
-    /// node.on_query("load", async |_query| Ok("0.7".into()));
-    /// // Clone state for each call.
-    /// node.on_query("get", move |query| {
-    ///     let db = db.clone();
-    ///     async move {
-    ///         let key = String::from_utf8_lossy(query.payload());
-    ///         db.get(&*key).map(|value| value.clone().into()).ok_or(Decline::Failed)
-    ///     }
+    /// node.handle_queries("get", async move |query| {
+    ///     let key = str::from_utf8(query.payload())?;
+    ///     Ok(db.get(key).ok_or(Decline::NoHandler)?.clone().into())
     /// });
     /// # }
     /// ```
+    ///
+    /// Each call gets a clone of `handler` with all that it has captured. So keep shared or large
+    /// state in an [`Arc`].
     ///
     /// The asking node is informed at once if it gets no answer:
     ///
     /// | reason | when |
     /// |---|---|
-    /// | the handler's own | The handler returns an error. |
-    /// | [`Busy`](Decline::Busy) | 64 queries are waiting for the handler. |
-    /// | [`Failed`](Decline::Failed) | The handler panics, or its answer is too large. |
+    /// | the handler's own | The handler returns a [`Decline`]. |
+    /// | [`Busy`](Decline::Busy) | 64 queries are waiting for the handler, or the node is leaving. |
+    /// | [`Failed`](Decline::Failed) | The handler returns another error, which this node logs. Or it panics, or its answer is too large. |
     /// | [`NoHandler`](Decline::NoHandler) | No handler has this name, or its task was aborted. |
     ///
     /// A call is dropped when its query expires. After that or a panic, the handler gets the next
@@ -168,12 +167,33 @@ impl Node {
     /// the same name. The earlier handler then completes the queries that already wait for it. A
     /// handler that owns a [`Node`] keeps that node running, so give it a [weak
     /// one](Self::downgrade).
+    pub fn handle_queries<F, Fut>(&self, name: impl Into<String>, handler: F) -> JoinHandle<()>
+    where
+        F: FnOnce(ReceivedQuery) -> Fut + Clone + Send + 'static,
+        Fut: Future<Output = Result<Vec<u8>, HandlerError>> + Send + 'static,
+    {
+        self.add_query_handler(name.into(), move |query| handler.clone()(query))
+    }
+
+    /// Like [`handle_queries`](Self::handle_queries), for a function that is not cloned and fails
+    /// only with a [`Decline`]. Its futures cannot borrow from it.
     pub fn on_query<F, Fut>(&self, name: impl Into<String>, handler: F) -> JoinHandle<()>
     where
         F: FnMut(ReceivedQuery) -> Fut + Send + 'static,
         Fut: Future<Output = Result<Vec<u8>, Decline>> + Send + 'static,
     {
-        let queue = self.outputs.query_handlers.upgrade().map(|handlers| handlers.add(name.into()));
+        self.add_query_handler(name.into(), handler)
+    }
+
+    fn add_query_handler<F, Fut, E>(&self, name: String, mut handler: F) -> JoinHandle<()>
+    where
+        F: FnMut(ReceivedQuery) -> Fut + Send + 'static,
+        Fut: Future<Output = Result<Vec<u8>, E>> + Send + 'static,
+        E: Into<HandlerError> + 'static,
+    {
+        let queue = self.outputs.query_handlers.upgrade().map(|handlers| handlers.add(name));
+        let node = Arc::downgrade(&self.context);
+        let handler = move |query| handler_call::run(node.clone(), handler(query));
         self.spawn_handler(queue.map(|queue| handlers::run(queue, handler)))
     }
 }

@@ -1,5 +1,6 @@
 //! Requests to one member, and their handlers.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use swim_core::Decline;
@@ -9,18 +10,19 @@ use tokio::task::JoinHandle;
 
 use crate::driver::Command;
 use crate::driver::request_router::NewRequest;
+use crate::handler_call::HandlerError;
 use crate::node::Node;
 use crate::requests::{self, Outcome, Reporter, Request};
 
 /// Requests to one member.
 impl Node {
     /// Sends a request directly to one member, which may be this node, and returns the answer of
-    /// its [handler](Self::on_request). Waits at most [`Request::TIMEOUT`].
+    /// its [handler](Self::handle_requests). Waits at most [`Request::TIMEOUT`].
     ///
     /// ```
     /// # use swim_cluster::Node;
     /// # async fn example(db: Node, web: Node) -> Result<(), Box<dyn std::error::Error>> {
-    /// db.on_request("shout", async |request| Ok(request.payload().to_ascii_uppercase()));
+    /// db.handle_requests("shout", async |request| Ok(request.payload().to_ascii_uppercase()));
     /// assert_eq!(web.request("db-1", "shout", "hello").await?, b"HELLO");
     /// # Ok(())
     /// # }
@@ -61,24 +63,57 @@ impl Node {
     /// Answers the requests of this name with the results of `handler`. Up to 256 calls run side by
     /// side, and as many requests wait. A call is dropped when its request times out.
     ///
+    /// ```
+    /// # use std::{collections::HashMap, sync::Arc};
+    /// # fn example(node: swim_cluster::Node, prices: Arc<HashMap<String, u32>>) {
+    /// node.handle_requests("price", async move |request| {
+    ///     let item = str::from_utf8(request.payload())?;
+    ///     let price = prices.get(item).ok_or("no such item")?;
+    ///     Ok(price.to_string().into())
+    /// });
+    /// # }
+    /// ```
+    ///
+    /// Each call gets a clone of `handler` with all that it has captured. So keep shared or large
+    /// state in an [`Arc`].
+    ///
     /// | the handler | the member gets |
     /// |---|---|
-    /// | returns [`Decline::Busy`], or has too many requests | [`RequestError::Overloaded`] |
+    /// | returns [`Decline::Busy`], has too many requests, or its node is leaving | [`RequestError::Overloaded`] |
     /// | returns [`Decline::NoHandler`], or its task was aborted | [`RequestError::NoHandler`] |
     /// | returns [`Decline::Failed`], panics, answers above 1 MiB, or is aborted | [`RequestError::Failed`] |
+    /// | returns any other error | [`RequestError::FailedWith`] its text and causes, cut at [`Request::MAX_MESSAGE`]; `Failed` in release 0.3.0 |
     ///
     /// The task ends when the node stops, when it is aborted, or when another handler is added for
     /// the same name. The earlier handler then completes its requests. A handler that owns a
     /// [`Node`] keeps that node running, so give it a [weak one](Self::downgrade).
+    pub fn handle_requests<F, Fut>(&self, name: impl Into<String>, handler: F) -> JoinHandle<()>
+    where
+        F: FnOnce(Request) -> Fut + Clone + Send + 'static,
+        Fut: Future<Output = Result<Vec<u8>, HandlerError>> + Send + 'static,
+    {
+        self.add_request_handler(name.into(), move |request| handler.clone()(request))
+    }
+
+    /// Like [`handle_requests`](Self::handle_requests), for a function that is not cloned and fails
+    /// only with a [`Decline`]. Its futures cannot borrow from it.
     pub fn on_request<F, Fut>(&self, name: impl Into<String>, handler: F) -> JoinHandle<()>
     where
         F: FnMut(Request) -> Fut + Send + 'static,
         Fut: Future<Output = Result<Vec<u8>, Decline>> + Send + 'static,
     {
-        let queue =
-            self.outputs.request_handlers.upgrade().map(|handlers| handlers.add(name.into()));
-        let commands = self.commands.downgrade();
-        self.spawn_handler(queue.map(|queue| requests::run(queue, handler, commands)))
+        self.add_request_handler(name.into(), handler)
+    }
+
+    fn add_request_handler<F, Fut, E>(&self, name: String, handler: F) -> JoinHandle<()>
+    where
+        F: FnMut(Request) -> Fut + Send + 'static,
+        Fut: Future<Output = Result<Vec<u8>, E>> + Send + 'static,
+        E: Into<HandlerError> + 'static,
+    {
+        let queue = self.outputs.request_handlers.upgrade().map(|handlers| handlers.add(name));
+        let (node, commands) = (Arc::downgrade(&self.context), self.commands.downgrade());
+        self.spawn_handler(queue.map(|queue| requests::run(node, queue, handler, commands)))
     }
 }
 

@@ -12,6 +12,7 @@ use tokio::sync::mpsc;
 use tokio::time::timeout_at;
 
 use crate::error::RespondError;
+use crate::handler_call::Refusal;
 use crate::handler_queues::HandlerQueues;
 use crate::panics::{catch, catch_future};
 use crate::queries::received::{ReceivedQuery, SharedQuery};
@@ -25,7 +26,7 @@ pub(crate) type QueryHandlers = HandlerQueues<SharedQuery, MAX_WAITING>;
 pub(crate) async fn run<F, Fut>(mut queue: mpsc::Receiver<Arc<SharedQuery>>, mut handler: F)
 where
     F: FnMut(ReceivedQuery) -> Fut,
-    Fut: Future<Output = Result<Vec<u8>, Decline>>,
+    Fut: Future<Output = Result<Vec<u8>, Refusal>>,
 {
     let mut waiting = VecDeque::new();
     loop {
@@ -68,7 +69,7 @@ fn enqueue_or_decline(waiting: &mut VecDeque<ReceivedQuery>, query: ReceivedQuer
 async fn answer<F, Fut>(handler: &mut F, query: ReceivedQuery)
 where
     F: FnMut(ReceivedQuery) -> Fut,
-    Fut: Future<Output = Result<Vec<u8>, Decline>>,
+    Fut: Future<Output = Result<Vec<u8>, Refusal>>,
 {
     let result = match catch(|| handler(query.clone())) {
         Some(call) => match timeout_at(query.shared.open.until, catch_future(call)).await {
@@ -84,10 +85,15 @@ where
 }
 
 /// Sends the result of a handler, which is `None` if it has panicked.
-async fn finish(query: ReceivedQuery, result: Option<Result<Vec<u8>, Decline>>) {
+async fn finish(query: ReceivedQuery, result: Option<Result<Vec<u8>, Refusal>>) {
     let payload = match result {
         Some(Ok(payload)) => payload,
-        Some(Err(why)) => return query.decline(why),
+        Some(Err(Refusal::Declined(why))) => return query.decline(why),
+        Some(Err(Refusal::Failed(message))) => {
+            let (name, message) = (query.name().escape_debug(), message.escape_debug());
+            tracing::warn!(query = %name, "a query handler failed: {message}");
+            return query.decline(Decline::Failed);
+        }
         None => {
             tracing::error!(query = %query.name().escape_debug(), "a query handler panicked");
             return query.decline(Decline::Failed);

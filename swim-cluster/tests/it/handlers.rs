@@ -377,3 +377,17 @@ async fn panicking_pattern_is_named_to_the_sender() {
     }
     node.info().await.expect("the node goes on");
 }
+
+#[tokio::test(start_paused = true)]
+async fn any_error_of_a_handler_declines_the_query() {
+    let nodes = cluster(&Network::new(), 2).await;
+    nodes[1].handle_queries("q", async |query| {
+        let count: u8 = str::from_utf8(query.payload())?.parse()?;
+        Ok(vec![count.checked_sub(1).ok_or(Decline::Busy)?])
+    });
+    for (payload, expected) in [("text", Decline::Failed), ("0", Decline::Busy)] {
+        let query = Query::new("q").with_payload(payload).with_nodes(["n2"]).without_acks();
+        let reply = nodes[0].query(query).await.unwrap().next().await;
+        assert_eq!(reply, Some(Reply::Declined { from: "n2".into(), why: expected }));
+    }
+}

@@ -37,6 +37,7 @@ mod kv_synced;
 #[cfg(feature = "kv")]
 mod kv_zones;
 mod leader;
+mod leave;
 mod mdns;
 mod own_thread;
 mod packets;

@@ -91,6 +91,39 @@ async fn errors_name_their_cause() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn error_of_a_handler_reaches_the_caller() {
+    #[derive(Debug, thiserror::Error)]
+    #[error("cannot load")]
+    struct Load(#[source] std::io::Error);
+
+    let nodes = cluster(&Network::new(), 2).await;
+    let state = Arc::new(String::from("found"));
+    nodes[0].handle_requests("get", async move |request| {
+        match str::from_utf8(request.payload())? {
+            "state" => Ok(state.as_bytes().to_vec()),
+            "busy" => Err(Decline::Busy.into()),
+            "cause" => Err(Load(std::io::Error::other("no disk")).into()),
+            text => Err(text.into()),
+        }
+    });
+    let failed = |message: &str| Err(RequestError::FailedWith(message.to_owned()));
+    let long = "€".repeat(Request::MAX_MESSAGE);
+    for (payload, expected) in [
+        ("state", Ok("found".into())),
+        ("busy", Err(RequestError::Overloaded)),
+        ("cause", failed("cannot load: no disk")),
+        ("", Err(RequestError::Failed)),
+        (&long, failed(&long[..Request::MAX_MESSAGE - 1])),
+    ] {
+        for node in &nodes {
+            assert_eq!(node.request("n1", "get", payload).await, expected);
+        }
+    }
+    let error = nodes[1].request("n1", "get", "it's\nbad").await.unwrap_err();
+    assert_eq!(error.to_string(), r"the handler of the request has failed: it's\nbad");
+}
+
+#[tokio::test(start_paused = true)]
 async fn crash_ends_open_requests_at_once() {
     let nodes = cluster(&Network::new(), 3).await;
     sleep(SECOND).await;

@@ -317,3 +317,28 @@ async fn insider_cannot_act_as_another_member() {
     let counters = counters(&nodes[0]).await;
     assert!(counters.names_refused >= 20 && counters.signatures_refused >= 60, "{counters:?}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn connections_end_with_their_members() {
+    let (network, authority) = (Network::new(), Authority::new());
+    let first = Arc::new(transport(&network, 1, authority.identity("n1"), Mode::Require));
+    let options = Options { seed: Some(1), ..Options::lan() };
+    let builder = Node::builder().name("n1").transport(Arc::clone(&first)).options(options);
+    let mut nodes = vec![builder.spawn().await.unwrap()];
+    for number in 2..=4 {
+        nodes.push(node(&network, &authority, number, Mode::Require).await);
+    }
+    until(&nodes[0], "all are alive", |node| node.members().live_count() == 4).await;
+    assert_eq!(first.connections(), 3);
+
+    // Neither member can close its connection itself.
+    network.freeze(addr(3));
+    nodes[3].leave().await.unwrap();
+    network.cut(addr(1), addr(4));
+    until(&nodes[0], "two are gone", |node| node.members().live_count() == 2).await;
+    sleep(Duration::from_secs(5)).await;
+    assert_eq!(first.connections(), 1);
+
+    network.thaw(addr(3));
+    until(&nodes[0], "one has returned", |node| node.members().live_count() == 3).await;
+}
