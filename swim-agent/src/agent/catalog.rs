@@ -15,7 +15,7 @@ use swim_cluster::Node;
 use swim_handlers::Subscription;
 use tokio::runtime::{self, Handle};
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout, timeout_at};
 use tracing::{error, warn};
 
 use crate::agent::shares::{CATALOG_DISK_THREADS, Listeners, Shares};
@@ -117,9 +117,9 @@ impl Services {
     }
 
     /// Stores the latest reports, and kills the commands of the checks.
-    pub(crate) async fn stop(self) {
+    pub(crate) async fn stop(self, deadline: Instant) {
         // The catalog logs a disk that fails.
-        let _ = timeout(SAVE_TIMEOUT, self.catalog.save()).await;
+        let _ = timeout_at(deadline.min(Instant::now() + SAVE_TIMEOUT), self.catalog.save()).await;
         drop(self.checks.stop);
         let _ = timeout(STOP_TIMEOUT, self.checks.is_dead).await;
     }

@@ -31,8 +31,12 @@ use logging::{Log, LogFormat};
 use reload::{Reload, Targets};
 use shares::{BLOCKING_THREADS, Shares};
 
-/// Time limit for the leave. With the API and the log, a stop then takes less than 10 s.
+/// Time limit for the leave, which takes at most 5 s unless the disk hangs.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(7);
+/// Time after which a stop no longer waits for the disk. With the checks and the log, it then takes
+/// less than 10 s.
+#[cfg(feature = "catalog")]
+const STOP_TIMEOUT: Duration = Duration::from_millis(8_700);
 
 /// Number of requests to reload that may wait.
 const WAITING_RELOADS: usize = 8;
@@ -162,6 +166,8 @@ async fn serve(
     let reloading = tokio::spawn(Reload::new(flags, &settings, targets).run(hangups, reloads));
     let supervision = tokio::spawn(systemd::supervise(handle.clone()));
     let request = wait_for_stop(&handle, &mut signals, &mut leave).await;
+    #[cfg(feature = "catalog")]
+    let deadline = time::Instant::now() + STOP_TIMEOUT;
     supervision.abort();
     systemd::report_stop();
     reloading.abort();
@@ -191,7 +197,7 @@ async fn serve(
     };
     handlers.kill().await;
     #[cfg(feature = "catalog")]
-    services.stop().await;
+    services.stop(deadline).await;
     stopped
 }
 
