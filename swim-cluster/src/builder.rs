@@ -127,7 +127,7 @@ impl Default for NodeBuilder {
     /// UDP and TCP with the protobuf wire format.
     fn default() -> Self {
         let mut core = Config::new("", (Ipv4Addr::UNSPECIFIED, DEFAULT_PORT).into(), UNIX_EPOCH);
-        core.requests = true;
+        (core.requests, core.links) = (true, true);
         let settings = Settings {
             name: None,
             bind: None,

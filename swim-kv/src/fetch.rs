@@ -1,18 +1,18 @@
-//! Fetches the versions that this node lacks, and answers the fetches of others.
+//! Fetches the versions that this node lacks.
 //!
-//! Each member's data is asked for and answered on its own, the smallest first. Short answers go by
-//! datagram, so they never wait behind a stream.
+//! Each member's data is asked for on its own, the smallest first. While parts of a long answer
+//! arrive, no other member is asked for it.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use swim_node::extension::Context;
 use swim_node::swim_core::MemberId;
 
-use crate::frame::{Frame, Item, Request};
+use crate::frame::{Frame, Request};
 use crate::replica::Stamp;
-use crate::send::{Datagrams, send};
+use crate::send::send;
 use crate::store::{Age, Store};
 use crate::tree::Tree;
 
@@ -20,26 +20,24 @@ use crate::tree::Tree;
 const TIMEOUT: Duration = Duration::from_millis(300);
 /// Further time for a byte that is expected by stream: 4 s for a megabyte.
 const TIME_PER_BYTE: Duration = Duration::from_micros(4);
-/// Further time for a byte after the first fetch, and its limit. The link may be slow, and a
+/// Further time for a byte after the first fetch from a member without a link, and its limit. A
 /// further answer would compete with the one that is on its way until its stream times out.
 const SLOW_TIME_PER_BYTE: Duration = Duration::from_micros(20);
 const MAX_SLOW_TIME: Duration = Duration::from_secs(20);
 /// Number of fetches of one version. After them, `repair` finds it again.
 const MAX_TRIES: u32 = 5;
+/// Number of fetches of a long answer from one member with a link, before the owner is asked. On a
+/// slow path, the first part takes a while.
+const LINK_TRIES: u32 = 3;
+/// Time after which a fetch is repeated although parts arrive. They may belong to other answers.
+const RECEIVING_TIMEOUT: Duration = Duration::from_secs(10);
 /// Time for which a version waits until membership knows its owner.
 const EARLY_WAIT: Duration = Duration::from_secs(10);
 /// Maximum number of missing versions, and of those among them whose owner is not known.
 const MAX_WANTS: usize = 65_536;
 const MAX_EARLY_WANTS: usize = 4_096;
 /// Bytes of one answer that go by datagram.
-const DATAGRAM_BYTES: usize = 8 << 10;
-/// Bytes from which the rest of an answer takes another stream.
-const STREAM_BYTES: usize = 256 << 10;
-/// Pause before the next try to open a stream.
-const BUSY_PAUSE: Duration = Duration::from_millis(5);
-/// Time after which an answer that found no stream is dropped, and the number of such answers.
-const ANSWER_WAIT: Duration = Duration::from_secs(30);
-const MAX_ANSWERS: usize = 64;
+pub(crate) const DATAGRAM_BYTES: usize = 8 << 10;
 
 /// A version that this node lacks.
 #[derive(Debug)]
@@ -51,16 +49,53 @@ struct Want {
     since: Instant,
     due: Instant,
     tries: u32,
+    /// The member that got the last fetch, and when.
+    asked: Option<(MemberId, Instant)>,
+    /// Whether a part of a long frame of that member had arrived at the last check.
+    is_arriving: bool,
+}
+
+impl Want {
+    fn is_long(&self) -> bool {
+        self.size > DATAGRAM_BYTES
+    }
+
+    /// Returns the member to ask now, or `None` while the answer seems to arrive.
+    fn next_source(&mut self, cx: &Context<'_>, owner: &str, tree: &Tree) -> Option<MemberId> {
+        let asked = self.asked.as_ref().filter(|_| self.is_long());
+        let asked = asked.filter(|(member, _)| is_peer(cx, member) && cx.has_link(member));
+        let is_arriving = asked.is_some_and(|(member, _)| cx.is_receiving_from(member));
+        let was_arriving = std::mem::replace(&mut self.is_arriving, is_arriving);
+        match asked {
+            Some((member, at)) if is_arriving => {
+                (self.due, self.tries) = (cx.now() + TIMEOUT, 1);
+                return (cx.now() - *at >= RECEIVING_TIMEOUT).then(|| member.clone());
+            }
+            Some((member, _)) if self.tries < LINK_TRIES && !was_arriving => {
+                return Some(member.clone());
+            }
+            _ => {}
+        }
+        // The owner has every version, and a signature that is valid now.
+        let owner = MemberId::from(owner);
+        // One lost datagram is no reason to fetch from another zone.
+        let is_farther = tree.is_in_other_zone(&owner) && !tree.is_in_other_zone(&self.source);
+        let is_owners_turn = self.tries % 2 == 1 && (self.tries > 1 || !is_farther);
+        let asks_owner = is_owners_turn || was_arriving || !is_peer(cx, &self.source);
+        Some(if asks_owner && is_peer(cx, &owner) { owner } else { self.source.clone() })
+    }
 }
 
 /// The versions that this node lacks.
 #[derive(Debug, Default)]
 pub(crate) struct Fetcher {
     wants: BTreeMap<Arc<str>, Want>,
+    /// The time that the last fetch of a long map has taken.
+    pub(crate) last_duration: Duration,
     next: Option<Instant>,
 }
 
-fn is_peer(cx: &Context<'_>, member: &MemberId) -> bool {
+pub(crate) fn is_peer(cx: &Context<'_>, member: &MemberId) -> bool {
     cx.peers().binary_search(member).is_ok()
 }
 
@@ -78,7 +113,17 @@ impl Fetcher {
                 (want.stamp, want.size, want.source) = (stamp, size, source.clone());
             }
         } else if self.wants.len() < max {
-            let want = Want { stamp, size, source: source.clone(), since: now, due: now, tries: 0 };
+            let (source, asked) = (source.clone(), None);
+            let want = Want {
+                stamp,
+                size,
+                source,
+                since: now,
+                due: now,
+                tries: 0,
+                asked,
+                is_arriving: false,
+            };
             self.wants.insert(member.into(), want);
             self.next = Some(now);
         }
@@ -86,9 +131,13 @@ impl Fetcher {
 
     /// Notes that the copy of a member is at this stamp now.
     pub(crate) fn handle_progress(&mut self, member: &str, stamp: Stamp, now: Instant) {
+        if let Some(want) = self.wants.get(member).filter(|want| want.is_long()) {
+            self.last_duration = now - want.since;
+        }
         match self.wants.get_mut(member) {
             Some(want) if want.stamp > stamp => {
                 (want.since, want.due, want.tries, self.next) = (now, now, 0, Some(now));
+                (want.asked, want.is_arriving) = (None, false);
             }
             _ => self.give_up(member),
         }
@@ -97,7 +146,7 @@ impl Fetcher {
     /// Asks again at once: membership knows more, or the answer could not be used.
     pub(crate) fn retry(&mut self, member: &str, only_first: bool, now: Instant) {
         if let Some(want) = self.wants.get_mut(member).filter(|it| it.tries == 0 || !only_first) {
-            (want.due, self.next) = (now, Some(now));
+            (want.due, want.asked, self.next) = (now, None, Some(now));
         }
     }
 
@@ -131,18 +180,16 @@ impl Fetcher {
                 want.due = want.since + EARLY_WAIT;
                 now < want.due
             }
-            Age::New => want.due > now || want.tries < MAX_TRIES,
+            Age::New => {
+                let is_arriving =
+                    || want.asked.as_ref().is_some_and(|(it, _)| cx.is_receiving_from(it));
+                want.due > now || want.tries < MAX_TRIES || want.is_long() && is_arriving()
+            }
         });
         for (member, want) in self.wants.iter_mut().filter(|(_, want)| want.due <= now) {
-            // The owner has every version, and a signature that is valid now.
-            let owner = MemberId::from(&**member);
-            // One lost datagram is no reason to fetch from another zone.
-            let is_farther = tree.is_in_other_zone(&owner) && !tree.is_in_other_zone(&want.source);
-            let is_owners_turn = want.tries % 2 == 1 && (want.tries > 1 || !is_farther);
-            let asks_owner = is_owners_turn || !is_peer(cx, &want.source);
-            let source =
-                if asks_owner && is_peer(cx, &owner) { owner } else { want.source.clone() };
-            due.entry(source).or_default().push((member, want));
+            if let Some(source) = want.next_source(cx, member, tree) {
+                due.entry(source).or_default().push((member, want));
+            }
         }
         for (source, wants) in due {
             fetch(cx, store, &source, wants);
@@ -158,21 +205,23 @@ fn fetch(
     mut wants: Vec<(&str, &mut Want)>,
 ) {
     wants.sort_by_key(|(_, want)| want.size);
-    let is_long_wait = |want: &Want| want.tries > 0 && want.size > DATAGRAM_BYTES;
+    let has_link = cx.has_link(source);
+    let is_long_wait = |want: &Want| want.tries > 0 && want.is_long();
     let by_stream = wants.iter().any(|(_, want)| want.tries >= 2 || is_long_wait(want));
     let (mut requests, mut bytes) = (Vec::new(), 0_u32);
     for (member, want) in wants {
         let Stamp { history, version, .. } =
             store.get(member).map(|it| it.stamp).unwrap_or_default();
         let size = want.size.try_into().unwrap_or(u32::MAX);
-        if history != want.stamp.history {
+        if history != want.stamp.history && !has_link {
             bytes = bytes.saturating_add(size);
         }
         want.due = cx.now() + TIMEOUT * (1 << want.tries) + TIME_PER_BYTE * bytes;
-        if is_long_wait(want) {
+        if is_long_wait(want) && !has_link {
             want.due += MAX_SLOW_TIME.min(SLOW_TIME_PER_BYTE * size);
         }
         want.tries += 1;
+        want.asked = Some((source.clone(), cx.now()));
         requests.push(Request { member, history, version });
     }
     let frame = Frame::Fetch { by_stream, requests }.encode();
@@ -181,97 +230,4 @@ fn fetch(
     if !needs_stream || cx.send_by_stream(source, &frame).is_err() {
         send(cx, source, &frame);
     }
-}
-
-/// The members that a peer has asked for, each with the history and the version that it has.
-type Asked = BTreeMap<Arc<str>, (u64, u64)>;
-
-/// The answers that wait for a stream.
-#[derive(Debug, Default)]
-pub(crate) struct Answers {
-    waiting: VecDeque<(MemberId, Asked, Instant)>,
-    next: Option<Instant>,
-}
-
-fn answer<'a>(store: &'a Store, request: Request<'a>) -> Option<Item<'a>> {
-    let replica = store.get(request.member)?;
-    let base = if request.history == replica.stamp.history { request.version } else { 0 };
-    (base < replica.stamp.version).then(|| replica.item_since(request.member, base))
-}
-
-impl Answers {
-    /// Sends the short answers, and queues the others.
-    pub(crate) fn handle_fetch(
-        &mut self,
-        cx: &mut Context<'_>,
-        store: &Store,
-        (from, by_stream): (&MemberId, bool),
-        requests: Vec<Request<'_>>,
-    ) {
-        let (mut datagrams, mut long) = (Datagrams::default(), Asked::new());
-        let mut room = if by_stream { 0 } else { DATAGRAM_BYTES };
-        for request in requests.into_iter().filter(|request| store.get(request.member).is_some()) {
-            if room > 0 {
-                let Some(item) = answer(store, request) else { continue };
-                // Long items use up the room too, which bounds the work for one fetch.
-                room = room.saturating_sub(item.max_len().min(DATAGRAM_BYTES / 4));
-                if Datagrams::fits(cx, &item) {
-                    datagrams.add(cx, from, &item);
-                    continue;
-                }
-            }
-            long.insert(request.member.into(), (request.history, request.version));
-        }
-        datagrams.flush(cx);
-        if let Some((_, asked, _)) = self.waiting.iter_mut().find(|(peer, ..)| peer == from) {
-            asked.append(&mut long);
-        } else if !long.is_empty() && self.waiting.len() < MAX_ANSWERS {
-            self.waiting.push_back((from.clone(), long, cx.now()));
-            self.next = Some(cx.now());
-        }
-    }
-
-    pub(crate) fn next_timeout(&self) -> Option<Instant> {
-        self.next
-    }
-
-    /// Sends one frame to each waiting peer for which a stream is free. The peers take turns.
-    pub(crate) fn run(&mut self, cx: &mut Context<'_>, store: &Store) {
-        let now = cx.now();
-        if self.next.is_none_or(|next| next > now) {
-            return;
-        }
-        let mut served = Vec::new();
-        for (peer, mut asked, since) in std::mem::take(&mut self.waiting) {
-            if now - since >= ANSWER_WAIT || !is_peer(cx, &peer) {
-                continue;
-            }
-            if !cx.has_free_stream(&peer) {
-                self.waiting.push_back((peer, asked, since));
-                continue;
-            }
-            // The peer asks again if this is lost.
-            let _ = cx.send_by_stream(&peer, &next_frame(store, &mut asked));
-            served.extend((!asked.is_empty()).then_some((peer, asked, now)));
-        }
-        self.waiting.extend(served);
-        self.next = (!self.waiting.is_empty()).then(|| now + BUSY_PAUSE);
-    }
-}
-
-/// Removes the members with the least data, and returns their answers.
-fn next_frame(store: &Store, asked: &mut Asked) -> Vec<u8> {
-    let mut members: Vec<Arc<str>> = asked.keys().cloned().collect();
-    members.sort_by_cached_key(|member| store.get(member).map(|it| it.snapshot.size()));
-    let mut frame = Frame::Items(None, Vec::new()).encode();
-    for member in &members {
-        let Some((history, version)) = asked.remove(member) else { continue };
-        if let Some(item) = answer(store, Request { member, history, version }) {
-            item.encode(&mut frame);
-        }
-        if frame.len() >= STREAM_BYTES {
-            break;
-        }
-    }
-    frame
 }

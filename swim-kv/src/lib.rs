@@ -47,6 +47,7 @@
 
 #![forbid(unsafe_code)]
 
+mod answers;
 mod broadcast;
 mod copies;
 mod fetch;

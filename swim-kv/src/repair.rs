@@ -144,7 +144,7 @@ impl Repair {
             self.next_idle_check = Some(now + IDLE_INTERVAL);
             // No datagram has taken the last check, or datagrams do not arrive.
             let needs_frame = std::mem::replace(&mut self.is_fill_due, true);
-            checked.extend(partner(cx, tree).filter(|it| needs_frame || cx.is_degraded(it)));
+            checked.extend(partner(cx, tree).filter(|it| needs_frame || cx.has_lossy_path(it)));
             checked.extend(far_partners(cx, tree));
             // The name spreads the turns of the members over the minute.
             self.idle_checks += 1;

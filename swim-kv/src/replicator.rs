@@ -9,9 +9,10 @@ use swim_node::MemberEvent;
 use swim_node::extension::{Context, Extension, ExtensionId};
 use swim_node::swim_core::{EventKind, MemberId, MemberState, Reason};
 
+use crate::answers::Answers;
 use crate::broadcast::{Broadcast, Duty};
 use crate::copies::Copies;
-use crate::fetch::{Answers, Fetcher};
+use crate::fetch::Fetcher;
 use crate::first_fetch::FirstFetch;
 use crate::frame::{Body, Frame, Item};
 use crate::handover::Handover;
@@ -133,6 +134,7 @@ impl Replicator {
         broadcast.run(cx, store);
         fetcher.run(cx, store, &broadcast.tree);
         answers.run(cx, store);
+        answers.cancel_slow(cx.now(), fetcher.last_duration);
         repair.run(cx, store, &broadcast.tree);
         handover.run(cx, store, &broadcast.tree);
         is_news |= first_fetch.run(cx, &broadcast.tree, fetcher);

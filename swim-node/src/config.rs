@@ -63,6 +63,10 @@ pub struct Config {
     pub optional_extensions: Vec<Box<dyn Extension>>,
     /// Whether the node sends and answers [requests](crate::NodeCore::request). Default: false.
     pub requests: bool,
+    /// Whether the caller keeps links open: streams that carry all frames of extensions to one
+    /// member. It then calls [`poll_link`](crate::NodeCore::poll_link), and reads
+    /// [`Answer::link`](crate::Answer::link). Default: false, and each frame opens a stream.
+    pub links: bool,
     /// The networks of members. Default: none, which allows all addresses.
     pub allow: Vec<Subnet>,
     /// The size limit of the member table. Default: 65,536.
@@ -138,6 +142,7 @@ impl Config {
             extensions: Vec::new(),
             optional_extensions: Vec::new(),
             requests: false,
+            links: false,
             allow: Vec::new(),
             max_members: MAX_MEMBERS,
             admit: None,
@@ -250,6 +255,7 @@ impl Config {
         let extensions = announcement::of(
             &self.extensions,
             self.requests.then_some(requests::ID).into_iter().chain(optional),
+            self.links,
             codec,
             &options,
         )?;

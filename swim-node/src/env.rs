@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use swim_core::{GossipAction, GossipProtocol, Member};
 
@@ -13,6 +13,7 @@ use crate::diagnostics::counters::Counters;
 use crate::encryption::Encryption;
 use crate::event::Event;
 use crate::guard::member_hosts::Hosts;
+use crate::links::Links;
 use crate::random::Random;
 use crate::received_queries::ReceivedQueries;
 use crate::stored::{Change, Place, Standing};
@@ -33,6 +34,9 @@ pub(crate) struct Env {
     pub(crate) is_single_node: bool,
     /// Until when this node waits for members from before its restart, while some are missing.
     pub(crate) awaits_members_until: Option<Instant>,
+    /// When this node joined a cluster that had several members.
+    pub(crate) joined: Option<Instant>,
+    pub(crate) links: Links,
     /// Whether the caller stores changes for the next start.
     pub(crate) is_stored: bool,
     /// Whether a leave has begun. New requests and queries are then declined.
@@ -67,6 +71,10 @@ pub(crate) fn has_name(transport: &dyn TransportInfo, names: &[String], name: &s
 impl Env {
     pub(crate) fn own_name(&self) -> &str {
         self.protocol.local_member().id.as_str()
+    }
+
+    pub(crate) fn has_joined_within(&self, time: Duration) -> bool {
+        self.joined.is_some_and(|joined| self.now - joined < time)
     }
 
     pub(crate) fn is_live(&self, name: &str) -> bool {

@@ -8,7 +8,8 @@
 //!
 //! - A node sends frames only to members that have announced the extension. Older agents and
 //!   members without it stay in the cluster, and receive none.
-//! - Frames have rate limits of their own, and leave the sender's streams for probes free.
+//! - Frames have limits of their own, and leave the streams for probes and joins free. A slow or
+//!   frozen member delays no frame to another member.
 //! - Without certificates, a frame shows only the address of its sender, and by stream only the
 //!   host. Members on one host can then use each other's names.
 //! - An extension that panics is stopped, and the node goes on.
@@ -28,8 +29,13 @@ use bytes::BytesMut;
 use swim_core::MemberId;
 
 use crate::event::MemberEvent;
+pub use crate::links::transfer::Transfer;
 pub use announcement::ExtensionError;
 pub use context::{Context, SendError};
+
+/// Announces that a node has links.
+pub(crate) const LINKS: ExtensionId =
+    ExtensionId { name: "swim.links.v1", number: crate::links::packet::NUMBER, has_window: false };
 
 /// A protocol that runs beside membership, without I/O of its own.
 pub trait Extension: Any + Send {

@@ -49,6 +49,7 @@ pub mod extension;
 mod guard;
 mod join;
 mod leave;
+mod links;
 mod log_limit;
 mod metadata;
 mod node;
@@ -73,6 +74,7 @@ pub use event::{Event, IncomingQuery, JoinId, MemberEvent, Reply, UserEvent};
 pub use extension::Extension;
 pub use guard::stream_queue::StreamQueue;
 pub use join::lookup::Lookup;
+pub use links::types::{LinkAction, LinkId};
 pub use node::NodeCore;
 pub use requests::types::{
     IncomingRequest, MAX_FAILURE_MESSAGE, MAX_REQUEST_PAYLOAD, RequestError, RequestId,

@@ -8,6 +8,7 @@ use std::time::Duration;
 use bytes::BytesMut;
 
 use crate::error::NoAnswer;
+use crate::links::types::LinkId;
 
 /// A transport's information about peers. The defaults are right for UDP and TCP. The methods are
 /// those of `swim_transport::Transport`, which has their full contracts.
@@ -122,6 +123,11 @@ pub struct Answer {
     /// [`keep_watch`](crate::StreamQueue::keep_watch). If the queue drops it earlier, write one byte
     /// before the close, because a close without one is a sign of a crash.
     pub watch: Option<Duration>,
+    /// Set if the stream is a [link](crate::Config::links) from now on, and `packet` is empty. It
+    /// takes no slot of the queue. Write the byte 1, and pass each further packet to
+    /// [`handle_link_packet`](crate::NodeCore::handle_link_packet). Acknowledge packets by writing
+    /// their number as one byte, from 1 to 255.
+    pub link: Option<LinkId>,
 }
 
 /// The point at which a stream has failed.

@@ -5,11 +5,12 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 use swim_core::Decline;
-use swim_node::{Answer, IncomingQuery, Lookup, StreamFailure, StreamId};
+use swim_node::{Answer, IncomingQuery, LinkId, Lookup, StreamFailure, StreamId};
 use tokio::sync::oneshot;
 
 use crate::discovery::Announcement;
 use crate::driver::BoundTransport;
+use crate::driver::dyn_transport::BoxStream;
 
 /// Input of the driver besides datagrams and commands.
 pub(crate) enum Input {
@@ -34,6 +35,7 @@ pub(crate) enum Input {
     },
     /// A stream that this node opened has ended.
     StreamEnd(StreamId, Result<(), StreamFailure>),
+    Link(LinkId, LinkInput),
     /// Whether the patterns of a query match this node's metadata, or why it is declined.
     Matched(IncomingQuery, Result<bool, Decline>),
     /// Addresses of some seeds.
@@ -42,6 +44,17 @@ pub(crate) enum Input {
         is_last: bool,
     },
     Address(AddressChange),
+}
+
+/// A report about a link.
+pub(crate) enum LinkInput {
+    /// The stream of an inbound link, after its first packet.
+    Accepted(BoxStream),
+    /// Whole packets with their headers. The reply is their number, if the core accepts them all.
+    Packets(BytesMut, oneshot::Sender<usize>),
+    /// The bytes that have come back on a link of this node.
+    Acks(Vec<u8>),
+    End(Result<(), StreamFailure>),
 }
 
 /// A change of the addresses of the host that concerns the node.

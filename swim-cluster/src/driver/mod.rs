@@ -15,6 +15,7 @@ mod late_state;
 mod publisher;
 mod query_router;
 pub(crate) mod request_router;
+mod sending;
 mod sources;
 mod streams;
 
@@ -24,7 +25,7 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use swim_core::EventKind;
-use swim_node::{Event, NodeCore, Transmit};
+use swim_node::{Event, NodeCore};
 use swim_transport::Transport;
 use tokio::sync::{broadcast, mpsc, watch};
 use tokio::task::JoinHandle;
@@ -56,6 +57,7 @@ use request_router::RequestRouter;
 use sources::{Channels, DatagramReceiver, Sources, Wake};
 use streams::client::OutboundStreams;
 use streams::exchange::Exchange;
+use streams::links::Links;
 
 /// Maximum queued commands. When the queue is full, callers wait.
 const MAX_COMMANDS: usize = 64;
@@ -133,6 +135,7 @@ struct Driver {
     core: NodeCore,
     transport: Arc<dyn DynTransport>,
     streams: OutboundStreams,
+    links: Links,
     inputs: mpsc::Sender<Input>,
     publisher: Publisher,
     queries: QueryRouter,
@@ -192,6 +195,7 @@ pub(crate) fn start(setup: Setup, bound: BoundTransport) -> (mpsc::Sender<Comman
         runtime.spawn(watching.instrument(span.clone()));
     }
     let driver = Driver {
+        links: Links::new(Arc::clone(&exchange)),
         streams: OutboundStreams::new(Arc::clone(&transport), exchange),
         context,
         core,
@@ -359,6 +363,7 @@ impl Driver {
             && let Err(shortage) = host::check_sockets()
         {
             self.context.shortages.note(shortage);
+            self.core.close_idle_links(now());
         }
     }
 
@@ -376,6 +381,7 @@ impl Driver {
                 callers.reply(reply_with(reply, core.handle_watch_port(now, id, &names)));
             }
             Input::StreamEnd(id, result) => core.handle_stream_end(now, id, result),
+            Input::Link(id, input) => self.links.handle(core, id, input, now),
             Input::Matched(query, Ok(is_match)) => core.handle_match(now, query, is_match),
             Input::Matched(query, Err(why)) => core.decline_query(now, &query, why),
             Input::Resolved { found, is_last: true } => core.handle_lookup(now, found),
@@ -451,38 +457,13 @@ impl Driver {
     /// that they see the results of their calls.
     fn pass_on_outputs(&mut self) {
         loop {
-            while let Some(Transmit { to, stream, .. }) = self.core.poll_transmit(&mut self.packet)
-            {
-                match stream {
-                    Some(stream) if self.lost_addr.is_some() => self.streams.refuse(stream),
-                    None if self.lost_addr.is_some() => self.count_unsent(),
-                    Some(stream) => self.streams.open(to, stream, std::mem::take(&mut self.packet)),
-                    None => self.send_datagram(to),
-                }
-            }
+            self.send_packets();
             // The handling of a query can cause further packets.
             let Some(event) = self.core.poll_event() else { break };
             self.handle_event(event);
         }
         self.publisher.publish(&self.core);
         self.callers.send_replies(&self.core);
-    }
-
-    fn count_unsent(&mut self) {
-        self.unsent.0 += 1;
-        self.unsent.1 += self.packet.len() as u64;
-    }
-
-    fn send_datagram(&mut self, to: SocketAddr) {
-        let sent = self.transport.send_to(to, &self.packet);
-        if let Err(error) = &sent {
-            self.meter.transport_errors.one();
-            self.count_unsent();
-            if !self.has_send_failed {
-                tracing::warn!(%to, %error, "cannot send datagrams");
-            }
-        }
-        self.has_send_failed = sent.is_err();
     }
 
     fn handle_event(&mut self, event: Event) {
@@ -546,6 +527,7 @@ impl Driver {
         let _ = channels.accepting.await;
         drop((self.transport, channels.inputs));
         self.streams.close().await;
+        self.links.close().await;
         if let Some(writer) = self.writer {
             writer.close().await;
         }

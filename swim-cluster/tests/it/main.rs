@@ -38,6 +38,7 @@ mod kv_synced;
 mod kv_zones;
 mod leader;
 mod leave;
+mod links;
 mod mdns;
 mod own_thread;
 mod packets;

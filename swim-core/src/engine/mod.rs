@@ -414,6 +414,11 @@ impl<P: Profile> Engine<P> {
         self.cx.table.is_degraded(member)
     }
 
+    /// Returns true if the latest probes show that only streams reach a member.
+    pub(crate) fn only_streams_reach(&self, member: MemberIdx) -> bool {
+        self.detection.stream_fallback.only_streams_reach(&self.cx, member)
+    }
+
     /// Number of updates in the broadcast queue.
     pub fn queue_len(&self) -> usize {
         self.dissemination.queue.len()

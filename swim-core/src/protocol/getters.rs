@@ -23,6 +23,13 @@ impl GossipProtocol {
         self.member_named(&id.0)
     }
 
+    /// Returns true if the latest probes show that datagrams do not pass between this node and a
+    /// member, and streams do.
+    pub fn only_streams_reach(&self, id: &MemberId) -> bool {
+        let member = self.directory.find(self.engine.profiles(), &id.0);
+        member.is_some_and(|member| self.engine.only_streams_reach(member))
+    }
+
     /// Returns a member by its name; `None` if it is unknown or pruned.
     pub fn member_named(&self, name: &str) -> Option<&Member> {
         self.shown(self.directory.find(self.engine.profiles(), name)?)

@@ -63,6 +63,18 @@ impl Encryption {
         Ok(Plaintext { packet, was_encrypted: false })
     }
 
+    pub(crate) fn encrypt_chained(&self, _: Carrier, _: &mut BytesMut, _: &mut Counters) -> bool {
+        true
+    }
+
+    pub(crate) fn decrypt_chained<'p>(
+        &self,
+        chain: Carrier,
+        packet: &'p mut [u8],
+    ) -> Result<Plaintext<'p>, OpenError> {
+        self.decrypt(chain, packet)
+    }
+
     pub(crate) fn renew_session(&self) {}
 }
 

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use bytes::BytesMut;
 pub(crate) use swim_wire::seal::{Carrier, OpenError, is_sealed as is_encrypted};
-use swim_wire::seal::{OVERHEAD, Opened, Seal};
+use swim_wire::seal::{OVERHEAD, Opened, Seal, SealError};
 
 use super::Plaintext;
 use crate::diagnostics::counters::Counters;
@@ -62,14 +62,19 @@ impl Encryption {
         packet: &mut BytesMut,
         counters: &mut Counters,
     ) -> bool {
-        let Some(Err(error)) = self.0.as_ref().map(|seal| seal.seal(carrier, packet)) else {
-            return true;
-        };
-        counters.seal_errors += 1;
-        if counters.seal_errors.is_power_of_two() {
-            log!(WARN, %error, "cannot encrypt packets");
-        }
-        false
+        self.0.as_ref().is_none_or(|seal| check_encrypted(seal.seal(carrier, packet), counters))
+    }
+
+    /// Like [`encrypt`](Self::encrypt), for a packet of a link.
+    pub(crate) fn encrypt_chained(
+        &self,
+        chain: Carrier,
+        packet: &mut BytesMut,
+        counters: &mut Counters,
+    ) -> bool {
+        self.0
+            .as_ref()
+            .is_none_or(|seal| check_encrypted(seal.seal_chained(chain, packet), counters))
     }
 
     /// Decrypts a packet in place.
@@ -83,12 +88,33 @@ impl Encryption {
         Ok(Plaintext { packet, was_encrypted: key.is_some() })
     }
 
+    /// Like [`decrypt`](Self::decrypt), for a packet of a link.
+    pub(crate) fn decrypt_chained<'p>(
+        &self,
+        chain: Carrier,
+        packet: &'p mut [u8],
+    ) -> Result<Plaintext<'p>, OpenError> {
+        let Some(seal) = &self.0 else { return Ok(Plaintext { packet, was_encrypted: false }) };
+        let Opened { packet, key } = seal.open_chained(chain, packet)?;
+        Ok(Plaintext { packet, was_encrypted: key.is_some() })
+    }
+
     /// Starts a new session for outgoing packets.
     pub(crate) fn renew_session(&self) {
         if let Some(Err(error)) = self.0.as_ref().map(|seal| seal.renew()) {
             log!(WARN, %error, "cannot renew the encryption session");
         }
     }
+}
+
+/// Returns true if a packet was encrypted. Counts and logs an error.
+fn check_encrypted(result: Result<(), SealError>, counters: &mut Counters) -> bool {
+    let Err(error) = result else { return true };
+    counters.seal_errors += 1;
+    if counters.seal_errors.is_power_of_two() {
+        log!(WARN, %error, "cannot encrypt packets");
+    }
+    false
 }
 
 /// Counts and logs the packets that cannot be decrypted.

@@ -6,7 +6,7 @@
 use swim_core::{Member, Options};
 use swim_wire::{Codec, ExtensionFrame};
 
-use crate::extension::{Extension, ExtensionId};
+use crate::extension::{Extension, ExtensionId, LINKS};
 
 /// Maximum extensions of a node.
 const MAX_EXTENSIONS: usize = 8;
@@ -39,10 +39,11 @@ pub enum ExtensionError {
 }
 
 /// Checks the extensions of a user. Returns the value that announces them, and each optional
-/// one that the codec and the metadata allow.
+/// one that the codec and the metadata allow. Links are announced like the last of these.
 pub(crate) fn of(
     extensions: &[Box<dyn Extension>],
     optional: impl IntoIterator<Item = ExtensionId>,
+    has_links: bool,
     codec: &dyn Codec,
     options: &Options,
 ) -> Result<String, ExtensionError> {
@@ -57,6 +58,10 @@ pub(crate) fn of(
             Ok(longer) => announced = longer,
             Err(_) => drop(ids.pop()),
         }
+    }
+    if has_links && !ids.is_empty() {
+        ids.push(LINKS);
+        announced = list(&ids, codec, options).unwrap_or(announced);
     }
     Ok(announced)
 }

@@ -8,8 +8,10 @@ use swim_wire::{Codec, ExtensionFrame};
 
 use crate::env::Env;
 use crate::event::Event;
-use crate::extension::ExtensionId;
+use crate::extension::{ExtensionId, LINKS, announcement};
 use crate::guard::rate_limit::{Bucket, Rate, SourceLimits};
+use crate::links::packet::CLASSES;
+use crate::links::transfer::Transfer;
 use crate::outbox::Outbox;
 use crate::outbox::streams::Purpose;
 use crate::random::{Random, Secret};
@@ -19,7 +21,8 @@ use crate::view::members::Members;
 /// the receiver's socket buffer, which its probes share.
 const DATAGRAMS_PER_SECOND: u32 = 1_000;
 const DATAGRAM_BURST: Duration = Duration::from_millis(100);
-/// Streams per second to all members. Each closed TCP connection occupies a port for a minute.
+/// Streams per second to all members without links. Each closed TCP connection occupies a port for
+/// a minute.
 const STREAMS_PER_SECOND: u32 = 100;
 /// Frames per second that are accepted from each member. That leaves room for filled datagrams, and
 /// for frames that have waited in the socket.
@@ -29,6 +32,8 @@ const RECEIVED_BURST: Duration = Duration::from_secs(2);
 const WINDOWED_PER_SECOND: u32 = 100_000;
 /// Its streams per second, which use most of the 28,000 ports that Linux has by default.
 const WINDOWED_STREAMS: u32 = 400;
+/// Time after which gossip has made a new member known to all others.
+const JOIN_TIME: Duration = Duration::from_secs(1);
 /// Shortest time until an extension's next timeout.
 const MIN_DELAY: Duration = Duration::from_millis(1);
 
@@ -87,7 +92,8 @@ pub enum SendError {
         /// The limit.
         limit: usize,
     },
-    /// The extension has reached its rate limit, or too many streams are open. Try again later.
+    /// The extension has reached its rate limit, or the queue to this member is full. Try again
+    /// later.
     #[error("the extension sends too many frames")]
     Busy,
 }
@@ -102,7 +108,7 @@ pub struct Context<'a> {
 
 impl Context<'_> {
     /// Size limit of a frame by stream, in bytes.
-    pub const MAX_STREAM_FRAME: usize = 4 * 1024 * 1024;
+    pub const MAX_STREAM_FRAME: usize = CLASSES[2];
 
     /// Returns the current time.
     pub fn now(&self) -> Instant {
@@ -144,12 +150,6 @@ impl Context<'_> {
         self.env.is_leaving
     }
 
-    /// Returns true if a frame is on its way to this member by stream.
-    pub(crate) fn is_sending_to(&self, member: &MemberId) -> bool {
-        let address = self.env.live_address(member.as_str());
-        address.is_some_and(|to| self.outbox.streams.is_open_to(to, Purpose::Frame))
-    }
-
     /// Returns one of the [`peers`](Self::peers), if there is any.
     pub fn random_peer(&mut self) -> Option<MemberId> {
         self.slot.random.choose(&self.slot.peers).cloned()
@@ -187,32 +187,74 @@ impl Context<'_> {
         Ok(())
     }
 
-    /// Sends a frame on a stream of its own. It arrives whole or not at all. An extension may open
-    /// 100 streams a second, and all extensions together may have eight open, two of them to one
-    /// member.
+    /// Sends a frame by stream. It arrives whole or not at all, and a short one can overtake a long
+    /// one.
+    ///
+    /// Frames to a member with a [link](Self::has_link) wait in its queue, which has room for some
+    /// megabytes. To other members, each frame opens a stream: at most two at a time to one member,
+    /// and 100 a second.
     ///
     /// # Errors
     /// The receiver is no peer, or a limit is reached. Nothing was sent.
     pub fn send_by_stream(&mut self, to: &MemberId, frame: &[u8]) -> Result<(), SendError> {
-        let address = self.check(to, frame.len(), Self::MAX_STREAM_FRAME)?;
-        let rate = self.slot.stream_rate();
-        if !self.outbox.streams.has_frame_slot(address)
-            || !self.slot.streams.take(rate, self.env.now)
-        {
-            return Err(SendError::Busy);
-        }
-        let frame = ExtensionFrame::new(self.slot.id.number, self.env.own_name(), frame);
-        self.outbox.send_frame(address, frame);
-        self.env.counters.frames_sent += 1;
-        Ok(())
+        self.start_transfer(to, frame).map(drop)
     }
 
-    /// Returns false if a stream to this member would be refused, so that its frame need not be
+    /// Like [`send_by_stream`](Self::send_by_stream), and returns the progress of the frame.
+    ///
+    /// # Errors
+    /// The receiver is no peer, or a limit is reached. Nothing was sent.
+    pub fn start_transfer(&mut self, to: &MemberId, frame: &[u8]) -> Result<Transfer, SendError> {
+        let address = self.check(to, frame.len(), Self::MAX_STREAM_FRAME)?;
+        if !self.has_room(to, frame.len()) {
+            return Err(SendError::Busy);
+        }
+        let ((transfer, tracker), number) = (Transfer::new(), self.slot.id.number);
+        if self.has_link(to) {
+            self.env.links.outbound.send((to, address), (number, frame), tracker, self.env.now);
+        } else {
+            self.slot.streams.take(self.slot.stream_rate(), self.env.now);
+            let frame = ExtensionFrame::new(number, self.env.own_name(), frame);
+            self.outbox.send_frame_by_stream(address, frame, tracker);
+        }
+        self.env.counters.frames_sent += 1;
+        Ok(transfer)
+    }
+
+    /// Returns false if a frame to this member could be refused by stream, so that it need not be
     /// built.
     pub fn has_free_stream(&self, to: &MemberId) -> bool {
+        CLASSES.iter().all(|len| self.has_room(to, *len))
+    }
+
+    /// Returns true if a frame of `len` bytes can go to this member by stream.
+    pub(crate) fn has_room(&self, to: &MemberId, len: usize) -> bool {
         let (mut streams, now) = (self.slot.streams, self.env.now);
+        if self.has_link(to) {
+            return self.env.links.outbound.has_room(to, (self.slot.id.number, len), now);
+        }
         self.env.live_address(to.as_str()).is_none_or(|it| self.outbox.streams.has_frame_slot(it))
             && streams.take(self.slot.stream_rate(), now)
+    }
+
+    /// Returns true if frames by stream between this node and a member share a link: a connection
+    /// that stays open while it is used. Members of 0.3.0 have none.
+    pub fn has_link(&self, member: &MemberId) -> bool {
+        self.env.links.is_enabled
+            && self.env.protocol.member(member).is_some_and(|it| announcement::has(it, LINKS))
+    }
+
+    /// Returns true if a frame of any extension is on its way to this member by stream.
+    pub fn is_sending_to(&self, member: &MemberId) -> bool {
+        let address = self.env.live_address(member.as_str());
+        self.env.links.outbound.is_sending_to(member)
+            || address.is_some_and(|to| self.outbox.streams.is_open_to(to, Purpose::Frame))
+    }
+
+    /// Returns true if a part of a frame for this extension has arrived on the
+    /// [link](Self::has_link) of a member, and the rest is under way.
+    pub fn is_receiving_from(&self, member: &MemberId) -> bool {
+        self.env.links.inbound.is_receiving(member, self.slot.id.number)
     }
 
     /// Returns true if this node or the member has reported that it loses most datagrams.
@@ -222,13 +264,22 @@ impl Context<'_> {
             || protocol.member(member).is_some_and(|it| it.is_degraded())
     }
 
+    /// Returns true if datagrams between this node and a member are often lost: one of the two
+    /// [is degraded](Self::is_degraded), or probes pass only by stream.
+    pub fn has_lossy_path(&self, member: &MemberId) -> bool {
+        self.is_degraded(member) || self.env.protocol.only_streams_reach(member)
+    }
+
     /// Returns true if a datagram to this member would probably be lost, and a stream would not:
-    /// one of the two [is degraded](Self::is_degraded), or they have no connection yet.
+    /// their [path is lossy](Self::has_lossy_path), they have no connection yet, or this node has
+    /// just joined and the member may not know it.
     pub fn prefers_stream(&self, to: &MemberId) -> bool {
+        let Some(address) = self.env.live_address(to.as_str()) else { return false };
         let transport = &self.env.transport;
-        let is_connected =
-            || self.env.live_address(to.as_str()).is_some_and(|it| transport.has_validated(it));
-        self.is_degraded(to) || transport.needs_handshakes() && !is_connected()
+        let is_new = self.env.has_joined_within(JOIN_TIME);
+        self.has_lossy_path(to)
+            || transport.needs_handshakes() && !transport.has_validated(address)
+            || is_new && self.has_link(to) && transport.may_connect(address)
     }
 
     /// Passes an event to the caller of the node.

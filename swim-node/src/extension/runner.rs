@@ -166,6 +166,21 @@ impl Extensions {
         has_frames && is_counted
     }
 
+    /// Passes on a frame that has come on a link. It has no rate limit, because the link has a window.
+    pub(crate) fn handle_link_frame(
+        &mut self,
+        (env, outbox, members): Parts<'_>,
+        from: &MemberId,
+        frame: ExtensionFrame<'_>,
+    ) {
+        let running = self.all.iter_mut().find(|it| it.slot.id.number == frame.extension);
+        let handled = running.and_then(|running| {
+            running.call((env, outbox, members), |it, cx| it.on_frame(cx, from, frame.payload))
+        });
+        env.counters.frames_received += u64::from(handled.is_some());
+        env.counters.frames_dropped += u64::from(handled.is_none());
+    }
+
     /// Lets the extensions add at most `room` bytes to a datagram, if it goes to one of their
     /// peers.
     pub(crate) fn fill(

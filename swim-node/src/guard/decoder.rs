@@ -73,6 +73,18 @@ impl Decoder {
         })
     }
 
+    /// Decrypts a packet of a link in place, if this node has keys.
+    pub(crate) fn decrypt_chained<'p>(
+        &mut self,
+        env: &mut Env,
+        (from, chain): (SocketAddr, Carrier),
+        packet: &'p mut [u8],
+    ) -> Result<Plaintext<'p>, OpenError> {
+        let decrypted = env.encryption.decrypt_chained(chain, packet);
+        decrypted
+            .inspect_err(|error| self.keys.report_error(error, from, &mut env.counters, env.now))
+    }
+
     /// Replaces the contents of `messages` by the messages of a packet. `copies` is for codecs that
     /// copy them. If this node has keys, but the packet was not encrypted, queries about keys are
     /// removed.

@@ -2,6 +2,8 @@
 
 use std::net::SocketAddr;
 
+use swim_core::MemberId;
+
 use crate::guard::request_cost::PacketQuota;
 use crate::outbox::origin::Origin;
 
@@ -41,6 +43,8 @@ pub(crate) struct Packet {
     pub(crate) has_first_members: bool,
     /// Whether this node has agreed to leave the stream of the packet open.
     pub(crate) is_watch: bool,
+    /// The member whose link the packet opens.
+    pub(crate) link_from: Option<MemberId>,
 }
 
 impl Packet {
@@ -55,6 +59,7 @@ impl Packet {
             quota: PacketQuota::default(),
             has_first_members: false,
             is_watch: false,
+            link_from: None,
         }
     }
 }

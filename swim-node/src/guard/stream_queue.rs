@@ -191,9 +191,16 @@ impl<S, T> StreamQueue<S, T> {
     /// Starts a task for each stream that gets a slot, and closes those for which no room is left.
     /// While streams [wait](Self::has_waiting), call it several times a second.
     pub fn serve(&mut self, now: Instant, mut start: impl FnMut(S, SocketAddr) -> T) {
+        self.serve_by_host(now, |stream, from, _| start(stream, from));
+    }
+
+    /// Like [`serve`](Self::serve). The third argument of `start` is true for a host of members,
+    /// which may get more time than an unknown peer.
+    pub fn serve_by_host(&mut self, now: Instant, mut start: impl FnMut(S, SocketAddr, bool) -> T) {
         while let Some((stream, from)) = self.next(now) {
             let host = self.host_of(from);
-            self.served.push(ServedStream { task: start(stream, from), host, since: now });
+            let task = start(stream, from, host.is_member);
+            self.served.push(ServedStream { task, host, since: now });
         }
         self.trim();
     }

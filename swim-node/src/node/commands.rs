@@ -52,6 +52,8 @@ impl NodeCore {
         self.input(now, |Self { env, joiner, .. }| {
             env.actions.extend(env.protocol.set_address(address));
             joiner.handle_new_address(env);
+            env.links.outbound.reconnect_all(env.now);
+            env.links.inbound.close_if(|_| true);
         });
     }
 

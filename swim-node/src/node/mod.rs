@@ -1,11 +1,13 @@
 //! The node: its inputs and outputs, and the order in which the mechanisms run.
 //!
 //! [`receive`] has the steps of a packet, [`actions`] passes the results of the protocol on,
-//! [`crashes`] reports streams to it, and [`commands`] and [`status`] serve the user.
+//! [`crashes`] reports streams to it, [`links`] carries frames, and [`commands`] and [`status`]
+//! serve the user.
 
 mod actions;
 mod commands;
 mod crashes;
+mod links;
 mod receive;
 mod status;
 
@@ -27,7 +29,7 @@ use crate::encryption::session_renewal::SessionRenewal;
 use crate::env::Env;
 use crate::event::Event;
 use crate::extension::runner::Extensions;
-use crate::extension::{Context, announcement};
+use crate::extension::{Context, LINKS, announcement};
 use crate::guard::Guard;
 use crate::guard::decoder::PacketError;
 use crate::guard::packet::{Packet, Via};
@@ -35,6 +37,7 @@ use crate::guard::stream_queue::StreamQueue;
 use crate::join::Joiner;
 use crate::join::lookup::Lookup;
 use crate::leave::Leave;
+use crate::links::Links;
 use crate::metadata::LocalMetadata;
 use crate::outbox::Outbox;
 use crate::outbox::origin::{AnswerPacket, Origin};
@@ -107,6 +110,8 @@ impl NodeCore {
             hosts: Arc::default(),
             is_single_node: true,
             awaits_members_until: None,
+            joined: None,
+            links: Links::default(),
             is_stored: config.stored.is_some(),
             is_leaving: false,
             is_closing: false,
@@ -117,6 +122,7 @@ impl NodeCore {
             actions: Vec::new(),
             events: VecDeque::new(),
         };
+        env.links.is_enabled = announcement::has(env.protocol.local_member(), LINKS);
         let mut outbox = config.outbox(Arc::clone(&codec), clock);
         let watcher = config.uses_crash_evidence().then(Watcher::default);
         outbox.streams.has_watch_port = watcher.is_some() && config.transport.has_watch_port();
@@ -173,8 +179,8 @@ impl NodeCore {
     }
 
     /// Handles the packet on a stream that a peer has opened. Returns what goes back on the stream,
-    /// if anything. Close the stream then, unless it is a watch. The rate limit of streams is in
-    /// [`stream_queue`](Self::stream_queue).
+    /// if anything. Close the stream then, unless it is a watch or a link. The rate limit of streams
+    /// is in [`stream_queue`](Self::stream_queue).
     pub fn handle_request(
         &mut self,
         now: Instant,
@@ -196,14 +202,21 @@ impl NodeCore {
                     return None;
                 }
                 let is_allowed = !matches!(error, PacketError::Source);
-                return is_allowed
-                    .then(|| Answer { packet: UNREADABLE_ANSWER.into(), watch: None });
+                return is_allowed.then(|| Answer {
+                    packet: UNREADABLE_ANSWER.into(),
+                    watch: None,
+                    link: None,
+                });
+            }
+            if let Some(member) = packet.link_from {
+                let link = env.links.inbound.accept((member, from), carrier, env.now)?;
+                return Some(Answer { packet: BytesMut::new(), watch: None, link: Some(link) });
             }
             let Origin::Stream { answer, .. } = packet.origin else { return None };
             let mut answer = answer.finish()?;
             let is_encrypted = env.encryption.encrypt(carrier, &mut answer, &mut env.counters);
             let watch = packet.is_watch.then_some(WATCH_LIFETIME);
-            is_encrypted.then_some(Answer { packet: answer, watch })
+            is_encrypted.then_some(Answer { packet: answer, watch, link: None })
         })
     }
 
@@ -254,6 +267,9 @@ impl NodeCore {
     fn end_stream(&mut self, id: StreamId, mut failure: Option<StreamFailure>) {
         let Some(stream) = self.outbox.streams.end(id, self.env.now) else { return };
         let is_refused = failure.as_ref().is_some_and(StreamFailure::is_refusal);
+        if failure.as_ref().is_some_and(StreamFailure::is_shortage) {
+            self.env.links.close_idle(self.env.now);
+        }
         // A watch ends in many ways, and a port for watches may be closed. Neither is a failure.
         let is_expected = self.is_watch(id) || self.is_to_watch_port(&stream);
         self.report_end((id, &stream), failure.as_ref());
@@ -330,6 +346,7 @@ impl NodeCore {
             if let Some(watcher) = watcher {
                 watcher.handle_timeout(env, outbox, view.members());
             }
+            env.links.handle_timeout(env.now);
             extensions.handle_timeout((env, outbox, view.members()));
         });
     }
@@ -341,6 +358,7 @@ impl NodeCore {
             self.joiner.next_timeout(),
             self.guard.next_timeout(),
             self.extensions.next_timeout(),
+            self.env.links.next_timeout(),
             self.leave.next_timeout(),
             self.watcher.as_ref().and_then(Watcher::next_timeout),
         ];
@@ -452,6 +470,10 @@ impl NodeCore {
         );
         if let Some(first_event) = first_event {
             env.awaits_members_until = joiner.awaits_members_until();
+            if was_single_node && view.members().live_count() > 2 {
+                env.joined = Some(env.now);
+            }
+            links::follow_members(env, first_event);
             extensions.handle_member_events((env, outbox, view.members()), first_event);
         }
         view.watch_isolation(env, |env| {

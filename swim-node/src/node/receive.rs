@@ -208,12 +208,16 @@ impl NodeCore {
     }
 
     /// Passes the frames in a packet to the extensions.
-    fn handle_frames(&mut self, packet: &Packet, plaintext: Plaintext<'_>, has_messages: bool) {
+    fn handle_frames(&mut self, packet: &mut Packet, plaintext: Plaintext<'_>, has_messages: bool) {
         if self.extensions.is_empty() {
             return;
         }
         // An extension learns of a new member before it gets a frame of that member.
         self.publish();
+        let may_open_link = packet.via == Via::Request && self.env.links.is_enabled;
+        if may_open_link && self.read_opening(packet, plaintext) {
+            return;
+        }
         let Self { env, guard, outbox, view, extensions, .. } = self;
         let sender = |env: &_, name: &str| guard.member_of(env, packet, name).cloned();
         let is_counted =

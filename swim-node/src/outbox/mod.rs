@@ -20,6 +20,7 @@ use crate::encryption::Carrier;
 use crate::env::Env;
 use crate::guard::amplification::{AnswerBudget, AnswerRoute, without_metadata, without_updates};
 use crate::guard::rules::{Delivery, is_urgent, rule};
+use crate::links::transfer::Tracker;
 use crate::signatures::Signatures;
 use crate::transport::{StreamId, Transmit, TransportInfo};
 use open_packet::OpenPacket;
@@ -441,17 +442,28 @@ impl Outbox {
         (self.check_destination(&to) && self.streams.send(to, packet, purpose, now)).then_some(id)
     }
 
-    /// Sends the frame of an extension to a member, in a packet of its own. A frame with the name
-    /// of its sender goes by stream.
+    /// Sends the frame of an extension to a member, in a datagram of its own.
     pub(crate) fn send_frame(&mut self, to: SocketAddr, frame: ExtensionFrame<'_>) {
+        let packet = self.packet_with(frame);
+        self.datagrams.push_back(Datagram { to, packet, is_urgent: false, room: 0 });
+    }
+
+    /// Sends a frame to a member without links, on a stream of its own.
+    pub(crate) fn send_frame_by_stream(
+        &mut self,
+        to: SocketAddr,
+        frame: ExtensionFrame<'_>,
+        tracker: Tracker,
+    ) {
+        let packet = self.packet_with(frame);
+        self.streams.send_frame(to, packet, tracker);
+    }
+
+    fn packet_with(&mut self, frame: ExtensionFrame<'_>) -> BytesMut {
         self.flush();
         let mut packet = self.new_packet();
         self.codec.append_frame(frame, &mut packet);
-        if frame.from.is_empty() {
-            self.datagrams.push_back(Datagram { to, packet, is_urgent: false, room: 0 });
-        } else {
-            self.streams.send(to, packet, Purpose::Frame, self.clock.now());
-        }
+        packet
     }
 
     /// Encrypts the next packet, and swaps it with `out`. `fill` may append that many bytes to a

@@ -8,6 +8,7 @@ use bytes::BytesMut;
 
 use crate::encryption::Carrier;
 use crate::guard::challenge::address::STREAM_TIMEOUT;
+use crate::links::transfer::Tracker;
 use crate::transport::{OutboundStream, StreamId};
 
 /// Age at which both ends close a watch that was not replaced. A member that hangs grants no new
@@ -22,11 +23,13 @@ const FOR_PROBES: usize = 16;
 /// Number of further streams that gossip and transfers must leave free for requests, so that they
 /// delay no join. Lost gossip is repeated by the next comparison of views, and transfers wait.
 const FOR_REQUESTS: usize = 16;
-/// Maximum further streams that validate addresses, and as many for extensions, for checks of
-/// neighbours and for watches. They are separate, so that they delay nothing else.
+/// Maximum further streams that validate addresses, and as many for checks of neighbours and for
+/// watches. They are separate, so that they delay nothing else.
 const MAX_SEPARATE_STREAMS: usize = 8;
-/// Maximum streams with frames to one member, so that a frozen one does not occupy all of them. It
-/// also leaves the receiver slots for probes.
+/// Maximum further streams with frames, to members without links.
+const MAX_FRAME_STREAMS: usize = 64;
+/// Maximum number of these to one member, so that a frozen one does not occupy all of them. It also
+/// leaves the receiver slots for probes.
 const MAX_FRAMES_PER_MEMBER: usize = 2;
 /// Maximum packets that wait for a stream, and about the most bytes that they take.
 const MAX_WAITING: usize = 256;
@@ -57,7 +60,7 @@ pub(crate) enum Purpose {
     Gossip,
     /// Pings an unvalidated address. Only the ack is accepted.
     Validate,
-    /// Sends the frame of an extension.
+    /// Sends the frame of an extension to a member without links.
     Frame,
     /// Pings a neighbour, to learn that it accepts streams.
     Check,
@@ -75,7 +78,7 @@ impl Purpose {
             Self::Request => (0, MAX_STREAMS - FOR_PROBES),
             Self::Transfer | Self::Gossip => (0, MAX_STREAMS - FOR_PROBES - FOR_REQUESTS),
             Self::Validate => (1, MAX_SEPARATE_STREAMS),
-            Self::Frame => (2, MAX_SEPARATE_STREAMS),
+            Self::Frame => (2, MAX_FRAME_STREAMS),
             Self::Check => (3, MAX_SEPARATE_STREAMS),
             Self::Watch => (4, MAX_SEPARATE_STREAMS),
             Self::PortProbe => (5, FOR_PROBES),
@@ -132,6 +135,8 @@ struct WaitingPacket {
 #[derive(Default)]
 pub(crate) struct OutboundStreams {
     open: BTreeMap<StreamId, OpenStream>,
+    /// The transfers of the open streams with frames.
+    frames: BTreeMap<StreamId, Tracker>,
     /// Number of open streams in each set of slots.
     used: [usize; 6],
     next_id: u64,
@@ -172,6 +177,12 @@ impl OutboundStreams {
         false
     }
 
+    /// Sends a packet with a frame, after [`has_frame_slot`](Self::has_frame_slot).
+    pub(super) fn send_frame(&mut self, to: SocketAddr, packet: BytesMut, tracker: Tracker) {
+        self.frames.insert(self.next_id(), tracker);
+        self.open(to, packet, Purpose::Frame);
+    }
+
     /// Sends the packets for which a stream has become free, and drops those that have waited too
     /// long.
     pub(crate) fn send_waiting(&mut self, now: Instant) {
@@ -194,10 +205,13 @@ impl OutboundStreams {
         StreamId(self.next_id)
     }
 
-    /// Returns whether a further frame can go to this member by stream. O(80).
+    /// Returns whether a further frame can go to this member by stream.
     pub(crate) fn has_frame_slot(&self, to: SocketAddr) -> bool {
-        let frames = self.open.values().filter(|it| it.purpose == Purpose::Frame && it.to == to);
-        self.has_slot(Purpose::Frame) && frames.count() < MAX_FRAMES_PER_MEMBER
+        self.has_slot(Purpose::Frame) && self.count_frames_to(to) < MAX_FRAMES_PER_MEMBER
+    }
+
+    fn count_frames_to(&self, to: SocketAddr) -> usize {
+        self.open.values().filter(|it| it.purpose == Purpose::Frame && it.to == to).count()
     }
 
     /// Returns whether messages that nothing repeats are on their way to this member.
@@ -246,6 +260,7 @@ impl OutboundStreams {
     /// Frees the slot of a stream.
     pub(crate) fn end(&mut self, id: StreamId, now: Instant) -> Option<OpenStream> {
         let stream = self.open.remove(&id)?;
+        self.frames.remove(&id);
         self.used[stream.purpose.slots().0] -= 1;
         debug_assert_eq!(self.used.iter().sum::<usize>(), self.open.len());
         self.send_waiting(now);
@@ -270,9 +285,9 @@ mod tests {
         use Purpose::{Frame, Gossip, Probe, Request, Validate};
         let (streams, now) = (&mut OutboundStreams::default(), Instant::now());
         let all = [Frame, Validate, Gossip, Request, Probe];
-        assert_eq!(all.map(|it| send(streams, it, 50, now)), [8, 8, 32, 16, 16]);
-        assert_eq!(streams.withheld, 250 - 80);
-        (0..80).for_each(|id| _ = streams.end(StreamId(id), now));
+        assert_eq!(all.map(|it| send(streams, it, 50, now)), [50, 8, 32, 16, 16]);
+        assert_eq!(streams.withheld, 250 - 122);
+        (0..122).for_each(|id| _ = streams.end(StreamId(id), now));
         assert_eq!([Request, Probe].map(|it| send(streams, it, 50, now)), [48, 16]);
     }
 

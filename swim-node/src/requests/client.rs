@@ -8,22 +8,27 @@ use swim_core::{MemberId, MemberState};
 use super::frame::{self, Body, REQUEST_HEADER};
 use super::types::{RequestError, RequestId};
 use crate::event::Event;
-use crate::extension::Context;
+use crate::extension::{Context, Transfer};
 
-/// Limits of the open requests, and of their payloads in bytes.
-const MAX_OPEN: usize = 4_096;
-const MAX_BYTES: usize = 64 * 1024 * 1024;
+/// Limits of the open requests, and of their payloads in bytes. Those to one member may take only as
+/// much as stays free (Choudhury and Hahne, "Dynamic queue length thresholds", 1998). So one member
+/// can have half, and members that do not answer leave room for the others.
+const MAX_OPEN: usize = 8_192;
+const MAX_BYTES: usize = 128 * 1024 * 1024;
 /// Unanswered requests to one member. More would overflow its socket, which its probes share.
 const WINDOW: usize = 64;
-/// Time until the first repetition of a request by datagram, and by stream. Each further one waits
-/// twice as long, up to the maximum.
+/// Time until the first repetition of a request, and of one that has a stream of its own. Each
+/// further one waits twice as long, up to the maximum.
 const DATAGRAM_RETRY: Duration = Duration::from_millis(100);
 const STREAM_RETRY: Duration = Duration::from_secs(1);
 const MAX_RETRY: Duration = Duration::from_secs(4);
 /// Number of unanswered datagrams after which a request goes by stream too, because UDP may be
 /// blocked.
 const DATAGRAM_TRIES: u32 = 3;
-/// Time between the repetitions of a confirmed request that is large, or close to its deadline.
+/// Time for which the next requests to that member go by stream at once. Probes have then shown
+/// whether UDP is blocked.
+const STREAM_PREFERENCE: Duration = Duration::from_secs(60);
+/// Time between the repetitions of a confirmed request that is costly, or close to its deadline.
 const QUICK_RETRY: Duration = Duration::from_millis(333);
 /// The time before the deadline that is left to notice a lost answer, and to fetch it by stream.
 const RESERVE: Duration = STREAM_RETRY.saturating_mul(2);
@@ -40,26 +45,64 @@ struct Open {
     next_repetition: Instant,
     /// Whether it takes a place in the window of its member.
     is_in_window: bool,
-    /// Whether it did not fit into a datagram when it was last due.
-    is_large: bool,
+    /// Whether each copy opens a stream, because the request is large and the member has no link.
+    is_costly: bool,
+    /// The last copy that went by stream.
+    transfer: Option<Transfer>,
     /// Number of repetitions that need no stream, because the member has confirmed the request.
     confirmed_tries: u32,
 }
 
 impl Open {
+    /// Sends the request, or asks for its result. After an error, the next repetition tries again.
+    fn send(
+        &mut self,
+        cx: &mut Context<'_>,
+        id: u64,
+        (len, is_large): (usize, bool),
+        is_lossy: bool,
+    ) {
+        let Self { ref to, ref name, ref payload, sent, .. } = *self;
+        let timeout = self.deadline.saturating_duration_since(cx.now());
+        let encode =
+            |by_stream| frame::encode(id, Body::Request { by_stream, timeout, name, payload });
+        let ask = |by_stream| frame::encode(id, Body::Repetition { by_stream });
+        if !is_large {
+            let _ = cx.send(to, &encode(false));
+        } else if sent > 0 {
+            let _ = cx.send(to, &ask(false));
+        }
+        if self.confirmed_tries > 0 || self.transfer.as_ref().is_some_and(Transfer::is_under_way) {
+            return;
+        }
+        if self.transfer.as_ref().is_some_and(Transfer::has_arrived) {
+            if is_lossy {
+                let _ = cx.send_by_stream(to, &ask(true));
+            }
+        } else if (is_large || is_lossy || sent == 0 && cx.prefers_stream(to))
+            && cx.has_room(to, len)
+        {
+            // The first answer may be small, and then needs no stream.
+            self.transfer = cx.start_transfer(to, &encode(is_lossy || sent > 0)).ok();
+        }
+    }
+
     /// Counts a transmission. Returns the time of the next one, if no confirmation arrives.
     fn record_sent(&mut self, now: Instant) -> Instant {
-        let first = if self.is_large { STREAM_RETRY } else { DATAGRAM_RETRY };
+        let first = if self.is_costly { STREAM_RETRY } else { DATAGRAM_RETRY };
         let retry = (first * 2_u32.pow(self.sent.min(8))).min(MAX_RETRY);
         let until_reserve = self.deadline.saturating_duration_since(now).saturating_sub(RESERVE);
         self.next_repetition = now + retry.min(until_reserve.max(QUICK_RETRY));
         self.sent += 1;
         if self.confirmed_tries == 0 {
+            // The handler may be slow, and one lost confirmation must not cost the payload.
+            self.confirmed_tries =
+                if self.is_costly && self.sent == 1 { DATAGRAM_TRIES } else { 0 };
             return now + retry;
         }
         // Without a new confirmation, the answer may have been lost, and a stream soon asks for it.
         self.confirmed_tries -= 1;
-        self.next_repetition.min(now + if self.is_large { QUICK_RETRY } else { STREAM_RETRY })
+        self.next_repetition.min(now + if self.is_costly { QUICK_RETRY } else { STREAM_RETRY })
     }
 }
 
@@ -71,11 +114,22 @@ struct Lane {
     in_window: usize,
 }
 
+/// The state about a member that outlasts its lane.
+#[derive(Default)]
+struct Peer {
+    /// Consecutive IDs are cheap for the member to remember.
+    next_id: u64,
+    /// The number of open requests, and the bytes of their payloads.
+    open: usize,
+    bytes: usize,
+    /// Until when requests go by stream at once, because datagrams got no answer.
+    prefers_stream_until: Option<Instant>,
+}
+
 pub(super) struct Client {
     /// The upper half of the IDs for the next member.
     next_block: u32,
-    /// The next ID for each member. Consecutive IDs are cheap for it to remember.
-    next_ids: BTreeMap<MemberId, u64>,
+    peers: BTreeMap<MemberId, Peer>,
     open: BTreeMap<u64, Open>,
     bytes: usize,
     lanes: BTreeMap<MemberId, Lane>,
@@ -87,8 +141,8 @@ pub(super) struct Client {
 impl Client {
     /// IDs begin at a random number, so that those of a restarted node differ.
     pub(super) fn new(random: u64) -> Self {
-        let (next_ids, open, lanes, blocked, timers) = Default::default();
-        Self { next_block: random as u32, next_ids, open, bytes: 0, lanes, blocked, timers }
+        let (peers, open, lanes, blocked, timers) = Default::default();
+        Self { next_block: random as u32, peers, open, bytes: 0, lanes, blocked, timers }
     }
 
     /// Opens a request. The caller then sends it with [`send_waiting`](Self::send_waiting), unless
@@ -100,9 +154,14 @@ impl Client {
         (name, payload): (&str, &[u8]),
         timeout: Duration,
     ) -> Result<u64, RequestError> {
-        if self.open.len() >= MAX_OPEN || self.bytes + payload.len() > MAX_BYTES {
+        let peer = self.peers.entry(to.clone()).or_default();
+        if self.open.len() + peer.open >= MAX_OPEN
+            || self.bytes + peer.bytes + payload.len() > MAX_BYTES
+        {
             return Err(RequestError::Overloaded);
         }
+        peer.open += 1;
+        peer.bytes += payload.len();
         let (id, deadline) = (self.next_id(to), cx.now() + timeout);
         self.bytes += payload.len();
         let request = Open {
@@ -114,7 +173,8 @@ impl Client {
             sent: 0,
             next_repetition: deadline,
             is_in_window: false,
-            is_large: false,
+            is_costly: false,
+            transfer: None,
             confirmed_tries: 0,
         };
         self.open.insert(id, request);
@@ -127,7 +187,7 @@ impl Client {
     }
 
     fn next_id(&mut self, to: &MemberId) -> u64 {
-        let next = self.next_ids.entry(to.clone()).or_default();
+        let next = &mut self.peers.entry(to.clone()).or_default().next_id;
         if *next as u32 == 0 {
             *next = u64::from(self.next_block) << u32::BITS;
             self.next_block = self.next_block.wrapping_add(1);
@@ -143,7 +203,7 @@ impl Client {
         while lane.in_window < WINDOW
             && let Some(id) = lane.waiting.pop_front()
         {
-            match self.send(cx, id, unsent.is_empty()) {
+            match self.send(cx, id) {
                 Some(true) => lane.in_window += 1,
                 Some(false) => unsent.push(id),
                 None => {}
@@ -160,36 +220,28 @@ impl Client {
     }
 
     /// Sends a request. Returns false if it must wait for a stream, and `None` if it has ended.
-    fn send(&mut self, cx: &mut Context<'_>, id: u64, may_stream: bool) -> Option<bool> {
+    fn send(&mut self, cx: &mut Context<'_>, id: u64) -> Option<bool> {
         let request = self.open.get_mut(&id)?;
+        let (peer, now) = (self.peers.get_mut(&request.to)?, cx.now());
         let len = REQUEST_HEADER + request.name.len() + request.payload.len();
-        request.is_large = len > cx.max_datagram_frame();
-        let Open { ref to, ref name, ref payload, is_large, .. } = *request;
-        let timeout = request.deadline.saturating_duration_since(cx.now());
-        let encode =
-            |by_stream| frame::encode(id, Body::Request { by_stream, timeout, name, payload });
-        let has_stream = may_stream && cx.has_free_stream(to);
-        // A large request is asked about once before it is sent again, because its handler may be
-        // slow.
-        let needs_stream = match is_large {
-            true => request.sent != 1,
-            false => request.sent >= DATAGRAM_TRIES,
-        };
-        if is_large && request.sent == 0 && !has_stream {
+        let is_large = len > cx.max_datagram_frame();
+        if is_large && request.sent == 0 && !cx.has_room(&request.to, len) {
             return Some(false);
         }
-        // After an error, the next repetition tries again.
-        if !is_large {
-            let _ = cx.send(to, &encode(false));
-        } else if request.sent > 0 {
-            let _ = cx.send(to, &frame::encode(id, Body::Repetition));
-        }
-        if needs_stream && has_stream && request.confirmed_tries == 0 {
-            // The first answer to a large request may be small, and then needs no stream.
-            let _ = cx.send_by_stream(to, &encode(request.sent > 0));
-        }
+        request.is_costly = is_large && !cx.has_link(&request.to);
         request.is_in_window = true;
-        let next = request.record_sent(cx.now());
+        let next = if is_large && request.transfer.as_ref().is_some_and(Transfer::is_under_way) {
+            now + DATAGRAM_RETRY
+        } else {
+            let is_unanswered = request.sent >= DATAGRAM_TRIES && request.confirmed_tries == 0;
+            peer.prefers_stream_until.take_if(|until| *until <= now);
+            if is_unanswered {
+                peer.prefers_stream_until.get_or_insert(now + STREAM_PREFERENCE);
+            }
+            let is_lossy = peer.prefers_stream_until.is_some() || cx.has_lossy_path(&request.to);
+            request.send(cx, id, (len, is_large), is_lossy);
+            request.record_sent(now)
+        };
         self.set_timer(cx, id, next);
         Some(true)
     }
@@ -223,6 +275,11 @@ impl Client {
         let Some(to) = self.leave_window(id) else { return };
         let Some(request) = self.open.remove(&id) else { return };
         self.bytes -= request.payload.len();
+        if let Some(peer) = self.peers.get_mut(&to) {
+            peer.open -= 1;
+            peer.bytes -= request.payload.len();
+        }
+        request.transfer.inspect(Transfer::cancel);
         self.timers.remove(&(request.due, id));
         if let Some(result) = result {
             cx.publish(Event::Response(RequestId(id), result));
@@ -246,7 +303,7 @@ impl Client {
     pub(super) fn record_running(&mut self, cx: &mut Context<'_>, id: u64) {
         let Some(request) = self.open.get_mut(&id) else { return };
         // One lost confirmation must not cost a large payload.
-        request.confirmed_tries = if request.is_large { DATAGRAM_TRIES } else { 1 };
+        request.confirmed_tries = if request.is_costly { DATAGRAM_TRIES } else { 1 };
         // Outside of the window, it has been confirmed already or waits for its next repetition.
         if request.is_in_window {
             let at = request.next_repetition;
@@ -259,7 +316,7 @@ impl Client {
     /// Ends the requests to a member that is gone.
     pub(super) fn end_all(&mut self, cx: &mut Context<'_>, member: &str, state: MemberState) {
         self.lanes.retain(|to, _| to.as_str() != member);
-        self.next_ids.remove(&MemberId::from(member));
+        self.peers.remove(&MemberId::from(member));
         let is_concerned = |(_, request): &(&u64, &Open)| request.to.as_str() == member;
         let ids: Vec<u64> = self.open.iter().filter(is_concerned).map(|(id, _)| *id).collect();
         for id in ids {

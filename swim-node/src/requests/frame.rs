@@ -7,7 +7,7 @@
 //! | 3 answer | payload |
 //! | 4 no handler; 5 overloaded | |
 //! | 6 failed | a message in UTF-8, if any; 0.3.0 ignores it |
-//! | 7 asks for the result again, in place of a large request | |
+//! | 7 asks for the result again, in place of the request | the byte 1 if it is to come by stream |
 //! | 8 the sender leaves, and asks for kind 9; the ID is 0 | |
 //! | 9 the oldest requests whose results the sender awaits; the ID is 0 | their IDs |
 
@@ -24,7 +24,7 @@ pub(super) const REQUEST_HEADER: usize = 14;
 pub(crate) enum Body<'a> {
     Request { by_stream: bool, timeout: Duration, name: &'a str, payload: &'a [u8] },
     Running,
-    Repetition,
+    Repetition { by_stream: bool },
     Result(Result<&'a [u8], Decline>),
     Failure(&'a str),
     Leaving,
@@ -53,7 +53,7 @@ pub(super) fn encode(id: u64, body: Body<'_>) -> Vec<u8> {
             head(by_stream.into(), &rest)
         }
         Body::Running => head(2, &[]),
-        Body::Repetition => head(7, &[]),
+        Body::Repetition { by_stream } => head(7, &[if by_stream { &[1] } else { &[] }]),
         Body::Result(Ok(payload)) => head(3, &[payload]),
         Body::Result(Err(Decline::NoHandler)) => head(4, &[]),
         Body::Result(Err(Decline::Busy)) => head(5, &[]),
@@ -86,7 +86,7 @@ pub(super) fn decode(frame: &[u8]) -> Option<(u64, Body<'_>)> {
         4 => Body::Result(Err(Decline::NoHandler)),
         5 => Body::Result(Err(Decline::Busy)),
         6 => Body::failure_from_bytes(rest),
-        7 => Body::Repetition,
+        7 => Body::Repetition { by_stream: rest.first() == Some(&1) },
         8 => Body::Leaving,
         9 => Body::Awaited(rest.as_chunks().0),
         _ => return None,
@@ -113,7 +113,9 @@ mod tests {
         let declines = [Decline::NoHandler, Decline::Busy, Decline::Failed].map(Err);
         let results = declines.into_iter().chain([Ok(&b""[..]), Ok(b"value")]).map(Body::Result);
         let others = [Body::Failure("why"), Body::Leaving, Body::Awaited(&[[1; 8], [2; 8]])];
-        for body in results.chain([Body::Running, Body::Repetition]).chain(others) {
+        for body in
+            results.chain([Body::Running, Body::Repetition { by_stream: true }]).chain(others)
+        {
             assert_eq!(decode(&encode(u64::MAX, body)), Some((u64::MAX, body)));
         }
     }

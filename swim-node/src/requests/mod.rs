@@ -144,7 +144,9 @@ impl Extension for Requests {
                 let request = IncomingRequest { from: from.clone(), name, payload, deadline, id };
                 self.server.handle_request(cx, request, by_stream);
             }
-            Body::Repetition => self.server.handle_repetition(cx, &(from.clone(), id), false),
+            Body::Repetition { by_stream } => {
+                self.server.handle_repetition(cx, &(from.clone(), id), by_stream);
+            }
             Body::Leaving => self.send_awaited(cx, from),
             Body::Awaited(ids) => {
                 let ids = ids.iter().take(MAX_AWAITED).map(|id| u64::from_be_bytes(*id));

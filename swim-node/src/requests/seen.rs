@@ -3,12 +3,12 @@
 use std::collections::VecDeque;
 use std::ops::RangeInclusive;
 
-/// Maximum number of ranges. A request that is lost or overtaken starts a new one.
+/// Maximum number of ranges. A request that is lost starts a new one.
 const MAX_RANGES: usize = 1_024;
 
 #[derive(Debug, Default)]
 pub(super) struct SeenIds {
-    /// The range that was started last is at the back.
+    /// The range that has grown last is at the back.
     ranges: VecDeque<RangeInclusive<u64>>,
 }
 
@@ -18,15 +18,14 @@ impl SeenIds {
         if self.ranges.iter().any(|range| range.contains(&id)) {
             return false;
         }
-        let is_before = |range: &&mut RangeInclusive<u64>| range.end().checked_add(1) == Some(id);
-        if let Some(range) = self.ranges.iter_mut().rev().find(is_before) {
-            *range = *range.start()..=id;
-            return true;
-        }
+        let before = self.ranges.iter().rposition(|range| range.end().checked_add(1) == Some(id));
+        let start = before.and_then(|at| self.ranges.remove(at)).map_or(id, |it| *it.start());
+        let after = self.ranges.iter().rposition(|range| range.start().checked_sub(1) == Some(id));
+        let end = after.and_then(|at| self.ranges.remove(at)).map_or(id, |it| *it.end());
         if self.ranges.len() == MAX_RANGES {
             self.ranges.pop_front();
         }
-        self.ranges.push_back(id..=id);
+        self.ranges.push_back(start..=end);
         true
     }
 }
@@ -41,6 +40,6 @@ mod tests {
         let ids = || (0..100_000).chain([u64::MAX, 200_002, 200_000, 200_001]);
         assert!(ids().all(|id| seen.insert(id)));
         assert!(!ids().any(|id| seen.insert(id)));
-        assert_eq!(seen.ranges.len(), 4);
+        assert_eq!(seen.ranges.len(), 3);
     }
 }

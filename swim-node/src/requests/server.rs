@@ -11,7 +11,7 @@ use super::frame::{self, Body};
 use super::seen::SeenIds;
 use super::types::IncomingRequest;
 use crate::event::Event;
-use crate::extension::{Context, SendError};
+use crate::extension::{Context, SendError, Transfer};
 
 /// Limits of the requests without a result, and of their payloads in bytes.
 const MAX_RUNNING: usize = 1_024;
@@ -22,7 +22,7 @@ const MAX_RESULTS: usize = 16_384;
 const MAX_RESULT_BYTES: usize = 64 * 1024 * 1024;
 /// Limit of these bytes with the results that wait for a stream. Beyond it, a request fails.
 const MAX_UNSENT_BYTES: usize = 256 * 1024 * 1024;
-/// Shortest time between two streams with the same result. The first may still be under way.
+/// Shortest time between two streams with the same result. The first may have arrived.
 const STREAM_PAUSE: Duration = Duration::from_secs(1);
 
 const BUSY: Body<'_> = Body::Result(Err(Decline::Busy));
@@ -43,6 +43,32 @@ struct Stored {
     waits_for_stream: bool,
     /// False if the request was declined as busy.
     has_run: bool,
+    transfer: Option<Transfer>,
+}
+
+impl Stored {
+    /// Returns true if the result is too long for a datagram, and a stream will bring it.
+    fn is_on_its_way(&self, cx: &Context<'_>) -> bool {
+        let is_under_way = self.transfer.as_ref().is_some_and(Transfer::is_under_way);
+        self.frame.len() > cx.max_datagram_frame() && (self.waits_for_stream || is_under_way)
+    }
+
+    /// Returns false if the frame must wait for room.
+    fn send_by_stream(&mut self, cx: &mut Context<'_>, to: &MemberId) -> bool {
+        let transfer = cx.start_transfer(to, &self.frame);
+        self.waits_for_stream = matches!(transfer, Err(SendError::Busy));
+        (self.transfer, self.next_stream) = (transfer.ok(), cx.now() + STREAM_PAUSE);
+        !self.waits_for_stream
+    }
+}
+
+/// Confirms that a result will come. The member asks again if this is lost.
+fn confirm(cx: &mut Context<'_>, (member, id): &Key, by_stream: bool) {
+    let frame = frame::encode(*id, Body::Running);
+    let _ = cx.send(member, &frame);
+    if by_stream && cx.has_link(member) {
+        let _ = cx.send_by_stream(member, &frame);
+    }
 }
 
 #[derive(Default)]
@@ -74,8 +100,7 @@ impl Server {
         self.make_room(0);
         let is_full = self.running.len() >= MAX_RUNNING
             || self.running_bytes + bytes > MAX_RUNNING_BYTES
-            || self.results.len() >= MAX_RESULTS
-            || self.result_bytes > MAX_RESULT_BYTES;
+            || self.has_too_many_unsent(&key.0);
         // `seen` forgets IDs, also those that are still in use.
         let is_in_use = self.running.contains_key(&key) || self.results.contains_key(&key);
         if self.results.len() >= 2 * MAX_RESULTS {
@@ -93,12 +118,23 @@ impl Server {
         }
     }
 
+    /// Returns true if too many results wait for streams. A member that takes its results in time
+    /// has a higher limit, so that a slow one cannot lock it out.
+    fn has_too_many_unsent(&self, member: &MemberId) -> bool {
+        let (results, bytes) = match self.waiting.contains_key(member) {
+            true => (MAX_RESULTS, MAX_RESULT_BYTES),
+            false => (2 * MAX_RESULTS, MAX_UNSENT_BYTES - MAX_RESULT_BYTES),
+        };
+        self.results.len() >= results || self.result_bytes > bytes
+    }
+
     /// Answers a member that asks again, if its request runs or its result is stored.
     pub(super) fn handle_repetition(&mut self, cx: &mut Context<'_>, key: &Key, by_stream: bool) {
         if let Some(running) = self.running.get_mut(key) {
             running.by_stream |= by_stream;
-            // The member asks again if this is lost.
-            let _ = cx.send(&key.0, &frame::encode(key.1, Body::Running));
+            confirm(cx, key, by_stream);
+        } else if self.results.get(key).is_some_and(|it| it.is_on_its_way(cx)) {
+            confirm(cx, key, false);
         } else {
             self.send_result(cx, key, by_stream);
         }
@@ -174,7 +210,13 @@ impl Server {
         }
         self.result_bytes += frame.len();
         self.result_ends.insert((deadline, key.clone()));
-        let stored = Stored { frame, next_stream: cx.now(), waits_for_stream: false, has_run };
+        let stored = Stored {
+            frame,
+            next_stream: cx.now(),
+            waits_for_stream: false,
+            has_run,
+            transfer: None,
+        };
         self.results.insert(key.clone(), stored);
         cx.wake_at(deadline);
         self.send_result(cx, key, by_stream);
@@ -201,10 +243,15 @@ impl Server {
     fn send_result(&mut self, cx: &mut Context<'_>, key: &Key, by_stream: bool) {
         let Some(result) = self.results.get_mut(key) else { return };
         let fits = cx.send(&key.0, &result.frame).is_ok();
-        if (by_stream || !fits) && !result.waits_for_stream && result.next_stream <= cx.now() {
-            result.waits_for_stream = true;
+        let has_copy =
+            result.transfer.as_ref().is_some_and(|it| it.is_under_way() || it.has_arrived());
+        if has_copy || result.waits_for_stream || result.next_stream > cx.now() {
+            return;
+        }
+        let needs_stream = by_stream || !fits || cx.has_link(&key.0) && cx.has_lossy_path(&key.0);
+        if needs_stream && !result.send_by_stream(cx, &key.0) {
             self.waiting.entry(key.0.clone()).or_default().push_back(key.1);
-            self.send_waiting(cx);
+            cx.wake_at(cx.now());
         }
     }
 
@@ -212,13 +259,11 @@ impl Server {
     fn send_waiting(&mut self, cx: &mut Context<'_>) {
         self.waiting.retain(|member, ids| {
             while let Some(&id) = ids.front() {
-                if let Some(result) = self.results.get_mut(&(member.clone(), id)) {
-                    if cx.send_by_stream(member, &result.frame) == Err(SendError::Busy) {
-                        cx.wake_at(cx.now());
-                        return true;
-                    }
-                    (result.waits_for_stream, result.next_stream) =
-                        (false, cx.now() + STREAM_PAUSE);
+                if let Some(result) = self.results.get_mut(&(member.clone(), id))
+                    && !result.send_by_stream(cx, member)
+                {
+                    cx.wake_at(cx.now());
+                    return true;
                 }
                 ids.pop_front();
             }
@@ -239,6 +284,11 @@ impl Server {
             self.end_running(&key);
         }
         while let Some(entry) = self.result_ends.first().filter(|(end, _)| *end <= now).cloned() {
+            // Nobody waits for it, and it would delay others on a slow link.
+            self.results
+                .get(&entry.1)
+                .and_then(|it| it.transfer.as_ref())
+                .inspect(|it| it.cancel());
             self.drop_result(&entry);
         }
         self.send_waiting(cx);

@@ -5,5 +5,6 @@
 mod extensions;
 mod guard;
 mod joiner;
+mod links;
 mod requests;
 mod support;

@@ -67,3 +67,18 @@ async fn member_cannot_write_the_keys_of_another() {
     }
     assert!(refused > 0);
 }
+
+#[tokio::test(start_paused = true)]
+async fn large_keys_and_requests_share_a_connection() {
+    let (network, authority) = (Network::new(), Authority::new());
+    let nodes = cluster(&network, &authority, &[Mode::Require; 2]).await;
+    nodes[0].on_request("echo", async |request| Ok(request.payload().to_vec()));
+    let opened = async || nodes[1].info().await.unwrap().counters.streams_opened;
+    let before = opened().await;
+    nodes[1].kv().set("large", vec![1; 60_000]).await.unwrap();
+    for len in [4_000; 30].into_iter().chain([600_000]) {
+        assert!(nodes[1].request("n1", "echo", vec![7; len]).await == Ok(vec![7; len]), "{len}");
+    }
+    until(&nodes[0], "it has the data", |it| it.kv().of("n2").is_some()).await;
+    assert!(opened().await - before < 5);
+}

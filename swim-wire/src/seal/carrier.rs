@@ -39,11 +39,18 @@ impl Carrier {
         }
     }
 
-    /// Makes the derived keys of datagrams and streams differ.
-    pub(super) fn label(self) -> u8 {
+    pub(super) fn series(self) -> Series {
         match self {
-            Self::Datagram => 1,
-            Self::Stream | Self::Answer(_) => 2,
+            Self::Datagram => Series::Datagrams,
+            Self::Stream | Self::Answer(_) => Series::Streams,
         }
     }
+}
+
+/// Packets that share a derived key and their sequence numbers. The value is a part of that key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Series {
+    Datagrams = 1,
+    Streams = 2,
+    Chains = 3,
 }

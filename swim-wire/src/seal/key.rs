@@ -8,7 +8,7 @@ use hkdf::Hkdf;
 use sha2::Sha256;
 use zeroize::Zeroizing;
 
-use super::carrier::Carrier;
+use super::carrier::Series;
 use super::cipher::{Algorithm, Cipher};
 use super::error::KeyError;
 use super::header::SessionId;
@@ -101,8 +101,8 @@ impl Key {
     /// Derives the cipher of one session, with HKDF-Expand (RFC 5869). The key is uniformly random,
     /// so HKDF-Extract is not needed. Datagrams and streams have different keys, so a packet of one
     /// carrier cannot be decrypted on the other.
-    pub(super) fn cipher(&self, session: SessionId, carrier: Carrier) -> Cipher {
-        let parts = [self.algorithm.label(), carrier.label()];
+    pub(super) fn cipher(&self, session: SessionId, series: Series) -> Cipher {
+        let parts = [self.algorithm.label(), series as u8];
         self.derive_cipher(&[b"swim seal 1 session", &parts, &session.0])
     }
 

@@ -76,6 +76,7 @@ pub use self::keyring::Keyring;
 #[doc(no_inline)]
 pub use zeroize::Zeroizing;
 
+use self::carrier::Series;
 use self::header::{Aad, Header, Origin, Sealed};
 use self::recv_sessions::RecvSessions;
 use self::send_session::SendSession;
@@ -179,10 +180,32 @@ impl Seal {
     /// # Errors
     /// [`SealError::TooLong`] near 4 GiB, [`SealError::Spent`] when all sessions are used up.
     pub fn seal(&self, carrier: Carrier, packet: &mut BytesMut) -> Result<(), SealError> {
+        self.seal_in(carrier.series(), carrier, packet)
+    }
+
+    /// Like [`seal`](Self::seal), for a further packet on a stream that stays open. `previous` is
+    /// [`Carrier::answer_to`] the packet before it, and the packet is accepted only after that one.
+    ///
+    /// Such a chain needs no replay window beyond its first packet. So any number of other packets
+    /// may overtake it, and it moves no window past them.
+    ///
+    /// # Errors
+    /// As for `seal`.
+    pub fn seal_chained(&self, previous: Carrier, packet: &mut BytesMut) -> Result<(), SealError> {
+        self.seal_in(Series::Chains, previous, packet)
+    }
+
+    #[inline]
+    fn seal_in(
+        &self,
+        series: Series,
+        carrier: Carrier,
+        packet: &mut BytesMut,
+    ) -> Result<(), SealError> {
         loop {
             let Some(sender) = self.sender() else { return Ok(()) };
-            if let Some(counter) = sender.count(carrier) {
-                return sender.seal(carrier, counter, &self.cluster, packet);
+            if let Some(counter) = sender.count(series) {
+                return sender.seal((series, carrier), counter, &self.cluster, packet);
             }
             self.change(|state| match Arc::ptr_eq(&state.sender, &sender) {
                 true => state.begin(),
@@ -204,6 +227,29 @@ impl Seal {
         carrier: Carrier,
         packet: &'p mut [u8],
     ) -> Result<Opened<'p>, OpenError> {
+        self.open_in(carrier.series(), carrier, packet)
+    }
+
+    /// Like [`open`](Self::open), for a packet of [`seal_chained`](Self::seal_chained). The caller
+    /// must have accepted each earlier packet of the stream, and the first one with `open`.
+    ///
+    /// # Errors
+    /// As for `open`. A packet that is replayed or out of order counts as forged.
+    pub fn open_chained<'p>(
+        &self,
+        previous: Carrier,
+        packet: &'p mut [u8],
+    ) -> Result<Opened<'p>, OpenError> {
+        self.open_in(Series::Chains, previous, packet)
+    }
+
+    #[inline]
+    fn open_in<'p>(
+        &self,
+        series: Series,
+        carrier: Carrier,
+        packet: &'p mut [u8],
+    ) -> Result<Opened<'p>, OpenError> {
         if !is_sealed(packet) {
             return match self.mode() {
                 Mode::Require => Err(OpenError::Plain),
@@ -219,13 +265,18 @@ impl Seal {
         if own {
             return Err(OpenError::Reflected);
         }
-        self.sessions(carrier).check(&header)?;
+        let has_window = series != Series::Chains;
+        if has_window {
+            self.sessions(carrier).check(&header)?;
+        }
         let aad = Aad::new(&header.to_bytes(), carrier.question(), &self.cluster);
-        let cipher = key.cipher(header.session, carrier);
+        let cipher = key.cipher(header.session, series);
         if !cipher.open(header.counter, aad.bytes(), text, tag) {
             return Err(OpenError::Forged);
         }
-        self.sessions(carrier).take(&header)?;
+        if has_window {
+            self.sessions(carrier).take(&header)?;
+        }
         Ok(Opened { packet: text, key: Some(header.key) })
     }
 

@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use bytes::BytesMut;
 
-use super::carrier::Carrier;
+use super::carrier::{Carrier, Series};
 use super::cipher::Cipher;
 use super::error::SealError;
 use super::header::{Aad, HEADER_LEN, Header, OVERHEAD, Origin, SessionId};
@@ -15,6 +15,9 @@ use super::key_id::KeyId;
 /// three days. If all packets had 16 MiB, one key would encrypt 2^48 AES blocks. An attacker could
 /// then distinguish the ciphertext from random bytes with a probability of 2^-33.
 const PACKETS: u64 = 1 << 28;
+/// The first sequence number of chained packets. A chain names a packet by its header, so none of
+/// them may have the header of a packet that starts a chain.
+const FIRST_CHAINED: u32 = 1 << 31;
 
 /// A session that encrypts. Threads can share it.
 pub(super) struct SendSession {
@@ -22,6 +25,7 @@ pub(super) struct SendSession {
     session: SessionId,
     datagrams: Lane,
     streams: Lane,
+    chains: Lane,
 }
 
 /// Key and sequence numbers of one carrier. Streams are slower than datagrams. If both shared their
@@ -36,34 +40,37 @@ struct Lane {
 impl SendSession {
     pub(super) fn new(key: &Key, origin: Origin, number: u16) -> Self {
         let session = SessionId::new(origin, number);
-        let lane = |carrier| Lane { cipher: key.cipher(session, carrier), next: AtomicU64::new(0) };
-        let (datagrams, streams) = (lane(Carrier::Datagram), lane(Carrier::Stream));
-        Self { key: key.id(), session, datagrams, streams }
+        let lane = |series| Lane { cipher: key.cipher(session, series), next: AtomicU64::new(0) };
+        let [datagrams, streams, chains] =
+            [Series::Datagrams, Series::Streams, Series::Chains].map(lane);
+        Self { key: key.id(), session, datagrams, streams, chains }
     }
 
     pub(super) fn key(&self) -> KeyId {
         self.key
     }
 
-    fn lane(&self, carrier: Carrier) -> &Lane {
-        match carrier {
-            Carrier::Datagram => &self.datagrams,
-            Carrier::Stream | Carrier::Answer(_) => &self.streams,
+    fn lane(&self, series: Series) -> &Lane {
+        match series {
+            Series::Datagrams => &self.datagrams,
+            Series::Streams => &self.streams,
+            Series::Chains => &self.chains,
         }
     }
 
     /// Returns a new sequence number, or `None` when the session is used up.
-    pub(super) fn count(&self, carrier: Carrier) -> Option<u32> {
-        let counter = self.lane(carrier).next.fetch_add(1, Relaxed);
+    pub(super) fn count(&self, series: Series) -> Option<u32> {
+        let counter = self.lane(series).next.fetch_add(1, Relaxed);
         // The cast is lossless: the number is below 2^28.
-        (counter < PACKETS).then_some(counter as u32)
+        let first = if series == Series::Chains { FIRST_CHAINED } else { 0 };
+        (counter < PACKETS).then(|| first + counter as u32)
     }
 
     /// Encrypts in place. The content moves to make room for the header, which costs a twentieth of
     /// the encryption.
     pub(super) fn seal(
         &self,
-        carrier: Carrier,
+        (series, carrier): (Series, Carrier),
         counter: u32,
         cluster: &str,
         packet: &mut BytesMut,
@@ -78,13 +85,13 @@ impl SendSession {
         packet[..HEADER_LEN].copy_from_slice(&header);
         let (text, tag) = packet[HEADER_LEN..].split_at_mut(len);
         let aad = Aad::new(&header, carrier.question(), cluster);
-        tag.copy_from_slice(&self.lane(carrier).cipher.seal(counter, aad.bytes(), text));
+        tag.copy_from_slice(&self.lane(series).cipher.seal(counter, aad.bytes(), text));
         Ok(())
     }
 
     /// Skips to the last packet of the session.
     #[cfg(test)]
     pub(super) fn wear_out(&self, carrier: Carrier) {
-        self.lane(carrier).next.store(PACKETS - 1, Relaxed);
+        self.lane(carrier.series()).next.store(PACKETS - 1, Relaxed);
     }
 }

@@ -330,3 +330,24 @@ fn cluster_name_limits_match_the_codec() {
 fn mode_names_are_stable() {
     assert_eq!(Mode::ALL.map(Mode::name), ["accept", "send", "require"]);
 }
+
+#[test]
+fn chained_packet_opens_only_after_its_predecessor() {
+    let (one, other) = pair(Algorithm::Aes256Gcm);
+    let mut chain = vec![seal(&one, Carrier::Stream, TEXT)];
+    for at in 0..2_000 {
+        let mut packet = BytesMut::from(TEXT);
+        one.seal_chained(Carrier::answer_to(&chain[at]), &mut packet).unwrap();
+        chain.push(packet);
+    }
+    let open_after = |previous: usize, at: usize| {
+        other.open_chained(Carrier::answer_to(&chain[previous]), &mut chain[at].clone()).map(drop)
+    };
+    assert_eq!([open_after(1_999, 2_000), open_after(0, 1)], [Ok(()), Ok(())]);
+    assert_eq!(
+        [open_after(1, 1), open_after(1, 3)],
+        [Err(OpenError::Forged), Err(OpenError::Forged)]
+    );
+    assert_eq!(open(&other, Carrier::answer_to(&chain[0]), &chain[1]), Err(OpenError::Forged));
+    assert!(open(&other, Carrier::Stream, &chain[0]).is_ok(), "the chain moves no window");
+}

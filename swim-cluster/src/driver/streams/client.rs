@@ -43,7 +43,7 @@ impl OutboundStreams {
             // The slot of the stream must become free even if the transport panics.
             let result = match catch_future(timeout(stream.timeout, exchanged)).await {
                 Some(ended) => ended.unwrap_or(Err(Failure::Timeout(stream.timeout))),
-                None => Err(std::io::Error::other("the transport panicked").into()),
+                None => Err(Failure::panic()),
             };
             let end = Input::StreamEnd(stream.id, result.map_err(|failure| failure.for_core()));
             // An error means that the driver has ended.
@@ -63,7 +63,7 @@ impl OutboundStreams {
     /// Reports a stream as failed without opening it, because the host has lost the node's address.
     pub(crate) fn refuse(&mut self, stream: OutboundStream) {
         while self.tasks.try_join_next().is_some() {}
-        let failure = Failure::Connect(std::io::ErrorKind::AddrNotAvailable.into());
+        let failure = Failure::lost_address();
         let inputs = self.exchange.inputs.clone();
         self.tasks.spawn(async move {
             let _ = inputs.send(Input::StreamEnd(stream.id, Err(failure.for_core()))).await;
@@ -82,12 +82,7 @@ async fn send_and_receive(
     (to, wanted): (SocketAddr, OutboundStream),
     packet: BytesMut,
 ) -> Result<(), Failure> {
-    let connected = timeout(CONNECT_TIMEOUT, transport.connect(to)).await;
-    // The address must be free as soon as the driver ends.
-    drop(transport);
-    let connected = connected.map_err(|_| Failure::ConnectTimeout)?;
-    let mut stream = connected.map_err(|error| exchange.connect_failure(error))?;
-    exchange.meter.streams_opened.one();
+    let mut stream = exchange.connect(transport, to).await?;
     exchange.write(&mut stream, packet, wanted.is_watch).await?;
     let large =
         if wanted.is_unvalidated { &exchange.large_requests } else { &exchange.large_answers };

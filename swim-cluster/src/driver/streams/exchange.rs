@@ -1,6 +1,7 @@
 //! Writes packets to streams and describes their failures, for both directions.
 
 use std::io;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,10 +10,11 @@ use swim_node::{FailureKind, StreamFailure};
 use swim_transport::{BacklogFull, Shortage};
 use tokio::io::AsyncWriteExt as _;
 use tokio::sync::{Semaphore, mpsc, oneshot};
+use tokio::time::timeout;
 
 use crate::diagnostics::meter::Meter;
 use crate::diagnostics::shortage::ShortageLog;
-use crate::driver::dyn_transport::BoxStream;
+use crate::driver::dyn_transport::{BoxStream, DynTransport};
 use crate::driver::input::Input;
 use crate::driver::streams::frame::{self, ReadError, Received};
 
@@ -39,6 +41,19 @@ impl Exchange {
     ) -> Self {
         let [large_requests, large_answers] = [frame::MAX_LARGE_READS; 2].map(Semaphore::new);
         Self { meter, shortages, inputs, large_requests, large_answers }
+    }
+
+    /// Opens a stream. It drops `transport`, whose address must be free as soon as the driver ends.
+    pub(super) async fn connect(
+        &self,
+        transport: Arc<dyn DynTransport>,
+        to: SocketAddr,
+    ) -> Result<BoxStream, Failure> {
+        let connected = timeout(CONNECT_TIMEOUT, transport.connect(to)).await;
+        let connected = connected.map_err(|_| Failure::ConnectTimeout)?;
+        let stream = connected.map_err(|error| self.connect_failure(error))?;
+        self.meter.streams_opened.one();
+        Ok(stream)
     }
 
     /// Returns the failure for an error of `connect`, and notes a shortage.
@@ -110,6 +125,15 @@ fn refusal_hint(error: &io::Error) -> &'static str {
 }
 
 impl Failure {
+    pub(super) fn panic() -> Self {
+        io::Error::other("the transport panicked").into()
+    }
+
+    /// The failure of a stream that is not opened, because the host has lost the node's address.
+    pub(super) fn lost_address() -> Self {
+        Self::Connect(io::ErrorKind::AddrNotAvailable.into())
+    }
+
     pub(super) fn for_core(&self) -> StreamFailure {
         let kind = match self {
             Self::Connect(error) | Self::Stream(error) | Self::Read(ReadError::Io(error)) => {

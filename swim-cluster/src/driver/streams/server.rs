@@ -12,16 +12,19 @@ use tokio::time::{sleep, timeout};
 use tracing::Instrument as _;
 
 use crate::driver::dyn_transport::{BoxStream, DynTransport};
-use crate::driver::input::Input;
+use crate::driver::input::{Input, LinkInput};
 use crate::driver::now;
 use crate::driver::streams::exchange::{Exchange, Failure};
 use crate::driver::streams::frame;
+use crate::driver::streams::minimum_rate::MinimumRate;
 
 /// Timeout for the first byte of an inbound stream. The first byte of an honest peer usually
 /// arrives before the stream is accepted. After a loss, it is retransmitted within this time.
 const FIRST_BYTE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Timeout for the whole request on an inbound stream.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+/// Further time for each byte from a host of members, which must so sustain 32 kbit/s.
+const MEMBER_TIME_PER_BYTE: Duration = Duration::from_micros(250);
 /// Timeout of a whole exchange: all members of a large cluster over a slow link.
 const EXCHANGE_TIMEOUT: Duration = Duration::from_secs(20);
 /// Interval at which waiting streams are checked when nothing else happens.
@@ -51,14 +54,24 @@ type Watch = (BoxStream, Duration);
 async fn serve(
     exchange: &Exchange,
     mut stream: BoxStream,
-    from: SocketAddr,
+    (from, is_member): (SocketAddr, bool),
 ) -> Result<Option<Watch>, Failure> {
-    let read = frame::read(&mut stream, &exchange.large_requests, FIRST_BYTE_TIMEOUT);
-    let request = timeout(REQUEST_TIMEOUT, read).await;
-    let request = request.map_err(|_| Failure::Timeout(REQUEST_TIMEOUT))??;
+    let time_per_byte = if is_member { MEMBER_TIME_PER_BYTE } else { Duration::ZERO };
+    let read = async {
+        let mut reader = MinimumRate::new(&mut stream, REQUEST_TIMEOUT, time_per_byte);
+        frame::read(&mut reader, &exchange.large_requests, FIRST_BYTE_TIMEOUT).await
+    };
+    // An unknown peer must not wait longer for the permit of a large packet either.
+    let longest = if is_member { EXCHANGE_TIMEOUT } else { REQUEST_TIMEOUT };
+    let request = timeout(longest, read).await.map_err(|_| Failure::Timeout(longest))??;
     let Some(request) = request else { return Ok(None) };
     let input = |packet, reply| Input::Request { from, packet, reply };
     let Some(Some(answer)) = exchange.pass_on(request, input).await else { return Ok(None) };
+    if let Some(id) = answer.link {
+        // An error means that the driver has ended.
+        let _ = exchange.inputs.send(Input::Link(id, LinkInput::Accepted(stream))).await;
+        return Ok(None);
+    }
     exchange.write(&mut stream, answer.packet, answer.watch.is_some()).await?;
     Ok(answer.watch.map(|lifetime| (stream, lifetime)))
 }
@@ -67,9 +80,9 @@ async fn serve(
 async fn serve_with_timeout(
     exchange: Arc<Exchange>,
     stream: BoxStream,
-    from: SocketAddr,
+    (from, is_member): (SocketAddr, bool),
 ) -> Option<Watch> {
-    let served = timeout(EXCHANGE_TIMEOUT, serve(&exchange, stream, from)).await;
+    let served = timeout(EXCHANGE_TIMEOUT, serve(&exchange, stream, (from, is_member))).await;
     served.unwrap_or(Err(Failure::Timeout(EXCHANGE_TIMEOUT))).unwrap_or_else(|failure| {
         exchange.meter.streams_failed.one();
         tracing::debug!(%from, %failure, "an inbound stream failed");
@@ -130,8 +143,8 @@ pub(crate) async fn accept(
             }
         }
         queue.finish(|serving| serving.task.is_finished());
-        queue.serve(now(), |stream, from| {
-            let served = serve_with_timeout(Arc::clone(&exchange), stream, from);
+        queue.serve_by_host(now(), |stream, from, is_member| {
+            let served = serve_with_timeout(Arc::clone(&exchange), stream, (from, is_member));
             Serving { task: tasks.spawn(served.in_current_span()), eviction: None }
         });
         exchange.meter.streams_dropped.add(queue.take_closed());

@@ -1,5 +1,5 @@
-//! The round trip of a small request between two nodes, next to that of a UDP echo. Each side has a
-//! thread of its own.
+//! The round trip of a small request between two nodes, next to that of a UDP echo, and the
+//! rate of large requests. Each side has a thread of its own.
 
 use std::error::Error;
 use std::time::{Duration, Instant};
@@ -8,6 +8,7 @@ use swim_cluster::Node;
 use tokio::net::UdpSocket;
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::oneshot;
+use tokio::task::JoinSet;
 
 type Result<T> = std::result::Result<T, Box<dyn Error + Send + Sync>>;
 
@@ -15,10 +16,15 @@ const PAYLOAD: [u8; 64] = [7; 64];
 /// Round trips of one kind in a row. The kinds take turns, so that both meet the same load.
 const BATCH: usize = 100;
 
+/// Bytes of a large request and of its answer.
+const LARGE: usize = 4_000;
+/// Tasks that send large requests at the same time.
+const CALLERS: usize = 64;
+
 /// Measures requests.
 #[derive(Debug, clap::Parser)]
 pub(crate) struct Arguments {
-    /// Number of turns, each with 100 round trips of both kinds
+    /// Number of turns, each with 100 round trips of both kinds, and 256 large requests
     #[arg(long, default_value_t = 500)]
     turns: usize,
 }
@@ -46,11 +52,27 @@ async fn serve(addresses: oneshot::Sender<[String; 2]>) -> Result<()> {
     Ok(())
 }
 
-/// Returns the round trips of echoes and of requests.
+/// Returns the large requests per second.
+async fn measure_rate(node: &Node, turns: usize) -> Result<f64> {
+    let (started, each, mut callers) = (Instant::now(), 4 * turns, JoinSet::new());
+    for _ in 0..CALLERS {
+        let node = node.clone();
+        callers.spawn(async move {
+            for _ in 0..each {
+                node.request("server", "echo", vec![7; LARGE]).await?;
+            }
+            Result::Ok(())
+        });
+    }
+    callers.join_all().await.into_iter().collect::<Result<()>>()?;
+    Ok((CALLERS * each) as f64 / started.elapsed().as_secs_f64())
+}
+
+/// Returns the round trips of echoes and of requests, and the large requests per second.
 async fn measure(
     addresses: oneshot::Receiver<[String; 2]>,
     turns: usize,
-) -> Result<[Vec<Duration>; 2]> {
+) -> Result<([Vec<Duration>; 2], f64)> {
     let [seed, echo] = addresses.await?;
     let node =
         Node::builder().name("client").bind("127.0.0.1:0".parse()?).join([seed]).spawn().await?;
@@ -71,22 +93,24 @@ async fn measure(
             requests.push(started.elapsed());
         }
     }
+    let rate = measure_rate(&node, turns).await?;
     // An empty datagram ends the server.
     socket.send(&[]).await?;
-    Ok([echoes, requests])
+    Ok(([echoes, requests], rate))
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Result<()> {
     let (sender, addresses) = oneshot::channel();
     std::thread::spawn(move || runtime()?.block_on(serve(sender)));
-    let [echo, request] =
-        runtime()?.block_on(measure(addresses, arguments.turns.max(1)))?.map(|mut times| {
-            times.sort_unstable();
-            times[times.len() / 2].as_secs_f64() * 1e6
-        });
+    let (times, rate) = runtime()?.block_on(measure(addresses, arguments.turns.max(1)))?;
+    let [echo, request] = times.map(|mut times| {
+        times.sort_unstable();
+        times[times.len() / 2].as_secs_f64() * 1e6
+    });
     println!(
         "median round trip: UDP echo {echo:.1} us, request {request:.1} us, ratio {:.2}",
         request / echo
     );
+    println!("requests and answers of {LARGE} bytes, {CALLERS} at a time: {rate:.0} a second");
     Ok(())
 }

@@ -1,0 +1,230 @@
+//! Moves the bytes of links. Each link is a task. The core has their queues, limits and timeouts.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Instant;
+
+use bytes::{Buf as _, BytesMut};
+use swim_node::{LinkAction, LinkId, NodeCore, StreamFailure};
+use swim_wire::{FRAME_HEADER_LEN, decode_frame_header, encode_frame_header};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
+use tokio::sync::{mpsc, oneshot};
+use tokio::task::{AbortHandle, JoinSet};
+use tracing::Instrument as _;
+
+use crate::driver::dyn_transport::{BoxStream, DynTransport};
+use crate::driver::input::{Input, LinkInput};
+use crate::driver::streams::exchange::{Exchange, Failure};
+use crate::driver::streams::frame::ReadError;
+use crate::panics::catch_future;
+
+/// Size limit of a packet on a link, in bytes: four times what a node sends, for other codecs.
+const MAX_PACKET: usize = 128 << 10;
+/// Bytes of waiting packets that are written in one call, and the most that one call reads.
+const BATCH_BYTES: usize = 64 << 10;
+/// Bytes that an idle link keeps for reading.
+const IDLE_BYTES: usize = 4 << 10;
+
+struct Link {
+    task: AbortHandle,
+    /// `None` for an inbound link. The core's window limits the bytes in the channel.
+    packets: Option<mpsc::UnboundedSender<BytesMut>>,
+}
+
+/// The open links in both directions.
+pub(crate) struct Links {
+    exchange: Arc<Exchange>,
+    open: BTreeMap<LinkId, Link>,
+    tasks: JoinSet<()>,
+}
+
+impl Links {
+    pub(crate) fn new(exchange: Arc<Exchange>) -> Self {
+        Self { exchange, open: BTreeMap::new(), tasks: JoinSet::new() }
+    }
+
+    /// Takes the steps that the core asks for. `transport` is `None` while the host lacks the
+    /// node's address.
+    pub(crate) fn pass_on(
+        &mut self,
+        core: &mut NodeCore,
+        transport: Option<&Arc<dyn DynTransport>>,
+    ) {
+        let mut packet = BytesMut::new();
+        while let Some(action) = core.poll_link(&mut packet) {
+            match action {
+                LinkAction::Open(id, to) => {
+                    let (packets, queue) = mpsc::unbounded_channel();
+                    let _ = packets.send(std::mem::take(&mut packet));
+                    let sending =
+                        send(Arc::clone(&self.exchange), transport.cloned(), (id, to), queue);
+                    self.spawn(id, Some(packets), sending);
+                }
+                LinkAction::Write(id) => {
+                    if let Some(Link { packets: Some(packets), .. }) = self.open.get(&id) {
+                        // An error means that the task has reported its end.
+                        let _ = packets.send(std::mem::take(&mut packet));
+                    }
+                }
+                LinkAction::Close(id) => {
+                    if let Some(link) = self.open.remove(&id) {
+                        link.task.abort();
+                    }
+                }
+                _ => {}
+            }
+        }
+    }
+
+    fn spawn(
+        &mut self,
+        id: LinkId,
+        packets: Option<mpsc::UnboundedSender<BytesMut>>,
+        work: impl Future<Output = Result<(), Failure>> + Send + 'static,
+    ) {
+        while self.tasks.try_join_next().is_some() {}
+        let inputs = self.exchange.inputs.clone();
+        let task = async move {
+            let result = catch_future(work).await.unwrap_or_else(|| Err(Failure::panic()));
+            let result: Result<(), StreamFailure> = result.map_err(|failure| failure.for_core());
+            // An error means that the driver has ended.
+            let _ = inputs.send(Input::Link(id, LinkInput::End(result))).await;
+        };
+        let task = self.tasks.spawn(task.in_current_span());
+        self.open.insert(id, Link { task, packets });
+    }
+
+    pub(crate) fn handle(
+        &mut self,
+        core: &mut NodeCore,
+        id: LinkId,
+        input: LinkInput,
+        now: Instant,
+    ) {
+        match input {
+            LinkInput::Accepted(stream) if core.is_link_open(id) => {
+                self.spawn(id, None, receive(Arc::clone(&self.exchange), id, stream));
+            }
+            LinkInput::Accepted(_) => {}
+            LinkInput::Packets(mut packets, reply) => {
+                let mut count = 0;
+                while let Ok(Some(len)) = first_len(&packets) {
+                    if !core.handle_link_packet(now, id, &mut packets[FRAME_HEADER_LEN..len]) {
+                        return;
+                    }
+                    packets.advance(len);
+                    count += 1;
+                }
+                // An error means that the link was closed.
+                let _ = reply.send(count);
+            }
+            LinkInput::Acks(acks) => acks.iter().for_each(|it| core.handle_link_ack(now, id, *it)),
+            LinkInput::End(result) => {
+                self.open.remove(&id);
+                core.handle_link_end(now, id, result);
+            }
+        }
+    }
+
+    pub(crate) async fn close(mut self) {
+        self.tasks.shutdown().await;
+    }
+}
+
+/// Opens a link, and writes its packets until it ends.
+async fn send(
+    exchange: Arc<Exchange>,
+    transport: Option<Arc<dyn DynTransport>>,
+    (id, to): (LinkId, SocketAddr),
+    packets: mpsc::UnboundedReceiver<BytesMut>,
+) -> Result<(), Failure> {
+    let stream = exchange.connect(transport.ok_or_else(Failure::lost_address)?, to).await?;
+    let (reader, writer) = tokio::io::split(stream);
+    tokio::select! {
+        // In a fixed order, so that equal seeds give equal runs.
+        biased;
+        result = read_acks(&exchange, id, reader) => Ok(result?),
+        result = write_packets(&exchange, packets, writer) => Ok(result?),
+    }
+}
+
+async fn write_packets(
+    exchange: &Exchange,
+    mut packets: mpsc::UnboundedReceiver<BytesMut>,
+    mut writer: impl AsyncWrite + Unpin,
+) -> io::Result<()> {
+    while let Some(first) = packets.recv().await {
+        let (mut batch, mut next) =
+            (Vec::with_capacity(FRAME_HEADER_LEN + first.len()), Some(first));
+        while let Some(packet) = next {
+            batch.extend(encode_frame_header(packet.len()).map_err(io::Error::other)?);
+            batch.extend_from_slice(&packet);
+            exchange.meter.stream_bytes_sent.add(packet.len());
+            next = if batch.len() < BATCH_BYTES { packets.try_recv().ok() } else { None };
+        }
+        writer.write_all(&batch).await?;
+        writer.flush().await?;
+    }
+    Ok(())
+}
+
+async fn read_acks(
+    exchange: &Exchange,
+    id: LinkId,
+    mut reader: impl AsyncRead + Unpin,
+) -> io::Result<()> {
+    let mut acks = [0; 64];
+    while let len @ 1.. = reader.read(&mut acks).await? {
+        // An error means that the driver has ended.
+        let _ = exchange.inputs.send(Input::Link(id, LinkInput::Acks(acks[..len].into()))).await;
+    }
+    Ok(())
+}
+
+/// Passes the packets of an inbound link to the driver, as many at a time as have arrived.
+async fn receive(
+    exchange: Arc<Exchange>,
+    id: LinkId,
+    mut stream: BoxStream,
+) -> Result<(), Failure> {
+    // The packet that has opened the link is acknowledged first.
+    let (mut buffer, mut accepted) = (BytesMut::new(), 1_usize);
+    let mut room = IDLE_BYTES;
+    loop {
+        while accepted > 0 {
+            let ack = u8::try_from(accepted).unwrap_or(u8::MAX);
+            stream.write_u8(ack).await?;
+            stream.flush().await?;
+            accepted -= usize::from(ack);
+        }
+        buffer.reserve(room);
+        match (&mut stream).take(BATCH_BYTES as u64).read_buf(&mut buffer).await? {
+            0 => return Ok(()),
+            len => room = (2 * len).clamp(IDLE_BYTES, BATCH_BYTES),
+        }
+        let mut end = 0;
+        while let Some(len) = first_len(&buffer[end..])? {
+            exchange.meter.stream_bytes_received.add(len - FRAME_HEADER_LEN);
+            end += len;
+        }
+        if end > 0 {
+            let (reply, replied) = oneshot::channel();
+            // An error means that the driver has ended, and drops the reply.
+            let _ = exchange
+                .inputs
+                .send(Input::Link(id, LinkInput::Packets(buffer.split_to(end), reply)))
+                .await;
+            let Ok(count) = replied.await else { return Ok(()) };
+            accepted = count;
+        }
+    }
+}
+
+/// Returns the length of the first packet with its header, if all of it is there.
+fn first_len(bytes: &[u8]) -> Result<Option<usize>, ReadError> {
+    let Some(header) = bytes.first_chunk() else { return Ok(None) };
+    let len = FRAME_HEADER_LEN + decode_frame_header(*header, MAX_PACKET)?;
+    Ok((len <= bytes.len()).then_some(len))
+}

@@ -1,0 +1,183 @@
+//! Answers the fetches of others.
+//!
+//! Short answers go by datagram, so they never wait behind a stream. A long answer is sent once:
+//! repeated fetches are ignored while it is under way.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use swim_node::extension::{Context, Transfer};
+use swim_node::swim_core::MemberId;
+
+use crate::fetch::{DATAGRAM_BYTES, is_peer};
+use crate::frame::{Frame, Item, Request};
+use crate::send::Datagrams;
+use crate::store::Store;
+
+/// Bytes from which the rest of an answer takes another stream.
+const STREAM_BYTES: usize = 256 << 10;
+/// Pause before the next try to open a stream.
+const BUSY_PAUSE: Duration = Duration::from_millis(5);
+/// Time after which an answer that found no stream is dropped, and the number of such answers.
+const ANSWER_WAIT: Duration = Duration::from_secs(30);
+const MAX_ANSWERS: usize = 64;
+/// Time after which a node checks whether it is too slow to pass on the data of others.
+const RELAY_CHECK: Duration = Duration::from_millis(1_500);
+/// It is if the answer would take longer than this, and so many times as long as its own fetch. It
+/// may answer several members at a time.
+const SLOW_ANSWER: Duration = Duration::from_secs(8);
+const SLOW_FACTOR: u32 = 16;
+
+/// The members that a peer has asked for, each with the history and the version that it has.
+type Asked = BTreeMap<Arc<str>, (u64, u64)>;
+
+/// A frame with answers that is under way.
+#[derive(Debug)]
+struct Sent {
+    to: MemberId,
+    answered: Asked,
+    transfer: Transfer,
+    len: usize,
+    /// When its progress is checked, if the peer can ask the owners instead.
+    check: Option<Instant>,
+}
+
+/// The answers that wait for a stream, or are under way on one.
+#[derive(Debug, Default)]
+pub(crate) struct Answers {
+    waiting: VecDeque<(MemberId, Asked, Instant)>,
+    sent: Vec<Sent>,
+    /// The latest answers that were left to their owners.
+    cancelled: VecDeque<(MemberId, Asked)>,
+    next: Option<Instant>,
+}
+
+fn answer<'a>(store: &'a Store, request: Request<'a>) -> Option<Item<'a>> {
+    let replica = store.get(request.member)?;
+    let base = if request.history == replica.stamp.history { request.version } else { 0 };
+    (base < replica.stamp.version).then(|| replica.item_since(request.member, base))
+}
+
+impl Answers {
+    /// Sends the short answers, and queues the others.
+    pub(crate) fn handle_fetch(
+        &mut self,
+        cx: &mut Context<'_>,
+        store: &Store,
+        (from, by_stream): (&MemberId, bool),
+        requests: Vec<Request<'_>>,
+    ) {
+        let (mut datagrams, mut long) = (Datagrams::default(), Asked::new());
+        let mut room = if by_stream { 0 } else { DATAGRAM_BYTES };
+        self.sent.retain(|sent| sent.transfer.is_under_way());
+        let sent: Vec<&Sent> = self.sent.iter().filter(|sent| sent.to == *from).collect();
+        for request in requests.into_iter().filter(|request| store.get(request.member).is_some()) {
+            let has = (request.history, request.version);
+            if sent.iter().any(|sent| sent.answered.get(request.member) == Some(&has)) {
+                continue;
+            }
+            if room > 0 {
+                let Some(item) = answer(store, request) else { continue };
+                // Long items use up the room too, which bounds the work for one fetch.
+                room = room.saturating_sub(item.max_len().min(DATAGRAM_BYTES / 4));
+                if Datagrams::fits(cx, &item) {
+                    datagrams.add(cx, from, &item);
+                    continue;
+                }
+            }
+            long.insert(request.member.into(), (request.history, request.version));
+        }
+        datagrams.flush(cx);
+        if let Some((_, asked, _)) = self.waiting.iter_mut().find(|(peer, ..)| peer == from) {
+            asked.append(&mut long);
+        } else if !long.is_empty() && self.waiting.len() < MAX_ANSWERS {
+            self.waiting.push_back((from.clone(), long, cx.now()));
+            self.next = Some(cx.now());
+        }
+    }
+
+    pub(crate) fn next_timeout(&self) -> Option<Instant> {
+        self.sent.iter().filter_map(|sent| sent.check).chain(self.next).min()
+    }
+
+    /// Cancels answers with the data of others if this node is their bottleneck. The peers then ask
+    /// the owners. `own_fetch` is the time in which this node gets such data.
+    pub(crate) fn cancel_slow(&mut self, now: Instant, own_fetch: Duration) {
+        self.sent.retain(|sent| sent.transfer.is_under_way());
+        let limit = SLOW_ANSWER.max(SLOW_FACTOR * own_fetch);
+        for sent in &mut self.sent {
+            let needed = sent.len as f64 * RELAY_CHECK.div_duration_f64(limit);
+            if sent.check.take_if(|due| *due <= now).is_some()
+                && (sent.transfer.acknowledged() as f64) < needed
+            {
+                sent.transfer.cancel();
+                self.cancelled.truncate(MAX_ANSWERS - 1);
+                self.cancelled.push_front((sent.to.clone(), sent.answered.clone()));
+            }
+        }
+    }
+
+    /// Returns true if the owners could give these answers, and the peer has not been left to them
+    /// before. It may not reach them.
+    fn can_leave_to_owners(&self, cx: &Context<'_>, peer: &MemberId, answered: &Asked) -> bool {
+        let cancelled = || self.cancelled.iter().filter(|(to, _)| to == peer);
+        cx.has_link(peer)
+            && answered.iter().all(|(member, has)| {
+                is_peer(cx, &MemberId::from(&**member))
+                    && cancelled().all(|(_, earlier)| earlier.get(member) != Some(has))
+            })
+    }
+
+    /// Sends one frame to each waiting peer for which a stream is free. The peers take turns.
+    pub(crate) fn run(&mut self, cx: &mut Context<'_>, store: &Store) {
+        let now = cx.now();
+        if self.next.is_none_or(|next| next > now) {
+            return;
+        }
+        let mut served = Vec::new();
+        for (peer, mut asked, since) in std::mem::take(&mut self.waiting) {
+            if now - since >= ANSWER_WAIT || !is_peer(cx, &peer) {
+                continue;
+            }
+            if !cx.has_free_stream(&peer) {
+                self.waiting.push_back((peer, asked, since));
+                continue;
+            }
+            let (frame, answered) = next_frame(store, &mut asked);
+            // The peer asks again if this is lost.
+            if let Ok(transfer) = cx.start_transfer(&peer, &frame) {
+                let check =
+                    self.can_leave_to_owners(cx, &peer, &answered).then(|| now + RELAY_CHECK);
+                self.sent.push(Sent {
+                    to: peer.clone(),
+                    answered,
+                    transfer,
+                    len: frame.len(),
+                    check,
+                });
+            }
+            served.extend((!asked.is_empty()).then_some((peer, asked, now)));
+        }
+        self.waiting.extend(served);
+        self.next = (!self.waiting.is_empty()).then(|| now + BUSY_PAUSE);
+    }
+}
+
+/// Removes the members with the least data, and returns their answers with these members.
+fn next_frame(store: &Store, asked: &mut Asked) -> (Vec<u8>, Asked) {
+    let mut members: Vec<Arc<str>> = asked.keys().cloned().collect();
+    members.sort_by_cached_key(|member| store.get(member).map(|it| it.snapshot.size()));
+    let (mut frame, mut answered) = (Frame::Items(None, Vec::new()).encode(), Asked::new());
+    for member in &members {
+        let Some((history, version)) = asked.remove(member) else { continue };
+        if let Some(item) = answer(store, Request { member, history, version }) {
+            item.encode(&mut frame);
+            answered.insert(Arc::clone(member), (history, version));
+        }
+        if frame.len() >= STREAM_BYTES {
+            break;
+        }
+    }
+    (frame, answered)
+}

@@ -1,0 +1,190 @@
+//! The links that members open to this node, and the frames that they have sent in part.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::time::{Duration, Instant};
+
+use swim_core::MemberId;
+
+use super::outbound::{MAX_LINKS, STUCK};
+use super::packet::{CANCEL, CLASSES, LaneId};
+use super::sender::PROGRESS_TIMEOUT;
+use super::types::LinkId;
+use crate::encryption::Carrier;
+
+/// Time that each byte adds to the deadline of a link with an incomplete frame. So the minimum rate
+/// is 1 kbit/s, at which 64 members can share an uplink of 64 kbit/s.
+const TIME_PER_BYTE: Duration = Duration::from_millis(8);
+/// Maximum incomplete frames of a link: one for each size class of ten extensions.
+const MAX_LANES: usize = 30;
+/// Bytes of incomplete frames beyond which the link with the most of them is closed.
+const MAX_BYTES: usize = 256 << 20;
+
+/// The frames that end in a packet, after the ID of their extension.
+pub(crate) type Frames<'a> = (u32, Vec<Cow<'a, [u8]>>);
+
+/// A frame of which a part has arrived.
+struct Incomplete {
+    bytes: Vec<u8>,
+    missing: usize,
+}
+
+pub(crate) struct Receiver {
+    pub(crate) member: MemberId,
+    pub(crate) source: SocketAddr,
+    /// Ties the next encrypted packet to the last one.
+    pub(crate) chain: Carrier,
+    incomplete: BTreeMap<LaneId, Incomplete>,
+    last_packet: Instant,
+    deadline: Instant,
+}
+
+impl Receiver {
+    /// Returns `None` if the packet is malformed.
+    fn read<'a>(&mut self, content: &'a [u8], now: Instant) -> Option<Frames<'a>> {
+        let (lane, mut parts) = LaneId::read(content)?;
+        let earned = self.deadline + TIME_PER_BYTE * u32::try_from(parts.len()).ok()?;
+        let (was_idle, mut frames) = (self.incomplete.is_empty(), Vec::new());
+        while !parts.is_empty() {
+            let (missing, rest) = parts.split_first_chunk()?;
+            let (missing, begun) = (u32::from_be_bytes(*missing), self.incomplete.remove(&lane));
+            if missing == CANCEL {
+                parts = rest;
+                continue;
+            }
+            let (missing, part) = (missing as usize, rest.len().min(missing as usize));
+            let (part, rest) = rest.split_at(part);
+            parts = rest;
+            let mut bytes = match begun {
+                Some(frame) if frame.missing == missing => frame.bytes,
+                None if missing > CLASSES[usize::from(lane.class)] => return None,
+                None if missing == part.len() => {
+                    frames.push(part.into());
+                    continue;
+                }
+                None if self.incomplete.len() < MAX_LANES => Vec::new(),
+                _ => return None,
+            };
+            bytes.extend_from_slice(part);
+            match missing - part.len() {
+                0 => frames.push(bytes.into()),
+                missing => drop(self.incomplete.insert(lane, Incomplete { bytes, missing })),
+            }
+        }
+        (self.last_packet, self.deadline) = (now, now + PROGRESS_TIMEOUT);
+        if !was_idle && !self.incomplete.is_empty() {
+            self.deadline = self.deadline.min(earned);
+        }
+        Some((lane.extension, frames))
+    }
+
+    fn bytes(&self) -> usize {
+        self.incomplete.values().map(|frame| frame.bytes.len()).sum()
+    }
+}
+
+#[derive(Default)]
+pub(crate) struct InboundLinks {
+    receivers: BTreeMap<LinkId, Receiver>,
+    /// Bytes of their incomplete frames.
+    bytes: usize,
+    /// Connections that the caller is to close.
+    pub(crate) closed: Vec<LinkId>,
+    accepted: u64,
+    /// No timeout is due before this time.
+    next_timeout: Option<Instant>,
+}
+
+impl InboundLinks {
+    /// Adds the link of a member, in place of its former one. Returns `None` if all places are busy.
+    pub(crate) fn accept(
+        &mut self,
+        (member, source): (MemberId, SocketAddr),
+        chain: Carrier,
+        now: Instant,
+    ) -> Option<LinkId> {
+        self.remove(&member);
+        if self.receivers.len() >= MAX_LINKS {
+            let rank = |it: &Receiver| (!it.incomplete.is_empty(), it.last_packet);
+            let (&id, victim) = self.receivers.iter().min_by_key(|(_, it)| rank(it))?;
+            if !victim.incomplete.is_empty() && now - victim.last_packet < STUCK {
+                return None;
+            }
+            self.close(id);
+        }
+        self.accepted += 1;
+        let id = LinkId { is_inbound: true, number: self.accepted };
+        let (incomplete, deadline) = (BTreeMap::new(), now + PROGRESS_TIMEOUT);
+        let receiver = Receiver { member, source, chain, incomplete, last_packet: now, deadline };
+        self.receivers.insert(id, receiver);
+        self.next_timeout.get_or_insert(deadline);
+        Some(id)
+    }
+
+    pub(crate) fn is_open(&self, id: LinkId) -> bool {
+        self.receivers.contains_key(&id)
+    }
+
+    pub(crate) fn get_mut(&mut self, id: LinkId) -> Option<&mut Receiver> {
+        self.receivers.get_mut(&id)
+    }
+
+    /// Reads the content of a packet. Returns `None` if it is malformed.
+    pub(crate) fn read<'a>(
+        &mut self,
+        id: LinkId,
+        content: &'a [u8],
+        now: Instant,
+    ) -> Option<Frames<'a>> {
+        let receiver = self.receivers.get_mut(&id)?;
+        self.bytes -= receiver.bytes();
+        let frames = receiver.read(content, now);
+        self.bytes += receiver.bytes();
+        if self.bytes > MAX_BYTES
+            && let Some((&largest, _)) = self.receivers.iter().max_by_key(|(_, it)| it.bytes())
+        {
+            self.close(largest);
+        }
+        frames
+    }
+
+    /// Returns true if a part of a frame of this member and extension has arrived.
+    pub(crate) fn is_receiving(&self, from: &MemberId, extension: u32) -> bool {
+        let receiver = self.receivers.values().find(|it| it.member == *from);
+        receiver.is_some_and(|it| it.incomplete.keys().any(|lane| lane.extension == extension))
+    }
+
+    pub(crate) fn close(&mut self, id: LinkId) {
+        if let Some(receiver) = self.receivers.remove(&id) {
+            self.bytes -= receiver.bytes();
+            self.closed.push(id);
+        }
+    }
+
+    pub(crate) fn close_if(&mut self, is_over: impl Fn(&Receiver) -> bool) {
+        let over = self.receivers.iter().filter(|(_, it)| is_over(it)).map(|(id, _)| *id);
+        for id in over.collect::<Vec<_>>() {
+            self.close(id);
+        }
+    }
+
+    pub(crate) fn remove(&mut self, member: &MemberId) {
+        self.close_if(|it| it.member == *member);
+    }
+
+    pub(super) fn close_idle(&mut self, time: Duration, now: Instant) {
+        self.close_if(|it| it.incomplete.is_empty() && now - it.last_packet >= time);
+    }
+
+    pub(super) fn next_timeout(&self) -> Option<Instant> {
+        self.next_timeout
+    }
+
+    pub(super) fn handle_timeout(&mut self, now: Instant) {
+        if self.next_timeout.is_some_and(|due| due <= now) {
+            self.close_if(|it| it.deadline <= now);
+            self.next_timeout = self.receivers.values().map(|it| it.deadline).min();
+        }
+    }
+}

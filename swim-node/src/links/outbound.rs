@@ -1,0 +1,209 @@
+//! The links that this node opens.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::net::SocketAddr;
+use std::time::{Duration, Instant};
+
+use swim_core::MemberId;
+
+use super::packet::LaneId;
+use super::sender::Sender;
+use super::transfer::Tracker;
+use super::types::LinkId;
+use crate::encryption::Carrier;
+
+/// Maximum number of links. Both directions together take a quarter of the usual 1,024 descriptors.
+pub(super) const MAX_LINKS: usize = 128;
+/// Time without progress after which a link with frames gives its place to a new one.
+pub(super) const STUCK: Duration = Duration::from_secs(5);
+
+/// A packet for the node to encode.
+pub(crate) enum Step<'a> {
+    Open(LinkId, SocketAddr, MemberId),
+    /// The content of the packet, and its place in the chain of encrypted packets.
+    Write(LinkId, &'a [u8], &'a mut Carrier),
+}
+
+#[derive(Default)]
+pub(crate) struct OutboundLinks {
+    senders: BTreeMap<MemberId, Sender>,
+    /// The members whose links may have a packet to send.
+    ready: VecDeque<MemberId>,
+    /// Connections that the caller is to close.
+    pub(crate) closed: Vec<LinkId>,
+    opened: u64,
+    /// No timeout is due before this time.
+    next_timeout: Option<Instant>,
+    /// The content of the packet at hand; kept to reuse its memory.
+    content: Vec<u8>,
+}
+
+impl OutboundLinks {
+    /// Returns true if [`send`](Self::send) may be called with a frame of `len` bytes.
+    pub(crate) fn has_room(
+        &self,
+        to: &MemberId,
+        (extension, len): (u32, usize),
+        now: Instant,
+    ) -> bool {
+        match self.senders.get(to) {
+            Some(sender) => sender.queue.has_room(LaneId::of(extension, len)),
+            None => self.senders.len() < MAX_LINKS || self.victim(now).is_some(),
+        }
+    }
+
+    /// Returns the member of the link that was idle longest, or else of the one stuck longest.
+    fn victim(&self, now: Instant) -> Option<&MemberId> {
+        let rank = |sender: &Sender| (!sender.queue.is_empty(), sender.last_progress);
+        let (member, sender) = self.senders.iter().min_by_key(|(_, sender)| rank(sender))?;
+        (sender.queue.is_empty() || now - sender.last_progress >= STUCK).then_some(member)
+    }
+
+    pub(crate) fn send(
+        &mut self,
+        (to, address): (&MemberId, SocketAddr),
+        (extension, frame): (u32, &[u8]),
+        tracker: Tracker,
+        now: Instant,
+    ) {
+        if self.senders.len() >= MAX_LINKS
+            && !self.senders.contains_key(to)
+            && let Some(victim) = self.victim(now).cloned()
+        {
+            self.remove(&victim);
+        }
+        let sender = self.senders.entry(to.clone()).or_insert_with(|| Sender::new(address, now));
+        if sender.queue.is_empty() {
+            sender.last_progress = now;
+        }
+        sender.queue.push(extension, frame, tracker);
+        self.wake(to.clone());
+    }
+
+    /// Notes that the packets or the timeouts of a link have changed.
+    fn wake(&mut self, member: MemberId) {
+        let due = self.senders.get(&member).map(Sender::next_timeout);
+        self.next_timeout = self.next_timeout.into_iter().chain(due).min();
+        if self.ready.back() != Some(&member) {
+            self.ready.push_back(member);
+        }
+    }
+
+    /// Returns true if a frame to this member has not been acknowledged.
+    pub(crate) fn is_sending_to(&self, member: &MemberId) -> bool {
+        self.senders.get(member).is_some_and(|sender| !sender.queue.is_empty())
+    }
+
+    pub(crate) fn next_step(&mut self, now: Instant) -> Option<Step<'_>> {
+        loop {
+            let member = self.ready.front()?;
+            if let Some(sender) = self.senders.get_mut(member) {
+                if sender.next_packet(now, &mut self.content).is_some() {
+                    break;
+                }
+                let may_connect = sender.connection.is_none() && sender.retry_at.is_none();
+                if may_connect && !sender.queue.is_empty() {
+                    self.opened += 1;
+                    let id = LinkId { is_inbound: false, number: self.opened };
+                    sender.connect(id, now);
+                    return Some(Step::Open(id, sender.address, member.clone()));
+                }
+            }
+            self.ready.pop_front();
+        }
+        let connection = self.senders.get_mut(self.ready.front()?)?.connection.as_mut()?;
+        Some(Step::Write(connection.id, &self.content, &mut connection.chain))
+    }
+
+    fn find(&mut self, id: LinkId) -> Option<(&MemberId, &mut Sender)> {
+        let has_id = |sender: &Sender| sender.connection.as_ref().is_some_and(|it| it.id == id);
+        self.senders.iter_mut().find(|(_, sender)| has_id(sender))
+    }
+
+    /// Sets the start of the chain of encrypted packets.
+    pub(crate) fn set_chain(&mut self, id: LinkId, chain: Carrier) {
+        if let Some(connection) = self.find(id).and_then(|(_, it)| it.connection.as_mut()) {
+            connection.chain = chain;
+        }
+    }
+
+    pub(crate) fn acknowledge(&mut self, id: LinkId, packets: usize, now: Instant) {
+        let Some((member, sender)) = self.find(id) else { return };
+        let member = member.clone();
+        if sender.acknowledge(packets, now) {
+            self.wake(member);
+        } else {
+            self.disconnect(id, now);
+        }
+    }
+
+    /// Closes a connection. Returns true if it had frames, which then wait for the next one.
+    pub(crate) fn disconnect(&mut self, id: LinkId, now: Instant) -> bool {
+        let Some((member, sender)) = self.find(id) else { return false };
+        let (member, has_frames) = (member.clone(), !sender.queue.is_empty());
+        if has_frames {
+            sender.disconnect(now);
+            self.closed.push(id);
+            self.wake(member);
+        } else {
+            self.remove(&member);
+        }
+        has_frames
+    }
+
+    /// Replaces all connections, because this node has another address.
+    pub(crate) fn reconnect_all(&mut self, now: Instant) {
+        let connections = self.senders.values().filter_map(|sender| sender.connection.as_ref());
+        for id in connections.map(|connection| connection.id).collect::<Vec<_>>() {
+            self.disconnect(id, now);
+        }
+    }
+
+    /// Moves the link to a member, if that has another address now.
+    pub(crate) fn set_address(&mut self, member: &MemberId, address: SocketAddr, now: Instant) {
+        if let Some(sender) = self.senders.get_mut(member).filter(|it| it.address != address) {
+            sender.address = address;
+            self.closed.extend(sender.disconnect(now));
+            self.wake(member.clone());
+        }
+    }
+
+    /// Closes the link to a member, and drops its frames.
+    pub(crate) fn remove(&mut self, member: &MemberId) {
+        let connection = self.senders.remove(member).and_then(|sender| sender.connection);
+        self.closed.extend(connection.map(|connection| connection.id));
+    }
+
+    fn remove_if(&mut self, is_over: impl Fn(&Sender) -> bool) {
+        self.senders.retain(|_, sender| {
+            let is_over = is_over(sender);
+            self.closed.extend(sender.connection.as_ref().filter(|_| is_over).map(|it| it.id));
+            !is_over
+        });
+    }
+
+    pub(super) fn close_idle(&mut self, time: Duration, now: Instant) {
+        self.remove_if(|sender| sender.queue.is_empty() && now - sender.last_progress >= time);
+    }
+
+    pub(super) fn next_timeout(&self) -> Option<Instant> {
+        self.next_timeout
+    }
+
+    pub(super) fn handle_timeout(&mut self, now: Instant) {
+        if self.next_timeout.is_none_or(|due| due > now) {
+            return;
+        }
+        self.remove_if(|sender| sender.end() <= now);
+        for (member, sender) in &mut self.senders {
+            self.closed.extend(sender.check_silence(now));
+            if sender.retry_at.take_if(|due| *due <= now).is_some() {
+                self.ready.push_back(member.clone());
+            }
+        }
+        self.next_timeout = self.senders.values().map(Sender::next_timeout).min();
+        if self.senders.is_empty() {
+            self.content = Vec::new();
+        }
+    }
+}

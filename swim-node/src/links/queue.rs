@@ -1,0 +1,152 @@
+//! The frames to one member. Each stays here until the member has acknowledged all of it.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::Bound::{Excluded, Unbounded};
+
+use bytes::BufMut as _;
+
+use super::packet::{CANCEL, LaneId, PART_HEADER};
+use super::transfer::Tracker;
+
+/// Unsent bytes from which a lane takes no further frame, for each size class.
+const LANE_BYTES: [usize; 3] = [256 << 10, 512 << 10, 2 << 20];
+/// Bytes that a frame counts beside its own, for its place in the queue.
+const FRAME_COST: usize = 128;
+/// Number of times that a frame starts again after the member has received a part of it.
+const MAX_RESTARTS: u8 = 3;
+
+struct Queued {
+    bytes: Vec<u8>,
+    sent: usize,
+    restarts: u8,
+    tracker: Tracker,
+}
+
+impl Queued {
+    fn cost(&self) -> usize {
+        self.bytes.len() - self.sent + FRAME_COST
+    }
+}
+
+#[derive(Default)]
+struct Lane {
+    /// The frames whose last part is in flight.
+    sent: VecDeque<Queued>,
+    /// Only the first of these can be partly sent.
+    unsent: VecDeque<Queued>,
+    /// The sum of their costs.
+    unsent_bytes: usize,
+}
+
+/// The effect of a packet once it is acknowledged.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Receipt {
+    lane: LaneId,
+    /// Number of frames that end in the packet.
+    ended: usize,
+    /// Bytes of the next frame that have been sent up to the end of the packet.
+    begun: usize,
+}
+
+#[derive(Default)]
+pub(super) struct Queue {
+    /// No lane is empty.
+    lanes: BTreeMap<LaneId, Lane>,
+    last_turn: LaneId,
+}
+
+impl Queue {
+    pub(super) fn is_empty(&self) -> bool {
+        self.lanes.is_empty()
+    }
+
+    pub(super) fn has_room(&self, id: LaneId) -> bool {
+        self.lanes.get(&id).is_none_or(|lane| lane.unsent_bytes < LANE_BYTES[usize::from(id.class)])
+    }
+
+    pub(super) fn push(&mut self, extension: u32, frame: &[u8], tracker: Tracker) {
+        let lane = self.lanes.entry(LaneId::of(extension, frame.len())).or_default();
+        let queued = Queued { bytes: frame.to_vec(), sent: 0, restarts: 0, tracker };
+        lane.unsent_bytes += queued.cost();
+        lane.unsent.push_back(queued);
+    }
+
+    /// Replaces `out` by the content of the next packet, with about `room` bytes at most.
+    pub(super) fn next_packet(&mut self, room: usize, out: &mut Vec<u8>) -> Option<Receipt> {
+        loop {
+            let later = self.lanes.range((Excluded(self.last_turn), Unbounded));
+            let (&id, _) = later.chain(&self.lanes).find(|(_, lane)| !lane.unsent.is_empty())?;
+            self.last_turn = id;
+            let lane = self.lanes.get_mut(&id)?;
+            out.clear();
+            id.write(out);
+            let (ended, begun) = lane.write_parts(room, out);
+            if ended > 0 || begun > 0 {
+                return Some(Receipt { lane: id, ended, begun });
+            }
+            // All its frames were cancelled.
+            if lane.sent.is_empty() {
+                self.lanes.remove(&id);
+            }
+        }
+    }
+
+    pub(super) fn acknowledge(&mut self, Receipt { lane: id, ended, begun }: Receipt) {
+        let Some(lane) = self.lanes.get_mut(&id) else { return };
+        for frame in lane.sent.drain(..ended).filter(|frame| frame.sent == frame.bytes.len()) {
+            frame.tracker.replace_acknowledged(frame.sent);
+            frame.tracker.record_arrival();
+        }
+        match lane.sent.front().or(lane.unsent.front()) {
+            Some(next) => _ = next.tracker.replace_acknowledged(begun),
+            None => drop(self.lanes.remove(&id)),
+        }
+    }
+
+    /// Starts all frames again, for a new connection. Earlier receipts are void.
+    pub(super) fn rewind(&mut self) {
+        self.lanes.retain(|_, lane| {
+            lane.sent.append(&mut lane.unsent);
+            std::mem::swap(&mut lane.sent, &mut lane.unsent);
+            lane.unsent.retain_mut(|frame| {
+                frame.sent = 0;
+                frame.restarts += u8::from(frame.tracker.replace_acknowledged(0) > 0);
+                frame.restarts <= MAX_RESTARTS && !frame.tracker.is_cancelled()
+            });
+            lane.unsent_bytes = lane.unsent.iter().map(Queued::cost).sum();
+            !lane.unsent.is_empty()
+        });
+    }
+}
+
+impl Lane {
+    /// Appends parts to a packet. Returns the fields `ended` and `begun` of its receipt.
+    fn write_parts(&mut self, room: usize, out: &mut Vec<u8>) -> (usize, usize) {
+        let mut ended = 0;
+        while out.len() + PART_HEADER < room
+            && let Some(mut frame) = self.unsent.pop_front()
+        {
+            self.unsent_bytes -= frame.cost();
+            if !frame.tracker.is_cancelled() {
+                let rest = &frame.bytes[frame.sent..];
+                out.put_u32(rest.len() as u32);
+                let len = rest.len().min(room - out.len());
+                out.put_slice(&rest[..len]);
+                frame.sent += len;
+                if frame.sent < frame.bytes.len() {
+                    let begun = frame.sent;
+                    self.unsent_bytes += frame.cost();
+                    self.unsent.push_front(frame);
+                    return (ended, begun);
+                }
+            } else if frame.sent > 0 {
+                out.put_u32(CANCEL);
+            } else {
+                continue;
+            }
+            self.sent.push_back(frame);
+            ended += 1;
+        }
+        (ended, 0)
+    }
+}

@@ -1,0 +1,53 @@
+//! Limits the unacknowledged bytes of a link to what its path carries in a fraction of a second.
+//!
+//! The buffers of a socket hold megabytes. On a slow path, a small frame would wait there for
+//! minutes.
+
+use std::time::Duration;
+
+const INITIAL: usize = 32 << 10;
+const MIN: usize = 16 << 10;
+/// Half of what a QUIC connection may have in flight, so that its other streams pass.
+const MAX: usize = 512 << 10;
+/// Time that packets may spend in queues, beyond one further round trip.
+const QUEUE_DELAY: Duration = Duration::from_millis(300);
+const PACKETS_PER_WINDOW: usize = 8;
+const MAX_PACKET: usize = 32 << 10;
+
+#[derive(Debug)]
+pub(super) struct Window {
+    size: usize,
+    in_flight: usize,
+    /// The most bytes that were in flight. A window that is not used does not grow.
+    peak: usize,
+    shortest_delay: Duration,
+}
+
+impl Default for Window {
+    fn default() -> Self {
+        Self { size: INITIAL, in_flight: 0, peak: 0, shortest_delay: Duration::MAX }
+    }
+}
+
+impl Window {
+    /// Returns the bytes that the next packet may have, or `None` if the window is full.
+    pub(super) fn room(&self) -> Option<usize> {
+        (self.in_flight < self.size).then(|| MAX_PACKET.min(self.size / PACKETS_PER_WINDOW))
+    }
+
+    pub(super) fn record_sent(&mut self, len: usize) {
+        self.in_flight += len;
+        self.peak = self.peak.max(self.in_flight);
+    }
+
+    /// Doubles the window in each round trip that uses it, and halves it in each slow one.
+    pub(super) fn record_ack(&mut self, len: usize, delay: Duration) {
+        self.shortest_delay = self.shortest_delay.min(delay);
+        if delay > 2 * self.shortest_delay + QUEUE_DELAY {
+            self.size = self.size.saturating_sub(len / 2).max(MIN);
+        } else if self.size < 2 * self.peak {
+            self.size = MAX.min(self.size + len);
+        }
+        self.in_flight -= len;
+    }
+}

@@ -1,0 +1,204 @@
+//! The inputs and outputs of [links](crate::Config::links), and the checks of their packets.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use bytes::BytesMut;
+use swim_core::{GossipMessage, MemberId, MemberState, MemberUpdate, Reason, has_restarted};
+use swim_wire::{ExtensionFrame, Messages};
+
+use crate::encryption::{Carrier, Plaintext};
+use crate::env::Env;
+use crate::event::Event;
+use crate::extension::{LINKS, announcement};
+use crate::guard::packet::{Packet, Via};
+use crate::links::outbound::Step;
+use crate::links::packet::{Addressee, NUMBER};
+use crate::links::types::{LinkAction, LinkId};
+use crate::node::NodeCore;
+use crate::transport::StreamFailure;
+
+/// Time after its join for which a node opens each link with its own record, because gossip may not
+/// have reached the member.
+const INTRODUCTION_TIME: Duration = Duration::from_secs(10);
+
+/// Calls for a node with [`Config::links`](crate::Config::links).
+impl NodeCore {
+    /// Returns the next step for a link, and replaces the contents of `out` by its packet. Call it
+    /// until it returns `None`, whenever you call [`poll_transmit`](Self::poll_transmit).
+    pub fn poll_link(&mut self, out: &mut BytesMut) -> Option<LinkAction> {
+        loop {
+            let Self { env, outbox, .. } = self;
+            let links = &mut env.links;
+            if let Some(id) = links.outbound.closed.pop().or_else(|| links.inbound.closed.pop()) {
+                return Some(LinkAction::Close(id));
+            }
+            let failed = match links.outbound.next_step(env.now)? {
+                Step::Write(id, content, chain) => {
+                    out.clear();
+                    outbox.codec().start(out);
+                    outbox.codec().append_frame(ExtensionFrame::new(NUMBER, "", content), out);
+                    if env.encryption.encrypt_chained(*chain, out, &mut env.counters) {
+                        *chain = Carrier::answer_to(out);
+                        return Some(LinkAction::Write(id));
+                    }
+                    id
+                }
+                Step::Open(id, address, member) => {
+                    if self.write_opening(&member, out) {
+                        self.env.links.outbound.set_chain(id, Carrier::answer_to(out));
+                        return Some(LinkAction::Open(id, address));
+                    }
+                    id
+                }
+            };
+            self.env.links.outbound.disconnect(failed, self.env.now);
+        }
+    }
+
+    /// Writes the first packet of a link. Returns false if it must not be sent.
+    fn write_opening(&mut self, to: &MemberId, out: &mut BytesMut) -> bool {
+        let (env, codec) = (&mut self.env, self.outbox.codec());
+        let Some(member) = env.protocol.member(to) else { return false };
+        let own = env.protocol.local_member();
+        out.clear();
+        codec.start(out);
+        if env.has_joined_within(INTRODUCTION_TIME) && own.state == MemberState::Alive {
+            let update = MemberUpdate {
+                id: own.id.clone(),
+                state: own.state,
+                incarnation: own.incarnation,
+                address: Some(own.address),
+                metadata: Some(own.metadata.clone()),
+            };
+            codec.append(&GossipMessage::Gossip { updates: vec![update] }, out);
+        }
+        let mut content = Vec::new();
+        Addressee { name: to.as_str(), incarnation: member.incarnation }.write(&mut content);
+        codec.append_frame(ExtensionFrame::new(NUMBER, own.id.as_str(), &content), out);
+        env.encryption.encrypt(Carrier::Stream, out, &mut env.counters)
+    }
+
+    /// Handles a byte that has come back on a link of this node. It is a number of packets.
+    pub fn handle_link_ack(&mut self, now: Instant, id: LinkId, packets: u8) {
+        self.input(now, |Self { env, .. }| {
+            env.links.outbound.acknowledge(id, packets.into(), env.now);
+        });
+    }
+
+    /// Handles the end of a link in either direction.
+    pub fn handle_link_end(&mut self, now: Instant, id: LinkId, result: Result<(), StreamFailure>) {
+        self.input(now, |Self { env, .. }| {
+            env.links.inbound.close(id);
+            let has_frames = env.links.outbound.disconnect(id, env.now);
+            match result {
+                Err(failure) if failure.is_shortage() => env.links.close_idle(env.now),
+                Err(failure) if has_frames => {
+                    env.counters.streams_failed += 1;
+                    log!(DEBUG, failure = %failure.reason.why, "a link failed");
+                }
+                _ => {}
+            }
+        });
+    }
+
+    /// Closes the links that are not in use. Call it when the process has run out of descriptors.
+    pub fn close_idle_links(&mut self, now: Instant) {
+        self.input(now, |Self { env, .. }| env.links.close_idle(env.now));
+    }
+
+    /// Returns true if the node has [accepted](crate::Answer::link) this link, and not closed it.
+    pub fn is_link_open(&self, id: LinkId) -> bool {
+        self.env.links.inbound.is_open(id)
+    }
+
+    /// Handles a packet on a link that the node has [accepted](crate::Answer::link). If it returns
+    /// true, acknowledge the packet. If not, close the stream.
+    pub fn handle_link_packet(&mut self, now: Instant, id: LinkId, packet: &mut [u8]) -> bool {
+        self.input(now, |node| {
+            if node.is_link_open(id) && node.read_link_packet(id, packet).is_none() {
+                node.env.counters.streams_failed += 1;
+                node.env.links.inbound.close(id);
+            }
+            node.is_link_open(id)
+        })
+    }
+
+    /// Checks a packet like one on a stream of its own, and passes its frames to the extensions.
+    fn read_link_packet(&mut self, id: LinkId, bytes: &mut [u8]) -> Option<()> {
+        let Self { env, guard, outbox, view, extensions, .. } = self;
+        let link = env.links.inbound.get_mut(id)?;
+        let (source, member) = (link.source, link.member.clone());
+        let chain = std::mem::replace(&mut link.chain, Carrier::answer_to(bytes));
+        let packet = &mut Packet::new(Via::Request, source, bytes.len());
+        guard.check_source(env, packet).ok()?;
+        let plaintext = guard.decoder.decrypt_chained(env, (source, chain), bytes).ok()?;
+        let (mut copies, mut messages) = (Vec::new(), Messages::default());
+        guard.decoder.decode(env, (source, plaintext), &mut copies, &mut messages).ok()?;
+        guard.member_of(env, packet, member.as_str())?;
+        let mut is_valid = true;
+        Arc::clone(outbox.codec()).decode_frames(plaintext.packet, &mut |frame| {
+            if frame.extension != NUMBER || !is_valid {
+                return;
+            }
+            let Some((extension, frames)) = env.links.inbound.read(id, frame.payload, env.now)
+            else {
+                is_valid = false;
+                return;
+            };
+            for frame in frames {
+                let parts = (&mut *env, &mut *outbox, view.members());
+                extensions.handle_link_frame(
+                    parts,
+                    &member,
+                    ExtensionFrame::new(extension, "", &frame),
+                );
+            }
+        });
+        is_valid.then_some(())
+    }
+
+    /// Returns true if a packet opens a link. Notes its member if this node accepts the link.
+    pub(super) fn read_opening(&mut self, packet: &mut Packet, plaintext: Plaintext<'_>) -> bool {
+        let (env, mut is_opening) = (&self.env, false);
+        self.outbox.codec().decode_frames(plaintext.packet, &mut |frame| {
+            if frame.extension != NUMBER {
+                return;
+            }
+            is_opening = true;
+            // A frame for the former process may have had its effect there, such as a request.
+            let is_for_this_process = Addressee::read(frame.payload).is_some_and(|to| {
+                let own = env.protocol.local_member();
+                to.name == own.id.as_str() && !has_restarted(to.incarnation, own.incarnation)
+            });
+            if is_for_this_process {
+                packet.link_from = self.guard.member_of(env, packet, frame.from).cloned();
+            }
+        });
+        is_opening
+    }
+}
+
+/// Closes or moves the links of the members in the events, from the position `first` on.
+pub(super) fn follow_members(env: &mut Env, first: usize) {
+    if !env.links.is_enabled {
+        return;
+    }
+    for event in env.events.iter().skip(first) {
+        let Event::Member(event) = event else { continue };
+        let name = MemberId::from(event.name.as_str());
+        match env.protocol.member(&name) {
+            Some(member)
+                if member.state.is_live()
+                    && event.reason != Reason::Restarted
+                    && announcement::has(member, LINKS) =>
+            {
+                env.links.outbound.set_address(&name, member.address, env.now);
+            }
+            _ => {
+                env.links.outbound.remove(&name);
+                env.links.inbound.remove(&name);
+            }
+        }
+    }
+}
