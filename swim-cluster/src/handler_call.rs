@@ -5,6 +5,7 @@ use std::fmt::Write as _;
 use std::sync::{Arc, Weak};
 
 use swim_core::Decline;
+use tokio::sync::Notify;
 
 use crate::shared::NodeContext;
 
@@ -39,20 +40,55 @@ impl From<HandlerError> for Refusal {
     }
 }
 
+/// The effect of `Node::leave` in a handler. The leave cannot wait for a call that waits for it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum OnLeave {
+    /// `leave` returns at once, and the handler gives its answer.
+    Answer,
+    /// The call counts as failed, and `leave` returns when the node has stopped. Handlers that were
+    /// written for release 0.3.0 may end the process then.
+    Wait,
+}
+
+struct Call {
+    node: Weak<NodeContext>,
+    on_leave: OnLeave,
+    leaves: Arc<Notify>,
+}
+
 tokio::task_local! {
-    /// The node whose handler runs.
-    static NODE: Weak<NodeContext>;
+    static CALL: Call;
 }
 
 /// Awaits the call of a handler of this node.
 pub(crate) async fn run(
-    node: Weak<NodeContext>,
-    call: impl Future<Output = Result<Vec<u8>, impl Into<HandlerError>>>,
+    (node, on_leave): (Weak<NodeContext>, OnLeave),
+    call: impl Future<Output = Result<Vec<u8>, impl Into<HandlerError>>> + Send + 'static,
 ) -> Result<Vec<u8>, Refusal> {
-    NODE.scope(node, call).await.map_err(|error| error.into().into())
+    let leaves = Arc::new(Notify::new());
+    let call = async move { call.await.map_err(|error| Refusal::from(error.into())) };
+    let mut call = Box::pin(CALL.scope(Call { node, on_leave, leaves: Arc::clone(&leaves) }, call));
+    tokio::select! {
+        // In a fixed order, so that equal seeds give equal runs.
+        biased;
+        result = &mut call => result,
+        () = leaves.notified() => {
+            tokio::spawn(call);
+            Err(Refusal::Declined(Decline::Failed))
+        }
+    }
 }
 
-/// Returns true if the caller is a handler of this node.
-pub(crate) fn is_inside(node: &Arc<NodeContext>) -> bool {
-    NODE.try_with(|it| it.as_ptr() == Arc::as_ptr(node)).unwrap_or(false)
+/// Notes that the caller leaves. Returns `None` unless it is a handler of this node.
+pub(crate) fn note_leave(node: &Arc<NodeContext>) -> Option<OnLeave> {
+    let note = |call: &Call| {
+        if call.node.as_ptr() != Arc::as_ptr(node) {
+            return None;
+        }
+        if call.on_leave == OnLeave::Wait {
+            call.leaves.notify_one();
+        }
+        Some(call.on_leave)
+    };
+    CALL.try_with(note).ok().flatten()
 }

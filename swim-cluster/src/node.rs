@@ -274,14 +274,17 @@ impl Node {
     /// - Extensions end their [unfinished work](Extension::has_unfinished_work).
     /// - A join gets a second for its answer.
     ///
-    /// **In a handler of this node, the call returns as soon as the leave has begun**, because the
-    /// leave waits for that handler's answer. Wait for [`stopped`](Self::stopped) elsewhere before
-    /// you exit.
+    /// **In a handler of [`handle_requests`](Self::handle_requests) or
+    /// [`handle_queries`](Self::handle_queries), the call returns as soon as the leave has begun**,
+    /// because the leave waits for that handler's answer. Wait for [`stopped`](Self::stopped)
+    /// elsewhere before you exit. In a handler of [`on_request`](Self::on_request) or
+    /// [`on_query`](Self::on_query), it returns when the node has stopped, and the asking member gets
+    /// a failure in place of the answer.
     ///
     /// # Errors
     /// The node stopped before it had left.
     pub async fn leave(&self) -> Result<(), Stopped> {
-        if handler_call::is_inside(&self.context) {
+        if handler_call::note_leave(&self.context) == Some(handler_call::OnLeave::Answer) {
             self.call(NodeCore::leave).await?;
             // The handler may drop the last handle.
             let node = self.clone();

@@ -1,6 +1,6 @@
 //! Requests from one member to another, and their handlers.
 
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
 use swim_core::Decline;
@@ -10,10 +10,9 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 use tracing::Instrument as _;
 
-use crate::handler_call::{self, HandlerError, Refusal};
+use crate::handler_call::Refusal;
 use crate::handler_queues::HandlerQueues;
 use crate::panics::{catch, catch_future};
-use crate::shared::NodeContext;
 
 /// Maximum calls of one handler at a time. As many further requests wait.
 const MAX_CALLS: usize = 256;
@@ -93,16 +92,14 @@ impl<R: Reporter> Drop for Call<R> {
 }
 
 /// Calls a handler for each request of a queue.
-pub(crate) fn run<F, Fut, E>(
-    node: Weak<NodeContext>,
+pub(crate) fn run<F, Fut>(
     queue: mpsc::Receiver<Arc<IncomingRequest>>,
     mut handler: F,
     reporter: impl Reporter,
 ) -> impl Future<Output = ()> + Send
 where
     F: FnMut(Request) -> Fut + Send,
-    Fut: Future<Output = Result<Vec<u8>, E>> + Send + 'static,
-    E: Into<HandlerError> + 'static,
+    Fut: Future<Output = Result<Vec<u8>, Refusal>> + Send + 'static,
 {
     let (mut queue, mut calls) = (Queue(queue, reporter), JoinSet::new());
     async move {
@@ -110,7 +107,6 @@ where
             let deadline = Instant::from_std(request.deadline);
             if deadline > Instant::now() {
                 let result = catch(|| handler(Request(Arc::clone(&request))));
-                let result = result.map(|call| handler_call::run(node.clone(), call));
                 let call = Call(Some(request), queue.1.clone());
                 calls.spawn(answer(call, result, deadline).in_current_span());
             }

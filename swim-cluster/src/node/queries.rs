@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use crate::driver::Command;
 use crate::error::{BroadcastError, Stopped};
-use crate::handler_call::{self, HandlerError};
+use crate::handler_call::{self, HandlerError, OnLeave};
 use crate::node::Node;
 use crate::queries::handlers;
 use crate::queries::received::{QueryStream, ReceivedQuery};
@@ -172,7 +172,7 @@ impl Node {
         F: FnOnce(ReceivedQuery) -> Fut + Clone + Send + 'static,
         Fut: Future<Output = Result<Vec<u8>, HandlerError>> + Send + 'static,
     {
-        self.add_query_handler(name.into(), move |query| handler.clone()(query))
+        self.add_query_handler(name.into(), OnLeave::Answer, move |query| handler.clone()(query))
     }
 
     /// Like [`handle_queries`](Self::handle_queries), for a function that is not cloned and fails
@@ -182,10 +182,15 @@ impl Node {
         F: FnMut(ReceivedQuery) -> Fut + Send + 'static,
         Fut: Future<Output = Result<Vec<u8>, Decline>> + Send + 'static,
     {
-        self.add_query_handler(name.into(), handler)
+        self.add_query_handler(name.into(), OnLeave::Wait, handler)
     }
 
-    fn add_query_handler<F, Fut, E>(&self, name: String, mut handler: F) -> JoinHandle<()>
+    fn add_query_handler<F, Fut, E>(
+        &self,
+        name: String,
+        on_leave: OnLeave,
+        mut handler: F,
+    ) -> JoinHandle<()>
     where
         F: FnMut(ReceivedQuery) -> Fut + Send + 'static,
         Fut: Future<Output = Result<Vec<u8>, E>> + Send + 'static,
@@ -193,7 +198,7 @@ impl Node {
     {
         let queue = self.outputs.query_handlers.upgrade().map(|handlers| handlers.add(name));
         let node = Arc::downgrade(&self.context);
-        let handler = move |query| handler_call::run(node.clone(), handler(query));
+        let handler = move |query| handler_call::run((node.clone(), on_leave), handler(query));
         self.spawn_handler(queue.map(|queue| handlers::run(queue, handler)))
     }
 }

@@ -10,7 +10,7 @@ use tokio::task::JoinHandle;
 
 use crate::driver::Command;
 use crate::driver::request_router::NewRequest;
-use crate::handler_call::HandlerError;
+use crate::handler_call::{self, HandlerError, OnLeave};
 use crate::node::Node;
 use crate::requests::{self, Outcome, Reporter, Request};
 
@@ -92,7 +92,9 @@ impl Node {
         F: FnOnce(Request) -> Fut + Clone + Send + 'static,
         Fut: Future<Output = Result<Vec<u8>, HandlerError>> + Send + 'static,
     {
-        self.add_request_handler(name.into(), move |request| handler.clone()(request))
+        self.add_request_handler(name.into(), OnLeave::Answer, move |request| {
+            handler.clone()(request)
+        })
     }
 
     /// Like [`handle_requests`](Self::handle_requests), for a function that is not cloned and fails
@@ -102,10 +104,15 @@ impl Node {
         F: FnMut(Request) -> Fut + Send + 'static,
         Fut: Future<Output = Result<Vec<u8>, Decline>> + Send + 'static,
     {
-        self.add_request_handler(name.into(), handler)
+        self.add_request_handler(name.into(), OnLeave::Wait, handler)
     }
 
-    fn add_request_handler<F, Fut, E>(&self, name: String, handler: F) -> JoinHandle<()>
+    fn add_request_handler<F, Fut, E>(
+        &self,
+        name: String,
+        on_leave: OnLeave,
+        mut handler: F,
+    ) -> JoinHandle<()>
     where
         F: FnMut(Request) -> Fut + Send + 'static,
         Fut: Future<Output = Result<Vec<u8>, E>> + Send + 'static,
@@ -113,7 +120,8 @@ impl Node {
     {
         let queue = self.outputs.request_handlers.upgrade().map(|handlers| handlers.add(name));
         let (node, commands) = (Arc::downgrade(&self.context), self.commands.downgrade());
-        self.spawn_handler(queue.map(|queue| requests::run(node, queue, handler, commands)))
+        let handler = move |request| handler_call::run((node.clone(), on_leave), handler(request));
+        self.spawn_handler(queue.map(|queue| requests::run(queue, handler, commands)))
     }
 }
 
