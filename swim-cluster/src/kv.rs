@@ -149,7 +149,7 @@ impl Kv {
     /// Returns the error that [`update`](Self::update) would return now, and changes no key.
     #[doc(hidden)]
     pub async fn check(&self, batch: Batch) -> Result<(), KvError> {
-        Ok(self.call(move |replicator, cx| replicator.check(cx, &batch)).await??)
+        self.call(move |replicator, cx| replicator.check(cx, &batch)).await?.map_err(refusal)
     }
 
     /// Returns the data of a member, or `None` if it has written nothing. The data of a member that

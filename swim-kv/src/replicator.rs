@@ -86,6 +86,9 @@ impl Replicator {
     /// Returns the error that [`write`](Self::write) would return now, and changes no key.
     #[doc(hidden)]
     pub fn check(&mut self, cx: &Context<'_>, batch: &Batch) -> Result<(), WriteError> {
+        if cx.is_closing() {
+            return Err(WriteError::Leaving);
+        }
         Owner::check(cx, &mut self.store, batch)
     }
 

@@ -96,6 +96,8 @@ impl Leave {
     ) {
         let Step::Finishing { since, next_check } = &mut self.step else { return };
         let (now, end) = (env.now, *since + self.work_time);
+        // The last writes need time to reach other members, also while a handler hangs.
+        env.is_closing |= now + self.work_time / 4 >= end;
         let awaits_join = now < *since + JOIN_TIMEOUT && joiner.delays_leave(env);
         if now < end && (has_work || awaits_join) {
             if *next_check <= now {
