@@ -16,6 +16,10 @@ use crate::instance::KEY_PREFIX;
 use crate::listing::{Host, Listing};
 use crate::selection::Policy;
 
+/// Time after the join after which the catalog answers with the services that it has. The members
+/// that had the others may be gone for good.
+const MAX_FIRST_FETCH: Duration = Duration::from_secs(300);
+
 /// Time after an isolation in which the others can refute the deaths that this member has declared.
 const RETURN_TIME: Duration = Duration::from_secs(3);
 
@@ -38,7 +42,10 @@ pub(crate) async fn run(
     let (kv, mut members, mut shown) = (node.kv(), node.watch(), Shown::default());
     let (mut keys, mut is_synced) = (kv.subscribe(), false);
     members.mark_changed();
-    let mut synced = std::pin::pin!(kv.synced());
+    let mut synced = std::pin::pin!(async {
+        node.joined().await?;
+        tokio::time::timeout(MAX_FIRST_FETCH, kv.synced()).await.unwrap_or(Ok(()))
+    });
     loop {
         let mut has_new_members = false;
         tokio::select! {

@@ -54,7 +54,9 @@ pub(crate) struct FirstFetch {
     missing: BTreeMap<Arc<str>, Stamp>,
     /// The members of the sample that have not answered.
     silent: BTreeSet<MemberId>,
-    /// The members that have died since the first question.
+    /// The members that were peers during the wait. The deaths of others cost no keys.
+    peers: BTreeSet<MemberId>,
+    /// The peers that have died since the first question.
     dead: BTreeSet<MemberId>,
 }
 
@@ -87,15 +89,24 @@ impl FirstFetch {
 
     /// Handles the change of another member.
     pub(crate) fn handle_member(&mut self, cx: &Context<'_>, event: &MemberEvent) {
+        if self.is_done() && !cx.peers().is_empty() {
+            return;
+        }
+        let member = MemberId::from(event.name.as_str());
+        if cx.peers().binary_search(&member).is_ok() {
+            self.peers.insert(member.clone());
+        }
         if !self.is_synced() {
-            let member = MemberId::from(event.name.as_str());
             if !event.state.is_some_and(MemberState::is_live) {
                 self.silent.remove(&member);
             }
-            if event.kind == EventKind::Died {
-                self.dead.insert(member);
+            if event.kind == EventKind::Died && self.peers.contains(&member) {
+                self.dead.insert(member.clone());
             } else if event.kind != EventKind::Forgotten || event.reason.is_removal() {
                 self.dead.remove(&member);
+            }
+            if event.kind == EventKind::Forgotten {
+                self.peers.remove(&member);
             }
         }
         if cx.peers().is_empty() {

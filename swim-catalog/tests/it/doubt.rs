@@ -49,6 +49,22 @@ async fn survivor_drops_the_dead_while_another_is_healthy() {
     assert_eq!(names.map(|name| count_records(survivor, name)), [2, 0, 1]);
 }
 
+#[tokio::test(start_paused = true)]
+async fn joiner_without_its_peers_answers_in_the_end() {
+    let network = Network::new();
+    let (_nodes, _catalogs) = cluster(&network, 2).await;
+    network.set_delay(address(3), SECOND / 100);
+    let joiner = node(&network, 3, "n3").await;
+    joiner.joined().await.unwrap();
+    (1..=2).for_each(|old| network.cut(address(old), address(3)));
+    let catalog = Catalog::start(&joiner, None).await;
+    catalog.register(Service::new("web", 80)).await.unwrap();
+    sleep(290 * SECOND).await;
+    assert!(!catalog.summary().synced);
+    sleep(20 * SECOND).await;
+    assert_eq!(count_records(&catalog, "web.service.swim."), 1);
+}
+
 async fn start_seed(network: &Network, number: u8, boot_epoch: u32, folder: &Path) -> Node {
     let builder =
         Node::builder().name(format!("n{number}")).data_dir(folder.join(number.to_string()));

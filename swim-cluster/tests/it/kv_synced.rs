@@ -113,3 +113,26 @@ async fn cluster_that_starts_together_is_synced() {
         }
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn deaths_of_members_without_keys_do_not_count() {
+    let (network, mut nodes) = (Network::new(), Vec::new());
+    for number in 1..=2 {
+        nodes.push(builder(&network, number).spawn().await.unwrap());
+    }
+    let mut others = Vec::new();
+    for number in 3..=5 {
+        others.push(builder(&network, number).kv(None).spawn().await.unwrap());
+    }
+    sleep(SECOND / 20).await;
+    network.cut(addr(1), addr(2));
+    sleep(SECOND).await;
+    for other in others {
+        other.abort().await;
+    }
+    sleep(3 * SECOND).await;
+    network.heal_all();
+    for node in &nodes {
+        assert!(is_synced_within(node, 60 * SECOND).await, "{}", node.name());
+    }
+}
