@@ -19,7 +19,7 @@ use crate::frame::{Frame, Heads};
 use crate::repair::partner;
 use crate::replica::Stamp;
 use crate::send::send;
-use crate::tree::Tree;
+use crate::tree::{Reach, Tree};
 
 /// Pause between two questions. Most peers do not know a new member at first.
 const ASK_INTERVAL: Duration = Duration::from_millis(100);
@@ -31,7 +31,8 @@ const QUICK_ASKS: u32 = 4;
 /// Number of questions after which a silent member of the sample is passed over. They take half a
 /// minute, in which membership finds the members that this node is cut off from.
 const MAX_SAMPLE_ASKS: u32 = 15;
-const SAMPLE: usize = 8;
+/// Number of peers up to which the sample has all of them.
+const FEW_PEERS: usize = 16;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 enum Step {
@@ -182,10 +183,18 @@ impl FirstFetch {
             (MAX_ASK_INTERVAL.min(ASK_INTERVAL * factor), asks.saturating_add(1))
         };
         self.step = Step::Asking { due: cx.now() + pause, asks };
-        if asks <= QUICK_ASKS {
-            self.silent = if asks == QUICK_ASKS { sample(cx) } else { BTreeSet::new() };
+        if asks <= 1 {
+            self.silent.clear();
         }
-        let partner = partner(cx, tree).filter(|it| !self.silent.contains(it));
+        let partner = partner(cx, tree);
+        if asks < QUICK_ASKS {
+            partner.iter().for_each(|peer| ask(cx, peer));
+            return self.silent.extend(partner);
+        }
+        if asks == QUICK_ASKS {
+            self.silent.extend(partner.clone().into_iter().chain(further_sample(cx, tree)));
+        }
+        let partner = partner.filter(|it| !self.silent.contains(it));
         partner.iter().chain(&self.silent).for_each(|peer| ask(cx, peer));
     }
 }
@@ -194,9 +203,12 @@ fn ask(cx: &mut Context<'_>, peer: &MemberId) {
     send(cx, peer, &Frame::Buckets(Vec::new()).encode());
 }
 
-/// Returns peers whose names lie far apart, because members that start together have similar ones.
-fn sample(cx: &mut Context<'_>) -> BTreeSet<MemberId> {
-    let step = cx.peers().len().div_ceil(SAMPLE).max(1);
-    let first = cx.random() as usize % step;
-    cx.peers().iter().skip(first).step_by(step).cloned().collect()
+/// Returns the peers that the sample has beside the partners of the first questions. With QUIC, each
+/// may cost a connection, so a large cluster adds only members of other zones.
+fn further_sample(cx: &Context<'_>, tree: &Tree) -> Vec<MemberId> {
+    if cx.peers().len() <= FEW_PEERS {
+        return cx.peers().to_vec();
+    }
+    let children = tree.children(Reach::All).into_iter().map(|(member, _)| member);
+    children.filter(|member| tree.is_in_other_zone(member)).cloned().collect()
 }
