@@ -10,6 +10,8 @@ mod clones;
 mod cluster;
 mod connections;
 mod coordination;
+#[cfg(feature = "kv")]
+mod delivery;
 mod dns;
 mod encrypted_traffic;
 mod equal_seeds;
