@@ -272,7 +272,7 @@ impl Node {
     /// - The last write of keys reaches up to three members, which pass it on. Further writes fail
     ///   once no handler runs.
     /// - Extensions end their [unfinished work](Extension::has_unfinished_work).
-    /// - A join gets a second for its answer.
+    /// - A join gets a second for its answer, and so do frames on links for their way.
     ///
     /// **In a handler of [`handle_requests`](Self::handle_requests) or
     /// [`handle_queries`](Self::handle_queries), the call returns as soon as the leave has begun**,

@@ -18,6 +18,8 @@ use crate::join::Joiner;
 const LAST_ROUNDS: u32 = 2;
 /// Longest time that a leave waits for the answer to a join request.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(1);
+/// The same for frames on links that no extension waits for. Their member may be frozen.
+const LINKS_TIMEOUT: Duration = Duration::from_secs(1);
 /// The end of the time limit that is kept for the leave message, and after that for the caller to
 /// close its sockets and files.
 const MESSAGE_TIME: Duration = Duration::from_millis(400);
@@ -99,7 +101,8 @@ impl Leave {
         // The last writes need time to reach other members, also while a handler hangs.
         env.is_closing |= now + self.work_time / 4 >= end;
         let awaits_join = now < *since + JOIN_TIMEOUT && joiner.delays_leave(env);
-        if now < end && (has_work || awaits_join) {
+        let awaits_links = now < *since + LINKS_TIMEOUT && env.links.outbound.has_frames();
+        if now < end && (has_work || awaits_join || awaits_links) {
             if *next_check <= now {
                 *next_check = end.min(now + CHECK_INTERVAL);
             }

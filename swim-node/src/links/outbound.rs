@@ -94,6 +94,11 @@ impl OutboundLinks {
         self.senders.get(member).is_some_and(|sender| !sender.queue.is_empty())
     }
 
+    /// Returns true if any frame has not been acknowledged.
+    pub(crate) fn has_frames(&self) -> bool {
+        self.senders.values().any(|sender| !sender.queue.is_empty())
+    }
+
     pub(crate) fn next_step(&mut self, now: Instant) -> Option<Step<'_>> {
         loop {
             let member = self.ready.front()?;
