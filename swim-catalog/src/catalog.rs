@@ -17,15 +17,19 @@ use tokio::time::{Instant, timeout, timeout_at};
 use crate::error::CatalogError;
 use crate::follower;
 use crate::index::Index;
-use crate::instance::{Instance, KEY_PREFIX, encode};
-use crate::listing::Listings;
-use crate::registry::{CheckState, Registry};
+use crate::instance::{Instance, InstanceInfo};
+use crate::listing::{Listing, Listings};
+use crate::record::{encode_plain, key};
+use crate::registry::{CheckState, OwnService, Registry};
 use crate::selection::{Policy, Selection};
 use crate::service::Service;
 use crate::sources::{Sources, check_count};
 use crate::status::Status;
 use crate::storage::{Disk, Reports};
 use crate::watch::Watch;
+
+/// Maximum bytes of the reason of a maintenance.
+const MAX_REASON: usize = 512;
 
 /// The services of all members. Clones are handles to the same catalog. The last one ends the
 /// checks, and until then the node keeps running.
@@ -66,6 +70,9 @@ pub struct Summary {
     /// Problems with this member's stored services. `GET /v1/services` lists them.
     #[serde(default)]
     pub storage_problems: usize,
+    /// Services whose instances are all on dead members.
+    #[serde(default)]
+    pub lost: usize,
 }
 
 impl Catalog {
@@ -88,6 +95,8 @@ impl Catalog {
 
         let shared = Arc::clone(&sources);
         tasks.spawn(async move { shared.registry.publish_statuses().await });
+        let shared = Arc::clone(&sources);
+        tasks.spawn(async move { shared.remove_critical().await });
         // The reports come first, so that no service is published without its status.
         let (shared, (done, restored)) = (Arc::clone(&sources), oneshot::channel());
         tasks.spawn(async move {
@@ -128,8 +137,7 @@ impl Catalog {
     #[doc(hidden)]
     pub fn check_size(services: &[Service], limits: Limits) -> Result<(), CatalogError> {
         check_count(services.len())?;
-        let entry =
-            |it: &Service| (format!("{KEY_PREFIX}{}", it.id()), encode(it, Status::Passing));
+        let entry = |it: &Service| (key(it.id()), encode_plain(it));
         limits.check(services.iter().map(entry)).map_err(|it| CatalogError::Invalid(it.to_string()))
     }
 
@@ -175,7 +183,32 @@ impl Catalog {
     /// # Errors
     /// There is none with this ID. After [`CatalogError::NotStored`], the change applies.
     pub async fn set_maintenance(&self, id: &str, is_on: bool) -> Result<(), CatalogError> {
-        self.complete(|sources| sources.set_maintenance(id.to_owned(), is_on)).await
+        let reason = is_on.then(String::new);
+        self.complete(|sources| sources.set_maintenance(id.to_owned(), reason)).await
+    }
+
+    /// Starts a [maintenance](Self::set_maintenance) with a reason, which all members show.
+    ///
+    /// # Errors
+    /// Those of [`set_maintenance`](Self::set_maintenance), or the reason has more than 512 bytes.
+    pub async fn start_maintenance(&self, id: &str, reason: &str) -> Result<(), CatalogError> {
+        let reason = Some(checked_reason(reason)?);
+        self.complete(|sources| sources.set_maintenance(id.to_owned(), reason)).await
+    }
+
+    /// Takes all services of this member out of all answers, also those that are added later. `None`
+    /// ends that, and leaves each service's own maintenance. It lasts across restarts.
+    ///
+    /// # Errors
+    /// The reason has more than 512 bytes. After [`CatalogError::NotStored`], the change applies.
+    pub async fn set_host_maintenance(&self, reason: Option<&str>) -> Result<(), CatalogError> {
+        let reason = reason.map(checked_reason).transpose()?;
+        self.complete(|sources| sources.set_host_maintenance(reason)).await
+    }
+
+    /// Returns the reason of the maintenance of this whole member, which may be empty.
+    pub fn host_maintenance(&self) -> Option<String> {
+        self.0.sources.registry.host_maintenance()
     }
 
     /// Stores the latest reports, and a maintenance that is not stored yet. The catalog does that
@@ -214,7 +247,50 @@ impl Catalog {
     /// This member has no such service, cannot read its stored ones, or the service has no TTL
     /// check.
     pub fn report(&self, id: &str, outcome: Result<String, String>) -> Result<(), CatalogError> {
-        self.0.sources.report(id, outcome)
+        match outcome {
+            Ok(output) => self.report_status(id, Status::Passing, &output),
+            Err(output) => self.report_status(id, Status::Critical, &output),
+        }
+    }
+
+    /// Like [`report`](Self::report), with the status passing, warning or critical.
+    ///
+    /// # Errors
+    /// Those of [`report`](Self::report), or the status is another one.
+    pub fn report_status(
+        &self,
+        id: &str,
+        status: Status,
+        output: &str,
+    ) -> Result<(), CatalogError> {
+        let (sources, status) = (&self.0.sources, checked_result(status)?);
+        sources.registry.report(id, status, output).map_err(|error| sources.explain(error))
+    }
+
+    /// Like [`report_status`](Self::report_status), for the one check with this
+    /// [ID](crate::Check::id). Returns the ID of its service.
+    ///
+    /// # Errors
+    /// This member has no such check, cannot read its stored services, or it is no TTL check.
+    pub fn report_to_check(
+        &self,
+        check_id: &str,
+        status: Status,
+        output: &str,
+    ) -> Result<String, CatalogError> {
+        let (sources, status) = (&self.0.sources, checked_result(status)?);
+        let reported = sources.registry.report_to_check(check_id, status, output);
+        reported.map_err(|error| sources.explain(error))
+    }
+
+    /// Returns the running services of this member, sorted by ID.
+    pub fn own_services(&self) -> Vec<OwnService> {
+        self.0.sources.registry.own_services(None)
+    }
+
+    /// Returns a running service of this member.
+    pub fn own_service(&self, id: &str) -> Option<OwnService> {
+        self.0.sources.registry.own_services(Some(id)).pop()
     }
 
     /// Returns the checks of a service of this member.
@@ -230,15 +306,49 @@ impl Catalog {
 
     /// Returns the instances of a service on live members, healthy or not, sorted by member and ID.
     /// Each call decodes them, so [`watch`](Self::watch) is better than frequent calls.
+    ///
+    /// Only [`infos`](Self::infos) has the instances with a host name or without a port.
     pub fn instances(&self, service: &str) -> Vec<Arc<Instance>> {
-        self.listings(Some(service)).map(|it| Arc::new(it.instance())).collect()
+        self.listings(Some(service)).filter_map(|it| it.instance()).map(Arc::new).collect()
+    }
+
+    /// Returns the instances of one service or of all on live members, also those with a host name
+    /// or without a port. They are sorted by service, member and ID.
+    pub fn infos(&self, service: Option<&str>) -> Vec<InstanceInfo> {
+        self.listings(service).map(|it| it.info()).collect()
+    }
+
+    /// Returns the instances of the services whose members are all dead, as critical. They stay
+    /// until their member returns, is forced to leave, or is reaped.
+    pub fn lost(&self) -> Vec<InstanceInfo> {
+        self.lost_listings(None).map(|it| it.info()).collect()
+    }
+
+    /// Like [`lost`](Self::lost), for one service or all, without decoding them.
+    #[doc(hidden)]
+    pub fn lost_listings(
+        &self,
+        service: Option<&str>,
+    ) -> impl Iterator<Item = Listing> + Clone + use<> {
+        let (service, index) = (service.map(str::to_ascii_lowercase), self.index());
+        index.dead.lost(service.as_deref(), &index.list).flatten()
+    }
+
+    /// Returns all instances on dead members, of one service or of all.
+    #[doc(hidden)]
+    pub fn dead_listings(&self, service: Option<&str>) -> Listings {
+        self.index().dead.listings(service.map(str::to_ascii_lowercase).as_deref())
     }
 
     /// Returns the healthy instances of a service that clients of DNS get, by the [`Policy`].
     pub fn choose(&self, service: &str) -> Vec<Arc<Instance>> {
         let candidates = self.index().candidates(&service.to_ascii_lowercase());
-        let chosen = candidates.choose(&Selection::HEALTHY);
-        chosen.into_iter().map(|it| Arc::new(it.instance())).collect()
+        let chosen = candidates.choose(&Selection {
+            needs_ip: true,
+            needs_port: true,
+            ..Selection::HEALTHY
+        });
+        chosen.into_iter().filter_map(Listing::instance).map(Arc::new).collect()
     }
 
     /// Returns the instances of one service or of all that [`choose`](Self::choose) avoids, by
@@ -252,7 +362,7 @@ impl Catalog {
         for (service, _) in self.listings(service).by_service() {
             let candidates = self.index().candidates(&service);
             candidates.choose_and_report(&Selection::HEALTHY, |listing, impairment| {
-                let Instance { member, id, .. } = listing.instance();
+                let InstanceInfo { member, id, .. } = listing.info();
                 avoided.insert((member, id), impairment);
             });
         }
@@ -269,7 +379,7 @@ impl Catalog {
 
     /// Returns the instances of all services, sorted by service.
     pub fn all(&self) -> Vec<Arc<Instance>> {
-        self.listings(None).map(|it| Arc::new(it.instance())).collect()
+        self.listings(None).filter_map(|it| it.instance()).map(Arc::new).collect()
     }
 
     /// Returns the instances of one service or of all, without decoding them.
@@ -288,19 +398,25 @@ impl Catalog {
     pub fn summary(&self) -> Summary {
         let storage_problems = self.storage_problems().len();
         let index = self.index();
-        Summary {
+        let lost = index.dead.lost(None, &index.list);
+        let summary = Summary {
             services: index.services,
             instances: index.list.len(),
             failing: index.failing,
             synced: index.is_synced,
             stale: index.is_stale,
             storage_problems,
-        }
+            lost: 0,
+        };
+        // The count must not delay changes.
+        drop(index);
+        Summary { lost: lost.count(), ..summary }
     }
 
     /// Returns the metrics, for exporters.
     pub fn metrics(&self) -> Vec<Metric> {
-        let Summary { services, instances, failing, stale, storage_problems, .. } = self.summary();
+        let Summary { services, instances, failing, stale, storage_problems, lost, .. } =
+            self.summary();
         let all = self.listings(None);
         let own = all.iter().filter(|it| *it.host.name == *self.0.node.name());
         let own_failing = own.filter(|instance| instance.status == Status::Critical).count();
@@ -309,6 +425,7 @@ impl Catalog {
         vec![
             Metric::size("services", services, "Services with an instance on a live member."),
             Metric::size("services_down", down, "Those of them without a healthy instance."),
+            Metric::size("services_lost", lost, "Services whose members are all dead."),
             Metric::size("service_instances", instances, "Instances on live members."),
             Metric::size("service_instances_failing", failing, "Instances with a failing check."),
             Metric::size("own_services_failing", own_failing, "Own services with a failing check."),
@@ -328,6 +445,10 @@ impl Catalog {
         self.0.sources.registry.capacity.set_descriptors(descriptors);
     }
 
+    pub(crate) fn runtime(&self) -> &Handle {
+        &self.0.runtime
+    }
+
     pub(crate) fn node(&self) -> &Node {
         &self.0.node
     }
@@ -340,4 +461,19 @@ impl Catalog {
     pub(crate) fn subscribe(&self) -> watch::Receiver<Index> {
         self.0.index.clone()
     }
+}
+
+fn checked_reason(reason: &str) -> Result<String, CatalogError> {
+    if reason.len() > MAX_REASON {
+        let why = format!("the reason of a maintenance has at most {MAX_REASON} bytes");
+        return Err(CatalogError::Invalid(why));
+    }
+    Ok(reason.to_owned())
+}
+
+fn checked_result(status: Status) -> Result<Status, CatalogError> {
+    if !status.is_result() {
+        return Err(CatalogError::Invalid("a report is passing, warning or critical".to_owned()));
+    }
+    Ok(status)
 }

@@ -29,4 +29,7 @@ pub enum CatalogError {
     /// The change applies, but a restart would lose it. The catalog tries again to store it.
     #[error("changed, but not stored yet: {0}")]
     NotStored(String),
+    /// This member has no check with the ID.
+    #[error("this agent has no check with the ID {0:?}")]
+    UnknownCheck(String),
 }

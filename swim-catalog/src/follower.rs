@@ -12,8 +12,8 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
 use crate::index::Index;
-use crate::instance::KEY_PREFIX;
 use crate::listing::{Host, Listing};
+use crate::record::KEY_PREFIX;
 use crate::selection::Policy;
 
 /// Time after the join after which the catalog answers with the services that it has. The members
@@ -97,6 +97,9 @@ impl Shown {
     }
 
     fn update(&mut self, index: &mut Index, (copies, members): (Copies, Members), are_new: bool) {
+        if are_new {
+            index.dead.follow_members(&members, &copies);
+        }
         let was_stale = index.is_stale;
         index.is_stale = self.keeps_answers(&members, was_stale);
         if index.is_stale != was_stale {
@@ -124,6 +127,7 @@ impl Shown {
         let before = std::mem::replace(&mut self.copies, copies.clone());
         for member in copies.changed_since(&before) {
             self.follow(index, &copies, member);
+            index.dead.follow_keys(member, &copies);
         }
     }
 

@@ -11,6 +11,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use swim_cluster::Members;
 use swim_kv::internal::{Position, SharedList};
 
+use crate::dead::Dead;
 use crate::listing::{Host, Listing, Listings};
 use crate::selection::{Candidates, Policy};
 use crate::status::Status;
@@ -22,6 +23,7 @@ pub(crate) struct Index {
     pub(crate) list: SharedList<Listing>,
     /// The instances that an isolated member has taken out of `list`, in the same order.
     reserve: SharedList<Listing>,
+    pub(crate) dead: Dead,
     /// The number of services, and of instances with a failing check.
     pub(crate) services: usize,
     pub(crate) failing: usize,
@@ -46,6 +48,7 @@ impl Index {
         Self {
             list: SharedList::default(),
             reserve: SharedList::default(),
+            dead: Dead::default(),
             services: 0,
             failing: 0,
             version,
@@ -217,7 +220,8 @@ mod tests {
             ("2", r#""name":"web","port":1"#, [true, true]),
             ("3", r#""name":"web","port":1"#, [true, true]),
             ("3", r#""name":"web","port":2"#, [true, false]),
-            ("2", r#""name":"WEB","port":1,"later":1"#, [false, false]),
+            ("2", r#""name":"web","port":1,"later":1"#, [false, false]),
+            ("2", r#""name":"WEB","port":1"#, [true, false]),
             ("4", r#""name":"db","port":1"#, [false, true]),
             ("4", r#""name":"www","port":1"#, [false, true]),
             ("1", r#""name":"web","port":1,"tags":["a"]"#, [true, true]),

@@ -20,6 +20,9 @@
 //! # }
 //! ```
 //!
+//! An [`Instance`] has an IP address and a port. [`Catalog::infos`] also returns the instances that
+//! have a host name or no port.
+//!
 //! Checks hold at most a quarter of the process's limit of open files. They look up names on
 //! threads of their own, so a silent name server does not block the pool of the runtime.
 //!
@@ -31,6 +34,7 @@
 mod catalog;
 mod checks;
 pub mod consul;
+mod dead;
 pub mod dns;
 mod error;
 mod follower;
@@ -38,8 +42,11 @@ mod index;
 mod instance;
 mod labels;
 mod listing;
+mod location;
 mod monitor;
 pub mod prometheus;
+mod publisher;
+mod record;
 mod registry;
 mod selection;
 mod service;
@@ -52,12 +59,14 @@ mod watch;
 pub use catalog::{Catalog, Summary};
 pub use checks::Check;
 pub use error::CatalogError;
-pub use instance::{Instance, KEY_PREFIX};
-pub use registry::CheckState;
+pub use instance::{Instance, InstanceInfo};
+pub use location::Location;
+pub use record::KEY_PREFIX;
+pub use registry::{CheckState, OwnService};
 pub use selection::Policy;
 pub use service::Service;
 pub use status::Status;
-pub use watch::{Change, Watch};
+pub use watch::{Change, InfoChange, Watch};
 
 /// For the other crates of swim only. This module is not part of the public API.
 #[doc(hidden)]

@@ -4,16 +4,18 @@
 //! bytes with the copy of its member's keys, and has beside them only the fields that select it.
 
 use std::cmp::Ordering;
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
+use std::num::NonZeroU16;
 use std::sync::Arc;
 
 use swim_kv::internal::{Entry, Position, SharedList};
 
-use crate::instance::Instance;
+use crate::instance::{Instance, InstanceInfo};
 use crate::labels::{self, Labels};
+use crate::record;
 use crate::status::Status;
 
-/// A live member with instances.
+/// A member with instances.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Host {
     pub(crate) name: Box<str>,
@@ -26,11 +28,12 @@ pub struct Listing {
     entry: Entry,
     pub(crate) host: Arc<Host>,
     pub(crate) labels: Labels,
-    /// A `SocketAddr` would take 13 bytes more than these two.
-    ip: IpAddr,
-    port: u16,
+    /// `None` for a host name. A `SocketAddr` would take 13 bytes more than this and the port.
+    pub(crate) ip: Option<IpAddr>,
+    pub(crate) port: Option<NonZeroU16>,
     pub(crate) weight: u16,
     pub(crate) status: Status,
+    is_on_dead_member: bool,
     /// In the first listing of a service: the version of the index at the service's last change.
     pub(crate) version: u64,
 }
@@ -38,22 +41,58 @@ pub struct Listing {
 impl Listing {
     /// Reads a key of a member. Returns `None` unless it is a valid service.
     pub(crate) fn read(host: &Arc<Host>, entry: &Entry) -> Option<Self> {
-        let Instance { service, address, tags, weight, status, .. } = decode(host, entry)?;
+        let InstanceInfo { service, location, tags, weight, status, .. } = decode(host, entry)?;
         Some(Self {
             entry: entry.clone(),
             host: Arc::clone(host),
             labels: Labels::new(&service, tags),
-            ip: address.ip(),
-            port: address.port(),
+            ip: location.ip(),
+            port: location.port().and_then(NonZeroU16::new),
             weight,
             status,
+            is_on_dead_member: false,
             version: 0,
         })
     }
 
+    /// Returns the listing as it is shown after the death of its member.
+    pub(crate) fn on_dead_member(self) -> Self {
+        Self { status: Status::Critical, is_on_dead_member: true, ..self }
+    }
+
     /// Decodes all fields.
-    pub fn instance(&self) -> Instance {
-        decode(&self.host, &self.entry).expect("`read` has decoded these bytes")
+    pub fn info(&self) -> InstanceInfo {
+        let mut info = decode(&self.host, &self.entry).expect("`read` has decoded these bytes");
+        if self.is_on_dead_member {
+            (info.status, info.is_host_in_maintenance) = (self.status, false);
+            info.reason = Some("its member is dead".to_owned());
+        }
+        info
+    }
+
+    /// Decodes the instance, if it has an IP address and a port.
+    pub fn instance(&self) -> Option<Instance> {
+        self.info().into_instance()
+    }
+
+    /// Returns true if it has an IP address and a port.
+    pub fn has_socket_address(&self) -> bool {
+        self.ip.is_some() && self.port.is_some()
+    }
+
+    /// Returns the name of the member.
+    pub fn member(&self) -> &str {
+        &self.host.name
+    }
+
+    /// Returns the status.
+    pub fn status(&self) -> Status {
+        self.status
+    }
+
+    /// Returns true if it has this tag, in any case.
+    pub fn has_tag(&self, tag: &str) -> bool {
+        !tag.is_empty() && self.labels.has_tag(tag)
     }
 
     /// Returns the name of the service, in lower case.
@@ -63,18 +102,14 @@ impl Listing {
 
     /// Returns true if clients should use the instance.
     pub fn is_healthy(&self) -> bool {
-        self.status == Status::Passing
-    }
-
-    pub(crate) fn address(&self) -> SocketAddr {
-        (self.ip, self.port).into()
+        self.status.is_healthy()
     }
 
     /// Returns true if both decode to the same instance.
     pub(crate) fn has_instance_of(&self, other: &Self) -> bool {
         self.host == other.host
             && self.status == other.status
-            && (self.entry == other.entry || self.instance() == other.instance())
+            && (self.entry == other.entry || self.info() == other.info())
     }
 
     /// Compares by service, member and ID.
@@ -84,8 +119,8 @@ impl Listing {
     }
 }
 
-fn decode(host: &Host, entry: &Entry) -> Option<Instance> {
-    Instance::decode((&host.name, host.address), entry.key(), entry.value())
+fn decode(host: &Host, entry: &Entry) -> Option<InstanceInfo> {
+    record::decode((&host.name, host.address), entry.key(), entry.value())
 }
 
 /// Listings of one moment, sorted by service, member and ID. They share their memory with the
@@ -115,7 +150,7 @@ impl Listings {
     }
 
     /// Returns each service with its listings.
-    pub fn by_service(mut self) -> impl Iterator<Item = (String, Self)> {
+    pub fn by_service(mut self) -> impl Iterator<Item = (String, Self)> + Clone {
         std::iter::from_fn(move || {
             let service = self.iter().next()?.service().to_owned();
             let end = self.list.partition_point(|it| it.service() <= service.as_str());

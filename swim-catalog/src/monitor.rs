@@ -7,15 +7,15 @@ use swim_cluster::internal::lock;
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use crate::checks::{Capacity, Check, LastRun, Outcome, Runner, Verdict};
+use crate::checks::{Capacity, Check, LastRun, Runner, Verdict};
 use crate::status::Status;
 use crate::storage::Report;
 
 /// A timer that is this late shows that the agent did not run. Waiting reports then get this long.
-const STANDSTILL: Duration = Duration::from_secs(1);
+pub(crate) const STANDSTILL: Duration = Duration::from_secs(1);
 
 /// Receives each result that changes the status of a check.
-pub(crate) type Listener = Box<dyn Fn(Outcome) + Send + Sync>;
+pub(crate) type Listener = Box<dyn Fn(Status, &str) + Send + Sync>;
 
 /// One check of a service. It runs from [`start`](Self::start) until it is dropped.
 pub(crate) struct Monitor {
@@ -33,6 +33,15 @@ struct Health {
     is_borrowed: bool,
     /// Without it, an edit would put a slow service behind all those that hang.
     last_run: LastRun,
+    /// The start of the time that counts for `remove_after`.
+    critical_since: Instant,
+}
+
+impl Health {
+    fn new(verdict: Verdict, time_left: Duration, is_borrowed: bool) -> Self {
+        let (now, last_run) = (Instant::now(), LastRun::default());
+        Self { verdict, deadline: now + time_left, is_borrowed, last_run, critical_since: now }
+    }
 }
 
 impl Monitor {
@@ -45,9 +54,10 @@ impl Monitor {
             (verdict.status, verdict.output) = (report.status, report.output.clone());
             time_left -= age;
         }
-        let deadline = Instant::now() + time_left;
-        let last_run = LastRun::default();
-        Self::with_health(check, Health { verdict, deadline, is_borrowed: false, last_run })
+        // The initial status must not bring back a service that has stopped reporting.
+        let initial = check.initial_status.filter(|_| report.is_none());
+        verdict.status = initial.unwrap_or(verdict.status);
+        Self::with_health(check, Health::new(verdict, time_left, initial.is_some()))
     }
 
     fn with_health(check: &Check, health: Health) -> Arc<Self> {
@@ -61,10 +71,15 @@ impl Monitor {
     /// Returns the monitors of an edited service. They keep the status of the former ones.
     pub(crate) fn inherit(checks: &[Check], former: &[Arc<Self>]) -> Vec<Arc<Self>> {
         // From the most similar former check to any.
-        let relations: [fn(&Check, &Check) -> bool; 4] =
-            [Check::eq, has_same_target, |a, b| a.kind() == b.kind(), |_, _| true];
+        let relations: [fn(&Check, &Check) -> bool; 5] = [
+            Check::eq,
+            |a, b| a.id.is_some() && a.id == b.id,
+            has_same_target,
+            |a, b| a.kind() == b.kind(),
+            |_, _| true,
+        ];
         let mut unused: Vec<&Arc<Self>> = former.iter().collect();
-        unused.sort_by_key(|monitor| monitor.status() == Status::Passing);
+        unused.sort_by_key(|monitor| monitor.status().is_healthy());
         let mut origins = vec![None; checks.len()];
         for is_related in relations {
             for (check, origin) in checks.iter().zip(&mut origins).filter(|it| it.1.is_none()) {
@@ -72,12 +87,14 @@ impl Monitor {
                 *origin = found.map(|position| unused.remove(position));
             }
         }
-        let passes = former.iter().all(|monitor| monitor.status() == Status::Passing);
+        let passes = former.iter().all(|monitor| monitor.status().is_healthy());
         let monitor = |(check, origin): (&Check, Option<&Arc<Self>>)| match origin {
             Some(old) if old.check == *check => Arc::clone(old),
             Some(old) if has_same_target(&old.check, check) => old.with_settings_of(check),
             Some(old) => Self::borrowing(check, old.status()),
-            None if passes => Self::borrowing(check, Status::Passing),
+            None if passes && check.initial_status.is_none() => {
+                Self::borrowing(check, Status::Passing)
+            }
             None => Self::new(check, None),
         };
         checks.iter().zip(origins).map(monitor).collect()
@@ -95,9 +112,7 @@ impl Monitor {
     fn borrowing(check: &Check, status: Status) -> Arc<Self> {
         let mut verdict = Verdict::default();
         (verdict.status, verdict.output) = (status, "no result since the edit".to_owned());
-        let deadline = Instant::now() + check.ttl.unwrap_or_default();
-        let last_run = LastRun::default();
-        Self::with_health(check, Health { verdict, deadline, is_borrowed: true, last_run })
+        Self::with_health(check, Health::new(verdict, check.ttl.unwrap_or_default(), true))
     }
 
     /// Runs the check on the current runtime, unless it runs already.
@@ -123,17 +138,38 @@ impl Monitor {
         lock(&self.health).verdict.clone()
     }
 
+    /// Returns true once the check has run, or has a report.
+    pub(crate) fn has_result(&self) -> bool {
+        let health = lock(&self.health);
+        health.verdict.status != Status::Starting && !health.is_borrowed
+    }
+
+    /// Returns when the service is removed, unless the check recovers.
+    pub(crate) fn removal_time(&self) -> Option<Instant> {
+        let (time, health) = (self.check.remove_after?, lock(&self.health));
+        (health.verdict.status == Status::Critical).then(|| health.critical_since + time)
+    }
+
+    /// Lets the time for `remove_after` begin anew.
+    pub(crate) fn postpone_removal(&self) {
+        lock(&self.health).critical_since = Instant::now();
+    }
+
     /// Counts a result. For a TTL check, the time begins anew.
-    pub(crate) fn record(&self, outcome: Outcome) {
+    pub(crate) fn record(&self, status: Status, output: &str) {
         let mut health = lock(&self.health);
-        if std::mem::take(&mut health.is_borrowed) && outcome.is_err() {
+        if health.verdict.status != Status::Critical {
+            health.critical_since = Instant::now();
+        }
+        if std::mem::take(&mut health.is_borrowed) && !status.is_healthy() {
             health.verdict = Verdict::default();
         }
         health.deadline = Instant::now() + self.check.ttl.unwrap_or_default();
-        let changed = health.verdict.record(&self.check, outcome);
+        let has_changed = health.verdict.record(&self.check, status, output);
+        let output = has_changed.then(|| health.verdict.output.clone());
         drop(health);
-        if let (Some(outcome), Some((_, listener))) = (changed, self.running.get()) {
-            listener(outcome);
+        if let (Some(output), Some((_, listener))) = (output, self.running.get()) {
+            listener(status, &output);
         }
     }
 }
@@ -152,10 +188,14 @@ fn has_same_target(a: &Check, b: &Check) -> bool {
 
 async fn probe(monitor: Weak<Monitor>, mut runner: Runner) {
     loop {
-        let outcome = runner.next().await;
+        let (status, output) = runner.next().await;
         let Some(monitor) = monitor.upgrade() else { return };
         lock(&monitor.health).last_run = runner.last_run();
-        monitor.record(outcome);
+        // The agent's own trouble may take a service out of the answers, but must not remove it.
+        if runner.is_delayed() {
+            monitor.postpone_removal();
+        }
+        monitor.record(status, &output);
     }
 }
 
@@ -170,7 +210,7 @@ async fn expire(monitor: Weak<Monitor>, ttl: Duration) {
         if deadline() == Some(awaited)
             && let Some(monitor) = monitor.upgrade()
         {
-            monitor.record(Err(format!("no report for {ttl:?}")));
+            monitor.record(Status::Critical, &format!("no report for {ttl:?}"));
         }
     }
 }

@@ -1,12 +1,14 @@
 //! Targets for Prometheus, in the format of its `http_sd_configs`.
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 use std::net::SocketAddr;
 
 use serde::Serialize;
 use swim_cluster::Members;
 
-use crate::instance::Instance;
+use crate::instance::{Instance, InstanceInfo};
+use crate::status::Status;
 
 /// One target with its labels. A list of them is the answer to Prometheus.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -22,7 +24,7 @@ pub struct Target {
 
 impl Target {
     fn new(
-        address: SocketAddr,
+        address: impl Display,
         labels: &[(&str, &str)],
         metadata: &BTreeMap<String, String>,
     ) -> Self {
@@ -36,23 +38,41 @@ impl Target {
     }
 
     /// Returns the target of an instance.
-    pub fn of_instance(instance: &Instance) -> Self {
+    pub fn of_instance(it: &Instance) -> Self {
+        let names = [&it.service, &it.id, &it.member];
+        Self::of_service(it.address, names, &it.tags, it.status, &it.metadata)
+    }
+
+    /// Returns the target of an instance, if it has a port.
+    pub fn of_info(it: &InstanceInfo) -> Option<Self> {
+        it.location.port()?;
+        let names = [&it.service, &it.id, &it.member];
+        Some(Self::of_service(&it.location, names, &it.tags, it.status, &it.metadata))
+    }
+
+    fn of_service(
+        address: impl Display,
+        [service, id, member]: [&String; 3],
+        tags: &[String],
+        status: Status,
+        metadata: &BTreeMap<String, String>,
+    ) -> Self {
         // Commas at both ends let one expression match a tag at any place.
-        let tags = format!(",{},", instance.tags.join(","));
+        let tags = format!(",{},", tags.join(","));
         let labels = [
-            ("service", instance.service.as_str()),
-            ("service_id", &instance.id),
-            ("member", &instance.member),
+            ("service", service.as_str()),
+            ("service_id", id),
+            ("member", member),
             ("tags", &tags),
-            ("status", instance.status.as_str()),
+            ("status", status.as_str()),
         ];
-        Self::new(instance.address, &labels, &instance.metadata)
+        Self::new(address, &labels, metadata)
     }
 
     /// Returns the targets of the live members, whose HTTP APIs have this port.
     pub fn of_members(members: &Members, port: u16) -> Vec<Self> {
         let target = |member: &swim_cluster::MemberInfo| {
-            let address = (member.address.ip(), port).into();
+            let address = SocketAddr::new(member.address.ip(), port);
             Self::new(address, &[("member", &member.name)], &member.metadata)
         };
         members.live().map(target).collect()

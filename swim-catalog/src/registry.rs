@@ -2,20 +2,27 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use swim_cluster::Node;
 use swim_cluster::internal::lock;
-use swim_cluster::kv::{Batch, KvError};
+use swim_cluster::kv::KvError;
 use tokio::sync::Notify;
+use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::checks::{Capacity, Outcome, Verdict};
+use crate::checks::{Capacity, Check, Verdict};
 use crate::error::CatalogError;
-use crate::instance::{KEY_PREFIX, encode};
-use crate::monitor::Monitor;
+use crate::monitor::{Monitor, STANDSTILL};
+use crate::publisher::{Publication, Publisher, Update};
+use crate::record::Reason;
 use crate::service::Service;
 use crate::status::Status;
 use crate::storage::Reports;
+
+/// A new output without a new status is published only this often, because some outputs differ in
+/// each run.
+const REASON_INTERVAL: Duration = Duration::from_secs(60);
 
 /// One check of a service of this member. Only this member knows it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -28,6 +35,29 @@ pub struct CheckState {
     pub status: Status,
     /// The last result in words.
     pub output: String,
+    /// Selects the check in a report.
+    #[serde(default)]
+    pub id: String,
+    /// The name that the check was given.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
+    /// The notes that the check was given.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub notes: Option<String>,
+}
+
+/// A service of this member with its state.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct OwnService {
+    /// The service as it was given. Its checks may have secrets.
+    pub service: Arc<Service>,
+    /// The status, which includes the maintenance of the host.
+    pub status: Status,
+    /// The state of each of its checks, in their order.
+    pub checks: Vec<CheckState>,
+    /// The reason of the service's own maintenance, which may be empty.
+    pub maintenance: Option<String>,
 }
 
 /// The next state of one ID.
@@ -35,56 +65,92 @@ pub(crate) struct Wanted {
     pub(crate) id: String,
     /// `None` removes the service.
     pub(crate) service: Option<Arc<Service>>,
-    pub(crate) is_in_maintenance: bool,
+    /// The reason of its own maintenance.
+    pub(crate) maintenance: Option<String>,
 }
 
 /// A service with its checks.
 struct Running {
     service: Arc<Service>,
-    is_in_maintenance: bool,
+    maintenance: Option<String>,
     monitors: Vec<Arc<Monitor>>,
 }
 
-/// The IDs whose status has changed and is not published yet.
+/// The changes of status that the tasks of the catalog have not seen yet.
 #[derive(Default)]
 struct Outdated {
+    /// The IDs whose status is not published yet.
     ids: Mutex<BTreeSet<String>>,
     added: Notify,
+    /// A check with `remove_after` may have become critical.
+    removals: Notify,
 }
 
 /// The services of this member.
 pub(crate) struct Registry {
-    node: Node,
     pub(crate) capacity: Arc<Capacity>,
     pub(crate) reports: Reports,
     running: Mutex<BTreeMap<String, Running>>,
+    /// The reason of the maintenance of the whole host.
+    host_maintenance: Mutex<Option<String>>,
     outdated: Arc<Outdated>,
     /// Held from reading a status until it is published, so that no older one comes last.
-    publishing: tokio::sync::Mutex<()>,
-}
-
-/// Returns the status of checks that must all pass.
-fn worst<'a>(monitors: impl Iterator<Item = &'a Arc<Monitor>> + Clone) -> Status {
-    let has = |status: &Status| monitors.clone().any(|monitor| monitor.status() == *status);
-    [Status::Critical, Status::Starting].into_iter().find(has).unwrap_or(Status::Passing)
+    publisher: tokio::sync::Mutex<Publisher>,
 }
 
 impl Running {
-    fn status(&self) -> Status {
-        if self.is_in_maintenance { Status::Maintenance } else { worst(self.monitors.iter()) }
+    fn publication(&self, host_maintenance: Option<&str>) -> Publication {
+        let maintenances = [self.maintenance.as_deref(), host_maintenance].into_iter().flatten();
+        let (status, reason) = match maintenances.min_by_key(|reason| reason.is_empty()) {
+            Some(reason) => (Status::Maintenance, reason.to_owned()),
+            None => self.worst_check(),
+        };
+        let reason = Reason::new(&reason, host_maintenance.is_some());
+        Publication { service: Arc::clone(&self.service), status, reason }
     }
 
-    fn ttl_monitors(&self) -> impl Iterator<Item = &Arc<Monitor>> + Clone {
-        self.monitors.iter().filter(|monitor| monitor.check.ttl.is_some())
+    /// Returns the status of the checks, and its reason.
+    fn worst_check(&self) -> (Status, String) {
+        let order = [Status::Critical, Status::Starting, Status::Warning];
+        let verdicts = self.monitors.iter().map(|monitor| (&monitor.check, monitor.verdict()));
+        let rank = |verdict: &Verdict| order.iter().position(|it| *it == verdict.status);
+        match verdicts.filter(|it| rank(&it.1).is_some()).min_by_key(|it| rank(&it.1)) {
+            None => (Status::Passing, String::new()),
+            // Each start of an agent would publish such a reason for each of its services.
+            Some((_, Verdict { status: Status::Starting, .. })) => {
+                (Status::Starting, String::new())
+            }
+            Some((check, Verdict { status, output, .. })) => {
+                let name = check.name.as_deref().unwrap_or(check.kind());
+                let output = if output.is_empty() { status.as_str() } else { &output };
+                (status, format!("{name}: {output}"))
+            }
+        }
+    }
+
+    fn checks(&self) -> Vec<CheckState> {
+        let describe = |(at, monitor): (usize, &Arc<Monitor>)| {
+            let (Verdict { status, output, .. }, check) = (monitor.verdict(), &monitor.check);
+            let (name, notes) = (check.name.clone(), check.notes.clone());
+            let (kind, id) = (check.kind().to_owned(), self.service.check_id(at));
+            CheckState { kind, status, output, id, name, notes }
+        };
+        self.monitors.iter().enumerate().map(describe).collect()
+    }
+
+    fn removal_time(&self) -> Option<Instant> {
+        self.monitors.iter().filter_map(|monitor| monitor.removal_time()).min()
     }
 }
 
-/// Adds the key of a service to a batch, or its removal.
-fn put(batch: &mut Batch, id: &str, running: Option<&Running>) {
-    match running {
-        Some(it) => batch.set(format!("{KEY_PREFIX}{id}"), encode(&it.service, it.status())),
-        None => batch.remove(format!("{KEY_PREFIX}{id}")),
-    }
+/// Returns the place of each TTL check, and the key of its stored report. No ID has a line break.
+fn report_keys(service: &Service) -> impl Iterator<Item = (usize, String)> {
+    let ttl_checks = service.checks.iter().enumerate().filter(|(_, check)| check.ttl.is_some());
+    ttl_checks.enumerate().map(|(number, (at, check))| match (&check.id, number) {
+        (Some(id), _) => (at, format!("{}\n\n{id}", service.id())),
+        (None, 0) => (at, service.id().to_owned()),
+        (None, _) => (at, format!("{}\n{number}", service.id())),
+    })
 }
 
 impl Outdated {
@@ -96,8 +162,9 @@ impl Outdated {
 
 impl Registry {
     pub(crate) fn new(node: Node, reports: Reports) -> Self {
-        let (capacity, running, outdated, publishing) = Default::default();
-        Self { node, capacity, reports, running, outdated, publishing }
+        let (capacity, running, host_maintenance, outdated) = Default::default();
+        let publisher = Publisher::new(node).into();
+        Self { capacity, reports, running, host_maintenance, outdated, publisher }
     }
 
     pub(crate) fn service(&self, id: &str) -> Option<Arc<Service>> {
@@ -106,7 +173,11 @@ impl Registry {
 
     /// Returns the error that [`apply`](Self::apply) would return now, and changes nothing.
     pub(crate) async fn check(&self, changes: &[Wanted]) -> Result<(), KvError> {
-        if changes.is_empty() { Ok(()) } else { self.node.kv().check(self.batch(changes)).await }
+        if changes.is_empty() {
+            return Ok(());
+        }
+        let publisher = self.publisher.lock().await;
+        publisher.check(&self.planned_updates(changes)).await
     }
 
     /// Publishes all of the changes and runs their checks, or after an error none.
@@ -114,31 +185,47 @@ impl Registry {
         if changes.is_empty() {
             return Ok(());
         }
-        let _publishing = self.publishing.lock().await;
-        self.node.kv().update(|batch| *batch = self.batch(changes)).await?;
+        let mut publisher = self.publisher.lock().await;
+        publisher.write(&self.planned_updates(changes)).await?;
         let mut running = lock(&self.running);
         for wanted in changes {
             let (id, old) = (&wanted.id, running.remove(&wanted.id));
             // Planned again, because results may have arrived since the batch was made.
             let new = self.plan(wanted, old.as_ref());
-            let has_ttl = |it: &Running| it.ttl_monitors().next().is_some();
-            if old.as_ref().is_some_and(has_ttl) && !new.as_ref().is_some_and(has_ttl) {
-                self.reports.remove(id);
+            for (_, key) in old.iter().flat_map(|old| report_keys(&old.service)) {
+                if !new.iter().flat_map(|new| report_keys(&new.service)).any(|it| it.1 == key) {
+                    self.reports.remove(&key);
+                }
             }
             if let Some(new) = new {
-                new.monitors.iter().for_each(|monitor| self.start(id, monitor));
+                for monitor in &new.monitors {
+                    // A program that restarts and registers again gets the whole time to recover.
+                    monitor.postpone_removal();
+                    self.start(id, monitor);
+                }
                 running.insert(id.clone(), new);
             }
         }
         Ok(())
     }
 
-    fn batch(&self, changes: &[Wanted]) -> Batch {
-        let (mut batch, running) = (Batch::default(), lock(&self.running));
-        for wanted in changes {
-            put(&mut batch, &wanted.id, self.plan(wanted, running.get(&wanted.id)).as_ref());
-        }
-        batch
+    fn planned_updates(&self, changes: &[Wanted]) -> Vec<Update> {
+        let (host, running) = (self.host_maintenance(), lock(&self.running));
+        let update = |wanted: &Wanted| {
+            let planned = self.plan(wanted, running.get(&wanted.id));
+            (wanted.id.clone(), planned.map(|it| it.publication(host.as_deref())))
+        };
+        changes.iter().map(update).collect()
+    }
+
+    /// Returns the current contents of these keys, or of all.
+    fn updates(&self, ids: Option<BTreeSet<String>>) -> Vec<Update> {
+        let (host, running) = (self.host_maintenance(), lock(&self.running));
+        let update = |id: String| {
+            let publication = running.get(&id).map(|it| it.publication(host.as_deref()));
+            (id, publication)
+        };
+        ids.unwrap_or_else(|| running.keys().cloned().collect()).into_iter().map(update).collect()
     }
 
     /// Returns a service as it will be after a change. Its new checks do not run yet.
@@ -147,75 +234,185 @@ impl Registry {
         let monitors = match old {
             Some(old) => Monitor::inherit(&service.checks, &old.monitors),
             None => {
-                let report = self.reports.latest(&wanted.id);
-                service.checks.iter().map(|check| Monitor::new(check, report.as_ref())).collect()
+                let keys = BTreeMap::from_iter(report_keys(&service));
+                let monitor = |(at, check): (usize, &Check)| {
+                    let report = keys.get(&at).and_then(|key| self.reports.latest(key));
+                    Monitor::new(check, report.as_ref())
+                };
+                service.checks.iter().enumerate().map(monitor).collect()
             }
         };
-        Some(Running { service, is_in_maintenance: wanted.is_in_maintenance, monitors })
+        Some(Running { service, maintenance: wanted.maintenance.clone(), monitors })
     }
 
     fn start(&self, id: &str, monitor: &Arc<Monitor>) {
         let (id, check, outdated) = (id.to_owned(), monitor.check.kind(), self.outdated.clone());
-        let listener = move |outcome: Outcome| {
-            let service = id.escape_debug();
-            match outcome {
-                Ok(_) => tracing::info!(%service, check, "check passes"),
-                Err(why) => tracing::warn!(%service, check, "check fails: {}", why.escape_debug()),
+        let may_remove = monitor.check.remove_after.is_some();
+        let listener = move |status, output: &str| {
+            let (service, why) = (id.escape_debug(), output.escape_debug());
+            match status {
+                Status::Passing => tracing::info!(%service, check, "check passes"),
+                Status::Warning => tracing::warn!(%service, check, "check warns: {why}"),
+                _ => tracing::warn!(%service, check, "check fails: {why}"),
             }
             outdated.add(&id);
+            if may_remove {
+                outdated.removals.notify_one();
+            }
         };
         monitor.start(&self.capacity, Box::new(listener));
+        if may_remove {
+            self.outdated.removals.notify_one();
+        }
     }
 
-    /// Publishes each change of a status. Never returns.
+    pub(crate) fn host_maintenance(&self) -> Option<String> {
+        lock(&self.host_maintenance).clone()
+    }
+
+    /// Starts or ends the maintenance of all present and future services.
+    pub(crate) async fn set_host_maintenance(&self, reason: Option<String>) -> Result<(), KvError> {
+        let mut publisher = self.publisher.lock().await;
+        let former = std::mem::replace(&mut *lock(&self.host_maintenance), reason.clone());
+        let updates = self.updates(None);
+        if former == reason || updates.is_empty() {
+            return Ok(());
+        }
+        publisher.write(&updates).await.inspect_err(|_| *lock(&self.host_maintenance) = former)
+    }
+
+    /// Publishes each change of a status, and now and then the changed reasons. Never returns.
     pub(crate) async fn publish_statuses(&self) {
+        let mut next_refresh = Instant::now() + REASON_INTERVAL;
         loop {
-            self.outdated.added.notified().await;
-            let (_publishing, kv) = (self.publishing.lock().await, self.node.kv());
-            let ids = std::mem::take(&mut *lock(&self.outdated.ids));
-            let written = kv.update(|batch| {
-                let running = lock(&self.running);
-                ids.iter().for_each(|id| put(batch, id, running.get(id)));
-            });
-            if let Err(error) = written.await {
+            let _ = timeout_at(next_refresh, self.outdated.added.notified()).await;
+            let mut publisher = self.publisher.lock().await;
+            let mut ids = Some(std::mem::take(&mut *lock(&self.outdated.ids)));
+            if Instant::now() >= next_refresh {
+                // A key that keeps its value causes no traffic.
+                (ids, next_refresh) = (None, Instant::now() + REASON_INTERVAL);
+            }
+            let updates = self.updates(ids);
+            if !updates.is_empty()
+                && let Err(error) = publisher.write(&updates).await
+            {
                 tracing::debug!("the status of a service is not published: {error}");
             }
+        }
+    }
+
+    /// Returns true if a check of the service has been critical for its `remove_after`.
+    pub(crate) fn is_due_for_removal(&self, id: &str) -> bool {
+        let time = lock(&self.running).get(id).and_then(Running::removal_time);
+        time.is_some_and(|time| time <= Instant::now())
+    }
+
+    /// Waits until services may be [due](Self::is_due_for_removal), and returns their IDs.
+    pub(crate) async fn next_removals(&self) -> Vec<String> {
+        loop {
+            let first = lock(&self.running).values().filter_map(Running::removal_time).min();
+            let changed = self.outdated.removals.notified();
+            let Some(first) = first else {
+                changed.await;
+                continue;
+            };
+            if timeout_at(first, changed).await.is_ok() && Instant::now() < first {
+                continue;
+            }
+            if first.elapsed() >= STANDSTILL {
+                sleep(STANDSTILL).await;
+            }
+            let running = lock(&self.running);
+            let critical = running.iter().filter(|(_, it)| it.removal_time().is_some());
+            return critical.map(|(id, _)| id.clone()).collect();
         }
     }
 
     /// Reads the stored reports. Services that have started meanwhile get them too.
     pub(crate) async fn restore_reports(&self) {
         self.reports.read().await;
-        let _publishing = self.publishing.lock().await;
-        for (id, running) in lock(&self.running).iter_mut() {
-            let Some(report) = self.reports.latest(id) else { continue };
-            for monitor in &mut running.monitors {
-                if monitor.check.ttl.is_some() && monitor.status() == Status::Starting {
-                    *monitor = Monitor::new(&monitor.check, Some(&report));
-                    self.start(id, monitor);
+        let _publisher = self.publisher.lock().await;
+        for (id, Running { service, monitors, .. }) in lock(&self.running).iter_mut() {
+            for (at, key) in report_keys(service) {
+                if let Some(report) = self.reports.latest(&key)
+                    && !monitors[at].has_result()
+                {
+                    monitors[at] = Monitor::new(&service.checks[at], Some(&report));
+                    self.start(id, &monitors[at]);
                     self.outdated.add(id);
                 }
             }
         }
     }
 
-    pub(crate) fn report(&self, id: &str, outcome: Outcome) -> Result<(), CatalogError> {
+    /// Passes a report to all TTL checks of a service.
+    pub(crate) fn report(
+        &self,
+        id: &str,
+        status: Status,
+        output: &str,
+    ) -> Result<(), CatalogError> {
         let running = lock(&self.running);
         let running = running.get(id).ok_or_else(|| CatalogError::Unknown(id.to_owned()))?;
-        let Some(first) = running.ttl_monitors().next() else {
-            return Err(CatalogError::Invalid(format!("the service {id:?} has no TTL check")));
-        };
-        running.ttl_monitors().for_each(|monitor| monitor.record(outcome.clone()));
-        self.reports.record(id, worst(running.ttl_monitors()), first.verdict().output);
-        Ok(())
+        match self.record(running, status, output, |_| true) {
+            0 => Err(CatalogError::Invalid(format!("the service {id:?} has no TTL check"))),
+            _ => Ok(()),
+        }
+    }
+
+    /// Passes a report to each TTL check with this ID, and returns the ID of its service. O(n) in
+    /// the checks of this member.
+    pub(crate) fn report_to_check(
+        &self,
+        check_id: &str,
+        status: Status,
+        output: &str,
+    ) -> Result<String, CatalogError> {
+        let mut result = Err(CatalogError::UnknownCheck(check_id.to_owned()));
+        for (id, running) in lock(&self.running).iter() {
+            let Some(found) = running.service.find_check(check_id) else { continue };
+            if self.record(running, status, output, |at| at == found) > 0 {
+                result = Ok(id.clone());
+            } else if result.is_err() {
+                let why = format!("the check {check_id:?} is no TTL check");
+                result = Err(CatalogError::Invalid(why));
+            }
+        }
+        result
+    }
+
+    /// Passes a report to the TTL checks at the selected places, and returns their number.
+    fn record(
+        &self,
+        running: &Running,
+        status: Status,
+        output: &str,
+        is_selected: impl Fn(usize) -> bool,
+    ) -> usize {
+        let mut count = 0;
+        for (at, key) in report_keys(&running.service).filter(|(at, _)| is_selected(*at)) {
+            running.monitors[at].record(status, output);
+            let verdict = running.monitors[at].verdict();
+            self.reports.record(&key, verdict.status, verdict.output);
+            count += 1;
+        }
+        count
     }
 
     pub(crate) fn checks(&self, id: &str) -> Vec<CheckState> {
-        let describe = |monitor: &Arc<Monitor>| {
-            let Verdict { status, output, .. } = monitor.verdict();
-            CheckState { kind: monitor.check.kind().to_owned(), status, output }
+        lock(&self.running).get(id).map(Running::checks).unwrap_or_default()
+    }
+
+    /// Returns the service with this ID, or all.
+    pub(crate) fn own_services(&self, id: Option<&str>) -> Vec<OwnService> {
+        let (host, running) = (self.host_maintenance(), lock(&self.running));
+        let describe = |it: &Running| {
+            let Publication { service, status, .. } = it.publication(host.as_deref());
+            OwnService { service, status, checks: it.checks(), maintenance: it.maintenance.clone() }
         };
-        let running = lock(&self.running);
-        running.get(id).into_iter().flat_map(|it| &it.monitors).map(describe).collect()
+        match id {
+            Some(id) => running.get(id).into_iter().map(describe).collect(),
+            None => running.values().map(describe).collect(),
+        }
     }
 }

@@ -5,11 +5,13 @@
 //! must raise the version of the service, or blocking queries miss the change.
 
 use std::collections::HashSet;
+use std::net::IpAddr;
 
 use swim_cluster::diagnostics::Impairment;
 use swim_cluster::{MemberInfo, Members};
 
 use crate::listing::{Listing, Listings};
+use crate::status::Status;
 
 /// How a catalog chooses among the healthy instances; for
 /// [`Catalog::set_policy`](crate::Catalog::set_policy).
@@ -50,23 +52,44 @@ pub(crate) enum Family {
     V6,
 }
 
+impl Family {
+    pub(crate) fn of(ip: IpAddr) -> Self {
+        if ip.is_ipv4() { Self::V4 } else { Self::V6 }
+    }
+}
+
 /// The instances that a client asks for.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Selection {
     /// Without this, the client chooses itself, and the policy does not apply.
     pub(crate) only_healthy: bool,
+    /// Whether instances with a warning are left out.
+    pub(crate) without_warnings: bool,
+    /// Whether instances with a host name are left out, and those without a port.
+    pub(crate) needs_ip: bool,
+    pub(crate) needs_port: bool,
     /// An instance must have all of them, in any case.
     pub(crate) tags: Vec<String>,
-    /// The client gets only the IP addresses of this family, without ports.
+    /// The client gets only the IP addresses of this family, without ports. A host name may have any.
     pub(crate) family: Option<Family>,
 }
 
 impl Selection {
-    pub(crate) const HEALTHY: Self = Self { only_healthy: true, tags: Vec::new(), family: None };
+    pub(crate) const HEALTHY: Self = Self {
+        only_healthy: true,
+        without_warnings: false,
+        needs_ip: false,
+        needs_port: false,
+        tags: Vec::new(),
+        family: None,
+    };
 
     pub(crate) fn selects(&self, listing: &Listing) -> bool {
         (listing.is_healthy() || !self.only_healthy)
-            && self.family.is_none_or(|it| (it == Family::V4) == listing.address().is_ipv4())
+            && (listing.status != Status::Warning || !self.without_warnings)
+            && (listing.ip.is_some() || !self.needs_ip)
+            && (listing.port.is_some() || !self.needs_port)
+            && self.family.zip(listing.ip).is_none_or(|(family, ip)| family == Family::of(ip))
             && self.tags.iter().all(|tag| listing.labels.has_tag(tag))
     }
 }
@@ -122,7 +145,7 @@ impl Candidates {
                 if selection.family.is_some() {
                     // The limit counts the records that the client gets.
                     let mut addresses = HashSet::new();
-                    found.retain(|it| addresses.insert(it.address().ip()));
+                    found.retain(|it| it.ip.is_none_or(|ip| addresses.insert(ip)));
                 }
                 self.avoid_hosts(&mut found, report);
             }

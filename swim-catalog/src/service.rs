@@ -1,6 +1,6 @@
 //! [`Service`]: what a member offers, and the limits of its fields.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
@@ -9,40 +9,73 @@ use crate::checks::Check;
 use crate::error::CatalogError;
 
 /// Maximum bytes of an ID. With the prefix, it fits into a key.
-const MAX_ID: usize = 128;
+const MAX_ID: usize = 240;
 /// Maximum number of tags, and of metadata keys.
 const MAX_ENTRIES: usize = 64;
 /// Maximum bytes of a tag, of a metadata key and of its value.
 const MAX_TEXT: usize = 512;
 const MAX_CHECKS: usize = 8;
-/// The texts that [`is_label`] accepts.
+/// Maximum bytes of the name of a service, and of a host name.
+const MAX_NAME: usize = MAX_ID;
+const MAX_HOST_NAME: usize = 253;
+/// The texts that [`is_name`] accepts.
 #[cfg(feature = "_schemas")]
-const LABEL_PATTERN: &str = "^[A-Za-z0-9]([A-Za-z0-9-]{0,61}[A-Za-z0-9])?$";
+const NAME_PATTERN: &str = "^[A-Za-z0-9_][A-Za-z0-9_.:/@-]{0,239}$";
 
 /// A service of this member.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "_schemas", derive(schemars::JsonSchema))]
-#[serde(deny_unknown_fields, expecting = "a service with name and port")]
+#[serde(from = "Definition", into = "Definition")]
 #[non_exhaustive]
 pub struct Service {
-    /// A DNS label. Names that differ only in case are one service.
-    #[cfg_attr(feature = "_schemas", schemars(pattern(LABEL_PATTERN)))]
+    /// Letters, digits and `-_.:/@`. Names that differ only in case are one service.
     pub name: String,
+    /// Distinguishes the instances on one member. Default: the name.
+    pub id: Option<String>,
+    /// The port, 1 to 65,535. It is 0 only in a service [without a port](Self::without_port).
+    pub port: u16,
+    /// Default: the advertised address of the member.
+    pub address: Option<IpAddr>,
+    /// The name at which clients reach the service, instead of an IP address.
+    pub host_name: Option<String>,
+    /// Texts by which clients select instances.
+    pub tags: Vec<String>,
+    /// Further facts for clients.
+    pub metadata: BTreeMap<String, String>,
+    /// The share of the traffic, for load balancers. Default: 1.
+    pub weight: u16,
+    /// The instance is healthy while none of them fails. Without checks, it is while its member
+    /// lives.
+    pub checks: Vec<Check>,
+    /// Without this, the port 0 is a mistake, such as that of a listener that is not bound yet.
+    pub(crate) may_lack_port: bool,
+}
+
+/// A service of this member.
+// Its form in JSON and TOML.
+#[derive(Serialize, Deserialize)]
+#[cfg_attr(feature = "_schemas", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields, expecting = "a service with a name")]
+struct Definition {
+    /// Letters, digits and `-_.:/@`. Names that differ only in case are one service.
+    #[cfg_attr(feature = "_schemas", schemars(pattern(NAME_PATTERN)))]
+    name: String,
     /// Distinguishes the instances on one member. Default: the name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "_schemas", schemars(length(min = 1, max = MAX_ID)))]
-    pub id: Option<String>,
-    /// The port, 1 to 65,535.
-    #[cfg_attr(feature = "_schemas", schemars(range(min = 1)))]
-    pub port: u16,
-    /// Default: the advertised address of the member.
+    id: Option<String>,
+    /// The port, 1 to 65,535. Default: none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub address: Option<IpAddr>,
+    #[cfg_attr(feature = "_schemas", schemars(range(min = 1)))]
+    port: Option<u16>,
+    /// An IP address or a host name. Default: the advertised address of the member.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "_schemas", schemars(length(min = 1)))]
+    address: Option<String>,
     /// Texts by which clients select instances.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[cfg_attr(feature = "_schemas", schemars(length(max = MAX_ENTRIES)))]
     #[cfg_attr(feature = "_schemas", schemars(inner(length(min = 1, max = MAX_TEXT))))]
-    pub tags: Vec<String>,
+    tags: Vec<String>,
     /// Further facts for clients.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[cfg_attr(feature = "_schemas", schemars(extend(
@@ -50,26 +83,74 @@ pub struct Service {
         "propertyNames" = { "minLength": 1, "maxLength": MAX_TEXT },
         "additionalProperties" = { "type": "string", "maxLength": MAX_TEXT },
     )))]
-    pub metadata: BTreeMap<String, String>,
+    metadata: BTreeMap<String, String>,
     /// The share of the traffic, for load balancers. Default: 1.
     #[serde(default = "one")]
     #[cfg_attr(feature = "_schemas", schemars(range(min = 1)))]
-    pub weight: u16,
-    /// The instance is healthy while all of them pass. Without checks, it is while its member
+    weight: u16,
+    /// The instance is healthy while none of them fails. Without checks, it is while its member
     /// lives.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[cfg_attr(feature = "_schemas", schemars(length(max = MAX_CHECKS)))]
-    pub checks: Vec<Check>,
+    checks: Vec<Check>,
+}
+
+#[cfg(feature = "_schemas")]
+impl schemars::JsonSchema for Service {
+    fn schema_name() -> std::borrow::Cow<'static, str> {
+        "Service".into()
+    }
+
+    fn json_schema(generator: &mut schemars::SchemaGenerator) -> schemars::Schema {
+        Definition::json_schema(generator)
+    }
+}
+
+impl From<Definition> for Service {
+    fn from(definition: Definition) -> Self {
+        let Definition { name, id, port, address, tags, metadata, weight, checks } = definition;
+        let mut service =
+            Self { id, tags, metadata, weight, checks, ..Self::with_port(name, port) };
+        if let Some(address) = address {
+            service.set_address(&address);
+        }
+        service
+    }
+}
+
+impl From<Service> for Definition {
+    fn from(service: Service) -> Self {
+        let (port, address) = (service.port(), service.address_text());
+        let Service { name, id, tags, metadata, weight, checks, .. } = service;
+        Self { name, id, port, address, tags, metadata, weight, checks }
+    }
 }
 
 fn one() -> u16 {
     1
 }
 
+fn is_name(text: &str) -> bool {
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.:/@".contains(&byte);
+    text.starts_with(|first: char| first.is_ascii_alphanumeric() || first == '_')
+        && text.len() <= MAX_NAME
+        && text.bytes().all(is_allowed)
+}
+
 /// Returns true for 1 to 63 letters, digits and inner hyphens.
 pub(crate) fn is_label(text: &str) -> bool {
     let has_only_allowed = text.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
     (1..=63).contains(&text.len()) && has_only_allowed && text.trim_matches('-') == text
+}
+
+/// Allows underscores, as containers have them. A name that ends in a number is a mistyped IP
+/// address.
+fn is_host_name(text: &str) -> bool {
+    let text = text.strip_suffix('.').unwrap_or(text);
+    let is_number = |label: &str| label.bytes().all(|byte| byte.is_ascii_digit());
+    text.len() <= MAX_HOST_NAME
+        && text.replace('_', "a").split('.').all(is_label)
+        && !text.rsplit_once('.').is_some_and(|(_, last)| is_number(last))
 }
 
 impl Service {
@@ -80,13 +161,69 @@ impl Service {
 
     /// Creates a service without checks.
     pub fn new(name: impl Into<String>, port: u16) -> Self {
-        let (id, address, tags, metadata, checks) = Default::default();
-        Self { name: name.into(), id, port, address, tags, metadata, weight: 1, checks }
+        Self::with_port(name.into(), Some(port))
+    }
+
+    /// Creates a service that accepts no connections, such as a worker. It is no
+    /// [`Instance`](crate::Instance), and has no SRV record.
+    pub fn without_port(name: impl Into<String>) -> Self {
+        Self::with_port(name.into(), None)
+    }
+
+    pub(crate) fn with_port(name: String, port: Option<u16>) -> Self {
+        Self {
+            name,
+            id: None,
+            port: port.unwrap_or(0),
+            address: None,
+            host_name: None,
+            tags: Vec::new(),
+            metadata: BTreeMap::new(),
+            weight: 1,
+            checks: Vec::new(),
+            may_lack_port: port.is_none(),
+        }
     }
 
     /// Returns the ID, or else the name.
     pub fn id(&self) -> &str {
         self.id.as_deref().unwrap_or(&self.name)
+    }
+
+    /// Returns the port, if the service has one.
+    pub fn port(&self) -> Option<u16> {
+        (self.port != 0 || !self.may_lack_port).then_some(self.port)
+    }
+
+    /// Sets the IP address, or else the host name. [`validate`](Self::validate) checks it.
+    pub fn set_address(&mut self, address: &str) {
+        self.address = address.parse().ok();
+        self.host_name = self.address.is_none().then(|| address.to_owned());
+    }
+
+    /// Returns the host name or the IP address. `None` stands for the address of the member.
+    pub fn address_text(&self) -> Option<String> {
+        self.host_name.clone().or_else(|| self.address.map(|ip| ip.to_string()))
+    }
+
+    /// Returns the ID of the check at this place. The default is the one that Consul gives.
+    pub(crate) fn check_id(&self, at: usize) -> String {
+        match (&self.checks[at].id, self.checks.len()) {
+            (Some(id), _) => id.clone(),
+            (None, 1) => format!("service:{}", self.id()),
+            (None, _) => format!("service:{}:{}", self.id(), at + 1),
+        }
+    }
+
+    /// Returns the place of the check with this ID.
+    pub(crate) fn find_check(&self, id: &str) -> Option<usize> {
+        // This spares most services the formatting of their default IDs.
+        let may_be_default =
+            id.strip_prefix("service:").is_some_and(|it| it.starts_with(self.id()));
+        self.checks.iter().enumerate().position(|(at, check)| match &check.id {
+            Some(own) => own == id,
+            None => may_be_default && self.check_id(at) == id,
+        })
     }
 
     /// Checks a service that does not come from the configuration, and so must run no command.
@@ -108,17 +245,23 @@ impl Service {
             |text: &str, max| (1..=max).contains(&text.len()) && !text.contains(char::is_control);
         let is_pair =
             |(key, value): (&String, &String)| is_text(key, MAX_TEXT) && value.len() <= MAX_TEXT;
-        let why = if !is_label(&self.name) {
+        let check_ids = || BTreeSet::from_iter((0..self.checks.len()).map(|at| self.check_id(at)));
+        let why = if !is_name(&self.name) {
             let name: String = self.name.chars().take(80).collect();
             format!(
-                "the name {name:?} is no DNS label: use 1 to 63 letters, digits and inner hyphens"
+                "the name {name:?} is invalid: use 1 to {MAX_NAME} letters, digits and -_.:/@, \
+                 and begin with a letter or digit"
             )
         } else if !is_text(self.id(), MAX_ID) {
             format!("an ID has 1 to {MAX_ID} bytes, and no control characters")
-        } else if self.port == 0 || self.weight == 0 {
+        } else if self.port() == Some(0) || self.weight == 0 {
             "the port and the weight are 1 to 65535".to_owned()
         } else if self.address.is_some_and(|address| address.is_unspecified()) {
             "the address must be one that clients can reach".to_owned()
+        } else if self.host_name.as_deref().is_some_and(|name| !is_host_name(name)) {
+            "the address must be an IP address or a host name, without a port".to_owned()
+        } else if self.host_name.is_some() && self.address.is_some() {
+            "a service has either an IP address or a host name".to_owned()
         } else if self.tags.len() > MAX_ENTRIES || !self.tags.iter().all(|it| is_text(it, MAX_TEXT))
         {
             format!(
@@ -130,6 +273,8 @@ impl Service {
             )
         } else if self.checks.len() > MAX_CHECKS {
             format!("a service has at most {MAX_CHECKS} checks")
+        } else if check_ids().len() < self.checks.len() {
+            "two checks of the service have the same ID".to_owned()
         } else {
             return self.checks.iter().try_for_each(Check::validate).map_err(CatalogError::Invalid);
         };

@@ -12,14 +12,12 @@ use std::time::Duration;
 use swim_cluster::internal::file::is_unconfirmed;
 use swim_cluster::internal::lock;
 use tokio::sync::Notify;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
-use crate::checks::Outcome;
 use crate::error::CatalogError;
-use crate::instance::encode;
+use crate::record::encode_plain;
 use crate::registry::{Registry, Wanted};
 use crate::service::Service;
-use crate::status::Status;
 use crate::storage::{Disk, Entry, Stored, Turn};
 
 /// Maximum number of services of one member, of each source.
@@ -56,6 +54,8 @@ struct Lists {
     unread: Option<String>,
     /// The maintenance that was ended meanwhile, and so overrides the files.
     ended: BTreeSet<String>,
+    /// Whether the maintenance of the host was started or ended meanwhile.
+    overrides_host: bool,
     /// Why the files lack a change of maintenance.
     unwritten: Option<String>,
     damage: Vec<String>,
@@ -105,7 +105,7 @@ impl Lists {
 fn wanted(id: &str, configured: Option<&Arc<Service>>, stored: &Stored) -> Wanted {
     let registered = || stored.services.get(id)?.service.as_ref().ok();
     let service = configured.or_else(registered).cloned();
-    Wanted { id: id.to_owned(), service, is_in_maintenance: stored.maintenance.contains(id) }
+    Wanted { id: id.to_owned(), service, maintenance: stored.maintenance.get(id).cloned() }
 }
 
 impl Sources {
@@ -223,28 +223,92 @@ impl Sources {
         Ok(())
     }
 
-    /// Starts or ends a maintenance, and then stores that.
+    /// Removes each service with a check that has been critical for its `remove_after`. Never
+    /// returns.
+    pub(crate) async fn remove_critical(&self) {
+        loop {
+            for id in self.registry.next_removals().await {
+                match self.remove_if_due(&id).await {
+                    Ok(false) => {}
+                    Ok(true) => {
+                        let service = id.escape_debug();
+                        tracing::warn!(%service, "service removed: it was critical for too long");
+                    }
+                    // The service stays critical meanwhile, so no client gets it.
+                    Err(_) => sleep(RETRY_PAUSE).await,
+                }
+            }
+        }
+    }
+
+    async fn remove_if_due(&self, id: &str) -> Result<bool, CatalogError> {
+        if !self.registry.is_due_for_removal(id) {
+            return Ok(false);
+        }
+        if lock(&self.lists).configured.contains_key(id) {
+            let _applying = self.applying.lock().await;
+            let is_due = self.registry.is_due_for_removal(id);
+            if is_due {
+                let without_it = {
+                    let mut lists = lock(&self.lists);
+                    lists.configured.remove(id);
+                    lists.configuration.retain(|service| service.id() != id);
+                    // A stored service that it has hidden runs if there is room.
+                    if lists.stored.services.contains_key(id) {
+                        lists.unfit.insert(id.to_owned());
+                        self.needs_repair.notify_one();
+                    }
+                    wanted(id, None, &Stored::default())
+                };
+                self.registry.apply(&[without_it]).await?;
+            }
+            return Ok(is_due);
+        }
+        // Checked again, because the service may have been registered anew during the wait.
+        let turn = self.disk.turn().await;
+        let is_due = self.registry.is_due_for_removal(id);
+        if is_due {
+            self.commit(turn, id, None).await?;
+        }
+        Ok(is_due)
+    }
+
+    /// Starts or ends the maintenance of the whole host, and then stores that.
+    pub(crate) async fn set_host_maintenance(
+        self: Arc<Self>,
+        reason: Option<String>,
+    ) -> Result<(), CatalogError> {
+        {
+            let _applying = self.applying.lock().await;
+            self.registry.set_host_maintenance(reason.clone()).await?;
+            let mut lists = lock(&self.lists);
+            (lists.stored.host_maintenance, lists.overrides_host) = (reason, true);
+        }
+        self.save().await.map_err(CatalogError::NotStored)
+    }
+
+    /// Starts a maintenance with this reason or ends it, and then stores that.
     pub(crate) async fn set_maintenance(
         self: Arc<Self>,
         id: String,
-        is_on: bool,
+        reason: Option<String>,
     ) -> Result<(), CatalogError> {
         {
             let _applying = self.applying.lock().await;
             let service = self.registry.service(&id);
             if service.is_none() {
                 let Lists { stored, unread, .. } = &*lock(&self.lists);
-                if !stored.services.contains_key(&id) && !stored.maintenance.contains(&id) {
+                if !stored.services.contains_key(&id) && !stored.maintenance.contains_key(&id) {
                     return Err(unread
                         .clone()
                         .map_or(CatalogError::Unknown(id), CatalogError::Storage));
                 }
             }
-            let wanted = Wanted { id: id.clone(), service, is_in_maintenance: is_on };
+            let wanted = Wanted { id: id.clone(), service, maintenance: reason.clone() };
             self.registry.apply(&[wanted]).await?;
             let mut lists = lock(&self.lists);
-            if is_on {
-                lists.stored.maintenance.insert(id);
+            if let Some(reason) = reason {
+                lists.stored.maintenance.insert(id, reason);
             } else {
                 lists.stored.maintenance.remove(&id);
                 if lists.unread.is_some() {
@@ -255,11 +319,13 @@ impl Sources {
         self.save().await.map_err(CatalogError::NotStored)
     }
 
-    /// Passes on a report. An unknown ID may be in files that are not read yet.
-    pub(crate) fn report(&self, id: &str, outcome: Outcome) -> Result<(), CatalogError> {
-        match (self.registry.report(id, outcome), &lock(&self.lists).unread) {
-            (Err(CatalogError::Unknown(_)), Some(why)) => Err(CatalogError::Storage(why.clone())),
-            (reported, _) => reported,
+    /// Corrects the error of a report. An unknown ID may be in files that are not read yet.
+    pub(crate) fn explain(&self, error: CatalogError) -> CatalogError {
+        match (error, &lock(&self.lists).unread) {
+            (CatalogError::Unknown(_) | CatalogError::UnknownCheck(_), Some(why)) => {
+                CatalogError::Storage(why.clone())
+            }
+            (error, _) => error,
         }
     }
 
@@ -306,15 +372,20 @@ impl Sources {
             }
         };
         let _applying = self.applying.lock().await;
-        let configuration = {
+        let (configuration, host_maintenance) = {
             let mut lists = lock(&self.lists);
-            stored.maintenance.retain(|id| !lists.ended.contains(id));
+            stored.maintenance.retain(|id, _| !lists.ended.contains(id));
             stored.maintenance.append(&mut lists.stored.maintenance);
+            if lists.overrides_host {
+                stored.host_maintenance = lists.stored.host_maintenance.take();
+            }
             let is_shown = |id: &&String| !lists.configured.contains_key(*id);
             lists.unfit = stored.services.keys().filter(is_shown).cloned().collect();
             (lists.stored, lists.damage, lists.unread) = (stored, damage, None);
-            lists.configuration.clone()
+            (lists.configuration.clone(), lists.stored.host_maintenance.clone())
         };
+        // This fails only if the node has stopped.
+        let _ = self.registry.set_host_maintenance(host_maintenance).await;
         // The configuration gets its room first. `configure` reports if it has none.
         let _ = self.registry.apply(&self.changes_for(&configuration, Hidden::Waits)).await;
         self.admit().await;
@@ -327,7 +398,7 @@ impl Sources {
             let lists = lock(&self.lists);
             lists.unfit.iter().map(|id| lists.wanted(id)).collect()
         };
-        let size = |it: &Service| encode(it, Status::Passing).len() + it.id().len();
+        let size = |it: &Service| encode_plain(it).len() + it.id().len();
         waiting.sort_by_cached_key(|wanted| wanted.service.as_deref().map(size));
         let (mut rest, mut step) = (&waiting[..], waiting.len());
         while step > 0 && !rest.is_empty() {

@@ -16,9 +16,12 @@ pub enum Status {
     Starting,
     /// An operator has taken the instance out.
     Maintenance,
+    /// A check reports trouble, but clients still get the instance.
+    Warning = 4,
     /// A check fails.
+    // serde needs this variant last, and its number is released.
     #[serde(other)]
-    Critical,
+    Critical = 3,
 }
 
 impl Status {
@@ -28,8 +31,19 @@ impl Status {
             Self::Passing => "passing",
             Self::Starting => "starting",
             Self::Maintenance => "maintenance",
+            Self::Warning => "warning",
             Self::Critical => "critical",
         }
+    }
+
+    /// Returns true if clients should use an instance with this status.
+    pub fn is_healthy(self) -> bool {
+        matches!(self, Self::Passing | Self::Warning)
+    }
+
+    /// Returns true if one run of a check, or one report, can have this status.
+    pub(crate) fn is_result(self) -> bool {
+        matches!(self, Self::Passing | Self::Warning | Self::Critical)
     }
 }
 

@@ -6,7 +6,7 @@ use serde::de::Error as _;
 use serde::{Deserialize as _, Deserializer, Serializer};
 use swim_cluster::internal::duration;
 
-/// A time from 10 ms to 24 h, such as `500ms`, `10s` or `1m30s`.
+/// A time of at least 10 ms, such as `500ms`, `10s` or `1m30s`.
 #[cfg(feature = "_schemas")]
 #[derive(schemars::JsonSchema)]
 #[schemars(rename = "Duration")]

@@ -6,7 +6,7 @@ use swim_kv::internal::{Comparison, SharedList};
 use tokio::sync::watch;
 
 use crate::index::Index;
-use crate::instance::Instance;
+use crate::instance::{Instance, InstanceInfo};
 use crate::listing::Listing;
 
 /// An instance that is new, has changed or is gone.
@@ -15,6 +15,16 @@ use crate::listing::Listing;
 pub struct Change {
     /// The instance, or its last state if it is gone.
     pub instance: Arc<Instance>,
+    /// Whether it was removed, or its member has died, left or restarted.
+    pub is_gone: bool,
+}
+
+/// Like [`Change`], also for an instance with a host name or without a port.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct InfoChange {
+    /// The instance, or its last state if it is gone.
+    pub instance: InstanceInfo,
     /// Whether it was removed, or its member has died, left or restarted.
     pub is_gone: bool,
 }
@@ -39,11 +49,47 @@ impl Watch {
         Self { index, old, new, removals, others }
     }
 
-    /// Returns the next change, or `None` when the catalog has ended. Cancel safe.
+    /// Returns the next change, or `None` when the catalog has ended. An instance that loses its IP
+    /// address or its port is gone. Cancel safe.
     pub async fn next(&mut self) -> Option<Change> {
+        let (instance, is_gone) = self.next_as(InstanceInfo::to_instance).await?;
+        Some(Change { instance: Arc::new(instance.into_instance()?), is_gone })
+    }
+
+    /// Like [`next`](Self::next), for all instances. A new reason alone is no change.
+    pub async fn next_info(&mut self) -> Option<InfoChange> {
+        let without_reason = |info: &InstanceInfo| {
+            Some(InstanceInfo { reason: None, is_host_in_maintenance: false, ..info.clone() })
+        };
+        let (instance, is_gone) = self.next_as(without_reason).await?;
+        Some(InfoChange { instance, is_gone })
+    }
+
+    /// Like [`next`](Self::next), for the instances that have a port.
+    #[doc(hidden)]
+    pub async fn next_with_port(&mut self) -> Option<InfoChange> {
+        let shown = |info: &InstanceInfo| {
+            let InstanceInfo { member_address, location, tags, metadata, weight, status, .. } =
+                info.clone();
+            location.port().map(|_| (member_address, location, tags, metadata, weight, status))
+        };
+        let (instance, is_gone) = self.next_as(shown).await?;
+        Some(InfoChange { instance, is_gone })
+    }
+
+    /// Returns the next change of what `view` shows of an instance, and whether that is gone.
+    async fn next_as<V: PartialEq>(
+        &mut self,
+        view: impl Fn(&InstanceInfo) -> Option<V>,
+    ) -> Option<(InstanceInfo, bool)> {
         loop {
-            if let Some((listing, is_gone)) = self.next_difference() {
-                return Some(Change { instance: Arc::new(listing.instance()), is_gone });
+            while let Some((old, new)) = self.next_difference() {
+                let [old, new] = [old, new].map(|listing| listing.map(Listing::info));
+                let [before, after] = [&old, &new].map(|info| info.as_ref().and_then(&view));
+                if before != after {
+                    let is_gone = after.is_none();
+                    return Some((if is_gone { old? } else { new? }, is_gone));
+                }
             }
             self.old = self.new.clone();
             (self.removals, self.others) = Default::default();
@@ -52,20 +98,20 @@ impl Watch {
         }
     }
 
-    /// Returns the next listing that has changed, and whether it is gone.
-    fn next_difference(&mut self) -> Option<(&Listing, bool)> {
+    /// Returns the old and the new form of the next listing that has changed.
+    fn next_difference(&mut self) -> Option<(Option<&Listing>, Option<&Listing>)> {
         let lists = (&self.old, &self.new);
         // Removals come first, because an ID can move to another service.
         while let Some(pair) = self.removals.next(lists, Listing::compare) {
-            if let (Some(old), None) = pair {
-                return Some((old, true));
+            if let (Some(_), None) = pair {
+                return Some(pair);
             }
         }
         loop {
             if let (old, Some(new)) = self.others.next(lists, Listing::compare)?
                 && !old.is_some_and(|old| old.has_instance_of(new))
             {
-                return Some((new, false));
+                return Some((old, Some(new)));
             }
         }
     }

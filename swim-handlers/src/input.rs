@@ -38,7 +38,7 @@ pub(super) fn environment(
         set("SWIM_SERVICE_NAME", &instance.service);
         set("SWIM_SERVICE_ID", &instance.id);
         set("SWIM_SERVICE_MEMBER", &instance.member);
-        set("SWIM_SERVICE_ADDRESS", &instance.address.to_string());
+        set("SWIM_SERVICE_ADDRESS", &instance.address);
         set("SWIM_SERVICE_STATUS", instance.status);
     }
     if input == Input::Serf {

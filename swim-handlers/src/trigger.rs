@@ -45,7 +45,8 @@ pub struct ServiceChange {
     pub(crate) service: String,
     pub(crate) id: String,
     pub(crate) member: String,
-    pub(crate) address: SocketAddr,
+    /// `HOST:PORT`.
+    pub(crate) address: String,
     /// The status of the instance, or `gone`.
     pub(crate) status: &'static str,
     /// All of the instance.

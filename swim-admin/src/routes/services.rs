@@ -171,17 +171,17 @@ pub(crate) async fn list(
         healthy: all.iter().filter(|it| it.is_healthy()).count(),
     };
     let body = move |listing: Listing| {
-        let instance = Arc::new(listing.instance());
+        let instance = Arc::new(listing.instance()?);
         let is_own = instance.member == admin.node.name();
         let checks = if is_own { catalog.checks(&instance.id) } else { Vec::new() };
         let avoided = avoided.get(&(instance.member.clone(), instance.id.clone()));
-        InstanceBody { instance, checks, avoided: avoided.map(ToString::to_string) }
+        Some(InstanceBody { instance, checks, avoided: avoided.map(ToString::to_string) })
     };
     let selected = found.clone().filter(move |it| healthy.is_none_or(|is| is == it.is_healthy()));
     // The fields of `ServicesBody`.
     let fields = [
         ("services", json_list(found.by_service().map(count))),
-        ("instances", json_list(selected.take(limit.unwrap_or(usize::MAX)).map(body))),
+        ("instances", json_list(selected.filter_map(body).take(limit.unwrap_or(usize::MAX)))),
         ("synced", JsonText::raw(summary.synced.to_string())),
         ("stale", JsonText::raw(summary.stale.to_string())),
     ];
@@ -300,7 +300,7 @@ pub(crate) async fn targets(
         return large_json(move || Target::of_members(&admin.node.members(), port)).await;
     }
     let selected = catalog.listings(service.as_deref()).filter(move |it| all || it.is_healthy());
-    let targets = selected.map(|it| Target::of_instance(&it.instance()));
+    let targets = selected.filter_map(|it| Target::of_info(&it.info()));
     chunked_json(json_list(targets)).await
 }
 
@@ -308,7 +308,9 @@ impl From<CatalogError> for ApiError {
     fn from(error: CatalogError) -> Self {
         match error {
             CatalogError::Invalid(why) => Self::bad_request(why),
-            CatalogError::Unknown(_) => Self::not_found(error.to_string()),
+            CatalogError::Unknown(_) | CatalogError::UnknownCheck(_) => {
+                Self::not_found(error.to_string())
+            }
             CatalogError::Configured(_) => Self::conflict(error.to_string()),
             CatalogError::OutcomeOpen(_) => {
                 Self::new(StatusCode::GATEWAY_TIMEOUT, error.to_string())

@@ -75,11 +75,9 @@ fn report_settings_in_headers(checks: &Entry<'_>, input: &Input<'_>, report: &mu
 
 /// Reports each key of a service that is missing or invalid, apart from the metadata.
 fn explain(table: &Entry<'_>, entries: &[Entry<'_>], input: &Input<'_>, report: &mut Report) {
-    for key in ["name", "port"] {
-        if entries.iter().all(|entry| entry.key != key) {
-            let place = Place::new(table.line, format!("{}.{key}", table.name));
-            report.error(place, format!("a service needs a {key}"));
-        }
+    if entries.iter().all(|entry| entry.key != "name") {
+        let place = Place::new(table.line, format!("{}.name", table.name));
+        report.error(place, "a service needs a name");
     }
     for entry in entries {
         match entry.key {
@@ -150,12 +148,13 @@ fn try_service(key: &str, value: Value) -> Result<(), String> {
 fn report_error(entry: &Entry<'_>, tried: Result<(), String>, report: &mut Report) {
     let Err(why) = tried else { return };
     let why = match secrets::without_value(why).as_str() {
+        "expected u16" if entry.key == "warning_statuses" => "expected HTTP statuses".to_owned(),
         "expected u16" => "expected a whole number from 1 to 65535, without quotes".to_owned(),
         "expected u8" => "expected a whole number from 1 to 100, without quotes".to_owned(),
         "expected a map" => "expected a table".to_owned(),
         "expected a sequence" => "expected a list".to_owned(),
         why => why.to_owned(),
     };
-    let has_secret = ["http", "command", "headers"].contains(&entry.key);
+    let has_secret = ["http", "command", "headers", "body"].contains(&entry.key);
     report.error(if has_secret { entry.place().without_value() } else { entry.place() }, why);
 }

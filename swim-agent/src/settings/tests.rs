@@ -186,13 +186,13 @@ mod services {
 
     #[test]
     fn every_error_has_its_line_and_key() {
-        let text = "[[services]]\nname = \"a_b\"\nport = \"80\"\nwieght = 2\n\
+        let text = "[[services]]\nname = \"a b\"\nport = \"80\"\nwieght = 2\n\
                     [services.metadata]\nteam = 3\n\"\" = \"x\"\n\
                     [[services.checks]]\ntcp = \"host\"\ninterval = 5\ntags = []\n\
                     [[services.checks]]\nfailures = 0\n\
-                    [[services]]\nid = \"a_b\"\nweight = 0\nchecks = 1\n";
+                    [[services]]\nid = \"a b\"\nweight = 0\nchecks = 1\n";
         let expected = [
-            ":2: services[0].name = \"a_b\": the name",
+            ":2: services[0].name = \"a b\": the name",
             ":3: services[0].port = \"80\": expected a whole number from 1 to 65535",
             ":4: services[0].wieght: unknown field `wieght`: did you mean `weight`?",
             ":6: services[0].metadata.team = 3: expected a string",
@@ -203,8 +203,7 @@ mod services {
             ":12: services[0].checks[1]: a check has exactly one of",
             ":13: services[0].checks[1].failures = 0: the thresholds",
             ":14: services[1].name: a service needs a name",
-            ":14: services[1].port: a service needs a port",
-            ":15: services[1].id = \"a_b\": two services have this ID",
+            ":15: services[1].id = \"a b\": two services have this ID",
             ":16: services[1].weight = 0: ",
             ":17: services[1].checks: expected tables, [[services.checks]]",
         ];

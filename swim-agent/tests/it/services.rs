@@ -75,7 +75,7 @@ fn services_reach_other_agents_and_their_handlers() {
     }
     assert!(!fs::read_to_string(&log).unwrap().contains("db"));
     assert_fails(&b.run(&["service", "rm", "web"]), 1, "no service with the ID \"web\"");
-    assert_fails(&b.run(&["service", "add", "my_web", "--port=1"]), 2, "no DNS label");
+    assert_fails(&b.run(&["service", "add", "my web", "--port=1"]), 2, "is invalid: use");
     assert_fails(&b.run(&["kv", "rm", "swim.service/db"]), 1, "keys of swim itself");
 }
 
@@ -136,11 +136,11 @@ fn reload_replaces_the_services_of_the_file() {
     fs::write(&config, table("new", "false")).unwrap();
     agent.process.signal(Signal::HUP);
     until("it is replaced", || statuses(&agent) == ["new critical"]);
-    fs::write(&config, table("new", "true") + &table("no.label", "true")).unwrap();
+    fs::write(&config, table("new", "true") + &table("no label", "true")).unwrap();
     agent.process.signal(Signal::HUP);
-    until("it is refused", || agent.process.stderr().contains("no DNS label"));
+    until("it is refused", || agent.process.stderr().contains("is invalid: use"));
     assert_eq!(statuses(&agent), ["new critical"]);
-    assert_fails(&run(&["check-config", &config]), 2, "no DNS label");
+    assert_fails(&run(&["check-config", &config]), 2, "is invalid: use");
     fs::write(&config, table("a", "true") + &table("b", "true") + "interval = 5\n").unwrap();
     assert_fails(
         &run(&["check-config", &config]),

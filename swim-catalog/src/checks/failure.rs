@@ -6,7 +6,7 @@ use swim_cluster::swim_transport::is_shortage;
 
 /// Why a run has not passed.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Failure {
+pub(crate) enum Failure {
     /// The check has failed.
     Failed(String),
     /// The agent could not run the check. That says nothing about the service.

@@ -77,7 +77,7 @@ impl Response {
     }
 }
 
-/// Returns the parts of the headers and of the URL's query that may be secrets, the longest first.
+/// Returns the parts of the request that may be secrets, the longest first.
 fn secrets(check: &Check) -> Vec<&str> {
     fn value(pair: &str) -> &str {
         pair.split_once('=').map_or(pair, |(_, value)| value)
@@ -93,6 +93,7 @@ fn secrets(check: &Check) -> Vec<&str> {
     if let Some((_, query)) = check.http.as_deref().and_then(|url| url.split_once('?')) {
         secrets.extend(query.split('&').map(value).filter(|it| it.len() >= MIN_QUERY_SECRET));
     }
+    secrets.extend(check.body.as_deref().filter(|it| it.len() >= MIN_QUERY_SECRET));
     secrets.sort_by_key(|secret| Reverse(secret.len()));
     secrets
 }

@@ -1,11 +1,11 @@
-//! Looks up the host names of checks with the system's resolver.
+//! Looks up the host names of checks and of instances with the system's resolver.
 //!
 //! A lookup blocks a thread, and cannot be cancelled. So each name has one lookup at a time, and
 //! names that were slow have few threads of their own. If a name server falls silent, it can still
 //! block all threads for a while. Names of the hosts file then use further threads, and other names
 //! keep their last result until it is their turn.
 
-use std::net::{SocketAddr, ToSocketAddrs as _};
+use std::net::{IpAddr, SocketAddr, ToSocketAddrs as _};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use std::{fs, io};
@@ -43,7 +43,7 @@ struct State {
 
 /// The lookups of one name.
 #[derive(Debug, Default)]
-pub(super) struct Name(watch::Sender<State>);
+pub(crate) struct Name(watch::Sender<State>);
 
 impl Name {
     /// Waits for the result of the current lookup.
@@ -55,6 +55,22 @@ impl Name {
         };
         let last = self.0.subscribe().wait_for(is_settled).await.map(|state| state.last.clone());
         last.ok().flatten().unwrap_or_else(|| Err(Failure::NotRun("no lookup has run".to_owned())))
+    }
+
+    /// Waits until no lookup is queued or running.
+    pub(crate) async fn ended(&self) {
+        let _ = self.0.subscribe().wait_for(|state| state.phase == Phase::Idle).await;
+    }
+
+    pub(crate) fn has_ended(&self) -> bool {
+        self.0.borrow().phase == Phase::Idle
+    }
+
+    /// Returns the addresses, if the last lookup that has ended has found any.
+    pub(crate) fn last_addresses(&self) -> Option<Vec<IpAddr>> {
+        let state = self.0.borrow();
+        let found = state.last.as_ref()?.as_ref().ok()?;
+        Some(found.iter().map(|address| address.ip().to_canonical()).collect())
     }
 
     /// Returns whether the current lookup has not started.
@@ -74,9 +90,9 @@ struct System {
     is_local: fn(&str) -> bool,
 }
 
-/// The lookups of all checks.
+/// The lookups of all checks, or those of a DNS server.
 #[derive(Debug)]
-pub(super) struct Lookups {
+pub(crate) struct Lookups {
     names: SharedValues<String, Name>,
     threads: Arc<Semaphore>,
     slow_threads: Arc<Semaphore>,
@@ -97,8 +113,14 @@ impl Default for Lookups {
 }
 
 impl Lookups {
+    /// Uses this function instead of the system's resolver.
+    #[cfg(test)]
+    pub(crate) fn with_resolver(resolve: fn(&str) -> Found) -> Self {
+        Self { system: System { resolve, is_local }, ..Self::default() }
+    }
+
     /// Starts a lookup of `host`, unless there is one.
-    pub(super) fn start(&self, host: &str) -> Arc<Name> {
+    pub(crate) fn start(&self, host: &str) -> Arc<Name> {
         let name = self.names.get(host.to_owned());
         name.0.send_if_modified(|state| {
             if state.phase != Phase::Idle {
@@ -192,7 +214,7 @@ mod tests {
             }
             false => Ok(vec![([127, 0, 0, 1], 0).into()]),
         };
-        let lookups = Lookups { system: System { resolve, is_local }, ..Lookups::default() };
+        let lookups = Lookups::with_resolver(resolve);
         let known = lookups.start("known.example");
         assert!(known.addresses().await.is_ok());
 

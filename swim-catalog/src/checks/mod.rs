@@ -22,10 +22,13 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::status::Status;
 pub(crate) use capacity::Capacity;
+#[cfg(test)]
+pub(crate) use failure::Failure;
+pub(crate) use lookups::{Lookups, Name as Lookup};
 use probe::Probe;
 use request::Request;
 pub(crate) use schedule::LastRun;
@@ -33,6 +36,11 @@ use schedule::Schedule;
 
 const MIN_TIME: Duration = Duration::from_millis(10);
 const MAX_TIME: Duration = Duration::from_secs(86_400);
+const MAX_REMOVE_AFTER: Duration = Duration::from_secs(30 * 86_400);
+/// Maximum bytes of the ID and of the name of a check, and of its notes.
+const MAX_NAME: usize = 512;
+const MAX_NOTES: usize = 4_096;
+const MAX_WARNING_STATUSES: usize = 16;
 const MAX_THRESHOLD: u8 = 100;
 /// Maximum bytes of a URL, an address, a command or a path.
 const MAX_TARGET: usize = 4_096;
@@ -56,7 +64,7 @@ pub struct Check {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "_schemas", schemars(length(min = 1)))]
     pub tcp: Option<String>,
-    /// Passes while the service reports success at least this often.
+    /// Passes while the service reports success at least this often. At most 24 h.
     #[serde(with = "crate::time", skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "_schemas", schemars(with = "crate::time::Text"))]
     pub ttl: Option<Duration>,
@@ -64,7 +72,7 @@ pub struct Check {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "_schemas", schemars(skip))]
     pub command: Option<String>,
-    /// Time from one start to the next. Default: 10 s.
+    /// Time from one start to the next, at most 24 h. Default: 10 s.
     #[serde(with = "crate::time", skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "_schemas", schemars(with = "crate::time::Text"))]
     pub interval: Option<Duration>,
@@ -99,9 +107,55 @@ pub struct Check {
     /// Whether the response after up to 10 redirects decides. By default, a redirect passes.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub follow_redirects: bool,
+    /// The body of the request. No log, route or other member gets it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "_schemas", schemars(length(max = request::MAX_BODY)))]
+    pub body: Option<String>,
+    /// The name that HTTPS asks for, and expects in the certificate. Default: the host of the URL.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "_schemas", schemars(length(min = 1)))]
+    pub tls_server_name: Option<String>,
+    /// The HTTP statuses that count as a warning, such as 429.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[cfg_attr(feature = "_schemas", schemars(length(max = MAX_WARNING_STATUSES)))]
+    #[cfg_attr(feature = "_schemas", schemars(inner(range(min = 200, max = 599))))]
+    pub warning_statuses: Vec<u16>,
+    /// Selects the check in a report. Default: `service:ID` with the ID of the service, or
+    /// `service:ID:1` and so on if it has several checks.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "_schemas", schemars(length(min = 1, max = MAX_NAME)))]
+    pub id: Option<String>,
+    /// Names the check in the reason of a failure. Default: its kind.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "_schemas", schemars(length(min = 1, max = MAX_NAME)))]
+    pub name: Option<String>,
+    /// A text for operators.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "_schemas", schemars(length(max = MAX_NOTES)))]
+    pub notes: Option<String>,
+    /// The status until the first result: `passing`, `warning` or `critical`. Default: `starting`.
+    #[serde(deserialize_with = "read_initial_status", skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "_schemas", schemars(with = "String"))]
+    #[cfg_attr(feature = "_schemas", schemars(extend("enum" = ["passing", "warning", "critical"])))]
+    pub initial_status: Option<Status>,
+    /// Removes the service when the check has been critical for this long, up to 30 days. A
+    /// configured service returns with the next reload.
+    #[serde(with = "crate::time", skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "_schemas", schemars(with = "crate::time::Text"))]
+    pub remove_after: Option<Duration>,
 }
 
-/// Leaves out the values of the headers, which may be secrets.
+const INITIAL_STATUSES: &str = "initial_status is passing, warning or critical";
+
+/// A [`Status`] would read each unknown word as `critical`.
+fn read_initial_status<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Status>, D::Error> {
+    let word = String::deserialize(from)?;
+    let mut results = [Status::Passing, Status::Warning, Status::Critical].into_iter();
+    let status = results.find(|status| status.as_str() == word);
+    status.map(Some).ok_or_else(|| serde::de::Error::custom(INITIAL_STATUSES))
+}
+
+/// Leaves out the body and the values of the headers, which may be secrets.
 impl fmt::Debug for Check {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Check")
@@ -118,7 +172,14 @@ impl fmt::Debug for Check {
             .field("method", &self.method)
             .field("headers", &self.headers.keys())
             .field("follow_redirects", &self.follow_redirects)
-            .finish()
+            .field("tls_server_name", &self.tls_server_name)
+            .field("warning_statuses", &self.warning_statuses)
+            .field("id", &self.id)
+            .field("name", &self.name)
+            .field("notes", &self.notes)
+            .field("initial_status", &self.initial_status)
+            .field("remove_after", &self.remove_after)
+            .finish_non_exhaustive()
     }
 }
 
@@ -139,6 +200,14 @@ impl Check {
         "method",
         "headers",
         "follow_redirects",
+        "body",
+        "tls_server_name",
+        "warning_statuses",
+        "id",
+        "name",
+        "notes",
+        "initial_status",
+        "remove_after",
     ];
 
     /// Creates a check of a URL.
@@ -174,6 +243,7 @@ impl Check {
         let mut targets = [&self.http, &self.tcp, &self.command].into_iter().flatten();
         let mut times = [self.ttl, self.interval, self.timeout].into_iter().flatten();
         let mut thresholds = [self.failures, self.successes].into_iter().flatten();
+        let mut names = [&self.id, &self.name].into_iter().flatten();
         if self.kinds().count() != 1 {
             Err("a check has exactly one of http, tcp, ttl and command".to_owned())
         } else if targets
@@ -186,6 +256,18 @@ impl Check {
             Err(format!("the thresholds of a check are 1 to {MAX_THRESHOLD}"))
         } else if self.tcp.as_ref().is_some_and(|address| probe::split_address(address).is_none()) {
             Err("a TCP check needs HOST:PORT".to_owned())
+        } else if names
+            .any(|it| !(1..=MAX_NAME).contains(&it.len()) || it.contains(char::is_control))
+        {
+            Err(format!(
+                "the ID and the name of a check are 1 to {MAX_NAME} bytes of printable text"
+            ))
+        } else if self.notes.as_ref().is_some_and(|notes| notes.len() > MAX_NOTES) {
+            Err(format!("the notes of a check have at most {MAX_NOTES} bytes"))
+        } else if self.initial_status.is_some_and(|status| !status.is_result()) {
+            Err(INITIAL_STATUSES.to_owned())
+        } else if self.remove_after.is_some_and(|it| !(MIN_TIME..=MAX_REMOVE_AFTER).contains(&it)) {
+            Err("the time after which a critical service is removed is 10ms to 720h".to_owned())
         } else {
             self.validate_http()
         }
@@ -198,9 +280,24 @@ impl Check {
                 let keys = "method, headers, follow_redirects and tls_ca_file";
                 return Err(format!("only an HTTP check has {keys}"));
             }
+            if self.body.is_some()
+                || self.tls_server_name.is_some()
+                || !self.warning_statuses.is_empty()
+            {
+                let keys = "body, tls_server_name and warning_statuses";
+                return Err(format!("only an HTTP check has {keys}"));
+            }
             return Ok(());
         };
         let request = Request::of(self, url)?;
+        let statuses = &self.warning_statuses;
+        if statuses.len() > MAX_WARNING_STATUSES
+            || statuses.iter().any(|it| !(200..600).contains(it))
+        {
+            return Err(format!(
+                "warning_statuses are at most {MAX_WARNING_STATUSES} numbers from 200 to 599"
+            ));
+        }
         let Some(path) = &self.tls_ca_file else { return Ok(()) };
         let is_path =
             |it: &str| (1..=MAX_TARGET).contains(&it.len()) && !it.contains(char::is_control);
@@ -231,9 +328,21 @@ impl Runner {
         self.schedule.last
     }
 
-    /// Waits for the next result.
-    pub(crate) async fn next(&mut self) -> Outcome {
-        self.schedule.next(&self.check).await
+    /// Waits for the next result, and returns its status and its text.
+    pub(crate) async fn next(&mut self) -> (Status, String) {
+        let outcome = self.schedule.next(&self.check).await;
+        let http_status = self.schedule.runs.http_status.take();
+        let is_warning = http_status.is_some_and(|it| self.check.warning_statuses.contains(&it));
+        match outcome {
+            Ok(text) | Err(text) if is_warning => (Status::Warning, text),
+            Ok(text) => (Status::Passing, text),
+            Err(text) => (Status::Critical, text),
+        }
+    }
+
+    /// Returns true if the last result only says that the agent cannot run the check.
+    pub(crate) fn is_delayed(&self) -> bool {
+        self.schedule.is_delayed()
     }
 }
 
@@ -253,22 +362,21 @@ impl Default for Verdict {
 }
 
 impl Verdict {
-    /// Counts a result. Returns it if the status has changed.
-    pub(crate) fn record(&mut self, check: &Check, outcome: Outcome) -> Option<Outcome> {
-        let (status, needed, text) = match &outcome {
-            Ok(text) => (Status::Passing, check.successes, text),
-            // A check that has never passed has nothing to lose.
-            Err(text) => {
-                (Status::Critical, check.failures.filter(|_| self.status == Status::Passing), text)
-            }
+    /// Counts a result. Returns true if the status has changed.
+    pub(crate) fn record(&mut self, check: &Check, status: Status, output: &str) -> bool {
+        let needed = match (self.status.is_healthy(), status.is_healthy()) {
+            (false, true) => check.successes,
+            (true, false) => check.failures,
+            // The thresholds protect clients, and these changes do not concern them.
+            _ => None,
         };
-        self.output = text.trim().chars().take(MAX_OUTPUT).collect();
+        self.output = output.trim().chars().take(MAX_OUTPUT).collect();
         self.streak = if status == self.status { 0 } else { self.streak + 1 };
-        if self.streak < needed.unwrap_or(1) {
-            return None;
+        let has_changed = self.streak >= needed.unwrap_or(1);
+        if has_changed {
+            (self.status, self.streak) = (status, 0);
         }
-        (self.status, self.streak) = (status, 0);
-        Some(outcome.map_err(|_| self.output.clone()))
+        has_changed
     }
 }
 
@@ -281,8 +389,8 @@ mod tests {
         let check = Check { successes: Some(2), failures: Some(3), ..Check::default() };
         let mut verdict = Verdict::default();
         let statuses = "+-++--+---+-++".chars().map(|result| {
-            verdict
-                .record(&check, if result == '+' { Ok(String::new()) } else { Err(String::new()) });
+            let status = if result == '+' { Status::Passing } else { Status::Critical };
+            verdict.record(&check, status, "");
             &verdict.status.as_str()[..1]
         });
         assert_eq!(statuses.collect::<String>(), "sccppppppccccp");

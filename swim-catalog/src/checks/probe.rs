@@ -32,6 +32,8 @@ pub(super) struct Probe {
     addresses: Vec<SocketAddr>,
     trusted: Option<Arc<Trusted>>,
     response: Option<Response>,
+    /// The status of the response that has decided the run.
+    pub(super) http_status: Option<u16>,
     /// These keep their last results from one run to the next.
     name: Option<Arc<Name>>,
     authorities: Option<Arc<Source>>,
@@ -66,7 +68,7 @@ impl Run for Probe {
     fn early_result(&mut self, check: &Check) -> Option<Result<String, Failure>> {
         let response = self.response.take()?;
         let is_final = !check.follow_redirects || response.location.is_none();
-        is_final.then(|| response.outcome(check).map_err(Failure::Failed))
+        is_final.then(|| self.conclude(check, &response))
     }
 
     fn timeout_failure(&self, limit: Duration) -> Failure {
@@ -87,9 +89,25 @@ impl Run for Probe {
 
 impl Probe {
     pub(super) fn new(capacity: Arc<Capacity>) -> Self {
-        let (request, addresses, trusted, response, name, authorities) = Default::default();
+        let (request, addresses, trusted, response, http_status, name, authorities) =
+            Default::default();
         let step = Step::Service;
-        Self { capacity, step, request, addresses, trusted, response, name, authorities }
+        Self {
+            capacity,
+            step,
+            request,
+            addresses,
+            trusted,
+            response,
+            http_status,
+            name,
+            authorities,
+        }
+    }
+
+    fn conclude(&mut self, check: &Check, response: &Response) -> Result<String, Failure> {
+        self.http_status = Some(response.status.as_u16());
+        response.outcome(check).map_err(Failure::Failed)
     }
 
     async fn prepare_request(&mut self, check: &Check, target: &Target) -> Result<(), Failure> {
@@ -123,7 +141,7 @@ impl Probe {
             let response = self.send(check, &request).await?;
             let Some(location) = response.location.as_ref().filter(|_| check.follow_redirects)
             else {
-                return response.outcome(check).map_err(Failure::Failed);
+                return self.conclude(check, &response);
             };
             let invalid = || Failure::Failed(format!("HTTP {} to an invalid URL", response.status));
             request = request.redirect(response.status, location).ok_or_else(invalid)?;
@@ -140,7 +158,7 @@ impl Probe {
             let trusted = (!check.tls_skip_verify).then_some(trusted);
             // Other checks do not need the memory for TLS.
             Box::pin(async {
-                let stream = tls::connect(stream, &request.target.host, trusted).await;
+                let stream = tls::connect(stream, request.server_name(), trusted).await;
                 let stream = stream.map_err(|why| format!("TLS: {why}"))?;
                 http::exchange(stream, request, &mut self.response).await
             })

@@ -1,10 +1,11 @@
-//! The request of an HTTP check: its URL, method and headers, and how a redirect changes them.
+//! The request of an HTTP check: its URL, method, headers and body, and how a redirect changes them.
 
 use hyper::header::{
     ACCEPT, CONNECTION, CONTENT_LENGTH, HOST, HeaderName, HeaderValue, TRANSFER_ENCODING, UPGRADE,
     USER_AGENT,
 };
 use hyper::{HeaderMap, Method, StatusCode, Uri};
+use tokio_rustls::rustls::pki_types::ServerName;
 use url::Url;
 
 use super::Check;
@@ -13,6 +14,7 @@ pub(super) const MAX_HEADERS: usize = 32;
 /// Maximum bytes of all names and values.
 const MAX_HEADER_BYTES: usize = 8_192;
 pub(super) const MAX_METHOD: usize = 32;
+pub(super) const MAX_BODY: usize = 8_192;
 
 /// The parts of a URL.
 #[derive(Clone)]
@@ -39,12 +41,14 @@ impl Target {
     }
 }
 
-/// A request without a body.
+/// One request of a run.
 pub(super) struct Request {
     pub(super) target: Target,
     method: Method,
     /// The headers of the check.
     headers: HeaderMap,
+    body: String,
+    server_name: Option<String>,
 }
 
 impl Request {
@@ -74,7 +78,20 @@ impl Request {
                 return Err(format!("the header {name} is set twice"));
             }
         }
-        Ok(Self { target, method, headers })
+        let (body, server_name) =
+            (check.body.clone().unwrap_or_default(), check.tls_server_name.clone());
+        if body.len() > MAX_BODY {
+            return Err(format!("the body of a check has at most {MAX_BODY} bytes"));
+        }
+        if server_name.as_deref().is_some_and(|name| ServerName::try_from(name).is_err()) {
+            return Err("tls_server_name is a host name or an IP address".to_owned());
+        }
+        Ok(Self { target, method, headers, body, server_name })
+    }
+
+    /// Returns the name that the server's certificate must have.
+    pub(super) fn server_name(&self) -> &str {
+        self.server_name.as_deref().unwrap_or(&self.target.host)
     }
 
     pub(super) fn message(&self) -> Result<hyper::Request<String>, hyper::http::Error> {
@@ -89,14 +106,14 @@ impl Request {
             .header(CONNECTION, "close");
         // Some servers answer these with 411 otherwise.
         if [Method::POST, Method::PUT, Method::PATCH].contains(&self.method) {
-            message = message.header(CONTENT_LENGTH, 0);
+            message = message.header(CONTENT_LENGTH, self.body.len());
         }
-        let mut message = message.body(String::new())?;
+        let mut message = message.body(self.body.clone())?;
         message.headers_mut().extend(self.headers.clone());
         Ok(message)
     }
 
-    /// Returns the request that follows a redirect, as in a browser. The headers of the check go to
+    /// Returns the request that follows a redirect, as in a browser. The headers and the body go to
     /// no other server, because they may be secrets.
     pub(super) fn redirect(mut self, status: StatusCode, location: &str) -> Option<Self> {
         let url = Url::parse(&self.target.uri.to_string()).ok()?.join(location).ok()?;
@@ -105,13 +122,20 @@ impl Request {
         let is_upgrade = (old.is_https, old.port, new.is_https, new.port) == (false, 80, true, 443);
         if !old.host.eq_ignore_ascii_case(&new.host) || !is_same_port && !is_upgrade {
             self.headers.clear();
+            self.body.clear();
+        }
+        if !old.host.eq_ignore_ascii_case(&new.host) {
+            self.server_name = None;
         }
         let method = match status.as_u16() {
             301 | 302 if self.method == Method::POST => Method::GET,
             303 if self.method != Method::HEAD => Method::GET,
-            _ => self.method,
+            _ => self.method.clone(),
         };
-        Some(Self { target: new, method, headers: self.headers })
+        if method != self.method {
+            self.body.clear();
+        }
+        Some(Self { target: new, method, ..self })
     }
 }
 

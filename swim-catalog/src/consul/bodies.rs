@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use swim_cluster::Node;
 use swim_cluster::internal::json::JsonText;
 
-use crate::instance::Instance;
+use crate::instance::InstanceInfo;
 use crate::listing::{Listing, Listings};
 use crate::status::Status;
 
@@ -49,15 +49,15 @@ pub(super) fn entries(
 ) -> JsonText {
     let datacenter = datacenter.to_owned();
     let entry = move |listing: Listing| {
-        let it = &listing.instance();
+        let it = &listing.info();
         json!({
             "Node": {
                 "ID": node_id(&it.member), "Node": it.member, "Address": it.member_address,
                 "Datacenter": datacenter, "Meta": {}, "TaggedAddresses": {},
             },
             "Service": {
-                "ID": it.id, "Service": it.service, "Tags": it.tags, "Address": it.address.ip(),
-                "Port": it.address.port(), "Meta": it.metadata,
+                "ID": it.id, "Service": it.service, "Tags": it.tags, "Address": it.location.host(),
+                "Port": it.location.port().unwrap_or(0), "Meta": it.metadata,
                 "Weights": {"Passing": it.weight, "Warning": it.weight},
             },
             "Checks": [member_check(&it.member), service_check(it)],
@@ -74,7 +74,7 @@ pub(super) fn checks(all: Listings, state: &str) -> JsonText {
     hosts.extend(all.iter().filter(|_| has_passing).map(|it| Arc::clone(&it.host)));
     let of_members = hosts.into_iter().map(|host| member_check(&host.name));
     let found = all.filter(move |it| if it.is_healthy() { has_passing } else { has_critical });
-    list(of_members.chain(found.map(|it| service_check(&it.instance()))))
+    list(of_members.chain(found.map(|it| service_check(&it.info()))))
 }
 
 /// Only live members have instances, so this check always passes.
@@ -85,7 +85,7 @@ fn member_check(member: &str) -> Value {
     })
 }
 
-fn service_check(it: &Instance) -> Value {
+fn service_check(it: &InstanceInfo) -> Value {
     // Clients recognise maintenance by this ID.
     let prefix = if it.status == Status::Maintenance { "_service_maintenance" } else { "service" };
     json!({

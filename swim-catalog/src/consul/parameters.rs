@@ -65,6 +65,7 @@ impl Parameters {
                         "0" | "false" => false,
                         _ => return Err(invalid("true and false")),
                     };
+                    parameters.selection.without_warnings = parameters.selection.only_healthy;
                 }
                 ("tag", _) => parameters.selection.tags.push(value),
                 ("near", "_agent") => parameters.prefers_own = true,

@@ -6,12 +6,14 @@
 
 use std::collections::HashSet;
 use std::hash::{DefaultHasher, Hash, Hasher as _};
+use std::net::IpAddr;
+use std::num::NonZeroU16;
 
 use hickory_proto::rr::RecordType;
 use rand::seq::SliceRandom as _;
 use rand_pcg::Pcg64;
 
-use super::names::Domain;
+use super::names::{Domain, encode};
 use super::reply::{POINTER_RANGE, QUESTION, RECORD, Reply, Section, pointer};
 use crate::listing::Listing;
 use crate::selection::Family;
@@ -27,9 +29,34 @@ pub(super) struct Records<'a> {
     pub(super) random: &'a mut Pcg64,
 }
 
+/// An instance with the addresses that it has for one client.
+pub(super) struct Resolved<'a> {
+    pub(super) listing: &'a Listing,
+    /// Its host name if it has one, and the known addresses of that.
+    pub(super) host: Option<(String, Vec<IpAddr>)>,
+}
+
+impl Resolved<'_> {
+    pub(super) fn addresses(&self) -> &[IpAddr] {
+        self.host.as_ref().map_or(self.listing.ip.as_slice(), |(_, addresses)| addresses)
+    }
+
+    fn host_name(&self) -> Option<&str> {
+        self.host.as_ref().map(|(name, _)| name.as_str())
+    }
+
+    /// Returns the name that leads to its addresses.
+    fn target(&self, domain: &Domain) -> Vec<u8> {
+        match self.listing.ip {
+            Some(ip) => domain.target(self.listing, ip),
+            None => encode(self.host_name().as_slice()),
+        }
+    }
+}
+
 /// An SRV record.
 struct Target<'a> {
-    instance: &'a Listing,
+    instance: &'a Resolved<'a>,
     /// Uncompressed, as RFC 2782 demands.
     name: Vec<u8>,
     /// The place of the name in the message.
@@ -41,32 +68,42 @@ impl Records<'_> {
     pub(super) fn add_addresses(
         &mut self,
         reply: &mut Reply,
-        found: &[&Listing],
+        found: &[Resolved<'_>],
         family: Family,
     ) -> bool {
-        let mut ranked = self.ranked(found, |it| it.address().ip());
+        let addresses = found.iter().flat_map(Resolved::addresses);
+        let mut ranked = self.ranked(addresses.filter(|ip| Family::of(**ip) == family), |ip| *ip);
         let size = QUESTION.len() + RECORD + if family == Family::V4 { 4 } else { 16 };
         let (count, most) = (ranked.len(), reply.room() / size);
         ranked.truncate(most);
         ranked.shuffle(self.random);
-        for instance in ranked {
-            reply.add_address(Section::Answer, &QUESTION, instance.address().ip());
+        for ip in ranked {
+            reply.add_address(Section::Answer, &QUESTION, *ip);
         }
         count <= most
     }
 
-    /// Adds the SRV records, and then the addresses of their targets. Returns false if some SRV
-    /// records do not fit. A client asks for the addresses that are missing.
+    /// Adds a CNAME record for one of the host names, which a resolver may know better than we do.
+    /// Returns false if it does not fit.
+    pub(super) fn add_alias(&self, reply: &mut Reply, found: &[Resolved<'_>]) -> bool {
+        let ranked = self.ranked(found.iter().filter_map(Resolved::host_name), |name| *name);
+        let add = |name| reply.add(Section::Answer, &QUESTION, RecordType::CNAME, &encode(&[name]));
+        ranked.first().copied().is_none_or(add)
+    }
+
+    /// Adds the SRV records of instances with a port, and then the addresses of their targets.
+    /// Returns false if some SRV records do not fit. A client asks for the missing addresses.
     pub(super) fn add_targets(
         &mut self,
         reply: &mut Reply,
-        found: &[&Listing],
+        found: &[Resolved<'_>],
         domain: &Domain,
     ) -> bool {
-        let ranked = self.ranked(found, Listing::address);
+        let ranked =
+            self.ranked(found.iter(), |it| (it.listing.ip, it.host_name(), it.listing.port));
         let (mut targets, mut room) = (Vec::new(), reply.room());
         for instance in &ranked {
-            let name = domain.target(instance);
+            let name = instance.target(domain);
             let size = QUESTION.len() + RECORD + SRV_NUMBERS + name.len();
             let Some(rest) = room.checked_sub(size) else { break };
             room = rest;
@@ -75,7 +112,8 @@ impl Records<'_> {
         let mut shuffled: Vec<_> = targets.iter_mut().collect();
         shuffled.shuffle(self.random);
         for Target { instance, name, offset } in shuffled {
-            let numbers = [1, instance.weight, instance.address().port()].map(u16::to_be_bytes);
+            let port = instance.listing.port.map_or(0, NonZeroU16::get);
+            let numbers = [1, instance.listing.weight, port].map(u16::to_be_bytes);
             let data = [numbers.as_flattened(), name].concat();
             reply.add(Section::Answer, &QUESTION, RecordType::SRV, &data);
             *offset = reply.len() - name.len();
@@ -84,21 +122,17 @@ impl Records<'_> {
         targets.len() == ranked.len()
     }
 
-    /// Returns one instance for each key, in the client's order.
-    fn ranked<'a, K: Hash>(
-        &self,
-        found: &[&'a Listing],
-        key: impl Fn(&Listing) -> K,
-    ) -> Vec<&'a Listing> {
-        let mut ranked = Vec::with_capacity(found.len());
-        for (at, instance) in found.iter().enumerate() {
+    /// Returns one item for each key, in the client's order.
+    fn ranked<T, K: Hash>(&self, items: impl Iterator<Item = T>, key: impl Fn(&T) -> K) -> Vec<T> {
+        let with_rank = |item| {
             let mut hasher = self.client.clone();
-            key(instance).hash(&mut hasher);
-            ranked.push((hasher.finish(), at));
-        }
-        ranked.sort_unstable();
+            key(&item).hash(&mut hasher);
+            (hasher.finish(), item)
+        };
+        let mut ranked: Vec<_> = items.map(with_rank).collect();
+        ranked.sort_by_key(|(rank, _)| *rank);
         ranked.dedup_by_key(|(rank, _)| *rank);
-        ranked.into_iter().map(|(_, at)| found[at]).collect()
+        ranked.into_iter().map(|(_, item)| item).collect()
     }
 }
 
@@ -111,8 +145,10 @@ fn add_additional_addresses(reply: &mut Reply, targets: &[Target<'_>]) {
     let (firsts, repeats): (Vec<_>, Vec<_>) = targets.iter().partition(|it| names.insert(&it.name));
     for target in firsts.into_iter().chain(repeats) {
         let name = if uses_pointers { &pointer(target.offset)[..] } else { &target.name };
-        if !reply.add_address(Section::Additional, name, target.instance.address().ip()) {
-            return;
+        for ip in target.instance.addresses() {
+            if !reply.add_address(Section::Additional, name, *ip) {
+                return;
+            }
         }
     }
 }

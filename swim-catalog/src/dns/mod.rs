@@ -3,11 +3,14 @@
 //! | name | records |
 //! |---|---|
 //! | `[TAG.]NAME.service.swim` | A, AAAA and SRV of the healthy instances |
-//! | `_NAME._tcp.service.swim` | the same |
+//! | `_NAME._tcp[.service].swim` | the same |
 //! | `MEMBER.node.swim` | A or AAAA of a live member |
 //! | `HEX.addr.swim` | the address with these digits, as the target of an SRV record |
 //! | `ns.swim` | the address at which the server was asked |
+//!
+//! As in Consul, the name of the cluster may stand before the domain: `web.service.dc1.swim`.
 
+mod hosts;
 mod instances;
 mod names;
 mod rate_limit;

@@ -15,6 +15,8 @@ const MAX_DOMAIN: usize = 100;
 const MAX_MEMBER: usize = 140;
 /// The label of the zone's name server.
 pub(super) const NAME_SERVER: &str = "ns";
+/// The labels before the domain that have a meaning, even if the cluster has such a name.
+const KINDS: [&str; 4] = ["service", "node", "addr", NAME_SERVER];
 
 /// The domain of all names. Default: `swim`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -64,18 +66,31 @@ pub(super) enum Subject {
 }
 
 impl Domain {
-    /// Returns `None` for a name outside of the domain.
-    pub(super) fn subject(&self, name: &Name) -> Option<Subject> {
+    /// Returns `None` for a name outside of the domain. The cluster's name is the datacenter.
+    pub(super) fn subject(&self, name: &Name, cluster: &str) -> Option<Subject> {
         let label = |bytes| String::from_utf8_lossy(bytes).to_ascii_lowercase();
         let mut labels: Vec<String> = name.iter().map(label).collect();
         for expected in self.0.rsplit('.') {
             labels.pop().filter(|label| label == expected)?;
         }
-        let Some(kind) = labels.pop() else { return Some(Subject::Apex) };
+        let Some(last) = labels.last() else { return Some(Subject::Apex) };
+        if !KINDS.contains(&last.as_str()) {
+            let datacenter = cluster.rsplit('.');
+            let pairs = labels.iter().rev().zip(datacenter.clone());
+            let matching = pairs.take_while(|(a, b)| a.eq_ignore_ascii_case(b)).count();
+            if matching == labels.len() {
+                return Some(Subject::Branch);
+            } else if matching == datacenter.count() {
+                labels.truncate(labels.len() - matching);
+            }
+        }
+        // The short form of RFC 2782 lacks this label.
+        let is_short = labels.len() <= 2 && labels.iter().all(|label| label.starts_with('_'));
+        let kind = if is_short { "service".to_owned() } else { labels.pop()? };
         Some(match (kind.as_str(), &labels[..]) {
             (NAME_SERVER, []) => Subject::NameServer,
             ("service" | "node" | "addr", []) => Subject::Branch,
-            ("service", [protocol]) if protocol.starts_with('_') => Subject::Branch,
+            ("service", [_protocol]) if is_short => Subject::Branch,
             ("service", [name, tag]) if name.starts_with('_') && tag.starts_with('_') => {
                 let tag = if tag == "_tcp" { "" } else { &tag[1..] };
                 Subject::Service { name: name[1..].to_owned(), tag: tag.to_owned() }
@@ -89,18 +104,6 @@ impl Domain {
         })
     }
 
-    /// Returns a name of the zone, as a message has it without compression. The labels must be
-    /// valid.
-    pub(super) fn name(&self, labels: &str) -> Vec<u8> {
-        let mut name = Vec::with_capacity(labels.len() + 1 + self.encoded_len());
-        for label in labels.split('.').chain(self.0.split('.')) {
-            name.push(label.len() as u8);
-            name.extend_from_slice(label.as_bytes());
-        }
-        name.push(0);
-        name
-    }
-
     /// Returns the bytes that the domain takes at the end of a name.
     pub(super) fn encoded_len(&self) -> usize {
         self.0.len() + 2
@@ -108,17 +111,30 @@ impl Domain {
 
     /// Returns the name that leads to the address of an instance. That is its member's name if DNS
     /// can carry it, and if no other member can have it in another case.
-    pub(super) fn target(&self, instance: &Listing) -> Vec<u8> {
-        let (member, ip) = (&instance.host.name, instance.address().ip());
+    pub(super) fn target(&self, instance: &Listing, ip: IpAddr) -> Vec<u8> {
+        let member = &instance.host.name;
         let is_plain = member.len() <= MAX_MEMBER
             && member.split('.').all(is_label)
             && !member.bytes().any(|byte| byte.is_ascii_uppercase());
-        self.name(&match ip {
+        let labels = match ip {
             _ if is_plain && ip == instance.host.address => format!("{member}.node"),
             IpAddr::V4(ip) => format!("{:08x}.addr", ip.to_bits()),
             IpAddr::V6(ip) => format!("{:032x}.addr", ip.to_bits()),
-        })
+        };
+        encode(&[&labels, &self.0])
     }
+}
+
+/// Returns the name with these parts, as a message has it without compression. The labels must be
+/// valid.
+pub(super) fn encode(parts: &[&str]) -> Vec<u8> {
+    let mut name = Vec::with_capacity(parts.iter().map(|part| part.len() + 1).sum::<usize>() + 1);
+    for label in parts.iter().flat_map(|part| part.split_terminator('.')) {
+        name.push(label.len() as u8);
+        name.extend_from_slice(label.as_bytes());
+    }
+    name.push(0);
+    name
 }
 
 /// Returns true if the name has further labels before these, in any case.

@@ -2,17 +2,20 @@
 
 use std::hash::{DefaultHasher, Hash as _};
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use hickory_proto::op::{Message, OpCode, ResponseCode};
-use hickory_proto::rr::{DNSClass, RecordType};
+use hickory_proto::rr::{DNSClass, Name, RecordType};
 use rand::{RngExt as _, SeedableRng as _};
 use rand_pcg::Pcg64;
 
-use super::instances::Records;
+use super::hosts::{Awaited, Hosts};
+use super::instances::{Records, Resolved};
 use super::names::{Domain, NAME_SERVER, Subject, is_below};
 use super::reply::{HEADER, QUESTION, RESPONSE, Reply, Section, address_type, pointer};
 use crate::catalog::Catalog;
+use crate::checks::Lookups;
 use crate::listing::Listing;
 use crate::selection::{Candidates, Family, Selection};
 
@@ -59,13 +62,21 @@ pub struct Responder {
     catalog: Catalog,
     domain: Domain,
     random: Pcg64,
+    hosts: Arc<Hosts>,
+    /// The lookups of host names that would improve the last answer.
+    pub(super) awaited: Awaited,
 }
 
 impl Responder {
     /// Creates a responder for the names in this domain.
     pub fn new(catalog: Catalog, domain: Domain) -> Self {
+        Self::with_lookups(catalog, domain, Lookups::default())
+    }
+
+    pub(super) fn with_lookups(catalog: Catalog, domain: Domain, lookups: Lookups) -> Self {
         let random = Pcg64::seed_from_u64(catalog.index().version);
-        Self { catalog, domain, random }
+        let hosts = Arc::new(Hosts::new(lookups, catalog.runtime().clone()));
+        Self { catalog, domain, random, hosts, awaited: Awaited::default() }
     }
 
     /// Returns a responder that shuffles in another order.
@@ -74,13 +85,15 @@ impl Responder {
     }
 
     /// Returns the answer to a message, or `None` if the bytes are no question. It answers as to a
-    /// client on the member's own host, and limits no rate. [`Server`](super::Server) does that.
+    /// client on the member's own host. Unlike [`Server`](super::Server), it limits no rate, and
+    /// does not wait for the first lookup of an instance's host name.
     pub fn answer(&mut self, bytes: &[u8], carrier: Carrier) -> Option<Vec<u8>> {
         let own = self.catalog.node().advertise_addr().ip();
         self.answer_from(bytes, Origin::new(carrier, own, own))
     }
 
     pub(super) fn answer_from(&mut self, bytes: &[u8], origin: Origin) -> Option<Vec<u8>> {
+        self.awaited = Awaited::default();
         let header = bytes.first_chunk::<HEADER>().filter(|header| header[2] & RESPONSE == 0)?;
         let Ok(request) = Message::from_vec(bytes) else {
             return Some(Reply::new(header, UDP_LIMITS.0, None).finish(ResponseCode::FormErr));
@@ -101,7 +114,7 @@ impl Responder {
         let kind = query.query_type();
         let is_transfer = matches!(kind, RecordType::AXFR | RecordType::IXFR);
         let is_internet = matches!(query.query_class(), DNSClass::IN | DNSClass::ANY);
-        let code = match self.domain.subject(query.name()) {
+        let code = match self.domain.subject(query.name(), self.catalog.node().cluster()) {
             _ if request.metadata.op_code != OpCode::Query => ResponseCode::NotImp,
             _ if request.version() > 0 => ResponseCode::BADVERS,
             Some(subject) if is_internet && !is_transfer => {
@@ -113,6 +126,8 @@ impl Responder {
                     domain: &self.domain,
                     apex: pointer(name_end - self.domain.encoded_len()),
                     random: &mut self.random,
+                    hosts: &self.hosts,
+                    awaited: &mut self.awaited,
                 };
                 answer.fill(subject)
             }
@@ -133,6 +148,8 @@ struct Answer<'a> {
     /// Points to the domain in the question.
     apex: [u8; 2],
     random: &'a mut Pcg64,
+    hosts: &'a Hosts,
+    awaited: &'a mut Awaited,
 }
 
 impl Answer<'_> {
@@ -226,10 +243,14 @@ impl Answer<'_> {
         let candidates = self.catalog.index().candidates(name);
         if !candidates.iter().any(|it| selection.selects(it)) {
             // HAProxy takes an empty answer for a fault of the server, and keeps its last one. So
-            // a name without instances does not exist, unless it ends a tag with dots.
+            // a name without instances does not exist, unless it ends a tag with dots, or may be
+            // the protocol of an SRV name.
+            if tag.is_empty() {
+                return name.starts_with('_');
+            }
             let has_longer_tag = |it: &Listing| it.labels.tags().any(|own| is_below(own, tag));
             let mut all = candidates.iter();
-            return !tag.is_empty() && all.any(|it| it.is_healthy() && has_longer_tag(it));
+            return all.any(|it| it.is_healthy() && has_longer_tag(it));
         }
         self.add_instances(&candidates, selection);
         true
@@ -242,21 +263,66 @@ impl Answer<'_> {
             // Local clients have the same address on all hosts.
             None => self.catalog.node().name().hash(&mut client),
         }
-        let families = [(RecordType::A, Family::V4), (RecordType::AAAA, Family::V6)];
-        let families = families.map(|(kind, family)| self.is_for(kind).then_some(family));
-        let mut records = Records { client, random: self.random };
-        let mut is_complete = true;
-        if self.kind == RecordType::SRV {
-            let found = candidates.choose(&selection);
-            is_complete = records.add_targets(self.reply, &found, self.domain);
-        }
-        for family in families.into_iter().flatten() {
-            selection.family = Some(family);
-            let found = candidates.choose(&selection);
-            is_complete &= records.add_addresses(self.reply, &found, family);
-        }
+        let is_complete = match self.kind {
+            RecordType::SRV => {
+                selection.needs_port = true;
+                let found = self.resolve(candidates.choose(&selection));
+                Records { client, random: self.random }.add_targets(self.reply, &found, self.domain)
+            }
+            _ => self.add_instance_addresses(candidates, selection, &client),
+        };
         if !is_complete {
             self.reply.set_truncated();
         }
+    }
+
+    /// Returns false if some do not fit.
+    fn add_instance_addresses(
+        &mut self,
+        candidates: &Candidates,
+        mut selection: Selection,
+        client: &DefaultHasher,
+    ) -> bool {
+        let (mut is_complete, mut has_host_names) = (true, false);
+        for (kind, family) in [(RecordType::A, Family::V4), (RecordType::AAAA, Family::V6)] {
+            if self.is_for(kind) {
+                selection.family = Some(family);
+                let found = self.resolve(candidates.choose(&selection));
+                has_host_names |= found.iter().any(|it| it.host.is_some());
+                let mut records = Records { client: client.clone(), random: self.random };
+                is_complete &= records.add_addresses(self.reply, &found, family);
+            }
+        }
+        if has_host_names && !self.reply.has_answers() {
+            selection.family = None;
+            let found = self.resolve(candidates.choose(&selection));
+            // A name with a CNAME record has no addresses of its own, in either family.
+            if found.iter().all(|it| it.addresses().is_empty()) {
+                let records = Records { client: client.clone(), random: self.random };
+                return records.add_alias(self.reply, &found);
+            }
+        }
+        is_complete
+    }
+
+    fn resolve<'l>(&mut self, found: Vec<&'l Listing>) -> Vec<Resolved<'l>> {
+        let resolve = |listing: &'l Listing| {
+            let name = listing.ip.is_none().then(|| listing.info().location.host());
+            Resolved { listing, host: name.map(|name| self.resolve_host(name)) }
+        };
+        found.into_iter().map(resolve).collect()
+    }
+
+    /// Returns a host name in lower case, with its known addresses.
+    fn resolve_host(&mut self, mut name: String) -> (String, Vec<IpAddr>) {
+        name.make_ascii_lowercase();
+        let subject = |name| self.domain.subject(&name, self.catalog.node().cluster());
+        let mut addresses = match Name::from_ascii(&name).ok().and_then(subject) {
+            Some(Subject::Member(it)) => Vec::from_iter(self.catalog.index().address_of(&it)),
+            _ => self.hosts.addresses(&name, self.awaited),
+        };
+        // Many hosts list their own name with a loopback address.
+        addresses.retain(|ip| !ip.is_loopback() || self.origin.other_host.is_none());
+        (name, addresses)
     }
 }

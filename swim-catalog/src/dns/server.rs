@@ -1,7 +1,7 @@
 //! The sockets of the DNS server.
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -22,6 +22,9 @@ const ERROR_PAUSE: Duration = Duration::from_millis(20);
 /// Number of free UDP ports that are tried for TCP too. Windows assigns ports in sequence, and
 /// reserves blocks of some hundred.
 const PORT_TRIES: usize = 1_000;
+/// Maximum number of questions by UDP that wait for the lookup of a host name. Further ones get the
+/// addresses that are known.
+const MAX_WAITING: usize = 256;
 
 /// The bound sockets of a DNS server.
 #[derive(Debug)]
@@ -90,18 +93,33 @@ impl Server {
 
 async fn serve_datagrams(socket: Socket, mut responder: Responder) {
     let (mut question, mut limit) = ([0; 1_500], RateLimit::new(Instant::now()));
+    let mut waiting = JoinSet::<(Vec<u8>, SocketAddr, IpAddr)>::new();
     loop {
-        let (len, from, to) = match socket.receive(&mut question).await {
-            Ok(received) => received,
-            Err(error) if is_of_one_datagram(&error) => continue,
-            Err(_) => {
-                sleep(ERROR_PAUSE).await;
-                continue;
+        let (len, from, to, may_wait) = tokio::select! {
+            biased;
+            Some(Ok((bytes, from, to))) = waiting.join_next() => {
+                question[..bytes.len()].copy_from_slice(&bytes);
+                (bytes.len(), from, to, false)
             }
+            received = socket.receive(&mut question) => match received {
+                Ok((len, from, to)) => (len, from, to, waiting.len() < MAX_WAITING),
+                Err(error) if is_of_one_datagram(&error) => continue,
+                Err(_) => {
+                    sleep(ERROR_PAUSE).await;
+                    continue;
+                }
+            },
         };
         let origin = Origin::new(Carrier::Datagram, from.ip(), to);
-        if let Some(answer) = answer_datagram(&mut responder, &mut limit, &question[..len], origin)
-        {
+        let answer = answer_datagram(&mut responder, &mut limit, &question[..len], origin);
+        if may_wait && !responder.awaited.is_empty() {
+            let (awaited, bytes) =
+                (std::mem::take(&mut responder.awaited), question[..len].to_vec());
+            waiting.spawn(async move {
+                awaited.ended().await;
+                (bytes, from, to)
+            });
+        } else if let Some(answer) = answer {
             // The client asks again.
             let _ = socket.send(&answer, to, from);
         }
@@ -141,7 +159,11 @@ async fn serve_stream(mut stream: TcpStream, mut responder: Responder) {
         let exchange = async {
             let mut question = vec![0; stream.read_u16().await.ok()?.into()];
             stream.read_exact(&mut question).await.ok()?;
-            let answer = responder.answer_from(&question, origin)?;
+            let mut answer = responder.answer_from(&question, origin)?;
+            if !responder.awaited.is_empty() {
+                std::mem::take(&mut responder.awaited).ended().await;
+                answer = responder.answer_from(&question, origin)?;
+            }
             let length = u16::try_from(answer.len()).ok()?.to_be_bytes();
             stream.write_all(&[&length[..], &answer].concat()).await.ok()
         };

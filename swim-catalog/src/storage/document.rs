@@ -11,6 +11,9 @@ use swim_cluster::internal::file::{self, Readers};
 /// Size limit of a file, in MiB. Release 0.3.0 reads no more.
 const MAX_MEBIBYTES: u64 = 64;
 
+/// The key of the reason of the host's maintenance, at the top of `services.extended.json`.
+pub(super) const HOST_MAINTENANCE: &str = "host_maintenance";
+
 /// The parts of a file that could be read.
 #[derive(Debug, Default)]
 pub(super) struct Document {
@@ -69,6 +72,11 @@ impl Document {
                 [b',' | b'\n', ..] => document.maintenance.push(id),
                 _ => {}
             }
+        }
+        let key = format!("\n  \"{HOST_MAINTENANCE}\":");
+        if let Some(at) = bytes.windows(key.len()).position(|it| it == key.as_bytes()) {
+            let reason = first_value::<String>(&bytes[at + key.len()..]).unwrap_or_default().0;
+            document.rest.insert(HOST_MAINTENANCE.to_owned(), reason.into());
         }
         document
     }

@@ -3,7 +3,7 @@
 //! | file | module | contents |
 //! |---|---|---|
 //! | `services.json` | `services` | registered services and maintenance, as 0.3.0 accepts them |
-//! | `services.extended.json` | `services` | the services that 0.3.0 would refuse |
+//! | `services.extended.json` | `services` | the services and maintenance that 0.3.0 would refuse |
 //! | `reports.jsonl` | `reports` | the last report to each TTL check |
 
 mod disk;

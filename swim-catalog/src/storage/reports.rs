@@ -1,7 +1,7 @@
 //! Keeps the last report to each TTL check in `reports.jsonl`, so that it survives a restart.
 //!
-//! A report only marks its service in memory. A task appends a line of JSON for each marked
-//! service, and the last line of a service counts. So reports never wait for the disk, and merge
+//! A report only marks its check in memory. A task appends a line of JSON for each marked
+//! check, and the last line of a check counts. So reports never wait for the disk, and merge
 //! while it is slow.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,7 +21,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::status::Status;
 
-/// Size limit of the file, in MiB. It is above that of the most services with the longest outputs.
+/// Size limit of the file, in MiB. It holds the longest outputs of one check for each service.
 const MAX_MEBIBYTES: u64 = 64;
 /// Bytes by which the file may exceed twice its compacted size.
 const SLACK: usize = 1 << 20;
@@ -35,9 +35,10 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// The longest TTL.
 const MAX_AGE: Duration = Duration::from_secs(86_400);
 
-/// The last report to the TTL checks of a service.
+/// The last report to a TTL check.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Report {
+    /// Begins with the ID of the service.
     id: String,
     /// Unix time in milliseconds.
     at: u64,
@@ -119,13 +120,14 @@ impl Reports {
         pending.unwritten.insert(id.to_owned());
         if before != Some(status) {
             pending.has_change = true;
-            pending.has_revocation |= before == Some(Status::Passing);
+            pending.has_revocation |=
+                before.is_some_and(Status::is_healthy) && !status.is_healthy();
             self.status_changed.notify_one();
         }
         self.renewed.notify_one();
     }
 
-    /// Removes the report of a service, so that a later one with its ID does not inherit it.
+    /// Removes the report of a check, so that a later one with its ID does not inherit it.
     pub(crate) fn remove(&self, id: &str) {
         self.record(id, Status::Starting, String::new());
     }

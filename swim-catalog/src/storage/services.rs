@@ -13,10 +13,13 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use swim_cluster::internal::file::is_unconfirmed;
 
-use super::document::{self, Document};
+use super::document::{self, Document, HOST_MAINTENANCE};
 use super::format1;
 use crate::service::Service;
 
+/// The key of the reasons of maintenance, at the top of `services.extended.json`. They are a list
+/// of pairs, because [`Document`] would salvage the keys of an object as services.
+const REASONS: &str = "maintenance_reasons";
 /// Characters of a parser's error that are kept.
 const MAX_ERROR: usize = 200;
 
@@ -25,8 +28,10 @@ const MAX_ERROR: usize = 200;
 pub(crate) struct Stored {
     /// The services that were registered at run time, by ID.
     pub(crate) services: BTreeMap<String, Arc<Entry>>,
-    /// The IDs in maintenance, also those of configured services.
-    pub(crate) maintenance: BTreeSet<String>,
+    /// The IDs in maintenance with their reasons, also those of configured services.
+    pub(crate) maintenance: BTreeMap<String, String>,
+    /// The reason of the maintenance of the whole host.
+    pub(crate) host_maintenance: Option<String>,
 }
 
 /// A stored service.
@@ -114,6 +119,18 @@ impl Stored {
         self.services.iter().filter_map(of).collect()
     }
 
+    /// Replaces the keys for maintenance at the top of `services.extended.json`.
+    fn put_maintenance(&self, top: &mut Map<String, Value>) {
+        top.retain(|key, _| key != REASONS && key != HOST_MAINTENANCE);
+        let reasons = Vec::from_iter(self.maintenance.iter().filter(|(_, why)| !why.is_empty()));
+        if !reasons.is_empty() {
+            top.insert(REASONS.to_owned(), json!(reasons));
+        }
+        if let Some(reason) = &self.host_maintenance {
+            top.insert(HOST_MAINTENANCE.to_owned(), json!(reason));
+        }
+    }
+
     fn form(&self, id: &str) -> Value {
         json!(self.services.get(id).and_then(|entry| entry.form()))
     }
@@ -128,8 +145,8 @@ pub(crate) struct Files {
     stored: Stored,
     /// The extensions in their file, also those that no longer apply.
     extensions: Extensions,
-    /// The keys that later releases have at the top of that file.
-    later_keys: Map<String, Value>,
+    /// The other keys at the top of that file, also those of later releases.
+    top: Map<String, Value>,
     /// Whether the files may differ from the fields above.
     is_in_doubt: bool,
 }
@@ -141,7 +158,7 @@ impl Files {
             extended: data_dir.join("services.extended.json"),
             stored: Stored::default(),
             extensions: Extensions::new(),
-            later_keys: Map::new(),
+            top: Map::new(),
             is_in_doubt: false,
         }
     }
@@ -167,15 +184,24 @@ impl Files {
             let entry = Entry::from_json(&id, json);
             services.insert(id, Arc::new(entry));
         }
-        self.stored = Stored { services, maintenance: main.maintenance.into_iter().collect() };
-        (self.extensions, self.later_keys) = (extensions, extended.rest);
+        let reasons = extended.rest.get(REASONS).map(Vec::<(String, String)>::deserialize);
+        let mut reasons = BTreeMap::from_iter(reasons.and_then(Result::ok).unwrap_or_default());
+        let with_reason = |id| reasons.remove_entry(&id).unwrap_or((id, String::new()));
+        let maintenance = main.maintenance.into_iter().map(with_reason).collect();
+        let host = extended.rest.get(HOST_MAINTENANCE).filter(|it| !it.is_null());
+        let host_maintenance = host.map(|it| it.as_str().unwrap_or_default().to_owned());
+        self.stored = Stored { services, maintenance, host_maintenance };
+        (self.extensions, self.top) = (extensions, extended.rest);
         self.is_in_doubt = damage.iter().any(Option::is_some);
         Ok((self.stored.clone(), damage.into_iter().flatten().collect()))
     }
 
     /// Returns true if the files have these contents.
     pub(super) fn has(&self, stored: &Stored) -> bool {
-        !self.is_in_doubt && self.stored == *stored
+        // A write that has failed in the second file has left its maintenance in the first.
+        let mut top = self.top.clone();
+        stored.put_maintenance(&mut top);
+        !self.is_in_doubt && self.stored == *stored && top == self.top
     }
 
     /// Replaces the contents. After an error, the services are unchanged unless it is unconfirmed.
@@ -193,10 +219,10 @@ impl Files {
                 both.entry(id).or_default().push(extension.clone());
             }
         }
-        let written = self.write_extensions(both).and_then(|()| self.write_main(&next));
+        let written = self.write_extensions(both, &next).and_then(|()| self.write_main(&next));
         written.inspect_err(|error| self.is_in_doubt |= is_unconfirmed(error))?;
         self.is_in_doubt = false;
-        if let Err(error) = self.write_extensions(after) {
+        if let Err(error) = self.write_extensions(after, &next) {
             self.is_in_doubt = true;
             if is_decided_last {
                 return Err(error);
@@ -210,25 +236,28 @@ impl Files {
         #[derive(Serialize)]
         struct Main<'a> {
             // First, so that a file without its end still has it.
-            maintenance: &'a BTreeSet<String>,
+            maintenance: Vec<&'a String>,
             services: BTreeMap<&'a String, Form<'a>>,
         }
         let forms = stored.services.iter().filter_map(|(id, entry)| Some((id, entry.form()?)));
-        let main = Main { maintenance: &stored.maintenance, services: forms.collect() };
+        let main =
+            Main { maintenance: stored.maintenance.keys().collect(), services: forms.collect() };
         document::write(&self.main, &main)
     }
 
-    fn write_extensions(&mut self, extensions: Extensions) -> io::Result<()> {
+    fn write_extensions(&mut self, extensions: Extensions, next: &Stored) -> io::Result<()> {
+        let mut top = self.top.clone();
+        next.put_maintenance(&mut top);
         let is_current = match self.extended.exists() {
-            true => extensions == self.extensions && !self.is_in_doubt,
-            false => extensions.is_empty(),
+            true => extensions == self.extensions && top == self.top && !self.is_in_doubt,
+            false => extensions.is_empty() && top.is_empty(),
         };
         if !is_current {
-            let mut top = self.later_keys.clone();
-            top.insert("services".to_owned(), json!(extensions));
-            document::write(&self.extended, &top)?;
+            let mut contents = top.clone();
+            contents.insert("services".to_owned(), json!(extensions));
+            document::write(&self.extended, &contents)?;
         }
-        self.extensions = extensions;
+        (self.extensions, self.top) = (extensions, top);
         Ok(())
     }
 }

@@ -173,6 +173,42 @@ async fn request_has_the_method_and_the_headers() {
 }
 
 #[tokio::test]
+async fn request_has_its_body() {
+    let (url, mut requests) = scripted(|_| vec![head(200, 0)]).await;
+    let mut check = Check::http(url);
+    (check.method, check.body) = (Some("POST".to_owned()), Some("ping".to_owned()));
+    assert!(result(check).await.0);
+    let request = timeout(30 * SECOND, requests.recv()).await.unwrap().unwrap();
+    assert!(request.contains("content-length: 4\r\n") && request.ends_with("ping"), "{request}");
+}
+
+#[tokio::test]
+async fn listed_http_status_is_a_warning() {
+    let (catalog, port) = (alone().await, server(None).await);
+    let mut web = Service::new("web", 80);
+    for status in [200, 429, 500] {
+        let mut check = Check::http(format!("http://127.0.0.1:{port}/{status}"));
+        check.warning_statuses.push(429);
+        web.checks.push(check);
+    }
+    catalog.register(web).await.unwrap();
+    let statuses = || catalog.checks("web").into_iter().map(|it| it.status);
+    until(|| statuses().eq([Status::Passing, Status::Warning, Status::Critical])).await;
+}
+
+#[tokio::test]
+async fn certificate_needs_the_server_name() {
+    let key = KeyPair::generate().unwrap();
+    let certificate = self_signed(&["shop.example"]).self_signed(&key).unwrap();
+    let (mut check, file) = (https_check(&certificate, &key).await, temporary_file("server-name"));
+    fs::write(&file, certificate.pem()).unwrap();
+    check.tls_ca_file = Some(file);
+    assert!(!result(check.clone()).await.0);
+    check.tls_server_name = Some("shop.example".to_owned());
+    assert!(result(check).await.0);
+}
+
+#[tokio::test]
 async fn redirects_are_followed_only_on_request() {
     let (other, mut other_requests) = scripted(|_| vec![head(500, 0)]).await;
     let (url, mut requests) = scripted(move |request| match request.split(' ').nth(1).unwrap() {

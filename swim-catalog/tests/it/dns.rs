@@ -78,6 +78,19 @@ async fn each_name_gets_its_records_and_its_code() {
         ("web.service.consul.", SRV, NoError, &both),
         ("_web._tcp.service.consul.", SRV, NoError, &both),
         ("v2.web.service.consul.", SRV, NoError, tagged),
+        ("v2.web.service.SWIM.consul.", SRV, NoError, tagged),
+        ("_web._tcp.consul.", SRV, NoError, &both),
+        ("_web._v2.swim.consul.", SRV, NoError, tagged),
+        ("_web._tcp.service.swim.consul.", SRV, NoError, &both),
+        ("n1.node.swim.consul.", A, NoError, "10.0.0.1"),
+        ("0a000007.addr.swim.consul.", A, NoError, "10.0.0.7"),
+        ("swim.consul.", A, NoError, ""),
+        ("service.swim.consul.", A, NoError, ""),
+        ("_tcp.consul.", A, NoError, ""),
+        ("_tcp.swim.consul.", A, NoError, ""),
+        ("_tcp.service.consul.", A, NoError, ""),
+        ("_db._tcp.consul.", SRV, NXDomain, ""),
+        ("web.service.dc2.consul.", A, NXDomain, ""),
         ("fd000000000000000000000000000001.addr.consul.", AAAA, NoError, "fd00::1"),
         ("N1.node.consul.", A, NoError, "10.0.0.1"),
         ("n1.node.consul.", AAAA, NoError, ""),
@@ -102,6 +115,18 @@ async fn each_name_gets_its_records_and_its_code() {
         );
         assert_eq!(answer.queries[0].name().to_ascii(), name);
         assert!(!answer.metadata.recursion_available);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn instance_without_a_port_has_no_srv_record() {
+    let catalog = alone().await;
+    catalog.register(Service::without_port("my_job")).await.unwrap();
+    sleep(SECOND).await;
+    for (kind, records) in [(RecordType::A, "10.0.0.1"), (RecordType::SRV, "")] {
+        let answer = ask(&mut responder(&catalog), "my_job.service.consul.", kind);
+        assert_eq!(answer.metadata.response_code, ResponseCode::NoError);
+        assert_eq!(sorted(&answer.answers), records);
     }
 }
 

@@ -111,7 +111,7 @@ async fn unreadable_keys_are_no_instances() {
     let catalog = Catalog::start(&node, None).await;
     let record =
         |name| format!(r#"{{"name":"{name}","port":1,"weight":1,"status":"new","later":1}}"#);
-    for (id, value) in [("a", "{".to_owned()), ("b", record("no.label")), ("c", record("web"))] {
+    for (id, value) in [("a", "{".to_owned()), ("b", record("no label")), ("c", record("web"))] {
         node.kv().set(format!("{}{id}", swim_catalog::KEY_PREFIX), value).await.unwrap();
     }
     sleep(SECOND).await;

@@ -40,12 +40,16 @@ async fn checks_stay_on_their_member() {
     let (nodes, catalogs) = cluster(&Network::new(), 2).await;
     let mut db = Service::new("db", 1);
     db.checks.push(Check::ttl(3_600 * SECOND));
+    db.checks[0].notes = Some("a secret".to_owned());
     catalogs[1].register(db).await.unwrap();
-    catalogs[1].report("db", Err("a secret".to_owned())).unwrap();
+    catalogs[1].report("db", Err("full".to_owned())).unwrap();
     sleep(SECOND).await;
     let keys = nodes[0].kv().of("n2").unwrap();
     let value = keys.get(&format!("{KEY_PREFIX}db")).unwrap().trim_ascii();
-    assert_eq!(value, br#"{"name":"db","port":1,"status":"critical","weight":1}"#);
+    assert_eq!(
+        value,
+        br#"{"name":"db","port":1,"status":"critical","weight":1,"reason":"ttl: full"}"#
+    );
 
     let value = r#"{"name":"x","port":1,"weight":1,"status":"passing","checks":[{"ttl":"1s"}]}"#;
     nodes[1].kv().set(format!("{KEY_PREFIX}x"), value).await.unwrap();

@@ -58,7 +58,7 @@ async fn refused_registration_changes_nothing() {
     let (mut with_command, mut check) = (Service::new("web", 2), Check::default());
     check.command = Some("true".to_owned());
     with_command.checks.push(check);
-    for invalid in [with_command, Service::new("no_label", 1), Service::new("web", 0)] {
+    for invalid in [with_command, Service::new("no label", 1), Service::new("web", 0)] {
         assert!(matches!(catalog.register(invalid).await, Err(CatalogError::Invalid(_))));
     }
     fs::remove_dir_all(&directory).unwrap();
@@ -316,4 +316,59 @@ async fn later_options_stay_out_of_the_released_file() {
     start(&directory).await.register(Service::new("other", 1)).await.unwrap();
     let extended = read(directory.join("services.extended.json"));
     assert_eq!(extended["services"], json!({"web": [{"service": web, "reduced": released}]}));
+}
+
+#[tokio::test]
+async fn services_that_a_rollback_cannot_run_are_stored_apart() {
+    let directory = directory("apart");
+    let (first, mut named) = (start(&directory).await, Service::new("db", 1));
+    named.set_address("db.example");
+    for service in [named, Service::without_port("job"), Service::new("my_web", 1)] {
+        first.register(service).await.unwrap();
+    }
+    assert_eq!(read(directory.join("services.json"))["services"], json!({}));
+    assert_eq!(start(&directory).await.own_services(), first.own_services());
+}
+
+#[tokio::test]
+async fn host_maintenance_and_reasons_survive_a_restart() {
+    let directory = directory("host");
+    let first = start(&directory).await;
+    first.set_host_maintenance(Some("new kernel")).await.unwrap();
+    for name in ["a", "b"] {
+        first.register(Service::new(name, 1)).await.unwrap();
+    }
+    first.start_maintenance("a", "deploy").await.unwrap();
+    assert_eq!(read(directory.join("services.json"))["maintenance"], json!(["a"]));
+
+    let second = start(&directory).await;
+    until(|| shown(&second) == ["a maintenance", "b maintenance"]).await;
+    let reasons = second.infos(None).into_iter().map(|it| it.reason.unwrap());
+    assert_eq!(Vec::from_iter(reasons), ["deploy", "new kernel"]);
+    second.set_host_maintenance(None).await.unwrap();
+    until(|| shown(&second) == ["a maintenance", "b passing"]).await;
+    assert_eq!(start(&directory).await.host_maintenance(), None);
+}
+
+#[tokio::test]
+async fn damaged_file_keeps_the_host_in_maintenance() {
+    let directory = directory("damaged-host");
+    start(&directory).await.set_host_maintenance(Some("disk")).await.unwrap();
+    let path = directory.join("services.extended.json");
+    fs::write(&path, fs::read_to_string(&path).unwrap() + "x").unwrap();
+    assert_eq!(start(&directory).await.host_maintenance().unwrap(), "disk");
+}
+
+#[tokio::test]
+async fn each_ttl_check_keeps_its_own_report() {
+    let directory = directory("own-report");
+    let (first, mut web) = (start(&directory).await, Service::new("web", 1));
+    web.checks = vec![Check::ttl(3_600 * SECOND); 4];
+    web.checks[2].id = Some("disk".to_owned());
+    first.register(web).await.unwrap();
+    first.report_to_check("service:web:1", Status::Passing, "").unwrap();
+    first.report_to_check("service:web:2", Status::Warning, "slow").unwrap();
+    first.report_to_check("disk", Status::Critical, "full").unwrap();
+    first.save().await.unwrap();
+    assert_eq!(start(&directory).await.checks("web"), first.checks("web"));
 }

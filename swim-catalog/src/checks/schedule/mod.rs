@@ -43,7 +43,7 @@ pub(super) trait Run {
 /// The runs of one check.
 pub(super) struct Schedule<R> {
     capacity: Arc<Capacity>,
-    runs: R,
+    pub(super) runs: R,
     /// Later runs start at this time plus a multiple of the interval.
     phase: Option<Instant>,
     next_start: Instant,
@@ -69,6 +69,11 @@ struct Delay {
 impl<R: Run> Schedule<R> {
     pub(super) fn new(capacity: Arc<Capacity>, runs: R, last: LastRun) -> Self {
         Self { capacity, runs, phase: None, next_start: Instant::now(), last, delay: None }
+    }
+
+    /// Returns true if the check is due, and the agent could not run it.
+    pub(super) fn is_delayed(&self) -> bool {
+        self.delay.is_some()
     }
 
     /// Waits for the next result.

@@ -1,0 +1,97 @@
+//! Writes the keys of this member's instances.
+//!
+//! A status must always get through, and a reason is a help for operators. So reasons have a small
+//! share of the member's keys, and all of them give way when a size limit refuses a write.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use swim_cluster::Node;
+use swim_cluster::kv::{Batch, KvError};
+
+use crate::record::{Reason, encode, key};
+use crate::service::Service;
+use crate::status::Status;
+
+/// Bytes of all reasons of one member. If all services of a cluster fail at once, their reasons
+/// must not push the readers over `kv_total_limit`.
+const REASON_BYTES: usize = 8 << 10;
+
+/// The contents of a key.
+#[derive(Clone)]
+pub(crate) struct Publication {
+    pub(crate) service: Arc<Service>,
+    pub(crate) status: Status,
+    pub(crate) reason: Reason,
+}
+
+/// An ID, and its new contents. `None` removes the key.
+pub(crate) type Update = (String, Option<Publication>);
+/// The keys that have a reason, by ID.
+type Explained = BTreeMap<String, Publication>;
+
+pub(crate) struct Publisher {
+    node: Node,
+    explained: Explained,
+}
+
+impl Publisher {
+    pub(crate) fn new(node: Node) -> Self {
+        Self { node, explained: Explained::new() }
+    }
+
+    /// Returns the error that [`write`](Self::write) would return now, and changes nothing.
+    pub(crate) async fn check(&self, updates: &[Update]) -> Result<(), KvError> {
+        self.node.kv().check(self.without_reasons(updates)).await
+    }
+
+    /// Writes all of the updates, or after an error none.
+    pub(crate) async fn write(&mut self, updates: &[Update]) -> Result<(), KvError> {
+        let (kv, (batch, explained)) = (self.node.kv(), self.with_reasons(updates));
+        match kv.update(|it| *it = batch).await {
+            Ok(_) => self.explained = explained,
+            Err(error) if explained.is_empty() => return Err(error),
+            Err(_) => {
+                kv.update(|it| *it = self.without_reasons(updates)).await?;
+                self.explained.clear();
+            }
+        }
+        Ok(())
+    }
+
+    fn with_reasons(&self, updates: &[Update]) -> (Batch, Explained) {
+        let (mut batch, mut explained) = (Batch::default(), self.explained.clone());
+        updates.iter().for_each(|(id, _)| drop(explained.remove(id)));
+        let mut room = REASON_BYTES - explained.values().map(|it| it.reason.size()).sum::<usize>();
+        for (id, update) in updates {
+            match update {
+                Some(it) if (1..=room).contains(&it.reason.size()) => {
+                    room -= it.reason.size();
+                    batch.set(key(id), encode(&it.service, it.status, &it.reason));
+                    explained.insert(id.clone(), it.clone());
+                }
+                _ => put_without_reason(&mut batch, id, update.as_ref()),
+            }
+        }
+        (batch, explained)
+    }
+
+    /// Also removes the reasons of all other keys.
+    fn without_reasons(&self, updates: &[Update]) -> Batch {
+        let mut batch = Batch::default();
+        for (id, published) in &self.explained {
+            put_without_reason(&mut batch, id, Some(published));
+        }
+        for (id, update) in updates {
+            put_without_reason(&mut batch, id, update.as_ref());
+        }
+        batch
+    }
+}
+
+fn put_without_reason(batch: &mut Batch, id: &str, update: Option<&Publication>) {
+    match update {
+        Some(it) => batch.set(key(id), encode(&it.service, it.status, &Reason::default())),
+        None => batch.remove(key(id)),
+    }
+}
