@@ -99,7 +99,12 @@ async fn json(request: Request, limit: usize, admin: Option<&Admin>) -> Result<V
 
 /// Reads and discards a body, because a client may read the response only after sending the body.
 pub(crate) async fn discard(request: Request) -> Result<(), ApiError> {
-    read(request, USUAL_LIMIT, None).await.map(drop)
+    bytes(request).await.map(drop)
+}
+
+/// Reads a body of the usual size, whatever its content type is.
+pub(crate) async fn bytes(request: Request) -> Result<Vec<u8>, ApiError> {
+    read(request, USUAL_LIMIT, None).await.map(|(bytes, _)| bytes)
 }
 
 /// Reads a body. The result includes the permit that a body above the usual size needs.

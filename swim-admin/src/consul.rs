@@ -4,6 +4,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::http::{HeaderValue, header};
 use axum::middleware::{self, Next};
@@ -14,7 +15,7 @@ use tokio::net::{TcpListener, TcpSocket};
 use crate::connection::{self, Progress};
 use crate::error::ApiError;
 use crate::listener::LimitedListener;
-use crate::{Token, auth, host};
+use crate::{Token, auth, body, host};
 
 /// Connections that may wait to be accepted. Prometheus opens one for each service.
 const BACKLOG: u32 = 4_096;
@@ -27,20 +28,31 @@ pub fn bind(address: SocketAddr) -> io::Result<std::net::TcpListener> {
     socket.listen(BACKLOG)?.into_std()
 }
 
-/// Answers requests until it is dropped.
+/// Answers requests until it is dropped. Clients may change services only if it `has_writes`.
 pub async fn serve(
     listener: std::net::TcpListener,
     catalog: Catalog,
     token: Option<Token>,
+    has_writes: bool,
     max_connections: usize,
 ) -> io::Result<()> {
     let listener = TcpListener::from_std(listener)?;
-    let router = consul::router(catalog)
+    let router = if has_writes { consul::router_with_writes } else { consul::router };
+    let router = router(catalog)
+        .layer(middleware::from_fn(read_body))
         .layer(middleware::from_fn_with_state(token, authenticate))
         .layer(middleware::from_fn(host::require_host))
         .layer(middleware::from_fn(connection::record_progress))
         .into_make_service_with_connect_info::<Progress>();
     axum::serve(LimitedListener::new(listener, max_connections, Arc::default()), router).await
+}
+
+/// Reads the body within the limits of our own API. Its time limit then does not end a request that
+/// waits for the disk.
+async fn read_body(request: Request, next: Next) -> Result<Response, ApiError> {
+    let (head, body) = request.into_parts();
+    let bytes = body::bytes(Request::from_parts(head.clone(), body)).await?;
+    Ok(next.run(Request::from_parts(head, Body::from(bytes))).await)
 }
 
 async fn authenticate(

@@ -8,7 +8,7 @@ use std::net::IpAddr;
 use std::sync::OnceLock;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use swim_cluster::Members;
+use swim_cluster::{MemberState, Members};
 use swim_kv::internal::{Position, SharedList};
 
 use crate::dead::Dead;
@@ -32,6 +32,8 @@ pub(crate) struct Index {
     /// The version at which the last service has disappeared, and at which names or tags changed.
     pub(crate) removal_version: u64,
     pub(crate) names_version: u64,
+    /// The version at which a member has last joined, left, died, moved or changed its metadata.
+    pub(crate) members_version: u64,
     pub(crate) is_synced: bool,
     /// Whether this member is isolated, and keeps the instances from before.
     pub(crate) is_stale: bool,
@@ -39,6 +41,12 @@ pub(crate) struct Index {
     pub(crate) policy: Policy,
     /// The addresses of the live members, by their names in lower case.
     addresses: OnceLock<HashMap<String, IpAddr>>,
+}
+
+/// Returns the fields of the members that clients get. A suspicion changes none of them.
+fn outlines(members: &Members) -> impl Iterator<Item = impl PartialEq> {
+    let listed = members.iter().chain(members.failed()).filter(|it| it.state != MemberState::Left);
+    listed.map(|it| (&it.name, it.address, it.state.is_live(), &it.metadata))
 }
 
 impl Index {
@@ -54,6 +62,7 @@ impl Index {
             version,
             removal_version: version,
             names_version: version,
+            members_version: version,
             is_synced: false,
             is_stale: false,
             members,
@@ -63,6 +72,10 @@ impl Index {
     }
 
     pub(crate) fn set_members(&mut self, members: Members) {
+        if !outlines(&self.members).eq(outlines(&members)) {
+            self.version += 1;
+            self.members_version = self.version;
+        }
         (self.members, self.addresses) = (members, OnceLock::new());
     }
 

@@ -30,7 +30,7 @@ The HTTP API of one swim agent. This description lists the operations that this 
 - Each `GET` also works as `HEAD`. `OPTIONS` gets 204, and any other method 405. Both responses \
 have the header `Allow`.
 
-The files of the web page are not described here. Neither is the read API for Consul's clients, \
+The files of the web page are not described here. Neither is the API for Consul's clients, \
 which has its own port (`consul_listen`). Consul's documentation describes it.";
 
 /// Returns the description of these operations, each with its method and path.

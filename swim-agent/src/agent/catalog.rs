@@ -158,7 +158,8 @@ fn serve(
     }
     if let Some(listener) = ports.consul {
         let token = settings.http_token_file.as_ref().map(|file| file.token.clone());
-        let serving = consul::serve(listener, catalog.clone(), token, shares.consul);
+        let has_writes = settings.consul_writes;
+        let serving = consul::serve(listener, catalog.clone(), token, has_writes, shares.consul);
         let (runtime, stop) = spawn_thread("consul")?;
         runtime.spawn(async move { log("Consul's clients", serving.await) });
         threads.push(stop);

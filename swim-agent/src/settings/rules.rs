@@ -29,6 +29,11 @@ pub(crate) fn check(settings: &Settings, report: &mut Report) {
     }
     #[cfg(feature = "catalog")]
     check_services(settings, report);
+    #[cfg(feature = "catalog")]
+    if settings.consul_writes && !report.is_given("consul_listen") {
+        let why = "this needs an address for Consul's clients (consul_listen, --consul-listen)";
+        report.error(report.place("consul_writes"), why);
+    }
     check_networks(settings, report);
 }
 

@@ -117,10 +117,14 @@ settings! {
         /// Domain of these queries, as in web.service.swim.
         #[cfg(feature = "catalog")]
         dns_domain: swim_catalog::dns::Domain = value(text("NAME", values::from_str), "swim");
-        /// Address of a read-only API for the clients of Consul. The default port is 8500. Needs
-        /// the token file if other machines can reach it.
+        /// Address of the API for the clients of Consul. The default port is 8500. Needs the token
+        /// file if other machines can reach it.
         #[cfg(feature = "catalog")]
         consul_listen: Option<SocketAddr> = optional(listener(8500), "none");
+        /// Let these clients register and change the services of this agent. Otherwise they can
+        /// only read.
+        #[cfg(feature = "catalog")]
+        consul_writes: bool = value(boolean(), "false").switch();
         /// Give clients of DNS and of Consul's API the healthy instances whose member has this
         /// agent's metadata `zone`, while that zone has enough of them.
         #[cfg(feature = "catalog")]

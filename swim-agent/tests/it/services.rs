@@ -163,9 +163,10 @@ fn consul_api_has_the_access_rules_of_ours() {
         ("GET /v1/agent/self", "authorization: Bearer a-secret-of-some-length\r\n", 200, "Config"),
         ("GET /v1/agent/self?token=a-secret-of-some-length", "", 200, "Config"),
         ("GET /v1/agent/self", &format!("{right}origin: http://example.com\r\n"), 403, "refused"),
-        ("GET /v1/kv/x", right, 404, "It supports GET /v1/agent/self"),
+        ("GET /v1/kv/x", right, 501, "It supports GET /v1/agent/self"),
+        ("PUT /v1/agent/maintenance?enable=true", right, 405, "--consul-writes"),
         ("PUT /v1/catalog/services", right, 405, "It supports"),
-        ("GET /v1/health/service/web?filter=x", right, 400, "It supports passing, tag"),
+        ("GET /v1/health/service/web?peer=x", right, 400, "It supports passing, tag"),
         ("GET /v1/catalog/services?dc=other", right, 400, "only \"swim\""),
     ] {
         let answer = receive(send(&agent, request, headers));
@@ -173,6 +174,32 @@ fn consul_api_has_the_access_rules_of_ours() {
             answer.starts_with(&format!("HTTP/1.1 {status}")) && answer.contains(part),
             "{request}: {answer}"
         );
+    }
+}
+
+#[test]
+fn writes_to_consul_api_follow_its_access_rules() {
+    assert_fails(&run(&["agent", "--consul-writes"]), 2, "--consul-listen");
+    let token = file("consul-writes-token", "a-secret-of-some-length\n");
+    fs::set_permissions(&token, fs::Permissions::from_mode(0o600)).unwrap();
+    let flags = ["--consul-listen=127.0.0.1:0", "--consul-writes", "--http-token-file", &token];
+    let agent = Agent::start("a", &flags);
+    let (right, web) = ("x-consul-token: a-secret-of-some-length\r\n", r#"{"name":"web"}"#);
+    for (headers, body, status) in [
+        ("", web, 401),
+        (&format!("{right}origin: http://example.com\r\n"), web, 403),
+        (&format!("{right}sec-fetch-site: cross-site\r\n"), web, 403),
+        (right, &format!("{web}{}", " ".repeat(65_536)), 413),
+        (right, web, 200),
+    ] {
+        let headers = format!("{headers}content-length: {}\r\n", body.len());
+        let mut stream =
+            send(&agent, "PUT /v1/agent/service/register", &format!("{headers}\r\n{body}"));
+        let mut start = [0; 12];
+        stream.read_exact(&mut start).unwrap();
+        assert_eq!(String::from_utf8_lossy(&start), format!("HTTP/1.1 {status}"), "{headers}");
+        let services = receive(send(&agent, "GET /v1/agent/services", right));
+        assert_eq!(services.contains("web"), status == 200, "{headers}");
     }
 }
 

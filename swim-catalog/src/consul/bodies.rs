@@ -1,96 +1,209 @@
-//! Instances in the JSON of Consul.
+//! Members, instances and checks in the JSON of Consul.
+//!
+//! Each object has all fields that typed clients require. `CreateIndex` and `ModifyIndex` are
+//! positions in the log of Consul's servers, and are 0 as in the answers of its agents.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use serde_json::{Value, json};
-use swim_cluster::Node;
 use swim_cluster::internal::json::JsonText;
+use swim_cluster::{MemberInfo, MemberState, Members};
 
 use crate::instance::InstanceInfo;
-use crate::listing::{Listing, Listings};
 use crate::status::Status;
 
-fn list(values: impl Iterator<Item = Value> + Send + 'static) -> JsonText {
-    JsonText::list(values.map(|value| JsonText::raw(value.to_string())))
+pub(super) fn text(value: Value) -> JsonText {
+    JsonText::raw(value.to_string())
+}
+
+pub(super) fn list(rows: impl Iterator<Item = Value> + Send + 'static) -> JsonText {
+    JsonText::list(rows.map(text))
+}
+
+/// Returns an object that has each row under the text of its field `key`.
+pub(super) fn object(
+    key: &'static str,
+    rows: impl Iterator<Item = Value> + Send + 'static,
+) -> JsonText {
+    JsonText::object(rows.map(move |row| {
+        let quoted = row[key].to_string();
+        (quoted[1..quoted.len() - 1].to_owned(), text(row))
+    }))
+}
+
+/// Returns the FNV-1a hash as 32 hexadecimal digits.
+pub(super) fn hash(text: &str) -> String {
+    const PRIME: u128 = 0x0100_0000_0000_0000_0000_013b;
+    let step = |hash: u128, byte| (hash ^ u128::from(byte)).wrapping_mul(PRIME);
+    format!("{:032x}", text.bytes().fold(0x6c62_272e_07bb_0142_62b8_2175_6295_c58d, step))
 }
 
 /// Returns an ID in the form of a UUID. Traefik takes members with equal IDs for one.
-fn node_id(name: &str) -> String {
-    const PRIME: u128 = 0x0100_0000_0000_0000_0000_013b;
-    let step = |hash: u128, byte| (hash ^ u128::from(byte)).wrapping_mul(PRIME);
-    let digits =
-        format!("{:032x}", name.bytes().fold(0x6c62_272e_07bb_0142_62b8_2175_6295_c58d, step));
+pub(super) fn node_id(name: &str) -> String {
+    let digits = hash(name);
     [0..8, 8..12, 12..16, 16..20, 20..32].map(|range| &digits[range]).join("-")
 }
 
-pub(super) fn agent(node: &Node) -> Value {
-    let (name, address) = (node.name(), node.advertise_addr());
-    json!({
-        "Config": {
-            "Datacenter": node.cluster(), "NodeName": name, "NodeID": node_id(name),
-            "Server": false,
-        },
-        "Member": {"Name": name, "Addr": address.ip(), "Port": address.port(), "Status": 1},
-        "Meta": {},
-    })
+/// Consul has no other status for a check that lacks a result, or for a maintenance.
+pub(super) fn status(status: Status) -> &'static str {
+    match status {
+        Status::Passing | Status::Warning => status.as_str(),
+        _ => "critical",
+    }
 }
 
-/// Returns each service with the tags of all its instances.
-pub(super) fn services(all: Listings) -> JsonText {
-    JsonText::object(
-        all.by_service().map(|(name, found)| (name, list(found.tags().map(Value::from)))),
-    )
+/// One check, of a member unless it has a service.
+#[derive(Default)]
+pub(super) struct CheckRow<'a> {
+    pub(super) member: &'a str,
+    pub(super) id: &'a str,
+    pub(super) name: &'a str,
+    pub(super) kind: &'a str,
+    pub(super) status: &'a str,
+    pub(super) notes: &'a str,
+    pub(super) output: &'a str,
+    pub(super) service_id: &'a str,
+    pub(super) service_name: &'a str,
+    pub(super) service_tags: &'a [String],
 }
 
-pub(super) fn entries(
-    found: impl Iterator<Item = Listing> + Send + 'static,
-    datacenter: &str,
-) -> JsonText {
-    let datacenter = datacenter.to_owned();
-    let entry = move |listing: Listing| {
-        let it = &listing.info();
+impl CheckRow<'_> {
+    pub(super) fn json(&self) -> Value {
         json!({
-            "Node": {
-                "ID": node_id(&it.member), "Node": it.member, "Address": it.member_address,
-                "Datacenter": datacenter, "Meta": {}, "TaggedAddresses": {},
-            },
-            "Service": {
-                "ID": it.id, "Service": it.service, "Tags": it.tags, "Address": it.location.host(),
-                "Port": it.location.port().unwrap_or(0), "Meta": it.metadata,
-                "Weights": {"Passing": it.weight, "Warning": it.weight},
-            },
-            "Checks": [member_check(&it.member), service_check(it)],
+            "Node": self.member, "CheckID": self.id, "Name": self.name, "Status": self.status,
+            "Notes": self.notes, "Output": self.output, "ServiceID": self.service_id,
+            "ServiceName": self.service_name, "ServiceTags": self.service_tags, "Type": self.kind,
+            "Definition": {}, "CreateIndex": 0, "ModifyIndex": 0,
         })
-    };
-    list(found.map(entry))
+    }
+
+    /// Returns the check that stands for a maintenance. Clients recognise it by its ID or its name.
+    pub(super) fn maintenance(&self, reason: &str) -> Value {
+        let (id, name) = match self.service_id {
+            "" => ("_node_maintenance".to_owned(), "Node Maintenance Mode"),
+            id => (format!("_service_maintenance:{id}"), "Service Maintenance Mode"),
+        };
+        CheckRow { id: &id, name, kind: "maintenance", status: "critical", notes: reason, ..*self }
+            .json()
+    }
 }
 
-/// Returns the checks in this state, of all instances and their members.
-pub(super) fn checks(all: Listings, state: &str) -> JsonText {
-    let has = |status: &str| state == "any" || state == status;
-    let (has_passing, has_critical) = (has("passing"), has("critical"));
-    let mut hosts = BTreeSet::new();
-    hosts.extend(all.iter().filter(|_| has_passing).map(|it| Arc::clone(&it.host)));
-    let of_members = hosts.into_iter().map(|host| member_check(&host.name));
-    let found = all.filter(move |it| if it.is_healthy() { has_passing } else { has_critical });
-    list(of_members.chain(found.map(|it| service_check(&it.info()))))
+pub(super) fn host_maintenance(member: &str, reason: &str) -> Value {
+    CheckRow { member, ..CheckRow::default() }.maintenance(reason)
 }
 
-/// Only live members have instances, so this check always passes.
-fn member_check(member: &str) -> Value {
-    json!({
-        "Node": member, "CheckID": "serfHealth", "Name": "Serf Health Status", "Status": "passing",
-        "Output": "", "ServiceID": "", "ServiceName": "", "ServiceTags": [],
-    })
+pub(super) fn member_check(member: &str, is_live: bool) -> Value {
+    let (status, output) =
+        if is_live { ("passing", "") } else { ("critical", "the member is dead") };
+    let (id, name) = ("serfHealth", "Serf Health Status");
+    CheckRow { member, id, name, status, output, ..CheckRow::default() }.json()
 }
 
-fn service_check(it: &InstanceInfo) -> Value {
-    // Clients recognise maintenance by this ID.
-    let prefix = if it.status == Status::Maintenance { "_service_maintenance" } else { "service" };
-    json!({
-        "Node": it.member, "CheckID": format!("{prefix}:{}", it.id), "Name": it.service,
-        "Status": if it.is_healthy() { "passing" } else { "critical" }, "Output": "",
-        "ServiceID": it.id, "ServiceName": it.service, "ServiceTags": it.tags,
-    })
+/// The context of one answer about the cluster. It is cheap to clone.
+#[derive(Clone)]
+pub(super) struct View {
+    pub(super) datacenter: Arc<str>,
+    pub(super) members: Members,
+    /// The pairs of the parameter `node-meta`.
+    pub(super) required_metadata: Arc<[(String, String)]>,
+    /// Without it, names are in lower case, on which the clients of a read-only API may rely.
+    pub(super) keeps_spelling: bool,
+}
+
+impl View {
+    /// Returns a member that is live or dead.
+    pub(super) fn member(&self, name: &str) -> Option<&MemberInfo> {
+        let member = self.members.get(name).or_else(|| self.members.get_failed(name));
+        member.filter(|it| it.state != MemberState::Left)
+    }
+
+    /// Returns the sorted names of the live and dead members that the client has selected.
+    pub(super) fn member_names(&self) -> Vec<String> {
+        let names = self.members.iter().chain(self.members.failed()).map(|it| &it.name);
+        let is_shown = |name: &&String| self.member(name).is_some() && self.selects(name);
+        let mut names: Vec<String> = names.filter(is_shown).cloned().collect();
+        names.sort();
+        names
+    }
+
+    /// Finds a member by its name in any case, or by its ID.
+    pub(super) fn find_member(&self, name: &str) -> Option<&MemberInfo> {
+        let is_meant = |it: &String| it.eq_ignore_ascii_case(name) || node_id(it) == name;
+        self.member(name).or_else(|| self.member(&self.member_names().into_iter().find(is_meant)?))
+    }
+
+    /// Returns true if the member has the metadata that the client requires.
+    pub(super) fn selects(&self, member: &str) -> bool {
+        let value = |key: &String| self.member(member)?.metadata.get(key);
+        self.required_metadata.iter().all(|(key, required)| value(key) == Some(required))
+    }
+
+    pub(super) fn name<'a>(&self, instance: &'a InstanceInfo) -> &'a str {
+        if self.keeps_spelling { instance.name() } else { &instance.service }
+    }
+
+    fn metadata(&self, member: &str) -> &BTreeMap<String, String> {
+        static NONE: BTreeMap<String, String> = BTreeMap::new();
+        self.member(member).map_or(&NONE, |it| &it.metadata)
+    }
+
+    pub(super) fn node(&self, member: &str, address: IpAddr) -> Value {
+        let address = address.to_canonical();
+        json!({
+            "ID": node_id(member), "Node": member, "Address": address,
+            "Datacenter": *self.datacenter, "TaggedAddresses": {"lan": address, "wan": address},
+            "Meta": self.metadata(member), "CreateIndex": 0, "ModifyIndex": 0,
+        })
+    }
+
+    pub(super) fn service(&self, it: &InstanceInfo) -> Value {
+        json!({
+            "Kind": "", "ID": it.id, "Service": self.name(it), "Tags": it.tags,
+            "Address": it.location.host(), "Port": it.location.port().unwrap_or(0),
+            "Meta": it.metadata, "Weights": {"Passing": it.weight, "Warning": it.weight},
+            "EnableTagOverride": false, "CreateIndex": 0, "ModifyIndex": 0,
+        })
+    }
+
+    /// Returns a row of `catalog/service`: the node, and the service with a prefix on each field.
+    pub(super) fn catalog_entry(&self, it: &InstanceInfo) -> Value {
+        let (mut entry, mut service) = (self.node(&it.member, it.member_address), self.service(it));
+        entry["NodeMeta"] = entry.as_object_mut().and_then(|it| it.remove("Meta")).into();
+        entry["ServiceName"] = service["Service"].take();
+        for field in
+            ["Kind", "ID", "Tags", "Address", "Port", "Meta", "Weights", "EnableTagOverride"]
+        {
+            entry[format!("Service{field}")] = service[field].take();
+        }
+        entry
+    }
+
+    /// Returns a row of `health/service`. Only live members have instances.
+    pub(super) fn health_entry(&self, it: &InstanceInfo) -> Value {
+        let mut checks = vec![member_check(&it.member, true), self.service_check(it)];
+        if it.is_host_in_maintenance {
+            checks.push(host_maintenance(&it.member, it.reason.as_deref().unwrap_or_default()));
+        }
+        let node = self.node(&it.member, it.member_address);
+        json!({"Node": node, "Service": self.service(it), "Checks": checks})
+    }
+
+    /// Returns one check that stands for all of an instance, because only its status is published.
+    pub(super) fn service_check(&self, it: &InstanceInfo) -> Value {
+        let (name, reason) = (self.name(it), it.reason.as_deref().unwrap_or_default());
+        let row = CheckRow {
+            member: &it.member,
+            service_id: &it.id,
+            service_name: name,
+            service_tags: &it.tags,
+            ..CheckRow::default()
+        };
+        if it.status == Status::Maintenance && !it.is_host_in_maintenance {
+            return row.maintenance(reason);
+        }
+        let id = &format!("service:{}", it.id);
+        CheckRow { id, name, status: status(it.status), output: reason, ..row }.json()
+    }
 }

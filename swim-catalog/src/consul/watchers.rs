@@ -21,8 +21,10 @@ const PAUSE: Duration = Duration::from_millis(10);
 pub(super) enum Topic {
     /// The names and tags of all services.
     Names,
-    /// All instances.
-    Instances,
+    /// The names, addresses and metadata of the members, and whether they live.
+    Members,
+    /// All instances and members.
+    Everything,
     /// The instances of one service, by its name in lower case.
     Service(String),
 }
@@ -31,7 +33,8 @@ impl Topic {
     fn stamp(&self, index: &Index) -> Stamp {
         let (version, is_missing) = match self {
             Self::Names => (index.names_version, false),
-            Self::Instances => (index.version, false),
+            Self::Members => (index.members_version, false),
+            Self::Everything => (index.version, false),
             Self::Service(name) => {
                 (index.version_of(name), index.instances(name).iter().next().is_none())
             }

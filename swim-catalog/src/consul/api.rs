@@ -1,0 +1,136 @@
+//! The state of all routes, and the answer to a query that may block.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+
+use axum::body::Body;
+use axum::http::Uri;
+use axum::http::header::CONTENT_TYPE;
+use axum::response::{IntoResponse, Response};
+use futures_util::{StreamExt as _, stream};
+use serde_json::Value;
+use swim_cluster::internal::json::JsonText;
+use tokio::sync::Mutex;
+use tokio::task::yield_now;
+use tokio::time::timeout;
+
+use super::bodies::{self, View};
+use super::parameters::Parameters;
+use super::refusal::Refusal;
+use super::watchers::{Stamp, Topic, Watchers};
+use crate::catalog::Catalog;
+use crate::index::Index;
+use crate::instance::InstanceInfo;
+use crate::listing::Listing;
+use crate::selection::{Candidates, Policy};
+
+pub(super) type Answer = Result<Response, Refusal>;
+
+#[derive(Clone)]
+pub(super) struct Api {
+    pub(super) catalog: Catalog,
+    pub(super) has_writes: bool,
+    /// Held from reading a service until its edited form is registered. Reads and reports never
+    /// take it, so they do not wait for the disk.
+    pub(super) editing: Arc<Mutex<()>>,
+    watchers: Arc<Watchers>,
+}
+
+impl Api {
+    pub(super) fn new(catalog: Catalog, has_writes: bool) -> Self {
+        let watchers = Watchers::new(catalog.subscribe());
+        Self { catalog, has_writes, editing: Arc::default(), watchers }
+    }
+
+    /// Reads the common parameters, and these of the route.
+    pub(super) fn parameters(&self, uri: &Uri, own: &[&str]) -> Result<Parameters, Refusal> {
+        Parameters::read(uri, self.catalog.node().cluster(), own)
+    }
+
+    /// Answers a query. A blocking one first waits until the answer differs from the client's.
+    pub(super) async fn answer<T>(
+        &self,
+        parameters: &Parameters,
+        topic: Topic,
+        select: impl FnOnce(&Index) -> T,
+        body: impl FnOnce(T, View) -> Result<JsonText, Refusal>,
+    ) -> Answer {
+        // The criteria may depend on the metadata of members and of instances.
+        let topic = if parameters.has_own_criteria() { Topic::Everything } else { topic };
+        let known = parameters.index.map(Stamp);
+        if let Some(known) = known {
+            // After the time, the client gets the same answer again.
+            let _ = timeout(parameters.wait, self.watchers.changed(&topic, known)).await;
+        }
+        let (stamp, is_stale, members, found) = {
+            let index = self.catalog.index();
+            if !index.is_synced {
+                let why = "this agent has not fetched the services of the cluster yet";
+                return Err(Refusal::unavailable(why));
+            }
+            let stamp = self.watchers.stamp(&topic, &index, known);
+            (stamp, index.is_stale, index.members.clone(), select(&index))
+        };
+        if is_stale && parameters.is_consistent {
+            let why = "this agent reaches no other member, so it has no consistent answer";
+            return Err(Refusal::unavailable(why));
+        }
+        let view = View {
+            datacenter: self.catalog.node().cluster().into(),
+            members,
+            required_metadata: parameters.member_metadata.clone().into(),
+            keeps_spelling: self.has_writes,
+        };
+        let headers = [
+            ("x-consul-index", stamp.0.to_string()),
+            ("x-consul-knownleader", (!is_stale).to_string()),
+            ("x-consul-lastcontact", "0".to_owned()),
+            ("x-consul-effective-consistency", "stale".to_owned()),
+        ];
+        Ok((headers, json(body(found, view)?)).into_response())
+    }
+
+    /// Answers a query with one row for each selected instance of a service.
+    pub(super) async fn answer_instances(
+        &self,
+        name: &str,
+        parameters: &Parameters,
+        row: fn(&View, &InstanceInfo) -> Value,
+    ) -> Answer {
+        let name = name.to_ascii_lowercase();
+        let choose = |mut candidates: Candidates, view: View| {
+            if parameters.has_own_criteria() {
+                // The policy could keep only instances that the criteria then reject.
+                candidates.policy = Policy { prefer_zone: false, avoid_hosts: false };
+            }
+            let selecting = view.clone();
+            let found = candidates.into_chosen(&parameters.selection);
+            let found = found.filter(move |it| selecting.selects(it.member()));
+            let preferred = parameters.prefers_own.then(|| self.catalog.node().name().to_owned());
+            let is_first = move |it: &Listing| preferred.as_deref() == Some(it.member());
+            let first = found.clone().filter(is_first.clone());
+            let ordered = first.chain(found.filter(move |it| !is_first(it)));
+            let rows = ordered.map(move |it| row(&view, &it.info()));
+            Ok(bodies::list(parameters.filter.apply(rows)?))
+        };
+        let topic = Topic::Service(name.clone());
+        self.answer(parameters, topic, |index| index.candidates(&name), choose).await
+    }
+}
+
+/// Returns a short text whole, and a long one while the client reads it.
+pub(super) fn json(text: JsonText) -> Response {
+    let (first, rest) = text.write();
+    let body = if rest.is_none() {
+        Body::from(first)
+    } else {
+        let rest = stream::unfold(rest, |rest| async {
+            let rest = rest?;
+            // Short answers need not wait for a long one.
+            yield_now().await;
+            Some(rest.write())
+        });
+        Body::from_stream(stream::iter([first]).chain(rest).map(Ok::<_, Infallible>))
+    };
+    ([(CONTENT_TYPE, "application/json")], body).into_response()
+}

@@ -1,0 +1,214 @@
+//! Turns Consul's definitions of services and checks into ours, with Consul's defaults.
+//!
+//! A field that swim cannot honour gets an error, unless it has no effect on who gets an instance.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serde_json::{Map, Value};
+
+use super::fields::Fields;
+use super::refusal::Refusal;
+use crate::checks::Check;
+use crate::service::Service;
+use crate::status::Status;
+
+/// Consul raises shorter times to these. Programs rely on that: many ask for a removal after five
+/// seconds, and take longer to start.
+const MIN_INTERVAL: Duration = Duration::from_secs(1);
+const MIN_REMOVE_AFTER: Duration = Duration::from_secs(60);
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
+const TOO_MANY_REQUESTS: u16 = 429;
+
+/// Reads the body of `agent/service/register`. Each check gets an ID, which it keeps when other
+/// checks are added or removed.
+pub(super) fn service(mut fields: Fields) -> Result<Service, Refusal> {
+    let name = required(&mut fields, "Name")?;
+    let mut service = match fields.number("Port", "a number from 0 to 65535")? {
+        Some(port) => Service::new(name, port),
+        None => Service::without_port(name),
+    };
+    service.id = fields.text("ID")?;
+    if let Some(address) = fields.text("Address")? {
+        service.set_address(&address);
+    }
+    let tags: Option<Vec<Option<String>>> = fields.take("Tags", "a list of texts")?;
+    service.tags = tags.into_iter().flatten().flatten().filter(|tag| !tag.is_empty()).collect();
+    let metadata: Option<BTreeMap<String, Option<String>>> =
+        fields.take("Meta", "an object with texts")?;
+    service.metadata =
+        metadata.into_iter().flatten().map(|(key, it)| (key, it.unwrap_or_default())).collect();
+    if let Some(mut weights) = fields.object("Weights")? {
+        service.weight = weights.number("Passing", "a weight from 1 to 65535")?.unwrap_or(1);
+        weights.ignore(&["Warning"]);
+        weights.finish("Weights")?;
+    }
+    service.checks = checks(&mut fields, service.id())?;
+    take_tagged_addresses(&mut fields, &service)?;
+    take_scope(&mut fields)?;
+    if let Some(mut connect) = fields.object("Connect")? {
+        // An empty object asks for a sidecar too.
+        if connect.object("SidecarService")?.is_some() || !connect.is_empty() {
+            return Err(Refusal::invalid("swim does not support Connect: it has no service mesh"));
+        }
+    }
+    // Only a write to the catalog of the servers could override tags.
+    fields.ignore(&["EnableTagOverride", "Locality"]);
+    fields.finish("a service")?;
+    Ok(service)
+}
+
+/// Reads the body of `agent/check/register`. Returns the ID of the service, and the check.
+pub(super) fn added_check(mut fields: Fields) -> Result<(String, Check), Refusal> {
+    let service = fields.text("ServiceID")?.ok_or_else(|| {
+        Refusal::invalid("ServiceID is missing: swim has checks of services, and none of hosts")
+    })?;
+    take_scope(&mut fields)?;
+    let mut check = check(fields)?;
+    check.id = check.id.or_else(|| check.name.clone());
+    if check.id.is_none() {
+        return Err(Refusal::invalid("Name is missing"));
+    }
+    Ok((service, check))
+}
+
+/// Reads the body of `agent/check/update`.
+pub(super) fn report(mut fields: Fields) -> Result<(Status, String), Refusal> {
+    let status = status(&required(&mut fields, "Status")?)?;
+    let output = fields.text("Output")?.unwrap_or_default();
+    fields.finish("a report")?;
+    Ok((status, output))
+}
+
+fn required(fields: &mut Fields, key: &str) -> Result<String, Refusal> {
+    fields.text(key)?.ok_or_else(|| Refusal::invalid(format!("{key} is missing")))
+}
+
+fn status(text: &str) -> Result<Status, Refusal> {
+    let all = [Status::Passing, Status::Warning, Status::Critical];
+    let status = all.into_iter().find(|status| status.as_str() == text);
+    status.ok_or_else(|| Refusal::invalid("Status: expected passing, warning or critical"))
+}
+
+/// Takes the fields of Consul's namespaces and access rules.
+fn take_scope(fields: &mut Fields) -> Result<(), Refusal> {
+    fields.ignore(&["Token"]);
+    for key in ["Namespace", "Partition"] {
+        if fields.text(key)?.is_some_and(|it| it != "default") {
+            return Err(Refusal::invalid(format!("{key}: swim supports only \"default\"")));
+        }
+    }
+    Ok(())
+}
+
+/// Accepts the tagged addresses that Consul would derive by itself.
+fn take_tagged_addresses(fields: &mut Fields, service: &Service) -> Result<(), Refusal> {
+    let tagged: Option<BTreeMap<String, Map<String, Value>>> =
+        fields.take("TaggedAddresses", "an object with addresses")?;
+    for (tag, address) in tagged.into_iter().flatten() {
+        let mut address = Fields::new(address);
+        let is_derived = matches!(tag.split('_').next(), Some("lan" | "wan"))
+            && address.text("Address")? == service.address_text()
+            && address.number("Port", "a number from 0 to 65535")? == service.port();
+        if !is_derived {
+            let why = format!(
+                "swim does not support {tag:?} in TaggedAddresses: a service has one address"
+            );
+            return Err(Refusal::invalid(why));
+        }
+    }
+    Ok(())
+}
+
+fn checks(fields: &mut Fields, service: &str) -> Result<Vec<Check>, Refusal> {
+    let list: Option<Vec<Option<Map<String, Value>>>> =
+        fields.take("Checks", "a list of checks")?;
+    let list = list.into_iter().flatten().flatten().map(Fields::new);
+    let given = fields.object("Check")?.into_iter().chain(list).filter(|it| !it.is_empty());
+    let mut checks = given.map(check).collect::<Result<Vec<_>, _>>()?;
+    let has_several = checks.len() > 1;
+    for (check, number) in checks.iter_mut().zip(1..) {
+        let suffix = if has_several { format!(":{number}") } else { String::new() };
+        check.id.get_or_insert_with(|| format!("service:{service}{suffix}"));
+    }
+    Ok(checks)
+}
+
+fn check(mut fields: Fields) -> Result<Check, Refusal> {
+    let commands = ["Args", "ScriptArgs", "Script", "DockerContainerID"];
+    if let Some(key) = commands.iter().find(|key| fields.has(key)) {
+        let why =
+            format!("{key}: a check with a command is allowed only in the configuration file");
+        return Err(Refusal::invalid(why));
+    }
+    let remove_after = fields.duration("DeregisterCriticalServiceAfter")?;
+    let mut check = Check {
+        id: fields.text("ID")?.or(fields.text("CheckID")?),
+        name: fields.text("Name")?,
+        notes: fields.text("Notes")?,
+        initial_status: fields.text("Status")?.as_deref().map(status).transpose()?,
+        remove_after: remove_after.map(|time| time.max(MIN_REMOVE_AFTER)),
+        ttl: fields.duration("TTL")?,
+        http: fields.text("HTTP")?.map(url_with_host),
+        tcp: fields.text("TCP")?.map(|address| with_host(&address)),
+        ..Check::default()
+    };
+    if check.http.is_some() {
+        take_request(&mut fields, &mut check)?;
+    }
+    if check.http.is_some() || check.tcp.is_some() {
+        take_schedule(&mut fields, &mut check)?;
+    }
+    // These are left only in a kind of check on which they have no effect.
+    fields.ignore(&["Method", "Header", "Body", "DisableRedirects", "TLSSkipVerify"]);
+    fields.ignore(&["TLSServerName", "Interval", "Timeout", "SuccessBeforePassing"]);
+    fields.ignore(&["FailuresBeforeWarning", "FailuresBeforeCritical", "OutputMaxSize", "Shell"]);
+    fields.finish("a check. It has checks by HTTP, TCP and TTL.")?;
+    let kinds = [check.http.is_some(), check.tcp.is_some(), check.ttl.is_some()];
+    if kinds.into_iter().filter(|is_set| *is_set).count() != 1 {
+        return Err(Refusal::invalid("a check has exactly one of HTTP, TCP and TTL"));
+    }
+    Ok(check)
+}
+
+/// Go connects to its own host if an address has only a port, as in `:8080`.
+fn with_host(address: &str) -> String {
+    if address.starts_with(':') { format!("localhost{address}") } else { address.to_owned() }
+}
+
+fn url_with_host(url: String) -> String {
+    match url.split_once("://") {
+        Some((scheme, rest)) => format!("{scheme}://{}", with_host(rest)),
+        None => url,
+    }
+}
+
+fn take_request(fields: &mut Fields, check: &mut Check) -> Result<(), Refusal> {
+    let headers: Option<BTreeMap<String, Option<Vec<String>>>> =
+        fields.take("Header", "an object with lists of texts")?;
+    let joined = |(name, values): (String, Option<Vec<String>>)| Some((name, values?.join(", ")));
+    check.headers = headers.into_iter().flatten().filter_map(joined).collect();
+    check.method = fields.text("Method")?.map(|method| method.to_ascii_uppercase());
+    check.body = fields.text("Body")?;
+    check.follow_redirects = !fields.flag("DisableRedirects")?;
+    check.tls_skip_verify = fields.flag("TLSSkipVerify")?;
+    check.tls_server_name = fields.text("TLSServerName")?;
+    check.warning_statuses = vec![TOO_MANY_REQUESTS];
+    Ok(())
+}
+
+fn take_schedule(fields: &mut Fields, check: &mut Check) -> Result<(), Refusal> {
+    let interval = fields.duration("Interval")?;
+    let interval = interval.ok_or_else(|| Refusal::invalid("Interval is missing"))?;
+    check.interval = Some(interval.max(MIN_INTERVAL));
+    check.timeout = Some(fields.duration("Timeout")?.unwrap_or(DEFAULT_TIMEOUT));
+    let count = "a number from 0 to 100";
+    check.successes = fields.number("SuccessBeforePassing", count)?;
+    check.failures = fields.number("FailuresBeforeCritical", count)?;
+    let before_warning: Option<u8> = fields.number("FailuresBeforeWarning", count)?;
+    if before_warning.is_some_and(|it| it < check.failures.unwrap_or(1)) {
+        let why = "swim does not support a FailuresBeforeWarning below FailuresBeforeCritical";
+        return Err(Refusal::invalid(why));
+    }
+    Ok(())
+}

@@ -1,0 +1,228 @@
+//! The routes that change the services of this member: registration, maintenance and reports.
+
+use std::time::Duration;
+
+use axum::body::Bytes;
+use axum::extract::{Path, State};
+use axum::http::{StatusCode, Uri};
+use tokio::sync::MutexGuard;
+use tokio::time::timeout;
+
+use super::api::Api;
+use super::definitions;
+use super::fields::Fields;
+use super::refusal::Refusal;
+use crate::checks::Check;
+use crate::error::CatalogError;
+use crate::index::Index;
+use crate::instance::InstanceInfo;
+use crate::registry::OwnService;
+use crate::service::Service;
+use crate::status::Status;
+
+/// Longest wait until the index shows a change. The change applies in any case.
+const MAX_LAG: Duration = Duration::from_secs(1);
+
+type Done = Result<(), Refusal>;
+
+pub(super) async fn register(State(api): State<Api>, uri: Uri, body: Bytes) -> Done {
+    let parameters = api.parameters(&uri, &["replace-existing-checks"])?;
+    let mut service = definitions::service(Fields::parse(&body)?)?;
+    let editing = api.editing.lock().await;
+    if let Some(old) = api.catalog.own_service(service.id()).filter(|_| !parameters.replaces_checks)
+    {
+        service.checks = merged(with_check_ids(&old).checks, service.checks);
+    }
+    store(&api, service, editing).await
+}
+
+/// As in Consul, an unknown ID is no error, so that a client can repeat the request.
+pub(super) async fn deregister(State(api): State<Api>, Path(id): Path<String>, uri: Uri) -> Done {
+    api.parameters(&uri, &[])?;
+    let editing = api.editing.lock().await;
+    let old = api.catalog.own_service(&id);
+    match api.catalog.deregister(&id).await {
+        Ok(()) | Err(CatalogError::Unknown(_)) => drop(editing),
+        Err(error) => return Err(error.into()),
+    }
+    if let Some(old) = old {
+        wait_until_listed(&api, &old.service).await;
+    }
+    Ok(())
+}
+
+pub(super) async fn register_check(State(api): State<Api>, uri: Uri, body: Bytes) -> Done {
+    api.parameters(&uri, &[])?;
+    let (id, check) = definitions::added_check(Fields::parse(&body)?)?;
+    let editing = api.editing.lock().await;
+    let unknown = || lost(format!("ServiceID {id:?} does not exist"));
+    let mut service = with_check_ids(&api.catalog.own_service(&id).ok_or_else(unknown)?);
+    service.checks = merged(service.checks, vec![check]);
+    store(&api, service, editing).await
+}
+
+pub(super) async fn deregister_check(
+    State(api): State<Api>,
+    Path(id): Path<String>,
+    uri: Uri,
+) -> Done {
+    api.parameters(&uri, &[])?;
+    // A maintenance is a check in Consul, and ends with it.
+    if let Some(service) = id.strip_prefix("_service_maintenance:") {
+        return set_service_maintenance(&api, service, None).await;
+    } else if id == "_node_maintenance" {
+        return set_host_maintenance(&api, None).await;
+    }
+    // Several services may have a check with this ID.
+    let has_check = |own: &OwnService| own.checks.iter().any(|check| check.id == id);
+    for found in api.catalog.own_services().into_iter().filter(has_check) {
+        let editing = api.editing.lock().await;
+        let Some(own) = api.catalog.own_service(found.service.id()) else { continue };
+        let mut service = with_check_ids(&own);
+        service.checks.retain(|check| check.id.as_ref() != Some(&id));
+        store(&api, service, editing).await?;
+    }
+    Ok(())
+}
+
+async fn store(api: &Api, service: Service, editing: MutexGuard<'_, ()>) -> Done {
+    api.catalog.register(service.clone()).await?;
+    drop(editing);
+    wait_until_listed(api, &service).await;
+    Ok(())
+}
+
+/// Returns a service whose checks keep their IDs when their positions change.
+fn with_check_ids(own: &OwnService) -> Service {
+    let mut service = Service::clone(&own.service);
+    for (check, state) in service.checks.iter_mut().zip(&own.checks) {
+        check.id = Some(state.id.clone());
+    }
+    service
+}
+
+/// Replaces the checks with the same IDs in their places, and appends the others.
+fn merged(mut checks: Vec<Check>, mut new: Vec<Check>) -> Vec<Check> {
+    for check in &mut checks {
+        if let Some(at) = new.iter().position(|it| it.id == check.id) {
+            *check = new.remove(at);
+        }
+    }
+    for mut check in new {
+        // Otherwise it would pass with the other checks until its first result.
+        check.initial_status.get_or_insert(Status::Critical);
+        checks.push(check);
+    }
+    checks
+}
+
+pub(super) async fn service_maintenance(
+    State(api): State<Api>,
+    Path(id): Path<String>,
+    uri: Uri,
+) -> Done {
+    set_service_maintenance(&api, &id, maintenance_reason(&api, &uri)?.as_deref()).await
+}
+
+pub(super) async fn host_maintenance(State(api): State<Api>, uri: Uri) -> Done {
+    set_host_maintenance(&api, maintenance_reason(&api, &uri)?.as_deref()).await
+}
+
+/// Returns `None` if the request ends the maintenance.
+fn maintenance_reason(api: &Api, uri: &Uri) -> Result<Option<String>, Refusal> {
+    let parameters = api.parameters(uri, &["enable", "reason"])?;
+    let missing = || Refusal::invalid("expected enable=true or enable=false");
+    Ok(parameters.enable.ok_or_else(missing)?.then_some(parameters.note))
+}
+
+async fn set_service_maintenance(api: &Api, id: &str, reason: Option<&str>) -> Done {
+    applied(match reason {
+        Some(reason) => api.catalog.start_maintenance(id, reason).await,
+        None => api.catalog.set_maintenance(id, false).await,
+    })?;
+    if let Some(own) = api.catalog.own_service(id) {
+        wait_until_listed(api, &own.service).await;
+    }
+    Ok(())
+}
+
+async fn set_host_maintenance(api: &Api, reason: Option<&str>) -> Done {
+    applied(api.catalog.set_host_maintenance(reason).await)?;
+    // All services change at once, but one that is in maintenance itself does not show that.
+    if let Some(own) = api.catalog.own_services().iter().find(|own| own.maintenance.is_none()) {
+        wait_until_listed(api, &own.service).await;
+    }
+    Ok(())
+}
+
+/// A maintenance applies while the disk fails. The catalog logs that, and stores it later.
+fn applied(result: Result<(), CatalogError>) -> Done {
+    match result {
+        Ok(()) | Err(CatalogError::NotStored(_)) => Ok(()),
+        Err(error) => Err(error.into()),
+    }
+}
+
+pub(super) async fn pass(State(api): State<Api>, Path(id): Path<String>, uri: Uri) -> Done {
+    report(&api, &id, Status::Passing, &api.parameters(&uri, &["note"])?.note).await
+}
+
+pub(super) async fn warn(State(api): State<Api>, Path(id): Path<String>, uri: Uri) -> Done {
+    report(&api, &id, Status::Warning, &api.parameters(&uri, &["note"])?.note).await
+}
+
+pub(super) async fn fail(State(api): State<Api>, Path(id): Path<String>, uri: Uri) -> Done {
+    report(&api, &id, Status::Critical, &api.parameters(&uri, &["note"])?.note).await
+}
+
+pub(super) async fn update(
+    State(api): State<Api>,
+    Path(id): Path<String>,
+    uri: Uri,
+    body: Bytes,
+) -> Done {
+    api.parameters(&uri, &[])?;
+    let (status, output) = definitions::report(Fields::parse(&body)?)?;
+    report(&api, &id, status, &output).await
+}
+
+async fn report(api: &Api, id: &str, status: Status, output: &str) -> Done {
+    let service = match api.catalog.report_to_check(id, status, output) {
+        Ok(service) => service,
+        Err(CatalogError::UnknownCheck(_) | CatalogError::Invalid(_)) => {
+            return Err(lost(format!("CheckID {id:?} does not have associated TTL")));
+        }
+        Err(error) => return Err(error.into()),
+    };
+    if let Some(own) = api.catalog.own_service(&service) {
+        wait_until_listed(api, &own.service).await;
+    }
+    Ok(())
+}
+
+/// Refuses a request for a service that the agent does not have. Clients register again after
+/// Consul's status and words, whereas py-consul raises no error for 404.
+fn lost(words: String) -> Refusal {
+    Refusal(StatusCode::INTERNAL_SERVER_ERROR, words)
+}
+
+/// Waits until the index shows the present state of a service, or that it is gone. So a client
+/// reads its own writes, as it does with Consul.
+async fn wait_until_listed(api: &Api, service: &Service) {
+    let (id, name, member) =
+        (service.id(), service.name.to_ascii_lowercase(), api.catalog.node().name());
+    let is_listed = |index: &Index| {
+        let mut own = index.instances(&name).filter(|it| it.member() == member).map(|it| it.info());
+        match (own.find(|it| it.id == id), api.catalog.own_service(id)) {
+            (Some(listed), Some(own)) => is_same(&listed, &own),
+            (listed, own) => listed.is_none() && own.is_none(),
+        }
+    };
+    let _ = timeout(MAX_LAG, api.catalog.subscribe().wait_for(is_listed)).await;
+}
+
+fn is_same(listed: &InstanceInfo, OwnService { service, status, .. }: &OwnService) -> bool {
+    (listed.status, &listed.tags, &listed.metadata, listed.weight, listed.location.port())
+        == (*status, &service.tags, &service.metadata, service.weight, service.port())
+        && service.address_text().is_none_or(|it| it.eq_ignore_ascii_case(&listed.location.host()))
+}

@@ -1,0 +1,275 @@
+//! The requests of Consul's client libraries, without sockets. Virtual time.
+
+use std::fs;
+use std::sync::mpsc;
+use std::time::Duration;
+
+use axum::Router;
+use axum::body::{Body, to_bytes};
+use axum::http::Request;
+use serde_json::{Value, json};
+use swim_catalog::{Catalog, Policy, Service, consul};
+use swim_cluster::swim_transport::Network;
+use tokio::task::spawn_blocking;
+use tokio::time::{Instant, advance, sleep};
+use tower_service::Service as _;
+
+use crate::support::{SECOND, address, alone, cluster, node, until};
+
+const REGISTER: &str = "agent/service/register";
+
+#[derive(Clone)]
+struct Client(Router);
+
+#[derive(Debug)]
+struct Answer {
+    status: u16,
+    index: Option<String>,
+    text: String,
+}
+
+impl Client {
+    fn new(catalog: &Catalog) -> Self {
+        Self(consul::router_with_writes(catalog.clone()))
+    }
+
+    async fn send(&self, method: &str, path: &str, body: &str) -> Answer {
+        let request =
+            Request::builder().method(method).uri(format!("/v1/{path}").replace(' ', "+"));
+        let response = self.0.clone().call(request.body(Body::from(body.to_owned())).unwrap());
+        let (head, body) = response.await.unwrap().into_parts();
+        Answer {
+            status: head.status.as_u16(),
+            index: head.headers.get("x-consul-index").map(|it| it.to_str().unwrap().to_owned()),
+            text: String::from_utf8(to_bytes(body, usize::MAX).await.unwrap().into()).unwrap(),
+        }
+    }
+
+    async fn put(&self, path: &str, body: Value) {
+        let answer = self.send("PUT", path, &body.to_string()).await;
+        assert_eq!(answer.status, 200, "{path} {body}: {answer:?}");
+    }
+
+    async fn get(&self, path: &str) -> Value {
+        let answer = self.send("GET", path, "").await;
+        assert_eq!(answer.status, 200, "{path}: {answer:?}");
+        serde_json::from_str(&answer.text).unwrap()
+    }
+
+    /// Returns one field of each row of a list or an object.
+    async fn column(&self, path: &str, pointer: &str) -> Vec<Value> {
+        let rows: Vec<Value> = match self.get(path).await {
+            Value::Object(rows) => rows.into_values().collect(),
+            rows => serde_json::from_value(rows).unwrap(),
+        };
+        rows.iter().map(|row| row.pointer(pointer).unwrap().clone()).collect()
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn unset_fields_of_typed_clients_are_accepted() {
+    let catalog = alone().await;
+    let client = Client::new(&catalog);
+    let unset_check = json!({
+        "CheckID": "", "Args": null, "Interval": "0s", "Timeout": 0, "TTL": "", "Header": {},
+        "GRPC": "", "GRPCUseTLS": false, "TLSSkipVerify": false, "SuccessBeforePassing": 0,
+    });
+    let body = json!({
+        "Kind": "", "ID": null, "NAME": "web", "Port": 0, "Address": "", "Tags": [""], "Meta": null,
+        "Weights": {"Passing": 0, "Warning": 0}, "enable_tag_override": true, "Check": unset_check,
+        "Checks": [null, {}], "Proxy": {"Expose": {}, "Upstreams": []}, "Namespace": "default",
+        "Connect": {"Native": false, "SidecarService": null}, "TaggedAddresses": {}, "Ports": null,
+    });
+    client.put(&format!("{REGISTER}?token=&dc=swim&stale=1&ns="), body).await;
+    assert_eq!(*catalog.own_service("web").unwrap().service, Service::without_port("web"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn checks_get_the_defaults_of_consul() {
+    let catalog = alone().await;
+    let check = json!({
+        "http": "http://:1/health", "interval": "0.1s", "method": "post", "body": "{}",
+        "header": {"Accept": ["a", "b"]}, "deregister_critical_service_after": 5e9,
+        "FailuresBeforeCritical": 3,
+    });
+    Client::new(&catalog).put(REGISTER, json!({"name": "web", "checks": [check]})).await;
+    let expected = json!({
+        "id": "service:web", "http": "http://localhost:1/health", "interval": "1000ms",
+        "timeout": "10000ms", "method": "POST", "body": "{}", "headers": {"Accept": "a, b"},
+        "remove_after": "60000ms", "failures": 3, "follow_redirects": true,
+        "warning_statuses": [429],
+    });
+    assert_eq!(json!(catalog.own_service("web").unwrap().service.checks), json!([expected]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn refusal_names_the_field_and_changes_nothing() {
+    let catalog = alone().await;
+    for (fields, part) in [
+        (r#""Check": {"GRPC": "localhost:1", "Interval": "1s"}"#, "\"GRPC\""),
+        (r#""Checks": [{"TTL": "1s"}, {"AliasService": "db"}]"#, "\"AliasService\""),
+        (r#""Check": {"tcp": "a:1", "interval": "1s", "tcpusetls": true}"#, "\"tcpusetls\""),
+        (r#""Check": {"args": ["true"], "interval": "1s"}"#, "Args: a check with a command"),
+        (r#""Check": {"TCP": "a:1"}"#, "Interval is missing"),
+        (r#""Check": {"Name": "disk"}"#, "one of HTTP, TCP and TTL"),
+        (r#""Check": {"TTL": "-1s"}"#, "TTL: expected a time"),
+        (r#""Check": {"TTL": "1s", "Status": "up"}"#, "Status: expected"),
+        (r#""Kind": "connect-proxy""#, "\"Kind\""),
+        (r#""Connect": {"SidecarService": {}}"#, "no service mesh"),
+        (r#""TaggedAddresses": {"wan": {"Address": "10.1.1.1"}}"#, "TaggedAddresses"),
+        (r#""Namespace": "shop""#, "Namespace"),
+        (r#""Port": 65536"#, "Port: expected"),
+        (r#""Meta": {"a": 1}"#, "Meta: expected"),
+        ("", "no JSON object"),
+    ] {
+        let body = format!(r#"{{"Name": "web", {fields}}}"#);
+        let answer = Client::new(&catalog).send("PUT", REGISTER, &body).await;
+        assert!(answer.status == 400 && answer.text.contains(part), "{fields}: {answer:?}");
+    }
+    assert_eq!(catalog.own_services(), []);
+}
+
+#[tokio::test(start_paused = true)]
+async fn missing_features_never_look_like_empty_results() {
+    let client = Client::new(&alone().await);
+    for (method, path, status, part) in [
+        ("GET", "kv/config/web?recurse", 501, "key/value store"),
+        ("PUT", "session/create", 501, "no sessions and no locks"),
+        ("GET", "health/connect/web", 501, "no service mesh"),
+        ("PUT", "catalog/register", 501, "each agent owns its services"),
+        ("GET", "query/web/execute", 501, "does not support GET /v1/query"),
+        ("GET", "agent/members?wan=1", 400, "\"wan\""),
+        ("GET", "agent/check/pass/service:web", 405, "PUT to write"),
+        ("PUT", "agent/check/pass/service:web", 500, "does not have associated TTL"),
+    ] {
+        let answer = client.send(method, path, "").await;
+        assert!(answer.status == status && answer.text.contains(part), "{path}: {answer:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn client_reads_its_own_writes_at_once() {
+    let (client, start) = (Client::new(&alone().await), Instant::now());
+    let web = |port| json!({"Name": "Web", "ID": "a/\"b", "Port": port, "Check": {"TTL": "1h"}});
+    for (path, body, status, port) in [
+        (REGISTER, web(1), "critical", 1),
+        ("agent/check/pass/service:a/%22b", Value::Null, "passing", 1),
+        (REGISTER, web(2), "passing", 2),
+        ("agent/check/update/service%3Aa%2F%22b", json!({"Status": "warning"}), "warning", 2),
+        ("agent/service/maintenance/a/%22b?enable=1", Value::Null, "critical", 2),
+        ("agent/check/deregister/_service_maintenance:a/%22b", Value::Null, "warning", 2),
+        ("agent/check/deregister/service:a/%22b", Value::Null, "passing", 2),
+        ("agent/maintenance?enable=True", Value::Null, "critical", 2),
+    ] {
+        client.put(path, body).await;
+        assert_eq!(client.column("health/checks/web", "/Status").await, [status], "{path}");
+        assert_eq!(client.get("catalog/node/N1").await["Services"]["a/\"b"]["Port"], port);
+        let passing = client.column("health/service/web?passing", "/Service/Service").await;
+        assert_eq!(passing == ["Web"], status == "passing", "{path}");
+    }
+    client.put("agent/service/deregister/a/%22b", Value::Null).await;
+    assert_eq!(client.get("catalog/services").await, json!({}));
+    assert!(start.elapsed() < SECOND / 2, "{:?}", start.elapsed());
+}
+
+#[tokio::test(start_paused = true)]
+async fn read_only_api_keeps_names_in_lower_case() {
+    let catalog = alone().await;
+    Client::new(&catalog).put(REGISTER, json!({"Name": "Web"})).await;
+    let client = Client(consul::router(catalog.clone()));
+    assert_eq!(client.get("catalog/services").await, json!({"web": []}));
+    assert_eq!(client.send("PUT", "agent/service/deregister/Web", "").await.status, 405);
+    assert_eq!(Client::new(&catalog).get("catalog/services").await, json!({"Web": []}));
+}
+
+#[tokio::test(start_paused = true)]
+async fn concurrently_added_checks_are_all_kept() {
+    let client = Client::new(&alone().await);
+    client.put(REGISTER, json!({"Name": "web", "Check": {"TTL": "1h", "Status": "passing"}})).await;
+    let add = |name| {
+        client.put("agent/check/register", json!({"Name": name, "ServiceID": "web", "TTL": "1h"}))
+    };
+    tokio::join!(add("a"), add("b"));
+    client.put("agent/check/pass/b", Value::Null).await;
+    assert_eq!(client.column("agent/checks", "/CheckID").await, ["a", "b", "service:web"]);
+    assert_eq!(client.column("agent/checks", "/Status").await, ["critical", "passing", "passing"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn query_for_members_waits_for_their_change() {
+    let network = Network::new();
+    let (nodes, catalogs) = cluster(&network, 3).await;
+    let client = Client::new(&catalogs[0]);
+    let index = client.send("GET", "catalog/nodes", "").await.index.unwrap();
+    let path = format!("catalog/nodes?index={index}&wait=50s");
+    let change = async {
+        catalogs[1].register(Service::new("db", 1)).await.unwrap();
+        sleep(10 * SECOND).await;
+        nodes[1].update_metadata("rack", "7").await.unwrap();
+    };
+    let (metadata, ()) = tokio::join!(client.column(&path, "/Meta"), change);
+    assert_eq!(metadata, [json!({}), json!({"rack": "7"}), json!({})]);
+    assert_eq!(client.column("catalog/service/web?node-meta=rack:7", "/Node").await, ["n2"]);
+    let services = client.get("catalog/services?filter=Node != n2").await;
+    assert_eq!(services, json!({"web": []}));
+
+    (1..=2).for_each(|other| network.cut(address(other), address(3)));
+    until(|| catalogs[0].instances("web").len() == 2).await;
+    assert_eq!(client.column("health/state/critical", "/Node").await, ["n3"]);
+    assert_eq!(client.column("agent/members", "/Status").await, [1, 1, 4]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn filter_finds_instances_outside_the_preferred_zone() {
+    let (nodes, catalogs) = cluster(&Network::new(), 2).await;
+    nodes[0].update_metadata("zone", "a").await.unwrap();
+    let mut policy = Policy::default();
+    policy.prefer_zone = true;
+    catalogs[0].set_policy(policy).await;
+    sleep(SECOND).await;
+    let (client, path) = (Client::new(&catalogs[0]), "health/service/web?passing");
+    assert_eq!(client.column(path, "/Node/Node").await, ["n1"]);
+    assert_eq!(
+        client.column(&format!("{path}&filter=Node.Node == n2"), "/Node/Node").await,
+        ["n2"]
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn isolated_member_refuses_only_consistent_reads() {
+    let network = Network::new();
+    let (_nodes, catalogs) = cluster(&network, 3).await;
+    let client = Client::new(&catalogs[0]);
+    client.get("health/service/web?consistent").await;
+    (2..=3).for_each(|other| network.cut(address(1), address(other)));
+    until(|| catalogs[0].summary().stale).await;
+    assert_eq!(client.send("GET", "health/service/web?consistent", "").await.status, 503);
+    client.get("health/service/web").await;
+    assert_eq!(client.get("status/leader").await, "10.0.0.1:7946");
+}
+
+#[test]
+fn hanging_disk_delays_no_read_or_report() {
+    let mut runtime = tokio::runtime::Builder::new_current_thread();
+    let runtime = runtime.enable_all().start_paused(true).max_blocking_threads(1).build();
+    let directory = std::env::temp_dir().join(format!("swim-consul-{}", std::process::id()));
+    fs::create_dir_all(&directory).unwrap();
+    runtime.unwrap().block_on(async {
+        let catalog = Catalog::start(&node(&Network::new(), 1, "n1").await, Some(&directory)).await;
+        until(|| catalog.summary().synced).await;
+        let client = Client::new(&catalog);
+        client.put(REGISTER, json!({"Name": "web", "Check": {"TTL": "1h"}})).await;
+        // With the only thread taken, each access to the disk waits, and the clock stands.
+        let (_release, released) = mpsc::channel::<()>();
+        spawn_blocking(move || released.recv());
+        let others = async {
+            client.put("agent/check/pass/service:web", Value::Null).await;
+            assert_eq!(client.column("health/checks/web", "/Status").await, ["passing"]);
+            assert_eq!(client.column("agent/services", "/ID").await, ["web"]);
+            advance(Duration::from_secs(5)).await;
+        };
+        let (answer, ()) = tokio::join!(client.send("PUT", REGISTER, r#"{"Name": "db"}"#), others);
+        assert!([503, 504].contains(&answer.status), "{answer:?}");
+    });
+    fs::remove_dir_all(&directory).unwrap();
+}
