@@ -319,7 +319,7 @@ impl Catalog {
     }
 
     /// Returns the instances of the services whose members are all dead, as critical. They stay
-    /// until their member returns, is forced to leave, or is reaped.
+    /// until their member returns, is forced to leave, or is no longer listed as dead.
     pub fn lost(&self) -> Vec<InstanceInfo> {
         self.lost_listings(None).map(|it| it.info()).collect()
     }

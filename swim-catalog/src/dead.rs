@@ -1,6 +1,6 @@
 //! The instances on dead members. No client gets them, but they show operators what is missing.
 //!
-//! A member's keys stay until it restarts or is reaped, so these listings add little memory.
+//! The listings share their memory with the member's keys, and keep these after it is reaped.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -25,7 +25,9 @@ impl Dead {
     /// Follows the states of the members. O(n) in the members.
     pub(crate) fn follow_members(&mut self, members: &Members, copies: &Copies) {
         let mut former: BTreeSet<String> = self.hosts.keys().cloned().collect();
-        for member in members.iter().filter(|it| it.state == MemberState::Dead) {
+        for member in
+            members.iter().chain(members.failed()).filter(|it| it.state == MemberState::Dead)
+        {
             if !former.remove(&member.name) {
                 let address = member.address.ip().to_canonical();
                 let host = Arc::new(Host { name: member.name.as_str().into(), address });

@@ -127,7 +127,10 @@ impl Shown {
         let before = std::mem::replace(&mut self.copies, copies.clone());
         for member in copies.changed_since(&before) {
             self.follow(index, &copies, member);
-            index.dead.follow_keys(member, &copies);
+            // A reaped member loses its keys, and is still listed as failed.
+            if copies.of(member).is_some() {
+                index.dead.follow_keys(member, &copies);
+            }
         }
     }
 

@@ -149,6 +149,7 @@ fn is_host_name(text: &str) -> bool {
     let text = text.strip_suffix('.').unwrap_or(text);
     let is_number = |label: &str| label.bytes().all(|byte| byte.is_ascii_digit());
     text.len() <= MAX_HOST_NAME
+        && text.parse::<u32>().is_err()
         && text.replace('_', "a").split('.').all(is_label)
         && !text.rsplit_once('.').is_some_and(|(_, last)| is_number(last))
 }
@@ -285,6 +286,12 @@ impl Service {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn numbers_are_no_host_names() {
+        assert!(!["8080", "0", "10.0.0"].into_iter().any(is_host_name));
+        assert!(is_host_name("123456789012"));
+    }
 
     #[test]
     fn keys_are_those_that_serde_reads() {

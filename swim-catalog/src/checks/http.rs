@@ -31,6 +31,8 @@ const PUBLIC_HEADERS: [&str; 4] = ["accept", "content-type", "host", "user-agent
 const MIN_SECRET: usize = 4;
 /// The same for a value in the query of a URL, where words such as `true` are common.
 const MIN_QUERY_SECRET: usize = 8;
+/// The same for a segment of the path. Words such as `healthcheck` are shorter.
+const MIN_PATH_SECRET: usize = 12;
 /// Time limit for the body of a redirect, so that its target gets the rest of the time.
 const REDIRECT_BODY_TIME: Duration = Duration::from_millis(250);
 
@@ -93,7 +95,12 @@ fn secrets(check: &Check) -> Vec<&str> {
     if let Some((_, query)) = check.http.as_deref().and_then(|url| url.split_once('?')) {
         secrets.extend(query.split('&').map(value).filter(|it| it.len() >= MIN_QUERY_SECRET));
     }
-    secrets.extend(check.body.as_deref().filter(|it| it.len() >= MIN_QUERY_SECRET));
+    // Error pages repeat the path, and single values of the body.
+    let paths = check.http.iter().flat_map(|url| url.split('?').take(1));
+    let segments = paths.flat_map(|url| url.split('/').skip(3));
+    secrets.extend(segments.filter(|it| it.len() >= MIN_PATH_SECRET));
+    let words = check.body.iter().flat_map(|body| body.split(['"', '&', '=', ' ', '\n']));
+    secrets.extend(words.chain(check.body.as_deref()).filter(|it| it.len() >= MIN_QUERY_SECRET));
     secrets.sort_by_key(|secret| Reverse(secret.len()));
     secrets
 }
@@ -182,5 +189,13 @@ mod tests {
         let request = Request::of(&Check::default(), "http://a/").unwrap();
         assert_eq!(exchange(client, &request, &mut response).await, Ok(()));
         assert_eq!(response.unwrap().status, 204);
+    }
+
+    #[test]
+    fn tokens_in_path_and_body_are_secrets() {
+        let http = Some("http://a/health/0123456789abcdef".to_owned());
+        let check =
+            Check { http, body: Some(r#"{"key":"fedcba9876"}"#.into()), ..Check::default() };
+        assert_eq!(secrets(&check)[1..], ["0123456789abcdef", "fedcba9876"]);
     }
 }

@@ -95,6 +95,8 @@ async fn service_is_lost_with_its_last_host() {
     until(|| catalogs[0].summary().services == 1).await;
     let [lost] = &catalogs[0].lost()[..] else { panic!("{:?}", catalogs[0].lost()) };
     assert_eq!((&*lost.service, &*lost.member, lost.status), ("db", "n3", Status::Critical));
+    // The dead member is reaped meanwhile.
+    sleep(600 * SECOND).await;
     assert_eq!((catalogs[0].summary().lost, catalogs[0].dead_listings(None).count()), (1, 2));
 
     catalogs[1].register(Service::new("db", 1)).await.unwrap();
