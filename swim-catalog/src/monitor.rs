@@ -88,8 +88,12 @@ impl Monitor {
             }
         }
         let passes = former.iter().all(|monitor| monitor.status().is_healthy());
+        let is_another = |old: &Check, new: &Check| old.id.is_some() && old.id != new.id;
         let monitor = |(check, origin): (&Check, Option<&Arc<Self>>)| match origin {
             Some(old) if old.check == *check => Arc::clone(old),
+            Some(old) if check.initial_status.is_some() && is_another(&old.check, check) => {
+                Self::new(check, None)
+            }
             Some(old) if has_same_target(&old.check, check) => old.with_settings_of(check),
             Some(old) => Self::borrowing(check, old.status()),
             None if passes && check.initial_status.is_none() => {

@@ -125,7 +125,12 @@ fn checks(fields: &mut Fields, service: &str) -> Result<Vec<Check>, Refusal> {
         fields.take("Checks", "a list of checks")?;
     let list = list.into_iter().flatten().flatten().map(Fields::new);
     let given = fields.object("Check")?.into_iter().chain(list).filter(|it| !it.is_empty());
-    let mut checks = given.map(check).collect::<Result<Vec<_>, _>>()?;
+    let without_id = |mut fields: Fields| {
+        // Consul.NET sends it, but within a service only `CheckID` counts.
+        fields.ignore(&["ID"]);
+        check(fields)
+    };
+    let mut checks = given.map(without_id).collect::<Result<Vec<_>, _>>()?;
     let has_several = checks.len() > 1;
     for (check, number) in checks.iter_mut().zip(1..) {
         let suffix = if has_several { format!(":{number}") } else { String::new() };
@@ -190,7 +195,11 @@ fn take_request(fields: &mut Fields, check: &mut Check) -> Result<(), Refusal> {
     check.headers = headers.into_iter().flatten().filter_map(joined).collect();
     check.method = fields.text("Method")?.map(|method| method.to_ascii_uppercase());
     check.body = fields.text("Body")?;
-    check.follow_redirects = !fields.flag("DisableRedirects")?;
+    if fields.flag("DisableRedirects")? {
+        let why = "swim does not support DisableRedirects: a redirect would pass the check";
+        return Err(Refusal::invalid(why));
+    }
+    check.follow_redirects = true;
     check.tls_skip_verify = fields.flag("TLSSkipVerify")?;
     check.tls_server_name = fields.text("TLSServerName")?;
     check.warning_statuses = vec![TOO_MANY_REQUESTS];

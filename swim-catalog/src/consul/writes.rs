@@ -29,9 +29,12 @@ pub(super) async fn register(State(api): State<Api>, uri: Uri, body: Bytes) -> D
     let parameters = api.parameters(&uri, &["replace-existing-checks"])?;
     let mut service = definitions::service(Fields::parse(&body)?)?;
     let editing = api.editing.lock().await;
-    if let Some(old) = api.catalog.own_service(service.id()).filter(|_| !parameters.replaces_checks)
-    {
-        service.checks = merged(with_check_ids(&old).checks, service.checks);
+    if let Some(old) = api.catalog.own_service(service.id()) {
+        let mut kept = with_check_ids(&old).checks;
+        if parameters.replaces_checks {
+            kept.retain(|old| service.checks.iter().any(|new| new.id == old.id));
+        }
+        service.checks = merged(kept, service.checks);
     }
     store(&api, service, editing).await
 }

@@ -85,6 +85,19 @@ async fn unset_fields_of_typed_clients_are_accepted() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn replacing_check_waits_for_its_report() {
+    let client = Client::new(&alone().await);
+    let old = json!({"ID": "ignored", "TTL": "1m"});
+    client.put(REGISTER, json!({"Name": "web", "Check": old})).await;
+    client.put("agent/check/pass/service:web", json!({})).await;
+    let replace = format!("{REGISTER}?replace-existing-checks=true");
+    client.put(&replace, json!({"Name": "web", "Check": old})).await;
+    assert_eq!(client.column("agent/checks", "/Status").await, ["passing"]);
+    client.put(&replace, json!({"Name": "web", "Check": {"CheckID": "new", "TTL": "1m"}})).await;
+    assert_eq!(client.column("agent/checks", "/Status").await, ["critical"]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn checks_get_the_defaults_of_consul() {
     let catalog = alone().await;
     let check = json!({
@@ -110,6 +123,7 @@ async fn refusal_names_the_field_and_changes_nothing() {
         (r#""Checks": [{"TTL": "1s"}, {"AliasService": "db"}]"#, "\"AliasService\""),
         (r#""Check": {"tcp": "a:1", "interval": "1s", "tcpusetls": true}"#, "\"tcpusetls\""),
         (r#""Check": {"args": ["true"], "interval": "1s"}"#, "Args: a check with a command"),
+        (r#""Check": {"HTTP": "http://a", "DisableRedirects": true}"#, "DisableRedirects"),
         (r#""Check": {"TCP": "a:1"}"#, "Interval is missing"),
         (r#""Check": {"Name": "disk"}"#, "one of HTTP, TCP and TTL"),
         (r#""Check": {"TTL": "-1s"}"#, "TTL: expected a time"),
