@@ -276,6 +276,34 @@ async fn extension_delays_the_leave_message() {
     assert!((2 * SECOND..2 * SECOND + QUICK).contains(&leave(&node).await));
 }
 
+#[tokio::test(start_paused = true)]
+async fn frames_on_links_arrive_before_the_leave() {
+    /// Sends a large frame when its node leaves, and counts the bytes that it receives.
+    struct Large(usize);
+
+    impl Extension for Large {
+        fn id(&self) -> ExtensionId {
+            ExtensionId::new("test.large")
+        }
+
+        fn on_frame(&mut self, _: &mut Context<'_>, _: &MemberId, frame: &[u8]) {
+            self.0 += frame.len();
+        }
+
+        fn on_leave(&mut self, cx: &mut Context<'_>) {
+            cx.send_by_stream(&"n2".into(), &[1; 50_000]).unwrap();
+        }
+    }
+
+    let network = Network::new();
+    network.set_delay(addr(1), SECOND / 100);
+    let first = builder(&network, 1).extension(Large(0)).spawn().await.unwrap();
+    let second = builder(&network, 2).extension(Large(0)).spawn().await.unwrap();
+    sleep(5 * SECOND).await;
+    leave(&first).await;
+    assert_eq!(second.with_extension(|it: &mut Large, _| it.0).await, Ok(Some(50_000)));
+}
+
 #[cfg(feature = "kv")]
 mod keys {
     use swim_cluster::kv::KvError;
