@@ -95,9 +95,9 @@ def all_report(nodes, kind, member, after, limit=60):
 ROWS = []
 
 
-def row(what, goal, reached):
-    ROWS.append((what, goal, reached))
-    print(f"  {what}: {reached} (goal {goal})", flush=True)
+def row(what, reached):
+    ROWS.append((what, reached))
+    print(f"  {what}: {reached}", flush=True)
 
 
 def span(values, unit="s"):
@@ -146,9 +146,9 @@ def measure_starts(lab, n, starts):
             last, exits = stop(nodes)
             stopped.append(last)
             codes.update(exits)
-    row("all members known to all, from the last start", "<= 0.60 s", span(durations))
+    row("all members known to all, from the last start", span(durations))
     if stopped:
-        row("all agents stopped by SIGTERM at once", "< 2 s, exit 0", f"{span(stopped)}, exit codes {sorted(codes)}")
+        row("all agents stopped by SIGTERM at once", f"{span(stopped)}, exit codes {sorted(codes)}")
     return nodes
 
 
@@ -162,7 +162,7 @@ def measure_joiner(lab, nodes, times):
             reached.append(max(known) - joiner.started)
         joiner.end(signal.SIGTERM, 10)
         time.sleep(1)
-    row("new member known to all, from its start", "<= 0.50 s", span(reached))
+    row("new member known to all, from its start", span(reached))
 
 
 class Streams:
@@ -221,8 +221,8 @@ def measure_events(nodes, times):
         last.append(received[-1] - at)
         time.sleep(1)
     streams.close()
-    row("user event received by all", "<= 0.50 s median", span(last) + (f", {lost} LOST" if lost else ""))
-    row("user event received by half", "-", span(half))
+    row("user event received by all", span(last) + (f", {lost} LOST" if lost else ""))
+    row("user event received by half", span(half))
 
 
 def measure_kills(lab, nodes, kills):
@@ -241,9 +241,9 @@ def measure_kills(lab, nodes, kills):
         nodes[nodes.index(victim)] = Node(lab, victim.index, join=others[0].bind)
         all_report(others, "joined", victim.name, at, 30)
         time.sleep(3)
-    row("kill -9 until the first agent reports it dead", "-", span(first))
-    row("kill -9 until all agents report it dead", "<= 5 s median", span(everywhere))
-    row("worst local health of the other agents", "0", str(health))
+    row("kill -9 until the first agent reports it dead", span(first))
+    row("kill -9 until all agents report it dead", span(everywhere))
+    row("worst local health of the other agents", str(health))
 
 
 def measure_idle(nodes, seconds, own_network):
@@ -254,16 +254,16 @@ def measure_idle(nodes, seconds, own_network):
     time.sleep(seconds)
     passed = time.time() - start
     (octets2, packets2), usage2 = lo_bytes(), [node.usage() for node in nodes]
-    row(f"false suspicions and deaths in {passed / 60:.1f} idle minutes", "0", str(accused() - accusations))
+    row(f"false suspicions and deaths in {passed / 60:.1f} idle minutes", str(accused() - accusations))
     cpu = [(b[0] - a[0]) / passed * 1000 for a, b in zip(usage, usage2)]
-    row("idle CPU per agent", "<= 1.5 ms/s", f"{statistics.mean(cpu):.2f} ms/s (worst {max(cpu):.2f})")
+    row("idle CPU per agent", f"{statistics.mean(cpu):.2f} ms/s (worst {max(cpu):.2f})")
     if own_network:
-        row("idle bytes per agent, headers included", "<= 300 B/s",
+        row("idle bytes per agent, headers included",
             f"{(octets2 - octets) / passed / len(nodes):.0f} B/s in "
             f"{(packets2 - packets) / passed / len(nodes):.2f} packets/s")
     else:
-        row("idle bytes per agent, headers included", "<= 300 B/s", "not measured: no network namespace")
-    row("resident memory per agent", "<= 8 MiB",
+        row("idle bytes per agent, headers included", "not measured: no network namespace")
+    row("resident memory per agent",
         f"{max(u[1] for u in usage2):.1f} MiB, {max(u[2] for u in usage2):.1f} of it not shared")
 
 
@@ -277,7 +277,7 @@ def measure_new_address(lab, nodes):
                            for node in (others[0], others[len(others) // 2], others[-1]))
     duration = time.time() - moved.started if seconds_until(accepted, 60) else None
     nodes[5] = moved
-    row("member accepted at a new address", "< 2 s", f"{duration:.2f} s" if duration else "never")
+    row("member accepted at a new address", f"{duration:.2f} s" if duration else "never")
 
 
 def varint(value):
@@ -323,7 +323,7 @@ def measure_forgery(nodes):
     died = [t for t in times_of(nodes, "died", target.name, at) if t]
     back = [t for t in times_of(nodes, "joined", target.name, at) if t]
     outage = max(back) - min(died) if died and back else 0
-    row("forged death at the highest incarnation accepted", "one gossip round (0.2 s)",
+    row("forged death at the highest incarnation accepted",
         f"by {len(died)} of {len(nodes)}, for {outage:.3f} s; refutation known to all after {duration}")
 
 
@@ -351,9 +351,9 @@ def main():
             measure_kills(lab, nodes, args.kills)
             measure_new_address(lab, nodes)
             measure_forgery(nodes)
-    print("\n| measured | goal | reached |\n|---|---|---|")
-    for what, goal, reached in ROWS:
-        print(f"| {what} | {goal} | {reached} |")
+    print("\n| measured | result |\n|---|---|")
+    for what, reached in ROWS:
+        print(f"| {what} | {reached} |")
 
 
 if __name__ == "__main__":

@@ -165,7 +165,7 @@ def check_deliveries(nodes, submitters, reader):
         uncounted, repeated = accepted - reached, sum(times > 1 for times in counts.values())
         lost = {name: counters[name] for name in ("events_missed", "events_old", "events_refused",
                                                   "events_dropped", "events_disordered")}
-        row(f"{node.name}: received of {accepted:,} accepted", "all, or counted",
+        row(f"{node.name}: received of {accepted:,} accepted",
             f"{reached:,}; read from the stream {sum(counts.values()):,}, reported as missed {missed:,}; "
             + ", ".join(f"{name} {value:,}" for name, value in lost.items() if value))
         if repeated:
@@ -174,7 +174,7 @@ def check_deliveries(nodes, submitters, reader):
             errors.append(f"{node.name}: {reached} received, {len(counts)} in the stream, {missed} reported as missed")
         if uncounted > lost["events_missed"] + lost["events_old"] + lost["events_refused"]:
             errors.append(f"{node.name} misses {uncounted} events without counting them")
-    row("from submission to an event stream", "-", f"{statistics.median(all_delays) * 1000:.0f} ms, "
+    row("from submission to an event stream", f"{statistics.median(all_delays) * 1000:.0f} ms, "
         f"99 % {sorted(all_delays)[len(all_delays) * 99 // 100] * 1000:.0f} ms, worst {max(all_delays) * 1000:.0f} ms")
     return errors
 
@@ -204,27 +204,27 @@ def main():
         reader.join()
         monitor.join()
         errors = report(nodes, submitters, reader, monitor, (idle, spent / passed, passed))
-    print("\n| measured | goal | reached |\n|---|---|---|")
-    for what, goal, reached in ROWS:
-        print(f"| {what} | {goal} | {reached} |")
+    print("\n| measured | result |\n|---|---|")
+    for what, reached in ROWS:
+        print(f"| {what} | {reached} |")
     sys.exit("\n".join(errors) or None)
 
 
 def report(nodes, submitters, reader, monitor, figures):
     idle, cores, passed = figures
     submitted, accepted, rejected = (sum(getattr(submitter, name) for submitter in submitters) for name in ("submitted", "accepted", "rejected"))
-    row("events offered", "-", f"{submitted:,} in {passed:.1f} s; accepted {accepted:,}, rejected with 503 {rejected:,}")
+    row("events offered", f"{submitted:,} in {passed:.1f} s; accepted {accepted:,}, rejected with 503 {rejected:,}")
     errors = check_deliveries(nodes, submitters, reader)
     if accepted + rejected != submitted:
         errors.append(f"{submitted - accepted - rejected} submissions were not answered")
     accusations = [event for node in nodes for event in node.events() if event[1] in ("suspected", "died")]
-    row("suspicions and deaths", "0", str(len(accusations)))
+    row("suspicions and deaths", str(len(accusations)))
     durations = sorted(monitor.durations)
-    row("/v1/info and /v1/members meanwhile", "< 50 ms median",
+    row("/v1/info and /v1/members meanwhile",
         f"{statistics.median(durations):.1f} ms, 99 % {durations[len(durations) * 99 // 100]:.1f} ms, worst {durations[-1]:.1f} ms, "
         f"{len(durations)} times, {monitor.failed} failed")
-    row("resident memory, before and maximum", "-", f"{idle:.1f} and {monitor.resident:.1f} MiB")
-    row("processor time of all agents", "-", f"{cores:.2f} cores")
+    row("resident memory, before and maximum", f"{idle:.1f} and {monitor.resident:.1f} MiB")
+    row("processor time of all agents", f"{cores:.2f} cores")
     if accusations:
         errors.append(f"suspected or dead: {accusations[:5]}")
     if monitor.failed:

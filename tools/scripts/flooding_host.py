@@ -124,7 +124,7 @@ def measure(args, lab, variant, options):
         sys.exit("the agents did not join each other")
     to = ("127.43.1.1", 7946)
     each, share = cost(nodes[0], to, args)
-    row(f"{variant}: processor time for each ping of an unknown peer, {args.rate:,.0f} per second", "-",
+    row(f"{variant}: processor time for each ping of an unknown peer, {args.rate:,.0f} per second",
         f"{each:.2f} us, {share:.0%} dropped by the rate limiter")
     flood, requests = Flood(to, args.hosts), StatusRequests(nodes[0])
     streams = silent_streams(to, 200)
@@ -147,12 +147,12 @@ def measure(args, lab, variant, options):
         stream.close()
     died = {event[2] for node in nodes for event in node.events() if event[1] == "died"} - {nodes[-1].name}
     suspected = sum(event[1] == "suspected" and event[2] != nodes[-1].name for node in nodes for event in node.events())
-    row(f"{variant}: with {sent / passed:,.0f} datagrams per second and 200 idle streams, kill -9 until dead for all", "-",
+    row(f"{variant}: with {sent / passed:,.0f} datagrams per second and 200 idle streams, kill -9 until dead for all",
         f"{max(found) - killed:.2f} s" if found and not missing else "not detected")
-    row(f"{variant}: new member known to all", "-", f"{max(known) - newcomer.started:.2f} s" if known and not unaware else "never")
+    row(f"{variant}: new member known to all", f"{max(known) - newcomer.started:.2f} s" if known and not unaware else "never")
     durations = sorted(requests.durations) or [float("nan")]
-    row(f"{variant}: /v1/info meanwhile", "-", f"{statistics.median(durations):.1f} ms, worst {durations[-1]:.1f} ms, {requests.failed} failed")
-    row(f"{variant}: live members suspected, declared dead", "-", f"{suspected}, {len(died)}")
+    row(f"{variant}: /v1/info meanwhile", f"{statistics.median(durations):.1f} ms, worst {durations[-1]:.1f} ms, {requests.failed} failed")
+    row(f"{variant}: live members suspected, declared dead", f"{suspected}, {len(died)}")
     for failed, error in [(died, f"declared dead: {sorted(died)}"), (missing, "the killed member was not detected"),
                           (not joined or unaware, "the new member could not join"), (requests.failed, "status requests failed")]:
         if failed:
@@ -173,9 +173,9 @@ def main():
         measure(args, lab, "without limits", NO_LIMITS)
     with Lab(args.binary) as lab:
         errors = measure(args, lab, "with limits", ())
-    print("\n| measured | goal | reached |\n|---|---|---|")
-    for what, goal, reached in ROWS:
-        print(f"| {what} | {goal} | {reached} |")
+    print("\n| measured | result |\n|---|---|")
+    for what, reached in ROWS:
+        print(f"| {what} | {reached} |")
     sys.exit("\n".join(errors) or None)
 
 

@@ -2,7 +2,7 @@
 
 use std::ffi::OsString;
 use std::fmt::Write as _;
-use std::path::PathBuf;
+use std::io::{self, Write as _};
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -10,12 +10,12 @@ use clap::error::ErrorKind;
 use clap::{Parser, ValueEnum};
 
 use crate::contender::{NAMES, Profile};
-use crate::report::{Report, ReportError, Table};
+use crate::report::{Report, Table};
 use crate::scenarios::{self, Request, Settings, UsageError};
 
 /// Deterministic simulator of SWIM clusters: whole nodes, virtual time, no sockets.
 ///
-/// Equal arguments give equal reports, apart from wall times.
+/// Equal arguments give equal reports.
 #[derive(Debug, Parser)]
 #[command(name = "swim-sim", version, arg_required_else_help = true, after_help = after_help())]
 struct Args {
@@ -51,15 +51,6 @@ struct Args {
     /// Output format.
     #[arg(long, default_value = "table")]
     format: Format,
-    /// Write each table as CSV into this directory.
-    #[arg(long, value_name = "DIR")]
-    csv: Option<PathBuf>,
-    /// Write the report as JSON into this file.
-    #[arg(long, value_name = "FILE")]
-    json: Option<PathBuf>,
-    /// Write each chart as SVG into this directory.
-    #[arg(long, value_name = "DIR")]
-    svg: Option<PathBuf>,
     /// Show no progress.
     #[arg(long)]
     quiet: bool,
@@ -75,10 +66,6 @@ const MAX_LENGTH: Duration = Duration::from_secs(7 * 24 * 3_600);
 enum Format {
     /// Tables for a terminal.
     Table,
-    /// Markdown tables, with the charts as images.
-    Markdown,
-    /// CSV tables.
-    Csv,
     /// Complete report as JSON.
     Json,
 }
@@ -88,8 +75,8 @@ enum Format {
 enum Failure {
     #[error(transparent)]
     Usage(#[from] UsageError),
-    #[error(transparent)]
-    Report(#[from] ReportError),
+    #[error("cannot write to standard output: {0}")]
+    Stdout(#[from] io::Error),
 }
 
 /// Runs the command and returns its exit code: 0 success, 1 failure, 2 invalid arguments.
@@ -133,22 +120,15 @@ impl Args {
         }
     }
 
-    /// Writes the report. Files come first, so that they exist when the output ends.
-    fn publish(&self, report: &Report) -> Result<(), ReportError> {
-        if let Some(dir) = &self.csv {
-            report.write_csv(dir)?;
-        }
-        if let Some(dir) = &self.svg {
-            report.write_svg(dir)?;
-        }
-        if let Some(file) = &self.json {
-            report.write_json(Some(file))?;
-        }
-        match self.format {
-            Format::Table => report.print(),
-            Format::Markdown => report.print_text(&report.markdown()),
-            Format::Csv => report.print_text(&report.csv()),
-            Format::Json => report.write_json(None),
+    /// Prints the report. A closed pipe is no error, because readers like `head` stop early.
+    fn publish(&self, report: &Report) -> io::Result<()> {
+        let text = match self.format {
+            Format::Table => report.text(),
+            Format::Json => report.json(),
+        };
+        match io::stdout().write_all(text.as_bytes()) {
+            Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
+            result => result,
         }
     }
 }
@@ -168,7 +148,7 @@ fn list() -> Report {
         ]);
     }
     table.note(format!("Contenders: {}, lifeguard-a<1 to 10>b<1 to 10>.", NAMES.join(", ")));
-    Report { tables: vec![table], ..Report::new("list") }
+    Report::new("list", vec![table])
 }
 
 /// Lists the first three names, and the number of the others.

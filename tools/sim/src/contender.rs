@@ -6,7 +6,7 @@ use swim_core::{Mechanisms, MemberIdx, Options};
 
 use crate::network::{Latency, Network};
 use crate::node::Node;
-use crate::nodes::foca::FocaNode;
+use crate::nodes::foca::{FocaNode, lan_config};
 use crate::nodes::swim::{Setup, SwimNode};
 use crate::nodes::whole::WholeNode;
 
@@ -26,8 +26,8 @@ enum Kind {
     Quic(Box<Options>),
     /// The bare engine.
     Engine(Box<Setup>),
-    /// The crate foca, configured for a cluster of this size.
-    Foca(u32),
+    /// The crate foca.
+    Foca(Box<foca::Config>),
 }
 
 /// Measurement that runs with any implementation.
@@ -54,7 +54,7 @@ pub const ENGINE: &str = "swim-engine";
 /// Names of the contenders. There are two more kinds: `lifeguard-a2b4` is Lifeguard with other
 /// factors of the suspicion timeout, and `swim-without-quiet` is `swim-engine` without one
 /// mechanism.
-pub const NAMES: [&str; 11] = [
+pub const NAMES: [&str; 12] = [
     WHOLE,
     ENGINE,
     QUIC,
@@ -66,6 +66,7 @@ pub const NAMES: [&str; 11] = [
     "lifeguard",
     "memberlist",
     "foca",
+    "foca-5s",
 ];
 
 /// Prefix of the names of contenders without one mechanism.
@@ -77,6 +78,9 @@ pub const MAX_WHOLE_NODES: u32 = 2_000;
 
 /// Maximum cluster size for foca. To know n members costs it O(n^2) steps per node.
 const MAX_FOCA_NODES: u32 = 3_000;
+
+/// Length of a suspicion with which foca tolerates the same pause as swim: 5 s.
+const SAME_PAUSE: Duration = Duration::from_secs(5);
 
 impl Contender {
     /// Returns the contender with this name, for a cluster of about `n` nodes. For a cluster that
@@ -97,7 +101,14 @@ impl Contender {
             "buddy" => family(Mechanisms { buddy: true, ..base }),
             "lifeguard" => Setup::lifeguard(5, 6),
             "memberlist" => Setup::memberlist(),
-            "foca" => return Some(Self { name: name.to_owned(), kind: Kind::Foca(n) }),
+            "foca" => return Some(Self::foca(name, lan_config(n))),
+            "foca-5s" => {
+                let suspect_to_down_after = SAME_PAUSE;
+                return Some(Self::foca(
+                    name,
+                    foca::Config { suspect_to_down_after, ..lan_config(n) },
+                ));
+            }
             other => match other.strip_prefix(WITHOUT) {
                 Some(mechanism) => Setup::without(mechanism)?,
                 None => {
@@ -121,6 +132,10 @@ impl Contender {
             WHOLE | ENGINE => Some(Self::engine(ENGINE, Setup::of(profile.options()))),
             _ => None,
         }
+    }
+
+    fn foca(name: &str, config: foca::Config) -> Self {
+        Self { name: name.to_owned(), kind: Kind::Foca(Box::new(config)) }
     }
 
     fn engine(name: &str, setup: Setup) -> Self {
@@ -165,9 +180,9 @@ impl Contender {
                 let setup = setup.clone();
                 experiment.run(move |me, boot, seed| SwimNode::new(&setup, me, boot, seed), seed)
             }
-            Kind::Foca(expected) => {
-                let expected = *expected;
-                experiment.run(move |me, boot, seed| FocaNode::new(expected, me, boot, seed), seed)
+            Kind::Foca(config) => {
+                let config = config.clone();
+                experiment.run(move |me, boot, seed| FocaNode::new(&config, me, boot, seed), seed)
             }
         }
     }

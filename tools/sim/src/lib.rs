@@ -2,7 +2,7 @@
 //!
 //! A [`World`](world::World) runs nodes in a [`Network`](network::Network), in virtual time. A
 //! [`node::Node`] is a whole member as agents run it, the bare engine in any configuration, or the
-//! crate foca. An [experiment](experiments) changes a world and measures the effects; its result is
+//! crate foca. An [experiment](contender::Experiment) changes a world and measures the effects; its result is
 //! a function of the seed. A [scenario](scenarios) runs experiments for many seeds and
 //! [contenders](contender), and makes a [report] from the results. The [command line](cli) runs
 //! scenarios: start with `swim-sim list`.
@@ -10,7 +10,6 @@
 
 pub mod cli;
 pub mod contender;
-pub mod experiments;
 pub mod invariants;
 pub mod network;
 pub mod node;

@@ -1,5 +1,4 @@
-//! Statistics of repeated runs: samples with confidence intervals, and fits of a measure by cluster
-//! size.
+//! Statistics of repeated runs: samples with confidence intervals.
 
 /// 0.975 quantiles of Student's t for 1 to 10 degrees of freedom. [`student_t`] has a formula for
 /// more.
@@ -116,91 +115,6 @@ impl FromIterator<f64> for Sample {
     }
 }
 
-/// Model of a [`Fit`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Growth {
-    /// y = intercept + slope ln x.
-    Logarithmic,
-    /// ln y = intercept + slope ln x, which is y = e^intercept x^slope: the slope is the exponent
-    /// of growth.
-    Power,
-}
-
-/// Line fitted by least squares, with a logarithmic x or two logarithmic coordinates.
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Fit {
-    /// Model that was fitted.
-    pub growth: Growth,
-    /// Slope: y gained by each factor e of x, or the exponent of growth.
-    pub slope: f64,
-    /// Half the width of the slope's 95 % confidence interval, by Student's t with n - 2 degrees of
-    /// freedom; NaN for two points, which every line fits.
-    pub slope_half_width: f64,
-    /// Value of y at x = 1, or its logarithm.
-    pub intercept: f64,
-    /// Coefficient of determination r²: the share of the variance of y (or of ln y) that the line
-    /// explains, 0 to 1. NaN if y does not vary.
-    pub r_squared: f64,
-}
-
-impl Fit {
-    /// Fits y against ln x. `None` if a coordinate is not finite, an x is not positive, or all x
-    /// are equal.
-    pub fn logarithmic(points: &[(f64, f64)]) -> Option<Self> {
-        let points: Vec<_> = points.iter().map(|&(x, y)| (x.ln(), y)).collect();
-        Self::line(Growth::Logarithmic, &points)
-    }
-
-    /// Fits ln y against ln x. `None` if a coordinate is not finite or not positive, or all x are
-    /// equal.
-    pub fn power(points: &[(f64, f64)]) -> Option<Self> {
-        let points: Vec<_> = points.iter().map(|&(x, y)| (x.ln(), y.ln())).collect();
-        Self::line(Growth::Power, &points)
-    }
-
-    /// Returns the y of the fit at `x` (positive).
-    pub fn at(&self, x: f64) -> f64 {
-        let y = self.intercept + self.slope * x.ln();
-        match self.growth {
-            Growth::Logarithmic => y,
-            Growth::Power => y.exp(),
-        }
-    }
-
-    fn line(growth: Growth, points: &[(f64, f64)]) -> Option<Self> {
-        if points.iter().any(|(x, y)| !x.is_finite() || !y.is_finite()) {
-            return None;
-        }
-        let (xs, ys): (Vec<_>, Vec<_>) = points.iter().copied().unzip();
-        let (mean_x, mean_y) = (mean(&xs), mean(&ys));
-        let sum = |f: &dyn Fn(f64, f64) -> f64| -> f64 {
-            points.iter().map(|&(x, y)| f(x - mean_x, y - mean_y)).sum()
-        };
-        let (xx, xy, yy) = (sum(&|x, _| x * x), sum(&|x, y| x * y), sum(&|_, y| y * y));
-        // Compares the values, because the sum of squares may differ from 0 by rounding.
-        if xs.iter().all(|x| *x == xs[0]) {
-            return None;
-        }
-        let slope = xy / xx;
-        let residual = sum(&|x, y| (y - slope * x).powi(2));
-        let varies = ys.iter().any(|y| *y != ys[0]);
-        Some(Self {
-            growth,
-            slope,
-            slope_half_width: slope_half_width(points.len(), residual, xx),
-            intercept: mean_y - slope * mean_x,
-            r_squared: if varies { 1.0 - residual / yy } else { f64::NAN },
-        })
-    }
-}
-
-fn slope_half_width(points: usize, residual: f64, xx: f64) -> f64 {
-    match points.checked_sub(2) {
-        None | Some(0) => f64::NAN,
-        Some(freedom) => student_t(freedom) * (residual / freedom as f64 / xx).sqrt(),
-    }
-}
-
 fn mean(values: &[f64]) -> f64 {
     values.iter().sum::<f64>() / values.len() as f64
 }
@@ -300,60 +214,5 @@ mod tests {
     fn sample_with_nan_has_no_figures() {
         let sample = sample(&[1.0, f64::NAN, 2.0]);
         assert!(sample.mean().is_nan() && sample.median().is_nan() && sample.min().is_nan());
-    }
-
-    #[test]
-    fn logarithmic_growth_is_fitted() {
-        let points: Vec<_> =
-            [8.0_f64, 64.0, 512.0].iter().map(|x| (*x, 2.0 + 3.0 * x.ln())).collect();
-        let fit = Fit::logarithmic(&points).unwrap();
-        close(fit.slope, 3.0);
-        close(fit.intercept, 2.0);
-        close(fit.r_squared, 1.0);
-        close(fit.slope_half_width, 0.0);
-        close(fit.at(100.0), 2.0 + 3.0 * 100.0_f64.ln());
-    }
-
-    #[test]
-    fn power_law_exponent_is_fitted() {
-        let points: Vec<_> =
-            [8.0_f64, 64.0, 512.0].iter().map(|x| (*x, 5.0 * x.powf(1.5))).collect();
-        let fit = Fit::power(&points).unwrap();
-        close(fit.slope, 1.5);
-        close(fit.intercept, 5.0_f64.ln());
-        close(fit.at(100.0), 5_000.0);
-    }
-
-    #[test]
-    fn slope_interval_matches_a_known_example() {
-        // y against 1 to 5: slope 1.99, intercept 0.05, r² 0.997305, standard error of the slope
-        // 0.0597216; t(3) = 3.18245.
-        let ys = [2.1, 3.9, 6.2, 7.8, 10.1];
-        let points: Vec<_> = ys.iter().zip(1..).map(|(y, x)| (f64::from(x).exp(), *y)).collect();
-        let fit = Fit::logarithmic(&points).unwrap();
-        close(fit.slope, 1.99);
-        close(fit.intercept, 0.05);
-        close(fit.r_squared, 0.997305);
-        close(fit.slope_half_width, 0.190061);
-    }
-
-    #[test]
-    fn constant_values_have_slope_zero() {
-        let fit = Fit::power(&[(8.0, 0.7), (64.0, 0.7), (512.0, 0.7)]).unwrap();
-        close(fit.slope, 0.0);
-        assert!(fit.r_squared.is_nan());
-    }
-
-    #[test]
-    fn invalid_points_have_no_fit() {
-        assert_eq!(Fit::logarithmic(&[]), None);
-        assert_eq!(Fit::logarithmic(&[(8.0, 1.0), (8.0, 2.0)]), None);
-        assert_eq!(Fit::logarithmic(&[(0.0, 1.0), (8.0, 2.0)]), None);
-        assert_eq!(Fit::power(&[(1.0, 0.0), (8.0, 2.0)]), None);
-    }
-
-    #[test]
-    fn two_points_have_no_slope_interval() {
-        assert!(Fit::power(&[(1.0, 1.0), (8.0, 2.0)]).unwrap().slope_half_width.is_nan());
     }
 }

@@ -38,7 +38,7 @@ pub struct Column {
     pub unit: String,
 }
 
-/// One value of a table. Numbers keep their precision in CSV and JSON, and are rounded to
+/// One value of a table. Numbers keep their precision in JSON, and are rounded to
 /// `decimals` in text.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Cell {
@@ -162,15 +162,6 @@ impl Column {
     /// Creates a column with a `heading` and a `unit` ("" if it has none).
     pub fn new(heading: impl Into<String>, unit: impl Into<String>) -> Self {
         Self { heading: heading.into(), unit: unit.into() }
-    }
-
-    /// Returns heading and unit in one line.
-    pub fn label(&self) -> String {
-        if self.unit.is_empty() {
-            self.heading.clone()
-        } else {
-            format!("{} ({})", self.heading, self.unit)
-        }
     }
 }
 

@@ -3,11 +3,9 @@
 use std::time::Duration;
 
 use super::trial::{Trial, mean, or_never, pooled, run_all, sample};
+use super::{Anomalies, Churn, Crash, Fault, Held, Loss, Partition, Rapid, UdpBlocked};
 use super::{Defaults, Flag, Scenario, Settings};
 use crate::contender::{Contender, ENGINE, WITHOUT};
-use crate::experiments::{
-    Anomalies, Churn, Crash, Fault, Held, Loss, Partition, Rapid, UdpBlocked,
-};
 use crate::network::{Blocked, Latency, Network, Streams};
 use crate::nodes::swim::MECHANISMS;
 use crate::report::{Cell, Report, Table};
@@ -75,7 +73,7 @@ fn ablation(settings: &Settings) -> Report {
          Split: into halves for 400 s.",
     );
     let tables = vec![table, special_situations(settings, nodes, &contenders)];
-    Report { tables, ..Report::new("ablation") }
+    Report::new("ablation", tables)
 }
 
 /// The situations that single mechanisms were made for.
@@ -118,7 +116,7 @@ fn udp_blocked(settings: &Settings, nodes: u32, contenders: &[Contender]) -> Vec
         UdpBlocked { nodes, network, blocked: Blocked::AtOne, limit, length: settings.length };
     let trials: Vec<_> =
         contenders.iter().map(|it| Trial::new(nodes, it.clone(), experiment.clone())).collect();
-    let row = |runs: &Vec<crate::experiments::UdpBlockedOutcome>| {
+    let row = |runs: &Vec<super::UdpBlockedOutcome>| {
         vec![
             mean(runs, 1, |it| or_never(it.crash)),
             mean(runs, 1, |it| it.false_deaths as f64),
@@ -133,7 +131,7 @@ fn churn(settings: &Settings, nodes: u32, contenders: &[Contender]) -> Vec<Vec<C
     let experiment = Churn { nodes, network: network(), every, length: settings.length };
     let trials: Vec<_> =
         contenders.iter().map(|it| Trial::new(nodes, it.clone(), experiment.clone())).collect();
-    let row = |runs: &Vec<crate::experiments::ChurnOutcome>| vec![mean(runs, 0, |it| it.bytes)];
+    let row = |runs: &Vec<super::ChurnOutcome>| vec![mean(runs, 0, |it| it.bytes)];
     run_all(settings, "churn", &trials).iter().map(row).collect()
 }
 
@@ -147,7 +145,7 @@ fn one_way_loss(
     let experiment = Rapid { nodes, faulty, fault, network: network(), length: settings.length };
     let trials: Vec<_> =
         contenders.iter().map(|it| Trial::new(nodes, it.clone(), experiment.clone())).collect();
-    let row = |runs: &Vec<crate::experiments::RapidOutcome>| {
+    let row = |runs: &Vec<super::RapidOutcome>| {
         vec![
             mean(runs, 1, |it| it.false_deaths as f64 + it.healthy_marked as f64),
             mean(runs, 1, |it| or_never(it.all_marked)),
@@ -172,7 +170,7 @@ fn slow(settings: &Settings, nodes: u32, contenders: &[Contender]) -> Vec<Vec<Ce
     let corner = |it: &Contender| CORNER.map(|at| Trial::new(nodes, it.clone(), cell(at)));
     let trials: Vec<_> = contenders.iter().flat_map(corner).collect();
     let runs = run_all(settings, "slow members", &trials);
-    let row = |runs: &[Vec<crate::experiments::AnomalyOutcome>]| {
+    let row = |runs: &[Vec<super::AnomalyOutcome>]| {
         let runs = runs.concat();
         // Each run goes on for two minutes and the rest of an anomaly.
         let rate = |bytes: u64| bytes as f64 / f64::from(nodes) / 130.0;
@@ -193,7 +191,7 @@ fn held(settings: &Settings, nodes: u32, contenders: &[Contender], frozen: bool)
     };
     let trials: Vec<_> =
         contenders.iter().map(|it| Trial::new(nodes, it.clone(), experiment)).collect();
-    let row = |runs: &Vec<crate::experiments::HeldOutcome>| {
+    let row = |runs: &Vec<super::HeldOutcome>| {
         vec![mean(runs, 1, |it| it.false_deaths as f64), mean(runs, 0, |it| it.bytes)]
     };
     run_all(settings, if frozen { "paused hosts" } else { "held members" }, &trials)
@@ -213,7 +211,7 @@ fn crash(settings: &Settings, nodes: u32, contenders: &[Contender]) -> Vec<Vec<C
     };
     let trials: Vec<_> = contenders.iter().flat_map(of).collect();
     let runs = run_all(settings, "crash", &trials);
-    let row = |runs: &[Vec<crate::experiments::CrashOutcome>]| {
+    let row = |runs: &[Vec<super::CrashOutcome>]| {
         let runs = runs.concat();
         let first = pooled(&runs, |it| &it.first);
         let all = pooled(&runs, |it| &it.everywhere);
@@ -232,7 +230,7 @@ fn loss(settings: &Settings, nodes: u32, contenders: &[Contender]) -> Vec<Vec<Ce
     let experiment = Loss { nodes, network, length: settings.length };
     let trials: Vec<_> =
         contenders.iter().map(|it| Trial::new(nodes, it.clone(), experiment.clone())).collect();
-    let row = |runs: &Vec<crate::experiments::LossOutcome>| {
+    let row = |runs: &Vec<super::LossOutcome>| {
         vec![mean(runs, 0, |it| it.suspicions as f64), mean(runs, 0, |it| it.bytes())]
     };
     run_all(settings, "loss", &trials).iter().map(row).collect()
@@ -244,7 +242,7 @@ fn split(settings: &Settings, nodes: u32, contenders: &[Contender]) -> Vec<Vec<C
         Partition { nodes, network: network(), length, limit: Duration::from_secs(120) };
     let trials: Vec<_> =
         contenders.iter().map(|it| Trial::new(nodes, it.clone(), experiment.clone())).collect();
-    let row = |runs: &Vec<crate::experiments::PartitionOutcome>| {
+    let row = |runs: &Vec<super::PartitionOutcome>| {
         vec![Cell::interval(&sample(runs, |it| or_never(it.healed)), 1)]
     };
     run_all(settings, "split", &trials).iter().map(row).collect()

@@ -1,15 +1,21 @@
 //! Scenario `convergence`: dissemination time by the size of the cluster.
 
-use super::trial::{Trial, mean, or_never, run_all, sample};
+use std::time::Duration;
+
+use swim_core::MemberIdx;
+
+use super::trial::{Trial, mean, or_never, run_all};
+use super::views::{Kind, UpdateReach};
 use super::{Defaults, Flag, Scenario, Settings};
-use crate::contender::MAX_WHOLE_NODES;
-use crate::experiments::{Dissemination, DisseminationOutcome, Reach};
-use crate::report::{Cell, Plot, Report, Series, Table};
-use crate::statistics::Fit;
+use crate::contender::{Experiment, MAX_WHOLE_NODES};
+use crate::network::Network;
+use crate::node::Node;
+use crate::report::{Cell, Report, Table};
+use crate::world::World;
 
 pub(super) static CONVERGENCE: Scenario = Scenario {
     name: "convergence",
-    about: "time until all know of a join or a leave, by cluster size, with a logarithmic fit",
+    about: "time until all know of a join or a leave, by cluster size",
     min_nodes: 3,
     defaults: Defaults {
         nodes: &[10, 32, 100, 320, 1_000, 3_200, 10_000],
@@ -22,18 +28,92 @@ pub(super) static CONVERGENCE: Scenario = Scenario {
     run: convergence,
 };
 
-type Figure = fn(&DisseminationOutcome) -> f64;
+/// Join and then a leave in an idle cluster.
+#[derive(Debug, Clone)]
+pub struct Dissemination {
+    /// Number of nodes before the join.
+    pub nodes: u32,
+    /// Network between the nodes.
+    pub network: Network,
+    /// Maximum time until all know of either.
+    pub limit: Duration,
+}
 
-/// Measured figures: label, and function that reads it from an outcome.
-const FIGURES: [(&str, Figure); 4] = [
-    ("join, 50 %", |it| or_never(it.join.half)),
-    ("join, all", |it| or_never(it.join.all)),
-    ("leave, 50 %", |it| or_never(it.leave.half)),
-    ("leave, all", |it| or_never(it.leave.all)),
-];
+/// Seconds until an update had reached half of the others, 99 % of them, and all.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Reach {
+    /// Seconds until half of them had it.
+    pub half: Option<f64>,
+    /// Seconds until 99 % had it.
+    pub most: Option<f64>,
+    /// Seconds until all had it.
+    pub all: Option<f64>,
+}
+
+/// Outcome of one run.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct DisseminationOutcome {
+    /// Dissemination of the join.
+    pub join: Reach,
+    /// Dissemination of the leave.
+    pub leave: Reach,
+    /// Datagrams sent per node from the leave until all knew.
+    pub datagrams: f64,
+}
+
+const WARM_UP: Duration = Duration::from_secs(15);
+/// Time between the two, after which the join is no longer gossiped.
+const BETWEEN: Duration = Duration::from_secs(10);
+const CHECK_INTERVAL: Duration = Duration::from_millis(10);
+
+impl Experiment for Dissemination {
+    type Outcome = DisseminationOutcome;
+
+    fn run<N: Node>(
+        &self,
+        make: impl Fn(MemberIdx, u32, u64) -> N + 'static,
+        seed: u64,
+    ) -> DisseminationOutcome {
+        let mut world = World::new(seed, self.network.clone(), make, UpdateReach::default());
+        world.add_converged(self.nodes);
+        let phase = Duration::from_secs(1).mul_f64(world.rng().unit());
+        world.run_for(WARM_UP + phase);
+        let (through, newcomer) = (MemberIdx(0), MemberIdx(self.nodes));
+        let now = world.now();
+        world.observer.follow(newcomer, Kind::Alive, now);
+        world.start(newcomer);
+        world.join(newcomer, &[through]);
+        let join = self.spread(&mut world);
+        world.run_for(BETWEEN);
+        let leaver = MemberIdx(world.rng().below(self.nodes.into()) as u32);
+        let (now, before) = (world.now(), world.traffic());
+        world.observer.follow(leaver, Kind::Gone, now);
+        world.leave(leaver);
+        let leave = self.spread(&mut world);
+        let sent = (world.traffic() - before).datagrams;
+        DisseminationOutcome { join, leave, datagrams: sent as f64 / f64::from(self.nodes) }
+    }
+}
+
+impl Dissemination {
+    /// Waits until all have received the update.
+    fn spread<N: Node>(&self, world: &mut World<N, UpdateReach>) -> Reach {
+        // All but the member that the update is about.
+        let others = world.truth().len() - 1;
+        world.run_until_holds(self.limit, CHECK_INTERVAL, |world| {
+            world.observer.seconds().len() >= others
+        });
+        let reach = &world.observer;
+        Reach {
+            half: reach.seconds_until(50, others),
+            most: reach.seconds_until(99, others),
+            all: reach.seconds_until(100, others),
+        }
+    }
+}
 
 fn convergence(settings: &Settings) -> Report {
-    // All points of a fitted line must come from the same kind of node.
+    // Sizes are comparable only with the same kind of node.
     let fits_whole = settings.nodes.iter().all(|nodes| *nodes <= MAX_WHOLE_NODES);
     let settings = &if fits_whole { settings.clone() } else { settings.on_bare_engine() };
     let trial = |(nodes, contender)| {
@@ -44,12 +124,7 @@ fn convergence(settings: &Settings) -> Report {
     let outcomes = run_all(settings, "convergence", &trials);
     let mut figures = times(settings, &trials, &outcomes);
     settings.note_conditions(&mut figures);
-    let lines = lines(settings, &trials, &outcomes);
-    Report {
-        tables: vec![figures, growth(&lines)],
-        plots: ["join", "leave"].map(|event| plot(event, &lines)).into(),
-        ..Report::new("convergence")
-    }
+    Report::new("convergence", vec![figures])
 }
 
 fn times(
@@ -83,93 +158,4 @@ fn times(
     }
     table.note(format!("∞: not reached within {} s.", settings.length.as_secs_f64()));
     table
-}
-
-/// Mean of one figure of one contender by the number of nodes.
-struct Line {
-    contender: String,
-    figure: &'static str,
-    points: Vec<(f64, f64)>,
-}
-
-impl Line {
-    fn fit(&self) -> Option<Fit> {
-        Fit::logarithmic(&self.points)
-    }
-}
-
-fn lines(
-    settings: &Settings,
-    trials: &[Trial<Dissemination>],
-    outcomes: &[Vec<DisseminationOutcome>],
-) -> Vec<Line> {
-    let of_figure = |contender: &String, (name, figure): (&'static str, Figure)| {
-        let own =
-            trials.iter().zip(outcomes).filter(|(trial, _)| trial.contender.name == *contender);
-        let point = |(trial, runs): (&Trial<Dissemination>, &Vec<DisseminationOutcome>)| {
-            (f64::from(trial.nodes), sample(runs, figure).mean())
-        };
-        Line { contender: contender.clone(), figure: name, points: own.map(point).collect() }
-    };
-    let of_contender = |contender| FIGURES.iter().map(move |figure| of_figure(contender, *figure));
-    settings.contenders.iter().flat_map(of_contender).collect()
-}
-
-fn growth(lines: &[Line]) -> Table {
-    let columns = [
-        ("contender", ""),
-        ("until", ""),
-        ("at 1 node", "s"),
-        ("per factor of 10", "s"),
-        ("±", "s"),
-        ("r²", ""),
-        ("exponent of a power law", ""),
-    ];
-    let mut table = Table::new("Growth with the cluster", columns);
-    let tenfold = std::f64::consts::LN_10;
-    for line in lines {
-        let (fit, power) = (line.fit(), Fit::power(&line.points));
-        let figure = |figure: fn(&Fit) -> f64| fit.as_ref().map_or(f64::NAN, figure);
-        table.row([
-            line.contender.clone().into(),
-            line.figure.into(),
-            Cell::number(figure(|fit| fit.intercept), 3),
-            Cell::number(tenfold * figure(|fit| fit.slope), 3),
-            Cell::number(rounded(tenfold * figure(|fit| fit.slope_half_width)), 3),
-            Cell::number(figure(|fit| fit.r_squared), 3),
-            Cell::number(power.map_or(f64::NAN, |fit| fit.slope), 3),
-        ]);
-    }
-    table.note("Least squares of the means above against the logarithm of the number of nodes.");
-    table
-}
-
-/// Rounds away the errors of floating-point sums, so that zero is printed as zero.
-fn rounded(value: f64) -> f64 {
-    (value * 1e9).round() / 1e9
-}
-
-fn plot(event: &str, lines: &[Line]) -> Plot {
-    let lines = || lines.iter().filter(|line| line.figure.starts_with(event));
-    let name = |line: &Line| format!("{}: {}", line.contender, line.figure);
-    let measured =
-        lines().map(|line| Series { name: name(line), points: line.points.clone(), dashed: false });
-    let fitted = lines().filter_map(|line| {
-        let fit = line.fit()?;
-        let points = line.points.iter().map(|(n, _)| (*n, fit.at(*n))).collect();
-        let per_tenfold = std::f64::consts::LN_10 * fit.slope;
-        Some(Series {
-            name: format!("{}, fit: {per_tenfold:.2} s per ×10", name(line)),
-            points,
-            dashed: true,
-        })
-    });
-    Plot {
-        title: format!("Time until news of a {event} has spread"),
-        x_label: "nodes".to_owned(),
-        y_label: "seconds".to_owned(),
-        log_x: true,
-        series: measured.chain(fitted).collect(),
-        ..Plot::default()
-    }
 }

@@ -1,11 +1,17 @@
 //! Scenario `events`: delivery time and traffic of user events.
 
+use std::collections::HashMap;
 use std::time::Duration;
+
+use swim_core::{MemberIdx, MemberState, Stamp, Time};
 
 use super::trial::{Trial, mean, or_never, run_all, total};
 use super::{Defaults, Flag, Scenario, Settings};
-use crate::experiments::Events;
+use crate::contender::Experiment;
+use crate::network::Network;
+use crate::node::{Io, Node};
 use crate::report::{Cell, Report, Table};
+use crate::world::{Moment, Observer, World};
 
 pub(super) static EVENTS: Scenario = Scenario {
     name: "events",
@@ -16,6 +22,166 @@ pub(super) static EVENTS: Scenario = Scenario {
     flags: &[Flag::Nodes, Flag::Loss, Flag::Length, Flag::Profile],
     run: events,
 };
+
+/// Events sent by random members of an idle cluster, evenly spread over `length`.
+#[derive(Debug, Clone)]
+pub struct Events {
+    /// Number of nodes.
+    pub nodes: u32,
+    /// Network between the nodes.
+    pub network: Network,
+    /// Number of events.
+    pub count: u32,
+    /// Time over which they are sent.
+    pub length: Duration,
+    /// Size of each event in bytes, headers included.
+    pub bytes: u32,
+    /// Maximum time to wait after the last event until all members have received all events.
+    pub limit: Duration,
+}
+
+/// Outcome of one run.
+#[derive(Debug, Clone, Default)]
+pub struct EventsOutcome {
+    /// Events that nodes rejected because their queue was full.
+    pub rejected: u64,
+    /// Share of the other members that received an accepted event.
+    pub delivered: f64,
+    /// Seconds until half of the other members had received an event: the median of all events.
+    pub half: Option<f64>,
+    /// Seconds until all had: the median of all events.
+    pub all: Option<f64>,
+    /// Seconds until all had received the slowest event.
+    pub slowest: Option<f64>,
+    /// Events that a node received twice, or after one that they had caused.
+    pub disorder: u64,
+    /// Number of times that a member suspected another.
+    pub suspicions: u64,
+    /// Number of times that a member declared another dead.
+    pub deaths: u64,
+    /// Bytes sent per second and node while events were sent, headers included.
+    pub bytes: f64,
+}
+
+const WARM_UP: Duration = Duration::from_secs(15);
+const CHECK_INTERVAL: Duration = Duration::from_millis(10);
+
+/// Progress of one event.
+#[derive(Debug)]
+struct Delivery {
+    at: Time,
+    /// Number of other members that received the event.
+    receivers: u32,
+    half: Option<f64>,
+    all: Option<f64>,
+}
+
+/// Records received events, and the suspicions and deaths meanwhile.
+#[derive(Debug, Default)]
+struct DeliveryLog {
+    others: u32,
+    deliveries: HashMap<Stamp, Delivery>,
+    /// Latest event that each node received from each other node. The events of one node have an
+    /// order.
+    latest: HashMap<(MemberIdx, MemberIdx), Stamp>,
+    origins: HashMap<Stamp, MemberIdx>,
+    complete: usize,
+    disorder: u64,
+    suspicions: u64,
+    deaths: u64,
+}
+
+impl DeliveryLog {
+    fn record(&mut self, now: Time, at: MemberIdx, stamp: Stamp) {
+        let Some(&origin) = self.origins.get(&stamp) else { return };
+        let before = self.latest.insert((at, origin), stamp);
+        self.disorder += u64::from(before.is_some_and(|before| before >= stamp));
+        let Some(delivery) = self.deliveries.get_mut(&stamp) else { return };
+        delivery.receivers += 1;
+        let seconds = now.since(delivery.at).as_secs_f64();
+        if delivery.receivers == self.others.div_ceil(2) {
+            delivery.half = Some(seconds);
+        }
+        if delivery.receivers == self.others {
+            delivery.all = Some(seconds);
+            self.complete += 1;
+        }
+    }
+
+    /// Returns the figure at this percentile of all events, if enough events have it.
+    fn percentile(&self, percent: usize, figure: impl Fn(&Delivery) -> Option<f64>) -> Option<f64> {
+        let mut figures: Vec<f64> = self.deliveries.values().filter_map(figure).collect();
+        figures.sort_by(f64::total_cmp);
+        figures.get((self.deliveries.len() * percent).div_ceil(100).max(1) - 1).copied()
+    }
+}
+
+impl<N: Node> Observer<N> for DeliveryLog {
+    fn node_called(&mut self, moment: Moment<'_>, at: MemberIdx, _: &N, io: &Io<N::Packet>) {
+        for stamp in &io.delivered_events {
+            self.record(moment.now, at, *stamp);
+        }
+        let count = |state| io.changes.iter().filter(|it| it.new == Some(state)).count() as u64;
+        self.suspicions += count(MemberState::Suspect);
+        self.deaths += count(MemberState::Dead);
+    }
+}
+
+impl Experiment for Events {
+    type Outcome = EventsOutcome;
+
+    fn run<N: Node>(
+        &self,
+        make: impl Fn(MemberIdx, u32, u64) -> N + 'static,
+        seed: u64,
+    ) -> EventsOutcome {
+        let log = DeliveryLog { others: self.nodes - 1, ..DeliveryLog::default() };
+        let mut world = World::new(seed, self.network.clone(), make, log);
+        world.add_converged(self.nodes);
+        let phase = Duration::from_secs(1).mul_f64(world.rng().unit());
+        world.run_for(WARM_UP + phase);
+        (world.observer.suspicions, world.observer.deaths) = (0, 0);
+        let (before, mut rejected) = (world.traffic(), 0);
+        for _ in 0..self.count {
+            rejected += u64::from(!self.send_event(&mut world));
+            world.run_for(self.length / self.count.max(1));
+        }
+        let sent = world.traffic() - before;
+        world.run_until_holds(self.limit, CHECK_INTERVAL, |world| {
+            world.observer.complete == world.observer.deliveries.len()
+        });
+        let log = &world.observer;
+        let received: u64 = log.deliveries.values().map(|it| u64::from(it.receivers)).sum();
+        let expected = log.deliveries.len() as f64 * f64::from(log.others);
+        let node_seconds = f64::from(self.nodes) * self.length.as_secs_f64();
+        EventsOutcome {
+            rejected,
+            delivered: received as f64 / expected,
+            half: log.percentile(50, |delivery| delivery.half),
+            all: log.percentile(50, |delivery| delivery.all),
+            slowest: log.percentile(100, |delivery| delivery.all),
+            disorder: log.disorder,
+            suspicions: log.suspicions,
+            deaths: log.deaths,
+            bytes: sent.bytes() as f64 / node_seconds,
+        }
+    }
+}
+
+impl Events {
+    /// Lets a random member send an event; false if the member rejects it.
+    fn send_event<N: Node>(&self, world: &mut World<N, DeliveryLog>) -> bool {
+        let origin = MemberIdx(world.rng().below(self.nodes.into()) as u32);
+        let at = world.now();
+        let Some(stamp) = world.send_event(origin, self.bytes) else { return false };
+        world.observer.origins.insert(stamp, origin);
+        world
+            .observer
+            .deliveries
+            .insert(stamp, Delivery { at, receivers: 0, half: None, all: None });
+        true
+    }
+}
 
 /// Rates in events per second.
 const RATES: [f64; 4] = [0.1, 10.0, 200.0, 2_000.0];
@@ -81,5 +247,5 @@ fn events(settings: &Settings) -> Report {
         settings.length.as_secs_f64(),
         LIMIT.as_secs()
     ));
-    Report { tables: vec![table], ..Report::new("events") }
+    Report::new("events", vec![table])
 }

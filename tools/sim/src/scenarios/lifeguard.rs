@@ -1,16 +1,16 @@
 //! Scenarios `lifeguard` and `lifeguard-table`: the experiments of the Lifeguard paper (Dadgar,
 //! Phillips, Currey 2018, section 5).
 //!
-//! False positives, latency and load are shares of plain SWIM's in the same runs, next to the
-//! paper's figures.
+//! False positives, latency and load are shares of plain SWIM's in the same runs. The paper's
+//! shares of false positives stand beside them. Its times are real ones, and so are left out.
 
 use std::time::Duration;
 
+use super::anomalies::{Anomalies, AnomalyOutcome, DURATIONS, INTERVALS, SLOW};
 use super::trial::{Trial, run_all};
 use super::{Defaults, Flag, Scenario, Settings};
 use crate::contender::Contender;
-use crate::experiments::{Anomalies, AnomalyOutcome, DURATIONS, INTERVALS, SLOW};
-use crate::report::{Cell, Plot, Report, Series, Table};
+use crate::report::{Cell, Report, Table};
 use crate::statistics::Sample;
 
 pub(super) static LIFEGUARD: Scenario = Scenario {
@@ -34,7 +34,7 @@ pub(super) static LIFEGUARD_TABLE: Scenario = Scenario {
 };
 
 /// Contender that corresponds to plain SWIM in the paper.
-pub(super) const BASELINE: &str = "lifeguard-baseline";
+const BASELINE: &str = "lifeguard-baseline";
 
 const CONFIGURATIONS: [&str; 12] = [
     "lha-probe",
@@ -51,23 +51,21 @@ const CONFIGURATIONS: [&str; 12] = [
     "lifeguard-a5b4",
 ];
 
-/// Figures of the paper (tables IV to VII): FP and FP- in % of SWIM, then first detection at the
-/// median and at 99 %, in seconds. For the last eight, the paper gives the latencies as shares of
-/// SWIM's.
-const PAPER: [(&str, [f64; 4]); 13] = [
-    (BASELINE, [100.0, 100.0, 12.44, 16.96]),
-    ("lha-probe", [67.72, 32.88, 12.42, 17.75]),
-    ("lha-suspicion", [3.00, 6.71, 12.42, 17.47]),
-    ("buddy", [94.08, 44.57, 12.45, 17.12]),
-    ("lifeguard", [1.53, 1.89, 12.45, 17.90]),
-    ("lifeguard-a2b2", [98.37, 31.15, 6.61, 11.84]),
-    ("lifeguard-a2b4", [43.64, 22.47, 6.73, 12.36]),
-    ("lifeguard-a2b6", [24.16, 13.65, 6.76, 12.81]),
-    ("lifeguard-a4b2", [37.72, 20.29, 10.32, 15.99]),
-    ("lifeguard-a4b4", [8.04, 9.50, 10.33, 16.31]),
-    ("lifeguard-a4b6", [3.18, 4.83, 10.34, 16.42]),
-    ("lifeguard-a5b2", [26.61, 15.38, 12.41, 17.80]),
-    ("lifeguard-a5b4", [5.43, 5.05, 12.38, 17.42]),
+/// Figures of the paper (tables IV and VII): FP and FP- in % of SWIM.
+const PAPER: [(&str, [f64; 2]); 13] = [
+    (BASELINE, [100.0, 100.0]),
+    ("lha-probe", [67.72, 32.88]),
+    ("lha-suspicion", [3.00, 6.71]),
+    ("buddy", [94.08, 44.57]),
+    ("lifeguard", [1.53, 1.89]),
+    ("lifeguard-a2b2", [98.37, 31.15]),
+    ("lifeguard-a2b4", [43.64, 22.47]),
+    ("lifeguard-a2b6", [24.16, 13.65]),
+    ("lifeguard-a4b2", [37.72, 20.29]),
+    ("lifeguard-a4b4", [8.04, 9.50]),
+    ("lifeguard-a4b6", [3.18, 4.83]),
+    ("lifeguard-a5b2", [26.61, 15.38]),
+    ("lifeguard-a5b4", [5.43, 5.05]),
 ];
 
 /// Minimum length in ms of a long anomaly. Shorter ones cause hardly a false positive, and no
@@ -102,8 +100,8 @@ fn some<T: Copy>(settings: &Settings, values: &[T]) -> impl Iterator<Item = T> {
 }
 
 /// All runs of one contender.
-pub(super) struct Runs {
-    pub(super) name: String,
+struct Runs {
+    name: String,
     cells: Vec<(Anomalies, AnomalyOutcome)>,
 }
 
@@ -113,26 +111,26 @@ impl Runs {
     }
 
     /// Sums a figure over the interval experiment, for one number of slow members or all.
-    pub(super) fn sum(&self, slow: Option<usize>, figure: impl Fn(&AnomalyOutcome) -> u64) -> f64 {
+    fn sum(&self, slow: Option<usize>, figure: impl Fn(&AnomalyOutcome) -> u64) -> f64 {
         let chosen =
             self.interval_cells().filter(|(cell, _)| slow.is_none_or(|slow| cell.slow == slow));
         chosen.map(|(_, outcome)| figure(outcome)).sum::<u64>() as f64
     }
 
     /// Returns the latencies of the threshold experiment.
-    pub(super) fn latencies(&self, figure: impl Fn(&AnomalyOutcome) -> &Vec<f64>) -> Sample {
+    fn latencies(&self, figure: impl Fn(&AnomalyOutcome) -> &Vec<f64>) -> Sample {
         let once = self.cells.iter().filter(|(cell, _)| cell.interval.is_none());
         once.flat_map(|(_, outcome)| figure(outcome)).copied().collect()
     }
 
-    fn paper(&self) -> [f64; 4] {
+    fn paper(&self) -> [f64; 2] {
         let of = PAPER.iter().find(|(name, _)| *name == self.name);
-        of.map_or([f64::NAN; 4], |(_, figures)| *figures)
+        of.map_or([f64::NAN; 2], |(_, figures)| *figures)
     }
 }
 
 /// Runs the grid, for plain SWIM first.
-pub(super) fn run(label: &str, settings: &Settings, nodes: u32) -> Vec<Runs> {
+fn run(label: &str, settings: &Settings, nodes: u32) -> Vec<Runs> {
     let others = settings.contenders_for(nodes).filter(|it| it.name != BASELINE);
     let contenders: Vec<_> = Contender::named(BASELINE, nodes).into_iter().chain(others).collect();
     let cells = cells(settings, nodes);
@@ -158,22 +156,21 @@ pub(super) fn run(label: &str, settings: &Settings, nodes: u32) -> Vec<Runs> {
 fn report(name: &str, settings: &Settings) -> Report {
     // The paper blocks single loops of an agent, and a whole node has only one.
     let settings = &settings.on_bare_engine();
-    let mut report = Report::new(name);
+    let mut report = Report::new(name, Vec::new());
     for &nodes in &settings.nodes {
         let all = run(name, settings, nodes);
         report.tables.push(blame(settings, nodes, &all));
         report.tables.push(latency(nodes, &all));
         report.tables.push(by_slow(nodes, &all));
-        report.plots.push(plot(nodes, &all));
     }
     report
 }
 
-pub(super) fn false_deaths(outcome: &AnomalyOutcome) -> u64 {
+fn false_deaths(outcome: &AnomalyOutcome) -> u64 {
     outcome.false_deaths
 }
 
-pub(super) fn by_healthy(outcome: &AnomalyOutcome) -> u64 {
+fn by_healthy(outcome: &AnomalyOutcome) -> u64 {
     outcome.false_deaths_by_healthy
 }
 
@@ -201,7 +198,7 @@ fn blame(settings: &Settings, nodes: u32, all: &[Runs]) -> Table {
         let share = |figure: fn(&AnomalyOutcome) -> u64| {
             100.0 * runs.sum(None, figure) / swim.sum(None, figure)
         };
-        let [paper, paper_by_healthy, ..] = runs.paper();
+        let [paper, paper_by_healthy] = runs.paper();
         let bytes = |outcome: &AnomalyOutcome| outcome.traffic.bytes();
         let seconds: f64 = runs.interval_cells().map(|(cell, _)| cell.length().as_secs_f64()).sum();
         table.row([
@@ -235,8 +232,6 @@ fn latency(nodes: u32, all: &[Runs]) -> Table {
         ("first, median", "s"),
         ("first, 99 %", "s"),
         ("first, 99.9 %", "s"),
-        ("paper, median", "s"),
-        ("paper, 99 %", "s"),
         ("all, median", "s"),
         ("all, 99 %", "s"),
         ("all, 99.9 %", "s"),
@@ -249,15 +244,12 @@ fn latency(nodes: u32, all: &[Runs]) -> Table {
     for runs in all {
         let first = runs.latencies(|it| &it.first);
         let full = runs.latencies(|it| &it.everywhere);
-        let [_, _, median, most] = runs.paper();
         table.row([
             runs.name.clone().into(),
             Cell::count(first.len() as u64),
             Cell::number(first.median(), 2),
             Cell::number(first.percentile(99.0), 2),
             Cell::number(first.percentile(99.9), 2),
-            Cell::number(median, 2),
-            Cell::number(most, 2),
             Cell::number(full.median(), 2),
             Cell::number(full.percentile(99.0), 2),
             Cell::number(full.percentile(99.9), 2),
@@ -294,21 +286,4 @@ fn by_slow(nodes: u32, all: &[Runs]) -> Table {
         table.row([Cell::count(slow as u64)].into_iter().chain(all.iter().flat_map(sums)));
     }
     table
-}
-
-fn plot(nodes: u32, all: &[Runs]) -> Plot {
-    let slow = numbers_of_slow(all);
-    let line = |runs: &Runs| Series {
-        name: runs.name.clone(),
-        points: slow.iter().map(|&c| (c as f64, runs.sum(Some(c), false_deaths))).collect(),
-        dashed: runs.name == BASELINE,
-    };
-    Plot {
-        title: format!("False positives by slow members, {nodes} nodes"),
-        x_label: "slow members (C)".to_owned(),
-        y_label: "members wrongly declared dead".to_owned(),
-        log_y: true,
-        series: all.iter().map(line).collect(),
-        ..Plot::default()
-    }
 }

@@ -3,11 +3,16 @@
 
 use std::time::Duration;
 
-use super::trial::{Trial, mean, run_all, sample, total};
+use swim_core::MemberIdx;
+
+use super::trial::{Trial, mean, run_all, total};
 use super::{Defaults, Flag, Scenario, Settings};
-use crate::experiments::{Loss, LossOutcome};
+use crate::contender::Experiment;
 use crate::network::{Bursts, Network, Streams};
-use crate::report::{Cell, Plot, Report, Series, Table};
+use crate::node::Node;
+use crate::oracle::Oracle;
+use crate::report::{Cell, Report, Table};
+use crate::world::{Traffic, World};
 
 pub(super) static STEADY: Scenario = Scenario {
     name: "steady",
@@ -28,7 +33,12 @@ pub(super) static LOSS: Scenario = Scenario {
     name: "loss",
     about: "0 to 30 % packet loss: false positives and traffic",
     min_nodes: 2,
-    defaults: Defaults { nodes: &[100], seeds: 5, against: &["memberlist", "foca"], seconds: 600 },
+    defaults: Defaults {
+        nodes: &[100],
+        seeds: 5,
+        against: &["memberlist", "foca-5s"],
+        seconds: 600,
+    },
     quick: Defaults { nodes: &[16], seeds: 2, against: &[], seconds: 20 },
     flags: &[Flag::Nodes, Flag::Against, Flag::Loss, Flag::Length, Flag::Profile],
     run: loss,
@@ -38,11 +48,79 @@ pub(super) static BURSTS: Scenario = Scenario {
     name: "bursts",
     about: "packet loss in bursts at each receiver (Gilbert-Elliott): false positives and traffic",
     min_nodes: 2,
-    defaults: Defaults { nodes: &[100], seeds: 5, against: &["memberlist", "foca"], seconds: 600 },
+    defaults: Defaults {
+        nodes: &[100],
+        seeds: 5,
+        against: &["memberlist", "foca-5s"],
+        seconds: 600,
+    },
     quick: Defaults { nodes: &[16], seeds: 2, against: &[], seconds: 20 },
     flags: &[Flag::Nodes, Flag::Against, Flag::Length, Flag::Profile],
     run: bursts,
 };
+
+/// Idle cluster in a network.
+#[derive(Debug, Clone)]
+pub struct Loss {
+    /// Number of nodes.
+    pub nodes: u32,
+    /// Network between the nodes.
+    pub network: Network,
+    /// Length of the measurement.
+    pub length: Duration,
+}
+
+/// Outcome of one run.
+#[derive(Debug, Clone, Default)]
+pub struct LossOutcome {
+    /// Deaths declared, all of them of live members.
+    pub false_deaths: u64,
+    /// Members that became suspect, counted once for each view.
+    pub suspicions: u64,
+    /// Traffic of the run.
+    pub traffic: Traffic,
+    /// Length of the run times the number of nodes, in seconds.
+    pub node_seconds: f64,
+}
+
+impl LossOutcome {
+    /// Returns the bytes per node and second, headers included.
+    pub fn bytes(&self) -> f64 {
+        #[expect(clippy::cast_precision_loss, reason = "bytes per second")]
+        let bytes = self.traffic.bytes() as f64;
+        bytes / self.node_seconds
+    }
+
+    /// Returns the datagrams per node and second.
+    pub fn datagrams(&self) -> f64 {
+        #[expect(clippy::cast_precision_loss, reason = "datagrams per second")]
+        let datagrams = self.traffic.datagrams as f64;
+        datagrams / self.node_seconds
+    }
+}
+
+impl Experiment for Loss {
+    type Outcome = LossOutcome;
+
+    fn run<N: Node>(
+        &self,
+        make: impl Fn(MemberIdx, u32, u64) -> N + 'static,
+        seed: u64,
+    ) -> LossOutcome {
+        let mut world = World::new(seed, self.network.clone(), make, Oracle::default());
+        world.add_converged(self.nodes);
+        world.run_for(Duration::from_secs(20));
+        world.observer.clear();
+        let before = world.traffic();
+        world.run_for(self.length);
+        LossOutcome {
+            false_deaths: world.observer.false_deaths().count() as u64,
+            suspicions: world.observer.suspicions,
+            traffic: world.traffic() - before,
+            node_seconds: f64::from(self.nodes) * self.length.as_secs_f64(),
+        }
+    }
+}
 
 /// Loss rates of the `loss` scenario.
 const LOSSES: [f64; 6] = [0.0, 0.01, 0.05, 0.1, 0.2, 0.3];
@@ -89,7 +167,7 @@ fn steady(settings: &Settings) -> Report {
         settings.length.as_secs_f64(),
         settings.profile.name()
     ));
-    Report { tables: vec![table], ..Report::new("steady") }
+    Report::new("steady", vec![table])
 }
 
 fn loss(settings: &Settings) -> Report {
@@ -118,29 +196,7 @@ fn loss(settings: &Settings) -> Report {
     table.note(
         "Datagrams are lost independently, a stream with its first packet: harsher than TCP.",
     );
-    let plots = vec![sweep(&trials, &outcomes)];
-    Report { tables: vec![table], plots, ..Report::new("loss") }
-}
-
-/// Plots bytes by loss, one line for each cluster.
-fn sweep(trials: &[Trial<Loss>], outcomes: &[Vec<LossOutcome>]) -> Plot {
-    let mut series: Vec<Series> = Vec::new();
-    for (trial, runs) in trials.iter().zip(outcomes) {
-        let name = format!("{}, {} nodes", trial.contender.name, trial.nodes);
-        let point = (100.0 * trial.experiment.network.loss, sample(runs, |it| it.bytes()).mean());
-        match series.iter_mut().find(|series| series.name == name) {
-            Some(series) => series.points.push(point),
-            None => series.push(Series { name, points: vec![point], dashed: false }),
-        }
-    }
-    Plot {
-        title: "Traffic under loss".to_owned(),
-        x_label: "packets lost (%)".to_owned(),
-        y_label: "sent (B/s/node)".to_owned(),
-        log_y: true,
-        series,
-        ..Plot::default()
-    }
+    Report::new("loss", vec![table])
 }
 
 /// Mean lengths of bad phases in ms. They take a tenth of the time and lose nine of ten packets.
@@ -177,7 +233,7 @@ fn bursts(settings: &Settings) -> Report {
         "Each receiver is in a bad phase for a tenth of the time, of exponential length with this \
          mean, and loses 90 % of all packets then.",
     );
-    Report { tables: vec![table], ..Report::new("bursts") }
+    Report::new("bursts", vec![table])
 }
 
 fn blame_table(title: &str, first: [(&'static str, &'static str); 3]) -> Table {

@@ -1,8 +1,9 @@
-//! Scenarios: named sets of experiments, one file per question, each with its own defaults and
-//! report.
+//! Scenarios, one file for each question. A file has the defaults, the experiment with one cluster,
+//! and the report about its runs. Tests run the experiments directly.
 
 mod ablation;
 mod agreement;
+mod anomalies;
 mod anti_entropy;
 mod boot;
 mod churn;
@@ -20,14 +21,33 @@ mod machines;
 mod partition;
 mod rapid;
 mod rolling;
-mod scoreboard;
 mod settings;
-mod speed;
 mod trial;
 mod udp_blocked;
 mod verdicts;
+mod views;
 
+pub use agreement::{Agreement, AgreementOutcome, Disagreement};
+pub use anomalies::{Anomalies, AnomalyOutcome, DURATIONS, INTERVALS, SLOW};
+pub use anti_entropy::{AntiEntropy, AntiEntropyOutcome, Difference};
+pub use boot::{Boot, BootOutcome};
+pub use churn::{Churn, ChurnOutcome};
+pub use cluster::{Cluster, ClusterOutcome};
+pub use convergence::{Dissemination, DisseminationOutcome, Reach};
+pub use crash::{Crash, CrashOutcome};
+pub use events::{Events, EventsOutcome};
+pub use held::{Held, HeldOutcome};
+pub use join::{Join, JoinOutcome};
+pub use leadership::{Leadership, LeadershipOutcome, Outage};
+pub use load::{Load, LoadOutcome};
+pub use loss::{Loss, LossOutcome};
+pub use machines::{Machines, MachinesOutcome};
+pub use partition::{Partition, PartitionOutcome};
+pub use rapid::{Fault, Rapid, RapidOutcome, ViewSample};
+pub use rolling::{Rolling, RollingOutcome};
 pub use settings::{Defaults, Flag, Request, Settings, UsageError};
+pub use udp_blocked::{UdpBlocked, UdpBlockedOutcome};
+pub use verdicts::{Disturbance, Verdicts, VerdictsOutcome};
 
 use crate::report::Report;
 
@@ -78,8 +98,6 @@ pub static ALL: &[&Scenario] = &[
     &ablation::ABLATION,
     &load::LOAD,
     &convergence::CONVERGENCE,
-    &speed::SPEED,
-    &scoreboard::SCOREBOARD,
 ];
 
 /// Returns the scenario with this name.

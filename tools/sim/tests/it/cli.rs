@@ -56,7 +56,6 @@ fn every_scenario_prints_tables() {
     for row in rows {
         // Long scenarios run with the smallest clusters that they accept.
         match row["scenario"].as_str().expect("a name") {
-            "scoreboard" => quick_report(&["scoreboard", "--nodes", "20", "--length", "10s"]),
             "events" => quick_report(&["events", "--nodes", "12", "--length", "2s"]),
             name @ ("ablation" | "lifeguard" | "lifeguard-table") => {
                 quick_report(&[name, "--nodes", "16"])
@@ -83,25 +82,6 @@ fn contenders_are_listed_next_to_swim() {
 }
 
 #[test]
-fn every_format_is_printed_and_written() {
-    let dir = std::env::temp_dir().join(format!("swim-sim-cli-{}", std::process::id()));
-    let file = |name: &str| dir.join(name).display().to_string();
-    let args = ["loss", "--quick", "--nodes", "4", "--seeds", "1", "--length", "2s"];
-    let to_files = ["--csv", &file(""), "--svg", &file(""), "--json", &file("report.json")];
-    let table = stdout(&[&args[..], &to_files].concat());
-    assert!(table.starts_with("Uniform loss\n─"), "{table}");
-    let csv = stdout(&[&args[..], &["--format", "csv"]].concat());
-    assert_eq!(std::fs::read_to_string(file("loss-uniform-loss.csv")).unwrap(), csv);
-    let svg = std::fs::read_to_string(file("loss-traffic-under-loss.svg")).unwrap();
-    assert!(svg.starts_with("<svg"));
-    let markdown = stdout(&[&args[..], &["--format", "markdown"]].concat());
-    assert!(markdown.contains("](loss-traffic-under-loss.svg)"), "{markdown}");
-    let json = std::fs::read_to_string(file("report.json")).unwrap();
-    assert_eq!(json, stdout(&[&args[..], &["--format", "json"]].concat()));
-    std::fs::remove_dir_all(dir).unwrap();
-}
-
-#[test]
 fn invalid_arguments_are_rejected_by_name() {
     assert_rejected(&["crush"], &["crush", "list"]);
     assert_rejected(&["crash", "--against", "swim,nobody"], &["--against", "nobody"]);
@@ -116,12 +96,4 @@ fn invalid_arguments_are_rejected_by_name() {
     assert_rejected(&["crash", "--only-long"], &["--only-long", "crash"]);
     assert_rejected(&["crash", "--depth", "3"], &["--depth"]);
     assert_rejected(&["crash", "crash"], &["crash"]);
-}
-
-#[test]
-fn unwritable_file_is_named_with_exit_code_1() {
-    let args = ["list", "--json", "/nowhere/report.json"];
-    let output = swim_sim(&args);
-    assert_eq!(output.status.code(), Some(1));
-    assert!(String::from_utf8_lossy(&output.stderr).contains("/nowhere/report.json"));
 }

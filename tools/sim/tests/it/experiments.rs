@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use swim_core::MemberIdx;
 use swim_sim::contender::{Contender, ENGINE, Experiment};
-use swim_sim::experiments::{
-    Agreement, Anomalies, AntiEntropy, Boot, Churn, Cluster, Difference, Dissemination, Events,
-    Fault, Join, Load, Machines, Partition, Rapid, Rolling,
-};
 use swim_sim::network::{Latency, Network};
 use swim_sim::node::Node as _;
 use swim_sim::nodes::swim::{Setup, SwimNode};
+use swim_sim::scenarios::{
+    Agreement, Anomalies, AntiEntropy, Boot, Churn, Cluster, Difference, Dissemination, Events,
+    Fault, Join, Load, Machines, Partition, Rapid, Rolling,
+};
 use swim_sim::world::{Cpu, World};
 
 fn network() -> Network {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use swim_core::{Change, MemberIdx, MemberState, Time};
 use swim_sim::network::{Latency, Network};
 use swim_sim::node::{Io, Node};
-use swim_sim::nodes::foca::FocaNode;
+use swim_sim::nodes::foca::{FocaNode, lan_config};
 use swim_sim::world::{Moment, Observer, World};
 
 /// Records all changes with their time and the node whose view changed.
@@ -35,7 +35,7 @@ const STEP: Duration = Duration::from_millis(100);
 
 fn empty(seed: u64, expected: u32) -> Cluster {
     let network = Network::new(Latency::Fixed(Duration::from_millis(1)));
-    let make = move |me, boot, seed| FocaNode::new(expected, me, boot, seed);
+    let make = move |me, boot, seed| FocaNode::new(&lan_config(expected), me, boot, seed);
     World::new(seed, network, make, Changes::default())
 }
 

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use swim_core::{MemberIdx, Options};
 use swim_sim::contender::Contender;
-use swim_sim::experiments::{Leadership, LeadershipOutcome, Outage};
 use swim_sim::network::Network;
 use swim_sim::node::Node;
 use swim_sim::nodes::whole::WholeNode;
+use swim_sim::scenarios::{Leadership, LeadershipOutcome, Outage};
 use swim_sim::world::World;
 
 fn runs(hits_leader: bool) -> impl Iterator<Item = (String, LeadershipOutcome)> {

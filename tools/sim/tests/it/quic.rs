@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use swim_sim::contender::Contender;
-use swim_sim::experiments::{Boot, Dissemination, Disturbance, Verdicts};
 use swim_sim::network::Network;
+use swim_sim::scenarios::{Boot, Dissemination, Disturbance, Verdicts};
 
 const LIMIT: Duration = Duration::from_secs(30);
 

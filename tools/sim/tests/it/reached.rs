@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use swim_sim::contender::Contender;
-use swim_sim::experiments::{
+use swim_sim::network::{Blocked, Latency, Network, Streams};
+use swim_sim::scenarios::{
     Anomalies, Boot, Crash, CrashOutcome, Fault, Held, Join, Loss, Partition, Rapid, UdpBlocked,
 };
-use swim_sim::network::{Blocked, Latency, Network, Streams};
 
 fn contender(name: &str) -> Contender {
     Contender::named(name, 128).expect("a contender of that name")

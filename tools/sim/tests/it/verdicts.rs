@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use swim_core::{MemberIdx, Options};
 use swim_sim::contender::Contender;
-use swim_sim::experiments::{Disturbance, Verdicts, VerdictsOutcome};
 use swim_sim::network::Network;
 use swim_sim::nodes::whole::WholeNode;
 use swim_sim::oracle::Oracle;
+use swim_sim::scenarios::{Disturbance, Verdicts, VerdictsOutcome};
 use swim_sim::world::World;
 
 const SECOND: Duration = Duration::from_secs(1);

@@ -76,16 +76,20 @@ impl Runtime<FocaId> for Sink<'_> {
     }
 }
 
+/// Returns the configuration that foca recommends for a LAN with `expected` members.
+pub fn lan_config(expected: u32) -> Config {
+    Config::new_lan(NonZeroU32::new(expected).unwrap_or(NonZeroU32::MIN))
+}
+
 impl FocaNode {
-    /// Creates a node without members, configured for a cluster of `expected` members.
-    pub fn new(expected: u32, me: MemberIdx, boot: u32, seed: u64) -> Self {
-        let config = Config::new_lan(NonZeroU32::new(expected).unwrap_or(NonZeroU32::MIN));
+    /// Creates a node without members.
+    pub fn new(config: &Config, me: MemberIdx, boot: u32, seed: u64) -> Self {
         let period = config.probe_period;
         let id = FocaId::new(me, boot);
         let view = View::new(&id);
         let rng = SmallRng::seed_from_u64(seed);
         Self {
-            foca: Foca::new(id, config, rng, PostcardCodec),
+            foca: Foca::new(id, config.clone(), rng, PostcardCodec),
             me,
             timers: Timers::default(),
             view,
