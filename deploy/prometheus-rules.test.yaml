@@ -192,6 +192,8 @@ tests:
       - {series: 'swim_certificate_rejected{job="swim", instance="revoked"}', values: '0x50 1x10'}
       - {series: 'swim_own_services_failing{job="swim", instance="failing-check"}', values: '0x30 1x30'}
       - {series: 'swim_services_down{job="swim", instance="failing-check"}', values: '0x30 1x30'}
+      - {series: 'swim_services_lost{job="swim", instance="last-host-died"}', values: '0x30 1x30'}
+      - {series: 'swim_services_lost{job="swim", instance="started-later"}', values: '0x60'}
       - {series: 'swim_kv_members_over_limit{job="swim", instance="many-keys"}', values: '0x30 1x30'}
       - {series: 'swim_data_dir_hang_seconds{job="swim", instance="hanging-disk"}', values: '0x50 60+60x9'}
       - {series: 'swim_notices_missed_total{job="swim", instance="missed-events"}', values: '0x50 2x10'}
@@ -241,6 +243,7 @@ tests:
           - {labels: '{alertname="SwimShortage", instance="no-threads"}', value: 1}
           - {labels: '{alertname="SwimServiceFailing", instance="failing-check"}', value: 1}
           - {labels: '{alertname="SwimServiceDown"}', value: 1}
+          - {labels: '{alertname="SwimServiceLost"}', value: 1}
           - {labels: '{alertname="SwimKeysOverLimit", instance="many-keys"}', value: 1}
           - {labels: '{alertname="SwimCertificateExpires", instance="old-certificate"}', value: 1}
           - {labels: '{alertname="SwimCertificateRejected", instance="revoked"}', value: 1}

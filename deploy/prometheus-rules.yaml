@@ -261,7 +261,7 @@ groups:
         annotations:
           summary: "A health check fails on agent {{ or $labels.pod $labels.instance }}"
           runbook: >-
-            The instance is out of all answers. `swim services` on that agent shows why.
+            The instance is out of all answers. `swim services` shows why.
 
       - alert: SwimServiceDown
         expr: max by (job, namespace) (swim_services_down) > 0
@@ -272,6 +272,17 @@ groups:
           runbook: >-
             `swim services` on any agent lists the instances. Each fails, starts or is in
             maintenance.
+
+      - alert: SwimServiceLost
+        # An agent that has started after the deaths does not know the service.
+        expr: max by (job, namespace) (swim_services_lost) > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "All members of a service are dead"
+          runbook: >-
+            `swim services` on any agent names the service and its members. Start one of them, or
+            the service on another host. If it is no longer needed, run `swim force-leave NAME`.
 
       - alert: SwimKeysOverLimit
         expr: swim_kv_members_over_limit > 0
