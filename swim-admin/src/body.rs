@@ -6,7 +6,7 @@ use std::time::Duration;
 use axum::body::HttpBody as _;
 use axum::extract::{ConnectInfo, FromRequest, FromRequestParts, Query, Request};
 use axum::http::request::Parts;
-use axum::http::{StatusCode, header};
+use axum::http::{StatusCode, Uri, header};
 use futures_util::StreamExt as _;
 use serde::de::DeserializeOwned;
 use tokio::sync::SemaphorePermit;
@@ -44,13 +44,32 @@ impl<T: DeserializeOwned, S: Sync> FromRequestParts<S> for Parameters<T> {
     type Rejection = ApiError;
 
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, ApiError> {
-        let Query(parameters) = Query::try_from_uri(&parts.uri).map_err(|rejection| {
-            let text = rejection.body_text();
-            let message = text.strip_prefix("Failed to deserialize query string: ");
-            ApiError::new(rejection.status(), message.unwrap_or(&text))
-        })?;
-        Ok(Self(parameters))
+        parse_parameters(&parts.uri).map(Self)
     }
+}
+
+fn parse_parameters<T: DeserializeOwned>(uri: &Uri) -> Result<T, ApiError> {
+    let Query(parameters) = Query::try_from_uri(uri).map_err(|rejection| {
+        let text = rejection.body_text();
+        let message = text.strip_prefix("Failed to deserialize query string: ");
+        ApiError::new(rejection.status(), message.unwrap_or(&text))
+    })?;
+    Ok(parameters)
+}
+
+/// Returns the parameters of a URL, and separately the values of the one that may be repeated.
+#[cfg(feature = "catalog")]
+pub(crate) fn parameters_with_list<T: DeserializeOwned>(
+    uri: &Uri,
+    name: &str,
+) -> Result<(T, Vec<String>), ApiError> {
+    let pairs: Vec<(String, String)> = parse_parameters(uri)?;
+    let list = pairs.into_iter().filter(|(key, _)| key == name).map(|(_, value)| value).collect();
+    let others = uri.query().unwrap_or_default().split('&');
+    let others: Vec<_> = others.filter(|pair| pair.split('=').next() != Some(name)).collect();
+    let others = Uri::try_from(format!("/?{}", others.join("&")));
+    let others = others.map_err(|error| ApiError::bad_request(error.to_string()))?;
+    Ok((parse_parameters(&others)?, list))
 }
 
 impl<T: DeserializeOwned, S: Sync> FromRequest<S> for RequestBody<T> {

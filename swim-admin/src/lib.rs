@@ -30,6 +30,8 @@ pub mod routes;
 #[cfg(feature = "server")]
 #[doc(hidden)]
 pub mod server;
+#[doc(hidden)]
+pub mod service_events;
 #[cfg(feature = "server")]
 mod spare_descriptor;
 #[doc(hidden)]
@@ -57,6 +59,7 @@ use error::ApiError;
 use listener::LimitedListener;
 use routes::reload::ReloadRequest;
 use routes::series::{self, Series};
+use service_events::ServiceEvents;
 
 /// Maximum number of open connections, event streams and queries included.
 const MAX_CONNECTIONS: usize = 128;
@@ -148,8 +151,10 @@ pub struct Admin {
     /// Distinguishes this run of the agent from earlier ones.
     started: SystemTime,
     series: Arc<Series>,
-    /// The task that records samples. It ends when this is dropped.
-    _sampling: JoinSet<()>,
+    service_events: ServiceEvents,
+    /// The tasks that record these two. They end when this is dropped.
+    #[cfg_attr(not(feature = "catalog"), expect(dead_code, reason = "no task is added later"))]
+    recorders: JoinSet<()>,
     /// Counts events that the event handlers missed.
     handler_events_dropped: Arc<AtomicU64>,
     /// Counts events that readers of event streams missed.
@@ -172,9 +177,9 @@ impl Admin {
         handler_events_dropped: Arc<AtomicU64>,
     ) -> Self {
         let series = Arc::new(Series::default());
-        let mut sampling = JoinSet::new();
+        let mut recorders = JoinSet::new();
         let samples = series::record_samples(node.clone(), Arc::clone(&series));
-        sampling.spawn_on(samples, node.runtime());
+        recorders.spawn_on(samples, node.runtime());
         Self {
             node,
             settings,
@@ -185,7 +190,8 @@ impl Admin {
             large_bodies: Semaphore::new(body::MAX_LARGE_BODIES),
             started: SystemTime::now(),
             series,
-            _sampling: sampling,
+            service_events: ServiceEvents::default(),
+            recorders,
             handler_events_dropped,
             reader_events_dropped: AtomicU64::new(0),
             connections_dropped: Arc::default(),
@@ -200,7 +206,9 @@ impl Admin {
     }
 
     #[cfg(feature = "catalog")]
-    pub fn with_catalog(self, catalog: swim_catalog::Catalog) -> Self {
+    pub fn with_catalog(mut self, catalog: swim_catalog::Catalog) -> Self {
+        let events = self.service_events.clone().record(self.node.clone(), catalog.clone());
+        self.recorders.spawn_on(events, self.node.runtime());
         Self { catalog: Some(catalog), ..self }
     }
 

@@ -74,7 +74,7 @@ export async function readEvents({ backlog, lastId, signal, onOpen, onEvent }) {
   let timer = setTimeout(() => silence.abort(), STREAM_TIMEOUT);
   const headers = lastId === null ? {} : { 'last-event-id': lastId };
   try {
-    const response = await request(`/v1/events?backlog=${backlog}`, headers, stop);
+    const response = await request(`/v1/events?backlog=${backlog}&services=true`, headers, stop);
     onOpen();
     const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
     let rest = '';

@@ -3,8 +3,9 @@
 
 import { ErrorResponse, getJson } from './api.js';
 import { byId, el, patch, printable, setText } from './dom.js';
-import { eventMark, reasonElement, timeElement } from './events.js';
+import { describeServiceEvent, eventMark, reasonElement, timeElement } from './events.js';
 import * as format from './format.js';
+import { rowOfMember, worstFirst } from './instances.js';
 import { enterMemberUrl, leaveMemberUrl, memberInUrl } from './route.js';
 import { escapePattern } from './store.js';
 import { chip } from './table.js';
@@ -12,6 +13,8 @@ import { chip } from './table.js';
 /** Number of keys that the dialog shows, and of characters of each value. */
 const MAX_KEYS = 100;
 const MAX_VALUE = 200;
+/** Number of instances that the dialog shows. */
+const MAX_INSTANCES = 100;
 
 export class Detail {
   /**
@@ -69,13 +72,15 @@ export class Detail {
   async load(name) {
     let parts;
     try {
-      const [{ member, missing, history }, keys] =
-        await Promise.all([loadMember(name, this.eventsOf(name)), loadKeys(name)]);
+      const [details, keys] = await Promise.all([loadMember(name, this.eventsOf(name)), loadKeys(name)]);
+      const { member, missing, history, service_history: changes = [] } = details;
+      const instances = worstFirst(details.instances ?? []);
       // A member that was removed from the list may still have a history.
       parts = member === null ? [absentNotice(missing)]
         : [memberFacts(member), metadataSection(member)];
+      if (instances.length > 0) parts.splice(1, 0, servicesSection(instances));
       if (keys.entries.length > 0) parts.push(keysSection(keys));
-      parts.push(historySection(history));
+      parts.push(historySection([...changes, ...history].sort((a, b) => Date.parse(b.time) - Date.parse(a.time))));
     } catch (error) {
       const unknown = error instanceof ErrorResponse && error.status === 404;
       parts = [unknown ? notice('This agent knows no member with this name.')
@@ -141,10 +146,20 @@ function metadataSection(member) {
   return el('section', {}, title, el('dl', {}, ...rows));
 }
 
-/** Returns the first keys of a member. A service that embeds the page may have no keys at all. */
+function servicesSection(instances) {
+  const more = instances.length > MAX_INSTANCES
+    ? [el('p', { class: 'muted' }, `The first ${MAX_INSTANCES} of ${instances.length} instances. The command swim info NAME shows all.`)] : [];
+  const rows = instances.slice(0, MAX_INSTANCES).map(rowOfMember);
+  return el('section', {}, el('h3', {}, 'Services'), el('ul', { class: 'instances' }, ...rows), ...more);
+}
+
+/**
+ * Returns the first keys of a member, without those in which its agent publishes services. A
+ * program that embeds the page may have no keys at all.
+ */
 async function loadKeys(name) {
   try {
-    return await getJson(`/v1/kv?member=${encodeURIComponent(name)}&limit=${MAX_KEYS}`);
+    return await getJson(`/v1/kv?member=${encodeURIComponent(name)}&reserved=false&limit=${MAX_KEYS}`);
   } catch (error) {
     if (error instanceof ErrorResponse && error.status === 404) return { entries: [], total: 0 };
     throw error;
@@ -172,8 +187,10 @@ function historySection(history) {
 
 function historyEntry(event) {
   const newAddress = event.old_address ? [`, from ${event.old_address} to ${event.address}`] : [];
-  const text = event.probe ? ['a probe by this agent failed', probeDetails(event.probe)]
-    : [event.type, ...newAddress, reasonElement(event)];
+  let text;
+  if (event.probe) text = ['a probe by this agent failed', probeDetails(event.probe)];
+  else if (event.type === 'service') text = describeServiceEvent(event);
+  else text = [event.type, ...newAddress, reasonElement(event)];
   return el('li', { 'data-mark': eventMark(event) }, timeElement(event.time), el('div', {}, ...text));
 }
 

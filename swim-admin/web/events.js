@@ -2,6 +2,7 @@
 
 import { byId, el, printable } from './dom.js';
 import * as format from './format.js';
+import { stateOf } from './instances.js';
 
 /** Maximum number of events in the list. */
 const MAX_LISTED = 200;
@@ -34,6 +35,7 @@ const nameElement = (name) => el('bdi', { class: 'event-name' }, printable(name)
 function describe(event) {
   if (event.type === 'missed') return [`${format.count(event.missed, 'event')} missed`];
   if (event.type === 'user' || event.type === 'query') return describeUserEvent(event);
+  if (event.type === 'service') return describeServiceEvent(event);
   return [nameElement(event.name), ` ${event.type}`, reasonElement(event)];
 }
 
@@ -49,6 +51,14 @@ export function reasonElement({ type, name, by, reason, changed }) {
   return el('span', { class: 'reason' }, ...parts);
 }
 
+/** Describes a change of the health of an instance. */
+export function describeServiceEvent({ service, id, member, old_status: old, status, reason }) {
+  const name = id.toLowerCase() === service ? service : `${service} (${id})`;
+  const why = reason ?? (old && `was ${old}`);
+  return [nameElement(name), ' on ', nameElement(member), ` is ${printable(status)}`,
+    ...(why ? [el('span', { class: 'reason' }, el('bdi', {}, printable(why)))] : [])];
+}
+
 function describeUserEvent(event) {
   const payload = event.payload ?? (event.payload_base64 && `base64 ${event.payload_base64}`) ?? '';
   const shortened = payload.length > MAX_PAYLOAD_LENGTH ? `${payload.slice(0, MAX_PAYLOAD_LENGTH)}…` : payload;
@@ -59,7 +69,10 @@ function describeUserEvent(event) {
 }
 
 /** Returns the mark of an event, which sets its colour: the new state, or the type. */
-export const eventMark = (event) => (event.type === 'updated' ? 'updated' : event.state ?? event.type);
+export function eventMark(event) {
+  if (event.type === 'service') return stateOf(event.status);
+  return event.type === 'updated' ? 'updated' : event.state ?? event.type;
+}
 
 export class Events {
   constructor() {
@@ -75,11 +88,13 @@ export class Events {
 
   /** Adds an event. Changes of state are announced if it is `live`, not a past event. */
   add(event, live) {
-    this.stored.push(event);
+    if (event.type !== 'service') this.stored.push(event);
     if (this.stored.length > MAX_STORED) this.stored.shift();
     if (this.newItems.length === 0) requestAnimationFrame(() => this.showNewItems());
     this.newItems.push(createItem(event));
-    if (live && 'old_state' in event && event.old_state !== event.state) this.announce(event);
+    if (!live) return;
+    if (event.type === 'service') this.announce(`${event.service} on ${event.member} ${event.status}`);
+    else if (event.old_state !== event.state) this.announce(`${event.name} ${event.type}`);
   }
 
   /** Adds a separator line with a text. */
@@ -101,8 +116,8 @@ export class Events {
   }
 
   /** Announces a change of state to screen readers. Changes in quick succession share one text. */
-  announce(event) {
-    this.announcements.push(`${printable(event.name)} ${event.type}`);
+  announce(change) {
+    this.announcements.push(printable(change));
     if (this.announcements.length > 1) return;
     const delay = Math.max(300, this.announcedAt + ANNOUNCE_INTERVAL - performance.now());
     setTimeout(() => {

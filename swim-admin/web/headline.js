@@ -1,8 +1,9 @@
 // The headline: the problems of the cluster, or that it has none. `swim top` and `swim info` have
-// the same rules in `src/output/trouble.rs`.
+// the same rules in `output/trouble.rs`.
 
-import { byId, el, patch, printable, setAttribute, setText } from './dom.js';
+import { byId, el, patch, printable, setAttribute } from './dom.js';
 import * as format from './format.js';
+import { shortened } from './table.js';
 
 /**
  * Lists the problems, failures first. Each has a `severity` and a `text`, and may have a `note`
@@ -22,10 +23,10 @@ function findProblems(info, counts) {
     failure('this agent is isolated', { note });
   }
   if (counts.dead > 0) failure(`${format.count(counts.dead, 'member')} dead`);
-  const failing = info.services?.failing ?? 0;
-  if (failing > 0) {
-    failure(`${format.count(failing, 'service instance')} failing`, { link: '#services' });
-  }
+  const { lost = 0, failing = 0 } = info.services ?? {};
+  const link = '#services';
+  if (lost > 0) failure(`${format.count(lost, 'service')} without a live member`, { link });
+  if (failing > 0) failure(`${format.count(failing, 'service instance')} failing`, { link });
   const stored = info.services?.storage_problems ?? 0;
   if (stored > 0) {
     const note = '`swim services` on this agent lists them';
@@ -34,9 +35,11 @@ function findProblems(info, counts) {
   if (counts.suspect > 0) warning(`${format.count(counts.suspect, 'member')} suspect`);
   const missing = info.members_missing;
   if (missing?.count > 0) {
-    const names = missing.names.slice(0, 3).join(', ') + (missing.count > 3 ? ', …' : '');
-    const note = `not seen since this agent restarted: ${names}`;
+    const note = `not seen since this agent restarted: ${firstNames(missing.names, missing.count)}`;
     warning(`${format.count(missing.count, 'member')} missing`, { note });
+  }
+  if (typeof info.maintenance === 'string') {
+    warning('this host is in maintenance', { note: info.maintenance || null });
   }
   // `unreached` is more complete than the reason in `unready`.
   const reason = { note: info.unreached ?? info.unready };
@@ -45,23 +48,33 @@ function findProblems(info, counts) {
   return problems;
 }
 
+const firstNames = (names, count = names.length) => names.slice(0, 3).map(shortened).join(', ') + (count > 3 ? ', …' : '');
+
+/** Names the services that have failed completely, and those that have failed in part. */
+function serviceNotes(services) {
+  const lists = [['down', services.names('dead')], ['degraded', services.names('suspect')]];
+  return lists.filter(([, names]) => names.length > 0).map(([word, names]) => `${word}: ${firstNames(names)}`);
+}
+
+const span = (text, attributes = {}) => el('span', attributes, printable(text));
+
 const capitalized = (text) => text[0].toUpperCase() + text.slice(1);
 
-function show(severity, parts, note) {
+function show(severity, parts, ...notes) {
   setAttribute(byId('headline'), 'data-severity', severity);
   patch(byId('headline-text'), parts);
-  setText(byId('headline-note'), printable(note));
+  patch(byId('headline-note'), notes);
 }
 
 /** Shows the state of the cluster. `counts` has the number of members in each state. */
-export function showHeadline(info, counts) {
+export function showHeadline(info, counts, services) {
   const tally = Object.entries(counts).filter(([, count]) => count > 0)
     .map(([state, count]) => `${count.toLocaleString('en')} ${state}`).join(', ');
   const problems = findProblems(info, counts);
   if (problems.length === 0) {
     const text = counts.alive === 1 ? 'This agent is the only live member'
       : `All ${format.count(counts.alive, 'member')} alive`;
-    show('ok', [el('span', {}, text)], tally);
+    show('ok', [el('span', {}, text)], span(tally));
     return;
   }
   const parts = problems.map(({ text, link }, index) => {
@@ -69,11 +82,12 @@ export function showHeadline(info, counts) {
     const content = link ? el('a', { href: link }, shown) : shown;
     return el('span', {}, content, index < problems.length - 1 ? ', ' : null);
   });
-  const notes = problems.flatMap(({ note }) => note ?? []);
-  show(problems[0].severity, parts, [tally, ...notes].join('; '));
+  const notes = problems.flatMap(({ note }) => (note ? span(`; ${note}`) : []));
+  const names = serviceNotes(services).map((note) => span(`; ${note}`, { class: 'service-names' }));
+  show(problems[0].severity, parts, span(tally), ...names, ...notes);
 }
 
 /** Shows that the page has no current data, so that an old "all alive" misleads nobody. */
 export function showUnknownHeadline(note) {
-  show('unknown', [el('span', {}, 'State of the cluster unknown')], note);
+  show('unknown', [el('span', {}, 'State of the cluster unknown')], span(note));
 }

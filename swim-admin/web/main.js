@@ -7,7 +7,7 @@ import { Events } from './events.js';
 import * as format from './format.js';
 import { showHeadline, showUnknownHeadline } from './headline.js';
 import { Plot, newSamples } from './plot.js';
-import { showServices } from './services.js';
+import { Services } from './services.js';
 import { STATES, Store } from './store.js';
 import { Table } from './table.js';
 
@@ -40,6 +40,7 @@ const table = new Table({
   openDetail: (name) => detail.open(name),
   ownName: () => info?.name,
 });
+const services = new Services({ openDetail: (name) => detail.open(name), onChange: showClusterState });
 const store = new Store({
   onChange() {
     table.update();
@@ -87,7 +88,7 @@ function localHealthFact({ isolated, local_health: score }) {
 /** Shows the headline. It counts the members of the table, so that the two always agree. */
 function showClusterState() {
   if (lostSince !== null) showUnknownHeadline('the page has no connection to the agent');
-  else if (info !== null && store.members.size > 0) showHeadline(info, store.counts());
+  else if (info !== null && store.members.size > 0) showHeadline(info, store.counts(), services);
 }
 
 function showTitle() {
@@ -217,7 +218,8 @@ async function followEvents() {
         onEvent(id, event) {
           markRestart(id);
           events.add(event, live);
-          if ('address' in event) store.reloadMember(event.name);
+          if (event.type === 'service') services.markChanged();
+          else if ('address' in event) store.reloadMember(event.name);
           if (event.name !== undefined && event.name === detail.name) detail.refresh();
         },
       });
@@ -265,7 +267,7 @@ async function pollWhileVisible() {
       try {
         await poll();
         store.refresh();
-        await showServices(info.services);
+        services.refresh(info.services);
         if (detail.name !== null) await detail.refresh();
       } catch {
         // The event stream fails too and reports the error.

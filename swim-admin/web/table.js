@@ -41,7 +41,8 @@ export function chip(state) {
   return el('span', { class: 'chip', 'data-state': state }, state ?? 'forgotten');
 }
 
-function shortened(name) {
+/** Escapes a name, and shortens a long one in the middle. */
+export function shortened(name) {
   const chars = [...printable(name)];
   if (chars.length <= MAX_NAME_LENGTH) return chars.join('');
   return [...chars.slice(0, MAX_NAME_LENGTH - NAME_TAIL - 1), '…', ...chars.slice(-NAME_TAIL)].join('');

@@ -8,6 +8,7 @@ use tokio::sync::watch;
 use crate::index::Index;
 use crate::instance::{Instance, InstanceInfo};
 use crate::listing::Listing;
+use crate::status::Status;
 
 /// An instance that is new, has changed or is gone.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -25,6 +26,8 @@ pub struct Change {
 pub struct InfoChange {
     /// The instance, or its last state if it is gone.
     pub instance: InstanceInfo,
+    /// Its status before the change. A new instance has none.
+    pub old_status: Option<Status>,
     /// Whether it was removed, or its member has died, left or restarted.
     pub is_gone: bool,
 }
@@ -52,7 +55,7 @@ impl Watch {
     /// Returns the next change, or `None` when the catalog has ended. An instance that loses its IP
     /// address or its port is gone. Cancel safe.
     pub async fn next(&mut self) -> Option<Change> {
-        let (instance, is_gone) = self.next_as(InstanceInfo::to_instance).await?;
+        let InfoChange { instance, is_gone, .. } = self.next_as(InstanceInfo::to_instance).await?;
         Some(Change { instance: Arc::new(instance.into_instance()?), is_gone })
     }
 
@@ -61,8 +64,7 @@ impl Watch {
         let without_reason = |info: &InstanceInfo| {
             Some(InstanceInfo { reason: None, is_host_in_maintenance: false, ..info.clone() })
         };
-        let (instance, is_gone) = self.next_as(without_reason).await?;
-        Some(InfoChange { instance, is_gone })
+        self.next_as(without_reason).await
     }
 
     /// Like [`next`](Self::next), for the instances that have a port.
@@ -73,22 +75,23 @@ impl Watch {
                 info.clone();
             location.port().map(|_| (member_address, location, tags, metadata, weight, status))
         };
-        let (instance, is_gone) = self.next_as(shown).await?;
-        Some(InfoChange { instance, is_gone })
+        self.next_as(shown).await
     }
 
-    /// Returns the next change of what `view` shows of an instance, and whether that is gone.
+    /// Returns the next change of what `view` shows of an instance.
     async fn next_as<V: PartialEq>(
         &mut self,
         view: impl Fn(&InstanceInfo) -> Option<V>,
-    ) -> Option<(InstanceInfo, bool)> {
+    ) -> Option<InfoChange> {
         loop {
             while let Some((old, new)) = self.next_difference() {
                 let [old, new] = [old, new].map(|listing| listing.map(Listing::info));
                 let [before, after] = [&old, &new].map(|info| info.as_ref().and_then(&view));
                 if before != after {
                     let is_gone = after.is_none();
-                    return Some((if is_gone { old? } else { new? }, is_gone));
+                    let old_status = old.as_ref().map(|old| old.status);
+                    let instance = if is_gone { old? } else { new? };
+                    return Some(InfoChange { instance, is_gone, old_status });
                 }
             }
             self.old = self.new.clone();

@@ -19,6 +19,8 @@ BASE64 = r"Invalid (symbol|last symbol|padding|input length)"
 REGEX = r"error: |the expressions exceed"
 # A rule across fields would need `oneOf`, for which many generators produce unusable types.
 PAYLOAD = [r"payload and payload_base64 exclude each other", BASE64, rf"a name of {LONG} bytes"]
+# A rule across fields, and a length in bytes.
+REASON = [r"only the start of a maintenance", r"reason.* 512 bytes"]
 
 ERRORS = {
     "/v1/members": [
@@ -66,7 +68,11 @@ ERRORS = {
     "/v1/services/report": [
         # It depends on the service.
         r"has no TTL check",
+        # A rule across fields.
+        r"warning: it needs passing",
     ],
+    "/v1/services/maintenance": REASON,
+    "/v1/maintenance": REASON,
     "/v1/sd/prometheus": [
         # A rule across parameters.
         r"expected service and all, or agents and port",

@@ -63,6 +63,13 @@ def use_services(client: Client) -> None:
     wait("a has synced", lambda: client.send("listPrometheusTargets").status_code == 200)
     assert client.json("listPrometheusTargets", query={"all": "true"})
     client.json("removeService", body={"id": "db"})
+    client.json("registerService", body={"name": "job", "address": "job.example", "tags": ["v2"]})
+    v2 = {"tag": ["v2"]}
+    wait("job is listed", lambda: client.json("listServices", query=v2)["other_instances"])
+    client.json("setHostMaintenance", body={"on": True, "reason": "kernel"})
+    client.json("setHostMaintenance", 400, body={"on": False, "reason": "kernel"})
+    client.json("setHostMaintenance", body={"on": False})
+    assert client.json("getMember", path_parameters={"name": "a"})["instances"]
 
 
 def lose_member(client: Client, c: Agent) -> None:

@@ -1,4 +1,4 @@
-//! `GET /v1/events`: member events and user events as server-sent events.
+//! `GET /v1/events`: events of members, users and services as server-sent events.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,6 +20,7 @@ use crate::error::ApiError;
 use crate::openapi::Operation;
 use crate::payload::PayloadBody;
 use crate::response::event_stream;
+use crate::service_events::{ServiceEventBody, ServiceReader};
 use crate::time::rfc3339;
 use crate::{Admin, MAX_STREAMS, Shared};
 
@@ -34,6 +35,9 @@ pub struct EventsQuery {
     #[serde(default)]
     #[schemars(range(max = EventStream::KEPT))]
     pub backlog: usize,
+    /// Whether the stream also has the changes of the health of instances.
+    #[serde(default)]
+    pub services: bool,
 }
 
 /// The data of one server-sent event of `GET /v1/events`.
@@ -45,6 +49,8 @@ pub enum StreamBody {
     Event(Box<EventBody>),
     /// A user event or a query.
     User(UserEventBody),
+    /// A change of an instance, if the request has `services=true`.
+    Service(Box<ServiceEventBody>),
     /// The reader was too slow and missed events.
     Missed(MissedBody),
 }
@@ -131,7 +137,7 @@ pub(super) fn too_many_streams() -> String {
 pub(crate) async fn events(
     State(admin): Shared,
     headers: HeaderMap,
-    Parameters(EventsQuery { backlog }): Parameters<EventsQuery>,
+    Parameters(EventsQuery { backlog, services }): Parameters<EventsQuery>,
 ) -> Result<Response, ApiError> {
     if backlog > EventStream::KEPT {
         let kept = EventStream::KEPT;
@@ -140,12 +146,35 @@ pub(crate) async fn events(
     }
     let permit = admin.open_stream()?;
     let run = admin.started.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_micros();
-    let events = match headers.get(LAST_EVENT_ID) {
-        Some(id) => admin.node.events_from(position_after(id, run)),
-        None => admin.node.events_with_backlog(backlog),
+    let last_id = headers.get(LAST_EVENT_ID);
+    let (events, services) = match last_id {
+        Some(id) if services => {
+            let (position, of_services) = positions_with_services(id, run);
+            (admin.node.events_from(position), Some(admin.service_events.at(of_services)))
+        }
+        Some(id) => (admin.node.events_from(position_after(id, run)), None),
+        None => (
+            admin.node.events_with_backlog(backlog),
+            services.then(|| admin.service_events.with_backlog(backlog)),
+        ),
     };
-    let reader = EventReader { events, run, admin, _permit: permit };
+    let position = events.position();
+    let mut reader =
+        EventReader { events, pending: None, position, services, run, admin, _permit: permit };
+    if last_id.is_none() {
+        reader.limit_backlog(backlog as u64);
+    }
     Ok(event_stream(stream::unfold(reader, next_event)))
+}
+
+/// Returns the next positions in both buffers, from an event ID of a stream with services.
+fn positions_with_services(id: &HeaderValue, run: u128) -> (u64, u64) {
+    let parse = || {
+        let (position, of_services) =
+            id.to_str().ok()?.strip_prefix(&format!("{run:x}-"))?.split_once('-')?;
+        Some((position.parse().ok()?, of_services.parse().ok()?))
+    };
+    parse().unwrap_or_else(|| (position_after(id, run), 0))
 }
 
 /// Returns the position after an event ID. Returns 0 if the ID is invalid or belongs to another run
@@ -165,19 +194,80 @@ fn position_after(id: &HeaderValue, run: u128) -> u64 {
 /// State of one event stream. The permit is released when the client has gone.
 struct EventReader {
     events: EventStream,
+    /// An item of `events` that waits for earlier events of services.
+    pending: Option<EventItem>,
+    /// The position of the next item of `events` to send.
+    position: u64,
+    services: Option<ServiceReader>,
     run: u128,
     admin: Arc<Admin>,
     _permit: OwnedSemaphorePermit,
 }
 
+impl EventReader {
+    /// Skips the oldest events, so that the backlogs of both buffers together have this length.
+    fn limit_backlog(&mut self, backlog: u64) {
+        let of_services = self.services.as_ref().map_or(0, ServiceReader::waiting);
+        let of_node = self.admin.node.events_with_backlog(0).position() - self.position;
+        for _ in 0..(of_node + of_services).saturating_sub(backlog).min(of_services) {
+            self.try_next();
+        }
+    }
+
+    /// Returns the earliest event that either buffer has.
+    fn try_next(&mut self) -> Option<StreamBody> {
+        self.pending = self.pending.take().or_else(|| self.events.try_next());
+        let until = self.pending.as_ref().map(time_of);
+        match self.services.as_mut().and_then(|services| services.try_next(until)) {
+            Some(Ok(event)) => Some(StreamBody::Service(Box::new(event))),
+            Some(Err(missed)) => Some(stream_body(EventItem::Missed(missed))),
+            None => {
+                self.position = self.events.position();
+                self.pending.take().map(stream_body)
+            }
+        }
+    }
+
+    /// Returns the next event, or `None` when the node has stopped.
+    async fn next(&mut self) -> Option<StreamBody> {
+        loop {
+            if let Some(body) = self.try_next() {
+                return Some(body);
+            }
+            match &mut self.services {
+                Some(services) => tokio::select! {
+                    item = self.events.next() => self.pending = Some(item?),
+                    () = services.changed() => {}
+                },
+                None => self.pending = Some(self.events.next().await?),
+            }
+        }
+    }
+
+    /// Returns the ID of the event that was read last.
+    fn id(&self) -> String {
+        match &self.services {
+            Some(services) => format!("{:x}-{}-{}", self.run, self.position, services.position),
+            None => format!("{:x}-{}", self.run, self.position - 1),
+        }
+    }
+}
+
+fn time_of(item: &EventItem) -> SystemTime {
+    match item {
+        EventItem::Event(event) => event.time,
+        EventItem::User(event) | EventItem::Query(event) => event.time,
+        _ => SystemTime::UNIX_EPOCH,
+    }
+}
+
 async fn next_event(mut reader: EventReader) -> Option<(sse::Event, EventReader)> {
-    let item = reader.events.next().await?;
-    if let EventItem::Missed(missed) = &item {
+    let body = reader.next().await?;
+    if let StreamBody::Missed(MissedBody { missed, .. }) = &body {
         reader.admin.reader_events_dropped.fetch_add(*missed, Relaxed);
     }
-    let id = format!("{:x}-{}", reader.run, reader.events.position() - 1);
     // This cannot fail: `serde_json` rejects only maps whose keys are not text.
-    let event = sse::Event::default().json_data(stream_body(item)).unwrap_or_default().id(id);
+    let event = sse::Event::default().json_data(body).unwrap_or_default().id(reader.id());
     Some((event, reader))
 }
 

@@ -151,11 +151,15 @@ pub struct InfoBody {
     /// data directory. swim force-leave removes one.
     #[serde(default)]
     pub members_missing: MissingBody,
-    /// Services, their instances on live members, and those with a failing check. null without a
-    /// catalog.
+    /// Services, their instances on live members, those with a failing check, and the services
+    /// whose last member has died. null without a catalog.
     #[cfg(feature = "catalog")]
     #[serde(default)]
     pub services: Option<swim_catalog::Summary>,
+    /// The reason of this host's maintenance, which may be empty. null without a maintenance.
+    #[cfg(feature = "catalog")]
+    #[serde(default)]
+    pub maintenance: Option<String>,
     /// Recent suspicions of any member, and events about the agent itself. The latest comes first.
     #[serde(default)]
     pub accusations: Vec<IncidentBody>,
@@ -343,6 +347,8 @@ pub(crate) async fn info(
         },
         #[cfg(feature = "catalog")]
         services: admin.catalog.as_ref().map(swim_catalog::Catalog::summary),
+        #[cfg(feature = "catalog")]
+        maintenance: admin.catalog.as_ref().and_then(swim_catalog::Catalog::host_maintenance),
         glossary,
         accusations,
         name: info.name,

@@ -108,6 +108,8 @@ pub(crate) struct Selection {
     /// Maximum number of entries.
     #[schemars(range(max = usize::MAX))]
     limit: Option<usize>,
+    /// False leaves out the keys of swim itself, which begin with `swim.`.
+    reserved: Option<bool>,
 }
 
 impl Selection {
@@ -144,10 +146,12 @@ pub(crate) async fn list(
 fn entries(copies: &Copies, selection: Selection) -> JsonText {
     let selected = copies.iter().filter(|(member, _)| selection.has(member));
     let members: Vec<_> = selected.map(|(name, keys)| (name.to_owned(), keys.clone())).collect();
-    let Selection { prefix, limit, .. } = selection;
-    let total: usize = members.iter().map(|(_, keys)| keys.entries(&prefix).len()).sum();
+    let Selection { prefix, limit, reserved, .. } = selection;
+    let is_shown = move |key: &str| reserved != Some(false) || !key.starts_with(RESERVED);
+    let all = members.iter().flat_map(|(_, keys)| keys.prefix(&prefix));
+    let total = all.filter(|(key, _)| is_shown(key)).count();
     let entries = members.into_iter().flat_map(move |(member, keys)| {
-        let entries = keys.entries(&prefix);
+        let entries = keys.entries(&prefix).filter(move |it| is_shown(it.key()));
         entries.map(move |it| EntryBody::new(&member, keys.version(), (it.key(), Some(it.value()))))
     });
     let entries = json_list(entries.take(limit.unwrap_or(usize::MAX)));

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
-use axum::Json;
 use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, State};
 use axum::response::Response;
@@ -21,6 +20,9 @@ use crate::openapi::Operation;
 use crate::patterns::Budget;
 use crate::response::{large_json, off_thread};
 use crate::routes::history::{self, IncidentBody, PathBody};
+#[cfg(feature = "catalog")]
+use crate::routes::services;
+use crate::service_events::ServiceEventBody;
 use crate::time::{millis, rfc3339};
 
 /// Maximum number of parameters. Each may be a regular expression to compile and match.
@@ -79,6 +81,13 @@ pub struct MemberDetailBody {
     pub missing: Option<String>,
     /// Incidents, the latest first.
     pub history: Vec<IncidentBody>,
+    /// The instances of its services. Those of a dead member are `critical`.
+    #[cfg(feature = "catalog")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub instances: Vec<services::InstanceBody>,
+    /// Changes of these instances, the latest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub service_history: Vec<ServiceEventBody>,
 }
 
 /// Contact with a member. Unknown values are `null`.
@@ -166,7 +175,7 @@ pub(crate) fn describe_member() -> Operation {
 pub(crate) async fn member(
     State(admin): Shared,
     name: Result<Path<String>, PathRejection>,
-) -> Result<Json<MemberDetailBody>, ApiError> {
+) -> Result<Response, ApiError> {
     let Path(name) = name?;
     let members = admin.node.members();
     let history = admin.node.history(name.as_str()).await?;
@@ -175,7 +184,7 @@ pub(crate) async fn member(
         Some(member) => {
             let is_own = name == members.local().name;
             let contact =
-                if is_own { Contact::default() } else { admin.node.contact(name).await? };
+                if is_own { Contact::default() } else { admin.node.contact(name.as_str()).await? };
             Some(member_body(member, contact, SystemTime::now()))
         }
         None if history.is_empty() && missing.is_none() => {
@@ -183,9 +192,16 @@ pub(crate) async fn member(
         }
         None => None,
     };
-    let agent = admin.node.name().to_owned();
-    let missing = missing.map(|address| address.to_string());
-    Ok(Json(MemberDetailBody { agent, member, missing, history: history::bodies(history) }))
+    large_json(move || MemberDetailBody {
+        agent: admin.node.name().to_owned(),
+        member,
+        missing: missing.map(|address| address.to_string()),
+        history: history::bodies(history),
+        #[cfg(feature = "catalog")]
+        instances: services::instances_of(&admin, &name),
+        service_history: admin.service_events.of(&name),
+    })
+    .await
 }
 
 fn filter_members(

@@ -18,6 +18,8 @@ pub mod keys;
 #[cfg(feature = "kv")]
 pub mod kv;
 pub mod leave;
+#[cfg(feature = "catalog")]
+pub mod maintenance;
 pub mod members;
 pub mod metadata;
 mod openapi;
@@ -108,6 +110,7 @@ fn catalog_routes() -> Vec<Route> {
             services::describe_maintenance,
         ),
         route(POST, "/v1/services/report", services::report, services::describe_report),
+        route(POST, "/v1/maintenance", maintenance::set, maintenance::describe),
         route(GET, "/v1/sd/prometheus", services::targets, services::describe_targets),
     ]
 }

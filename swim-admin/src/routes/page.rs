@@ -46,6 +46,7 @@ files! {
     "/web/events.js" SCRIPT "events.js",
     "/web/format.js" SCRIPT "format.js",
     "/web/headline.js" SCRIPT "headline.js",
+    "/web/instances.js" SCRIPT "instances.js",
     "/web/plot.js" SCRIPT "plot.js",
     "/web/route.js" SCRIPT "route.js",
     "/web/services.js" SCRIPT "services.js",

@@ -1,19 +1,18 @@
 //! `/v1/services`: registers the services of this agent, and lists those of all members.
 
-use std::sync::Arc;
-
 use axum::Json;
 use axum::extract::State;
-use axum::http::StatusCode;
+use axum::http::{StatusCode, Uri};
 use axum::response::Response;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_json::json;
 use swim_catalog::internal::{Listing, Listings};
 use swim_catalog::prometheus::Target;
-use swim_catalog::{Catalog, CatalogError, CheckState, Instance, Service};
+use swim_catalog::{Catalog, CatalogError, CheckState, Instance, InstanceInfo, Service, Status};
 use swim_cluster::internal::json::JsonText;
 
-use crate::body::{LargeBody, Parameters, RequestBody};
+use crate::body::{LargeBody, Parameters, RequestBody, parameters_with_list};
 use crate::openapi::Operation;
 use crate::response::{chunked_json, json_list, large_json};
 use crate::{Admin, ApiError, Shared};
@@ -25,22 +24,49 @@ const NOT_STORED: &str = "The data directory cannot be written. Nothing has chan
 const UNREAD: &str = "The service is unknown, and the stored ones cannot be read.";
 const OPEN: &str = "The outcome is open: the change applies if the disk completes its write. \
                     Repeating the request is safe.";
+pub(super) const BAD_REASON: &str = "The reason is too long, or is given without `on`.";
 
+/// Maximum number of tags in a selection. No instance has more.
+const MAX_TAGS: usize = 64;
 /// Maximum number of problems in a list of services.
 const MAX_PROBLEMS: usize = 100;
 
 /// An instance, with its checks if it is one of this agent.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
-#[schemars(rename = "ServiceInstance")]
+#[schemars(rename = "AnyServiceInstance")]
 pub struct InstanceBody {
     #[serde(flatten)]
-    pub instance: Arc<Instance>,
+    pub instance: InstanceInfo,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub checks: Vec<CheckState>,
     /// Why DNS and Consul's `passing` leave out this healthy instance: its host is `lossy`,
     /// `unreachable` or `flapping`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub avoided: Option<String>,
+}
+
+/// An instance with an IP address and a port.
+#[derive(JsonSchema)]
+#[expect(dead_code, reason = "it only describes such an `InstanceBody`, for generated clients")]
+struct ServiceInstance {
+    #[serde(flatten)]
+    instance: Instance,
+    /// Why the instance is not passing, if known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    reason: Option<String>,
+    /// Whether its whole host is in maintenance.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    host_maintenance: bool,
+    /// The name of the service as it was registered, if it has capitals.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    spelling: Option<String>,
+    /// Its checks, if it is an instance of this agent.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    checks: Vec<CheckState>,
+    /// Why DNS and Consul's `passing` leave out this healthy instance: its host is `lossy`,
+    /// `unreachable` or `flapping`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    avoided: Option<String>,
 }
 
 /// The number of instances of one service.
@@ -55,10 +81,18 @@ pub struct ServiceCount {
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "ServiceList")]
 pub struct ServicesBody {
-    /// The counts do not depend on `healthy` and `limit`.
+    /// The services on live members. The counts do not depend on `healthy`, `tag` and `limit`.
     pub services: Vec<ServiceCount>,
-    /// Sorted by service, member and ID.
+    /// The instances with an IP address and a port. Each list is sorted by service, member and ID.
+    #[schemars(with = "Vec<ServiceInstance>")]
     pub instances: Vec<InstanceBody>,
+    /// The instances with a host name, or without a port.
+    #[serde(default)]
+    pub other_instances: Vec<InstanceBody>,
+    /// The instances on dead members, of the services that have none on a live member. While
+    /// the agent is isolated, the other lists can have them too.
+    #[serde(default)]
+    pub lost: Vec<InstanceBody>,
     /// Whether the agent has fetched the services of the other members.
     pub synced: bool,
     /// Whether the agent is isolated. The list is then the one from before.
@@ -101,6 +135,9 @@ pub struct MaintenanceRequest {
     pub id: String,
     /// True takes the service out, and false puts it back.
     pub on: bool,
+    /// With `on`, a text of up to 512 bytes that all members show.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub reason: String,
 }
 
 /// Body of `POST /v1/services/report`.
@@ -111,6 +148,9 @@ pub struct ReportRequest {
     pub id: String,
     /// Whether the service is healthy.
     pub passing: bool,
+    /// With `passing`, gives the status `warning`. Clients still get the instance.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub warning: bool,
     /// A text for operators.
     #[serde(default)]
     pub output: String,
@@ -123,7 +163,7 @@ pub(crate) struct Selection {
     name: Option<String>,
     /// Selects the instances that are healthy, or those that are not.
     healthy: Option<bool>,
-    /// Maximum number of instances.
+    /// Maximum number of instances in each list.
     #[schemars(range(max = usize::MAX))]
     limit: Option<usize>,
 }
@@ -143,7 +183,7 @@ pub(crate) struct Targets {
     port: Option<u16>,
 }
 
-fn catalog(admin: &Admin) -> Result<&Catalog, ApiError> {
+pub(super) fn catalog(admin: &Admin) -> Result<&Catalog, ApiError> {
     admin
         .catalog
         .as_ref()
@@ -151,18 +191,22 @@ fn catalog(admin: &Admin) -> Result<&Catalog, ApiError> {
 }
 
 pub(crate) fn describe_list() -> Operation {
-    Operation::new("services", "listServices", "List the services of all live members")
+    let tags = json!({ "type": "array", "items": { "type": "string" }, "maxItems": MAX_TAGS });
+    Operation::new("services", "listServices", "List the services of all members")
         .query::<Selection>()
+        .parameter("query", "tag", "Tags that an instance must all have, in any case.", tags)
         .json::<ServicesBody>("The selected instances, and their counts by service.")
 }
 
-pub(crate) async fn list(
-    State(admin): Shared,
-    Parameters(Selection { name, healthy, limit }): Parameters<Selection>,
-) -> Result<Response, ApiError> {
+pub(crate) async fn list(State(admin): Shared, uri: Uri) -> Result<Response, ApiError> {
+    let (Selection { name, healthy, limit }, tags) = parameters_with_list(&uri, "tag")?;
+    if tags.len() > MAX_TAGS {
+        let message = format!("tag: {} tags exceed the maximum of {MAX_TAGS}", tags.len());
+        return Err(ApiError::bad_request(message));
+    }
     let catalog = catalog(&admin)?.clone();
     let (summary, found) = (catalog.summary(), catalog.listings(name.as_deref()));
-    let avoided = catalog.avoided(name.as_deref());
+    let lost = catalog.lost_listings(name.as_deref());
     let mut problems = catalog.storage_problems();
     problems.truncate(MAX_PROBLEMS);
     let count = |(name, all): (String, Listings)| ServiceCount {
@@ -170,24 +214,52 @@ pub(crate) async fn list(
         instances: all.iter().count(),
         healthy: all.iter().filter(|it| it.is_healthy()).count(),
     };
-    let body = move |listing: Listing| {
-        let instance = Arc::new(listing.instance()?);
-        let is_own = instance.member == admin.node.name();
-        let checks = if is_own { catalog.checks(&instance.id) } else { Vec::new() };
-        let avoided = avoided.get(&(instance.member.clone(), instance.id.clone()));
-        Some(InstanceBody { instance, checks, avoided: avoided.map(ToString::to_string) })
+    let is_selected = move |it: &Listing| {
+        healthy.is_none_or(|is| is == it.is_healthy()) && tags.iter().all(|tag| it.has_tag(tag))
     };
-    let selected = found.clone().filter(move |it| healthy.is_none_or(|is| is == it.is_healthy()));
+    let body = to_body(&admin, catalog, name.as_deref());
+    let list = |listings: Box<dyn Iterator<Item = Listing> + Send>| {
+        let selected = listings.filter(is_selected.clone()).take(limit.unwrap_or(usize::MAX));
+        json_list(selected.map(body.clone()))
+    };
     // The fields of `ServicesBody`.
     let fields = [
-        ("services", json_list(found.by_service().map(count))),
-        ("instances", json_list(selected.filter_map(body).take(limit.unwrap_or(usize::MAX)))),
+        ("services", json_list(found.clone().by_service().map(count))),
+        ("instances", list(Box::new(found.clone().filter(Listing::has_socket_address)))),
+        ("other_instances", list(Box::new(found.filter(|it| !it.has_socket_address())))),
+        ("lost", list(Box::new(lost))),
         ("synced", JsonText::raw(summary.synced.to_string())),
         ("stale", JsonText::raw(summary.stale.to_string())),
     ];
     let problems =
         (!problems.is_empty()).then(|| ("storage_problems", json_list(problems.into_iter())));
     chunked_json(JsonText::object(fields.into_iter().chain(problems))).await
+}
+
+/// Returns the function that makes the bodies for the instances of one service, or of all.
+fn to_body(
+    admin: &Admin,
+    catalog: Catalog,
+    service: Option<&str>,
+) -> impl Fn(Listing) -> InstanceBody + Clone + Send + use<> {
+    let (agent, avoided) = (admin.node.name().to_owned(), catalog.avoided(service));
+    move |listing| {
+        let instance = listing.info();
+        let is_own = instance.member == agent;
+        let checks = if is_own { catalog.checks(&instance.id) } else { Vec::new() };
+        let avoided = avoided.get(&(instance.member.clone(), instance.id.clone()));
+        InstanceBody { instance, checks, avoided: avoided.map(ToString::to_string) }
+    }
+}
+
+/// Returns the instances of a live or dead member. O(n) in all instances.
+pub(super) fn instances_of(admin: &Admin, member: &str) -> Vec<InstanceBody> {
+    let Some(catalog) = &admin.catalog else { return Vec::new() };
+    let of_member = |all: Listings| all.filter(|it| it.member() == member).collect::<Vec<_>>();
+    // An isolated agent keeps the instances of a dead member for its clients too.
+    let dead = of_member(catalog.dead_listings(None));
+    let shown = if dead.is_empty() { of_member(catalog.listings(None)) } else { dead };
+    shown.into_iter().map(to_body(admin, catalog.clone(), None)).collect()
 }
 
 pub(crate) fn describe_register() -> Operation {
@@ -238,36 +310,59 @@ pub(crate) fn describe_maintenance() -> Operation {
         .details("An instance in maintenance is not healthy, so clients do not use it.")
         .body::<MaintenanceRequest>()
         .json::<IdBody>("The change applies, even if it is not stored yet.")
+        .error(400, BAD_REASON)
         .error(404, UNKNOWN)
         .error(503, UNREAD)
 }
 
 pub(crate) async fn maintenance(
     State(admin): Shared,
-    RequestBody(MaintenanceRequest { id, on }): RequestBody<MaintenanceRequest>,
+    RequestBody(MaintenanceRequest { id, on, reason }): RequestBody<MaintenanceRequest>,
 ) -> Result<Json<IdBody>, ApiError> {
-    let not_stored = match catalog(&admin)?.set_maintenance(&id, on).await {
-        Ok(()) => None,
-        Err(CatalogError::NotStored(why)) => Some(why),
-        Err(error) => return Err(error.into()),
+    let result = match reason_to_start(on, &reason)? {
+        Some(reason) => catalog(&admin)?.start_maintenance(&id, reason).await,
+        None => catalog(&admin)?.set_maintenance(&id, false).await,
     };
-    Ok(Json(IdBody { id, not_stored }))
+    Ok(Json(IdBody { id, not_stored: not_stored(result)? }))
+}
+
+/// Returns the reason of a request that starts a maintenance, and `None` if it ends one.
+pub(super) fn reason_to_start(is_on: bool, reason: &str) -> Result<Option<&str>, ApiError> {
+    if !is_on && !reason.is_empty() {
+        return Err(ApiError::bad_request("reason: only the start of a maintenance has one"));
+    }
+    Ok(is_on.then_some(reason))
+}
+
+/// Returns why a change of maintenance is not stored, although it applies.
+pub(super) fn not_stored(result: Result<(), CatalogError>) -> Result<Option<String>, ApiError> {
+    match result {
+        Ok(()) => Ok(None),
+        Err(CatalogError::NotStored(why)) => Ok(Some(why)),
+        Err(error) => Err(error.into()),
+    }
 }
 
 pub(crate) fn describe_report() -> Operation {
     Operation::new("services", "reportHealth", "Report the result of a TTL check")
         .body::<ReportRequest>()
         .json::<IdBody>("The report is accepted.")
-        .error(400, "The service has no TTL check.")
+        .error(400, "The service has no TTL check, or `warning` is set without `passing`.")
         .error(404, UNKNOWN)
         .error(503, UNREAD)
 }
 
 pub(crate) async fn report(
     State(admin): Shared,
-    RequestBody(ReportRequest { id, passing, output }): RequestBody<ReportRequest>,
+    RequestBody(ReportRequest { id, passing, warning, output }): RequestBody<ReportRequest>,
 ) -> Result<Json<IdBody>, ApiError> {
-    catalog(&admin)?.report(&id, if passing { Ok(output) } else { Err(output) })?;
+    let status = match (passing, warning) {
+        (true, false) => Status::Passing,
+        (true, true) => Status::Warning,
+        (false, false) => Status::Critical,
+        (false, true) => return Err(ApiError::bad_request("warning: it needs passing to be true")),
+    };
+    catalog(&admin)?.report_status(&id, status, &output)?;
     Ok(Json(IdBody::new(id)))
 }
 

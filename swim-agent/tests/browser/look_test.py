@@ -88,6 +88,13 @@ class Looks(PageTest):
         a, *others = self.cluster("a", "b", "c", "d" * 200)
         self.open(a)
         until("all members are rows", lambda: len(self.rows()) == 4)
+        # Services in all colours, with texts that are too long for any screen.
+        others[2].swim("service", "add", "s" * 200, f"--id={'i' * 128}", f"--tag={'t' * 500}", "--check-ttl=1h")
+        others[2].swim("service", "warn", "i" * 128, f"--output={'o' * 500}")
+        a.swim("service", "add", "db", "--port=1", f"--address={'h' * 60}.example")
+        a.swim("service", "add", "old", "--port=1")
+        a.swim("service", "maintenance", "old", "on", "--reason=replaced")
+        until("the services are there", lambda: all(word in self.text("#services") for word in ["ooo", "replaced"]))
         others[0].end()
         others[1].swim("leave")
         long = "x" * 150

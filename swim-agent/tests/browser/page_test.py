@@ -137,22 +137,6 @@ class Members(PageTest):
         until("it has died", lambda: "died" in (self.text("#detail .history") or "") and "dead" in self.text("#detail dl"))
         self.assertIn("suspected", self.text("#detail .history"))
 
-    def test_services_show_their_failing_checks_as_text(self):
-        a = self.agent("a")
-        self.open(a)
-        self.until_rows("a:alive")
-        self.assertFalse(self.one("#services").is_displayed())
-        a.swim("service", "add", "web", "--port=80", "--id=<b>1</b>", "--check-ttl=1h")
-        a.swim("service", "fail", "<b>1</b>", "--output=<i>full</i>")
-        line = "<b>1</b> on a at 127.0.0.1:80: critical (ttl: <i>full</i>)"
-        until("it is listed", lambda: self.text("#service-trouble") == line)
-        self.assertEqual(self.text("#service-list"), "web: 0 of 1 healthy")
-        self.until_headline("failure", "1 service instance failing")
-        self.picture("services")
-        a.swim("service", "pass", "<b>1</b>")
-        until("it has recovered", lambda: self.text("#service-list") == "web: 1 of 1 healthy")
-        self.until_headline("ok", "This agent is the only live member")
-
     def test_dead_member_is_first_and_in_the_headline(self) -> None:
         a, b, _, d = self.cluster("a", "b", "c", "d")
         self.open(a)

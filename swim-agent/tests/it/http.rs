@@ -337,7 +337,11 @@ fn events(agent: &Agent) -> Result<impl Read + use<>, u16> {
     stream(agent, "/v1/events", &[])
 }
 
-fn stream(agent: &Agent, path: &str, headers: &[(&str, &str)]) -> Result<impl Read + use<>, u16> {
+pub(crate) fn stream(
+    agent: &Agent,
+    path: &str,
+    headers: &[(&str, &str)],
+) -> Result<impl Read + use<>, u16> {
     let config = ureq::Agent::config_builder().http_status_as_error(false).proxy(None).build();
     let mut request = config.new_agent().get(format!("http://{}{path}", agent.http));
     for (name, value) in headers {
@@ -363,7 +367,7 @@ fn event_stream_contains_json() {
 }
 
 /// Reads the first `count` events of a stream and returns their IDs and data.
-fn read(reader: impl Read, count: usize) -> Vec<(String, Value)> {
+pub(crate) fn read(reader: impl Read, count: usize) -> Vec<(String, Value)> {
     let mut data = Value::Null;
     let lines = BufReader::new(reader).lines().map(Result::unwrap);
     let events = lines.filter_map(|line| {

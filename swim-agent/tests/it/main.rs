@@ -43,6 +43,8 @@ mod quic;
 mod reload;
 mod round_trip;
 #[cfg(feature = "catalog")]
+mod service_screens;
+#[cfg(feature = "catalog")]
 mod services;
 mod shortages;
 mod start;

@@ -54,9 +54,8 @@ fn services_reach_other_agents_and_their_handlers() {
     assert_eq!(statuses(&a), ["db passing", "web critical"]);
     assert_eq!(a.get("/v1/info")["services"]["failing"], 1);
     assert!(b.ok(&["services", "web"]).contains(r"critical  v2    ttl: disk\u{1b} full"));
-    assert!(
-        !a.ok(&["services"]).contains("disk") && !a.ok(&["services", "--healthy"]).contains("web")
-    );
+    assert!(a.ok(&["services"]).contains("ttl: disk"));
+    assert!(!a.ok(&["services", "--healthy"]).contains("web"));
     until("a has synced", || a.get("/v1/services")["synced"] == true);
     let targets = a.get("/v1/sd/prometheus");
     assert_eq!(

@@ -318,6 +318,22 @@ fn fake_idle_agent(info: String, members: String) -> String {
 }
 
 #[test]
+#[cfg(feature = "catalog")]
+fn failing_service_is_on_the_first_screen() {
+    let [a, b] = Agent::group(["a", "b"], &[]);
+    b.ok(&["service", "add", "shop", "--port=80", "--tag=v\u{202e}2", "--check-ttl=1h"]);
+    let mut screen = Screen::top(&a, (100, 24));
+    screen.until("starting");
+    b.ok(&["service", "fail", "shop", "--output=disk full"]);
+    screen.until(r"critical  v\u{202e}2  ttl: disk full");
+    screen.until("shop on b  starting -> critical");
+    screen.press("v\r");
+    screen.until("critical     shop  127.0.0.1:80");
+    screen.press("q");
+    assert!(screen.ended().success());
+}
+
+#[test]
 fn interrupted_stream_resumes_after_the_last_event() {
     let info = Agent::start("n1", &[]).ok(&["info", "--format", "json"]);
     // Three equal events within a millisecond. The stream breaks off before the end of the third.
@@ -328,8 +344,8 @@ fn interrupted_stream_resumes_after_the_last_event() {
     let address = fake_agent(move |path, last| match (path, last) {
         ("/v1/info", _) => info.clone(),
         ("/v1/members", _) => members(1),
-        ("/v1/events?backlog=100", None) => parts[0].clone(),
-        ("/v1/events?backlog=100", Some("1a-1")) => parts[1].clone(),
+        ("/v1/events?backlog=100&services=true", None) => parts[0].clone(),
+        ("/v1/events?backlog=100&services=true", Some("1a-1")) => parts[1].clone(),
         _ => String::new(),
     });
     let mut screen =

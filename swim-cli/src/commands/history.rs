@@ -1,11 +1,28 @@
 //! Incidents of a member as text.
 
+use std::cmp::Reverse;
 use std::fmt::Write as _;
 
 use swim_admin::routes::history::{IncidentBody, ProbeBody};
+use swim_admin::routes::members::MemberDetailBody;
 use swim_cluster::Reason;
 
 use crate::output;
+
+/// Formats the incidents of a member and the changes of its instances, the latest first. Each has
+/// the word that gives its colour.
+pub(crate) fn of_member(body: &MemberDetailBody) -> Vec<(&str, String)> {
+    let incidents = body.history.iter().map(|it| (&it.time, &it.kind, lines(it, &body.agent)));
+    let changes = body.service_history.iter().map(|event| {
+        let (time, age) = (output::printable(&event.time), output::age_of_ms(event.age_ms));
+        let (style, change) = (output::style(&event.status), output::instance::change(event));
+        let text = format!("  {time}  {age:>7} ago  {style}service{style:#}       {change}\n");
+        (&event.time, &event.status, text)
+    });
+    let mut all: Vec<_> = changes.chain(incidents).collect();
+    all.sort_by_key(|(time, ..)| Reverse(*time));
+    all.into_iter().map(|(_, word, text)| (word.as_str(), text)).collect()
+}
 
 /// Formats an incident that `agent` recorded. A second line describes the probe, or names the agent
 /// that has the details of the probe.

@@ -13,13 +13,14 @@ use crate::client::{Client, address};
 use crate::commands::history;
 use crate::output;
 use crate::output::failure::Failure;
+use crate::output::instance::InstanceText;
 use crate::output::trouble;
 
 /// Show the problems of the cluster and the state of the agent, or the state of one member.
 #[derive(clap::Args)]
 pub struct Args {
-    /// Name of a member: shows its state, the paths to it, and its history of suspicions and
-    /// probes.
+    /// Name of a member: shows its state, the paths to it, its services, and the history of
+    /// all these.
     #[arg(value_name = "NAME", value_parser = address::member_name)]
     name: Option<String>,
     /// Add a description to each value.
@@ -61,13 +62,19 @@ fn member_text(body: &MemberDetailBody) -> String {
     } else {
         text.push_str("no longer a member\n");
     }
+    let instances = InstanceText::of_member(body);
+    if !instances.is_empty() {
+        text.push_str("services\n");
+    }
+    for instance in instances {
+        let _ = writeln!(text, "  {}", instance.line());
+    }
     text.push_str("history\n");
-    if body.history.is_empty() {
+    let history = history::of_member(body);
+    if history.is_empty() {
         text.push_str("  no events\n");
     }
-    for incident in &body.history {
-        text.push_str(&history::lines(incident, &body.agent));
-    }
+    text.extend(history.into_iter().map(|(_, lines)| lines));
     text.trim_end().to_owned()
 }
 
@@ -103,9 +110,10 @@ fn watch(info: &InfoBody) -> String {
 /// Describes the catalog in one line.
 #[cfg(feature = "catalog")]
 pub(crate) fn services(summary: swim_catalog::Summary) -> String {
-    let swim_catalog::Summary { services, instances, failing, stale, .. } = summary;
+    let swim_catalog::Summary { services, instances, failing, lost, stale, .. } = summary;
     let age = if stale { " (old: the agent is isolated)" } else { "" };
-    format!("{services}, with {failing} of {instances} instances failing{age}")
+    let lost = if lost > 0 { format!(", and {lost} without a live member") } else { String::new() };
+    format!("{services}, with {failing} of {instances} instances failing{lost}{age}")
 }
 
 fn missing_members(missing: &MissingBody) -> String {
@@ -146,6 +154,8 @@ fn fields(info: &InfoBody) -> Vec<(&'static str, &'static str, String)> {
         ("members", "members", members),
         #[cfg(feature = "catalog")]
         ("services", "services", info.services.map_or("none".to_owned(), services)),
+        #[cfg(feature = "catalog")]
+        ("maintenance", "maintenance", super::maintenance::state(info.maintenance.as_deref())),
         ("members in table", "members_held", info.members_held.to_string()),
         ("member limit", "max_members", member_limit(info)),
         ("allowed networks", "allow", list_or(&info.allow, ", ", "all")),
@@ -231,7 +241,7 @@ fn member_limit(info: &InfoBody) -> String {
 /// The description of the first line. The agent sends none, because the line is not a field of
 /// its answer.
 const PROBLEMS_DESCRIPTION: &str = "Summary of the lines below: dead, suspect or missing members, \
-    failing service checks, and an agent that is isolated or not ready.";
+    failing services, and an agent that is isolated, in maintenance or not ready.";
 
 fn problems(info: &InfoBody) -> String {
     let texts: Vec<_> = trouble::problems(info).into_iter().map(|problem| problem.text).collect();

@@ -13,6 +13,8 @@ mod keygen;
 mod keys;
 mod kv;
 mod leave;
+#[cfg(feature = "catalog")]
+mod maintenance;
 mod man_pages;
 mod members;
 pub mod meta;
@@ -53,6 +55,8 @@ pub enum Command {
     Service(service::Args),
     #[cfg(feature = "catalog")]
     Services(services::Args),
+    #[cfg(feature = "catalog")]
+    Maintenance(maintenance::Args),
     Monitor(monitor::Args),
     Top(top::Args),
     Completions(completions::Args),
@@ -83,6 +87,8 @@ pub fn run(command: Command, program: fn() -> clap::Command) -> Result<(), Failu
         Command::Service(args) => service::run(&args),
         #[cfg(feature = "catalog")]
         Command::Services(args) => services::run(&args),
+        #[cfg(feature = "catalog")]
+        Command::Maintenance(args) => maintenance::run(&args),
         Command::Monitor(args) => monitor::run(&args),
         Command::Top(args) => top::run(&args),
         Command::Completions(args) => completions::run(&args, program()),

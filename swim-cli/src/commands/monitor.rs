@@ -1,17 +1,18 @@
-//! `swim monitor`: prints member events and user events as they arrive.
+//! `swim monitor`: prints the events of members, users and services as they arrive.
 
 use std::collections::BTreeMap;
 
 use swim_admin::routes::events::{EventBody, StreamBody, UserEventBody};
 use swim_admin::routes::info::InfoBody;
+use swim_admin::service_events::ServiceEventBody;
 use swim_cluster::EventStream;
 
-use crate::client::Client;
+use crate::client::{Client, Format, Lines};
 use crate::commands::event;
 use crate::output;
 use crate::output::failure::{self, Failure};
 
-/// Print member events and user events as they arrive, until Ctrl-C.
+/// Print the events of members, users and services as they arrive, until Ctrl-C.
 #[derive(clap::Args)]
 pub struct Args {
     #[command(flatten)]
@@ -19,18 +20,41 @@ pub struct Args {
     /// Number of past events to print first, 0 to 512.
     #[arg(long, value_name = "N", default_value_t = 20, value_parser = clap::value_parser!(u16).range(0..=EventStream::KEPT as i64))]
     backlog: u16,
+    /// Include the events of services in JSON. The text always has them.
+    #[arg(long)]
+    services: bool,
 }
 
 /// Prints events until Ctrl-C, or until the agent stops, which is a failure.
 pub(crate) fn run(args: &Args) -> Result<(), Failure> {
     let client = &args.client;
     let info: InfoBody = client.get("/v1/info", &[])?.parse()?;
-    let lines = client.get_lines("/v1/events", &[("backlog", args.backlog.to_string())], None)?;
+    // A script may not expect further kinds of events.
+    let with_services = args.services || client.format == Format::Table;
+    let lines = open_stream(client, args.backlog, with_services, None)?;
     // The stream is open, so no later event is missed. The message goes to standard error, because
     // standard output is only for events.
     let name = output::printable(&info.name);
     failure::print_stderr(&format!("watching {name} at {}", client.http_addr));
     client.print_events(lines, to_text)
+}
+
+/// Opens the agent's event stream. It lacks services if the agent is of an older release.
+pub(crate) fn open_stream<'a>(
+    client: &'a Client,
+    backlog: u16,
+    with_services: bool,
+    last_id: Option<&str>,
+) -> Result<impl Lines + use<'a>, Failure> {
+    let query = [("backlog", backlog.to_string()), ("services", "true".to_owned())];
+    if with_services {
+        match client.get_lines("/v1/events", &query, last_id) {
+            // The agent has rejected the request.
+            Err(Failure::Failed(_)) => {}
+            result => return result,
+        }
+    }
+    client.get_lines("/v1/events", &query[..1], last_id)
 }
 
 /// Formats an event as one coloured line.
@@ -41,6 +65,7 @@ pub(crate) fn to_text(data: &str) -> Result<String, Failure> {
     Ok(match body {
         StreamBody::Event(event) => event_line(&event),
         StreamBody::User(event) => user_event_line(&event),
+        StreamBody::Service(event) => service_event_line(&event),
         StreamBody::Missed(missed) => {
             let style = output::style("missed");
             format!("{style}missed{style:#} {} events: read faster", missed.missed)
@@ -59,6 +84,11 @@ fn user_event_line(event: &UserEventBody) -> String {
         payload = event::shortened_payload(&event.payload),
     );
     line.trim_end().to_owned()
+}
+
+fn service_event_line(event: &ServiceEventBody) -> String {
+    let (time, style) = (output::printable(&event.time), output::style(&event.status));
+    format!("{time}  {style}service{style:#}    {}", output::instance::change(event))
 }
 
 fn event_line(event: &EventBody) -> String {

@@ -1,19 +1,19 @@
 //! `swim service`: changes the services of this agent.
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
 use std::path::{self, PathBuf};
 use std::time::Duration;
 
-use clap::{ArgGroup, Subcommand, ValueEnum};
+use clap::{ArgGroup, Subcommand};
 use swim_admin::routes::services::{IdBody, MaintenanceRequest, ReportRequest};
-use swim_catalog::{Check, Service};
+use swim_catalog::{Check, Service, Status};
 use swim_cluster::internal::{duration, file, home};
 
 use crate::client::Client;
+use crate::commands::maintenance::{Switch, warn_if_not_stored};
 use crate::commands::{meta, services};
 use crate::output;
-use crate::output::failure::{self, Failure};
+use crate::output::failure::Failure;
 
 /// Add, remove and list services. Changes apply to this agent.
 #[derive(clap::Args)]
@@ -35,16 +35,21 @@ enum ServiceCommand {
     /// List the instances on all members, as `swim services` does.
     #[command(alias = "ls")]
     List(services::Selection),
-    /// Take a service out of all answers, or put it back.
+    /// Take a service out of all answers, or put it back. `swim maintenance` does that for all.
     Maintenance {
         #[command(flatten)]
         service: Id,
         /// `on` takes it out.
         #[arg(value_enum)]
         switch: Switch,
+        /// A text that all members show.
+        #[arg(long, value_name = "TEXT")]
+        reason: Option<String>,
     },
     /// Renew the TTL check of a service.
     Pass(Report),
+    /// Renew the TTL check of a service with a warning. Clients still get the instance.
+    Warn(Report),
     /// Let the TTL check of a service fail.
     Fail(Report),
 }
@@ -55,17 +60,11 @@ struct Id {
     id: String,
 }
 
-#[derive(Clone, Copy, PartialEq, ValueEnum)]
-enum Switch {
-    On,
-    Off,
-}
-
 #[derive(clap::Args)]
 struct Report {
     #[command(flatten)]
     service: Id,
-    /// A text for `swim services` on this agent.
+    /// A text for operators. All members show the start of that of a failure.
     #[arg(long, value_name = "TEXT")]
     output: Option<String>,
 }
@@ -73,17 +72,17 @@ struct Report {
 #[derive(clap::Args)]
 #[command(group = ArgGroup::new("check").multiple(true))]
 struct Definition {
-    /// A DNS label: letters, digits and inner hyphens.
+    /// Letters, digits and `-_.:/@`. A name without the last four suits DNS best.
     name: String,
-    /// Port of the service.
+    /// Port of the service. Without one, it has no SRV record.
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..))]
-    port: u16,
+    port: Option<u16>,
     /// Distinguishes several instances on this agent [default: the name].
     #[arg(long)]
     id: Option<String>,
-    /// Address of the service [default: the advertised one of the agent].
-    #[arg(long, value_name = "IP")]
-    address: Option<IpAddr>,
+    /// IP address or host name of the service [default: the advertised one of the agent].
+    #[arg(long, value_name = "HOST")]
+    address: Option<String>,
     /// Tag, as in TAG.NAME.service.swim; may be given several times.
     #[arg(long)]
     tag: Vec<String>,
@@ -114,6 +113,12 @@ struct Definition {
     /// Successes in a row after which a check passes [default: 1].
     #[arg(long, value_name = "N", requires = "check")]
     check_successes: Option<u8>,
+    /// Remove the service when a check has been critical for this long.
+    #[arg(long, value_name = "TIME", requires = "check", value_parser = duration::parse)]
+    check_remove_after: Option<Duration>,
+    /// Name that the certificate of an HTTPS check must have [default: the host of the URL].
+    #[arg(long, value_name = "NAME", requires = "check_http")]
+    check_tls_server_name: Option<String>,
     /// Accept any certificate in an HTTPS check.
     #[arg(long, requires = "check_http")]
     check_tls_skip_verify: bool,
@@ -123,6 +128,9 @@ struct Definition {
     /// Method of the HTTP check [default: GET].
     #[arg(long, value_name = "METHOD", requires = "check_http")]
     check_method: Option<String>,
+    /// Body of the request of the HTTP check.
+    #[arg(long, value_name = "TEXT", requires = "check_http")]
+    check_body: Option<String>,
     /// Header of the HTTP check; may be given several times. For secrets, @FILE reads one from each
     /// line.
     #[arg(long, value_name = "NAME: VALUE", requires = "check_http")]
@@ -134,8 +142,14 @@ struct Definition {
 
 impl Definition {
     fn service(&self) -> Result<Service, String> {
-        let mut service = Service::new(&self.name, self.port);
-        (service.id, service.address) = (self.id.clone(), self.address);
+        let mut service = match self.port {
+            Some(port) => Service::new(&self.name, port),
+            None => Service::without_port(&self.name),
+        };
+        service.id.clone_from(&self.id);
+        if let Some(address) = &self.address {
+            service.set_address(address);
+        }
         (service.tags, service.weight) = (self.tag.clone(), self.weight);
         service.metadata = self.meta.iter().cloned().collect();
         let tcp = self.check_tcp.as_ref().map(Check::tcp);
@@ -143,6 +157,7 @@ impl Definition {
         for mut check in checks.into_iter().flatten() {
             (check.interval, check.timeout) = (self.check_interval, self.check_timeout);
             (check.failures, check.successes) = (self.check_failures, self.check_successes);
+            check.remove_after = self.check_remove_after;
             service.checks.push(check);
         }
         service.validate().map_err(|error| error.to_string())?;
@@ -155,6 +170,8 @@ impl Definition {
         check.tls_skip_verify = self.check_tls_skip_verify;
         check.follow_redirects = self.check_follow_redirects;
         check.method.clone_from(&self.check_method);
+        check.body.clone_from(&self.check_body);
+        check.tls_server_name.clone_from(&self.check_tls_server_name);
         check.headers =
             headers(&self.check_header).map_err(|why| format!("--check-header: {why}"))?;
         if let Some(file) = &self.check_tls_ca_file {
@@ -192,9 +209,10 @@ fn headers(arguments: &[String]) -> Result<BTreeMap<String, String>, String> {
 
 pub(crate) fn run(args: &Args) -> Result<(), Failure> {
     let client = &args.client;
-    let report = |Report { service, output }: &Report, passing| {
+    let report = |Report { service, output }: &Report, status| {
         let (id, output) = (service.id.clone(), output.clone().unwrap_or_default());
-        client.post("/v1/services/report", &ReportRequest { id, passing, output })
+        let (passing, warning) = (status != Status::Critical, status == Status::Warning);
+        client.post("/v1/services/report", &ReportRequest { id, passing, warning, output })
     };
     let (answer, done) = match &args.command {
         ServiceCommand::Add(definition) => {
@@ -203,24 +221,18 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
         }
         ServiceCommand::Rm(Id { id }) => return services::remove(id, &args.client),
         ServiceCommand::List(selection) => return services::list(selection, &args.client),
-        ServiceCommand::Maintenance { service, switch } => {
-            let request = MaintenanceRequest { id: service.id.clone(), on: *switch == Switch::On };
-            let done =
-                if request.on { "began the maintenance of" } else { "ended the maintenance of" };
-            (client.post("/v1/services/maintenance", &request), done)
+        ServiceCommand::Maintenance { service, switch, reason } => {
+            let (on, reason) = switch.with_reason(reason.as_deref())?;
+            let request = MaintenanceRequest { id: service.id.clone(), on, reason };
+            (client.post("/v1/services/maintenance", &request), switch.done())
         }
-        ServiceCommand::Pass(passed) => (report(passed, true), "reported a success of"),
-        ServiceCommand::Fail(failed) => (report(failed, false), "reported a failure of"),
+        ServiceCommand::Pass(passed) => (report(passed, Status::Passing), "reported a success of"),
+        ServiceCommand::Warn(warned) => (report(warned, Status::Warning), "reported a warning of"),
+        ServiceCommand::Fail(failed) => (report(failed, Status::Critical), "reported a failure of"),
     };
     let text = |body: &IdBody| format!("{done} {}", output::printable(&body.id));
     let answer = answer?;
     answer.print(text)?;
-    if let Some(why) = answer.parse::<IdBody>()?.not_stored {
-        let why = output::printable(&why);
-        failure::print_stderr(&format!(
-            "warning: changed, but not stored yet: {why}. The agent tries again, and loses the \
-             change if it restarts before that succeeds"
-        ));
-    }
+    warn_if_not_stored(answer.parse::<IdBody>()?.not_stored);
     Ok(())
 }

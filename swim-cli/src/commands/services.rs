@@ -1,10 +1,10 @@
-//! `swim services`: lists the instances on all live members.
+//! `swim services`: lists the instances on all members.
 
-use swim_admin::routes::services::{IdBody, InstanceBody, ServicesBody};
-use swim_catalog::Status;
+use swim_admin::routes::services::{IdBody, ServicesBody};
 
 use crate::client::Client;
 use crate::output::failure::{self, Failure};
+use crate::output::instance::{InstanceText, shortened_reason};
 use crate::output::{self, printable};
 
 /// List the instances of services on all members, with their health.
@@ -22,17 +22,20 @@ pub struct Args {
     client: Client,
 }
 
-#[derive(clap::Args)]
+#[derive(Clone, clap::Args)]
 pub(crate) struct Selection {
     /// Only the instances of this service.
     name: Option<String>,
     /// Only instances whose checks pass.
     #[arg(long)]
     healthy: bool,
+    /// Only instances with this tag; may be given several times.
+    #[arg(long)]
+    tag: Vec<String>,
 }
 
 pub(crate) fn run(Args { selection, object, client }: &Args) -> Result<(), Failure> {
-    let all = Selection { name: object.clone(), healthy: selection.healthy };
+    let all = Selection { name: object.clone(), ..selection.clone() };
     match (selection.name.as_deref(), object) {
         (Some(verb @ ("list" | "ls")), None) if exists(verb, client)? => {
             failure::print_stderr(&format!("{verb} is a service here; `swim services` lists all"));
@@ -52,19 +55,25 @@ const TO_CHANGE: &str = "`swim service add` and `swim service rm` change service
 
 fn exists(name: &str, client: &Client) -> Result<bool, Failure> {
     let answer = client.get("/v1/services", &[("name", name.to_owned())])?;
-    Ok(!answer.parse::<ServicesBody>()?.instances.is_empty())
+    Ok(has_service(&answer.parse()?))
+}
+
+/// Returns whether the service that a request has named exists.
+fn has_service(body: &ServicesBody) -> bool {
+    !body.services.is_empty() || !body.lost.is_empty()
 }
 
 pub(crate) fn list(
-    Selection { name, healthy }: &Selection,
+    Selection { name, healthy, tag }: &Selection,
     client: &Client,
 ) -> Result<(), Failure> {
     let mut query = Vec::from_iter(name.clone().map(|name| ("name", name)));
     query.extend(healthy.then(|| ("healthy", "true".to_owned())));
+    query.extend(tag.iter().map(|tag| ("tag", tag.clone())));
     client.get("/v1/services", &query)?.print(|body: &ServicesBody| {
         // Consul's `services register` would otherwise look like a success.
         if let Some(name) = name
-            && body.services.iter().all(|service| !service.name.eq_ignore_ascii_case(name))
+            && !has_service(body)
         {
             failure::print_stderr(&format!("no service is named {name:?}; {TO_CHANGE}"));
         }
@@ -87,44 +96,11 @@ fn to_text(body: &ServicesBody) -> String {
         failure::print_stderr(&format!("warning: {}", printable(problem)));
     }
     let header = ["SERVICE", "ID", "MEMBER", "ADDRESS", "STATUS", "TAGS", "FAILURE"];
-    output::table(header, body.instances.iter().map(row).collect())
+    output::table(header, InstanceText::of_services(body).into_iter().map(row).collect())
 }
 
-fn row(InstanceBody { instance, checks, avoided }: &InstanceBody) -> [String; 7] {
-    let failed = checks.iter().find(|check| check.status == Status::Critical);
-    let failure = failed.map(|check| format!("{}: {}", check.kind, check.output));
-    let failure = failure.or_else(|| avoided.as_deref().map(explain_avoidance));
-    [
-        printable(&instance.service).into_owned(),
-        output::shortened(&instance.id),
-        output::shortened(&instance.member),
-        instance.address.to_string(),
-        instance.status.to_string(),
-        printable(&instance.tags.join(",")).into_owned(),
-        printable(&failure.unwrap_or_default()).into_owned(),
-    ]
-}
-
-fn explain_avoidance(reason: &str) -> String {
-    let why = match reason {
-        "lossy" => "its host loses many packets",
-        "unreachable" => "this agent does not reach its host directly",
-        "flapping" => "its host has failed repeatedly",
-        other => other,
-    };
-    format!("avoided: {why}")
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn avoided_instance_shows_its_reason() {
-        let body = r#"{"service":"web","id":"web","member":"b","member_address":"10.0.0.2",
-            "address":"10.0.0.2:80","tags":[],"metadata":{},"weight":1,"status":"passing",
-            "avoided":"lossy"}"#;
-        let [.., status, _, failure] = row(&serde_json::from_str(body).unwrap());
-        assert_eq!([status, failure], ["passing", "avoided: its host loses many packets"]);
-    }
+fn row(instance: InstanceText) -> [String; 7] {
+    let InstanceText { service, id, member, address, status, tags, reason } = instance;
+    let (id, member) = (output::shortened(&id), output::shortened(&member));
+    [service, id, member, address, status, tags, shortened_reason(&reason)]
 }

@@ -1,6 +1,7 @@
 //! Prints tables, ages and escaped text.
 
 pub mod failure;
+pub(crate) mod instance;
 pub mod log_line;
 pub(crate) mod member;
 pub mod secrets;
@@ -117,10 +118,10 @@ pub(crate) fn pairs<'a>(pairs: impl IntoIterator<Item = (&'a String, &'a String)
 /// Returns the colour of a state or of a kind of event.
 pub(crate) fn style(state_or_kind: &str) -> Style {
     let color = match state_or_kind {
-        "alive" | "joined" | "refuted" => AnsiColor::Green,
-        "suspect" | "suspected" | "probe_failed" => AnsiColor::Yellow,
-        "dead" | "died" | "conflict" | "missed" => AnsiColor::Red,
-        "left" | "forgotten" => AnsiColor::BrightBlack,
+        "alive" | "joined" | "refuted" | "passing" => AnsiColor::Green,
+        "suspect" | "suspected" | "probe_failed" | "warning" | "starting" => AnsiColor::Yellow,
+        "dead" | "died" | "conflict" | "missed" | "critical" => AnsiColor::Red,
+        "left" | "forgotten" | "gone" => AnsiColor::BrightBlack,
         _ => AnsiColor::Cyan,
     };
     color.on_default()

@@ -38,6 +38,10 @@ pub(crate) fn problems(info: &InfoBody) -> Vec<Problem> {
         problems.push(failure(format!("{} dead", count(info.members.dead, "member"))));
     }
     #[cfg(feature = "catalog")]
+    if let Some(summary) = info.services.filter(|summary| summary.lost > 0) {
+        problems.push(failure(format!("{} without a live member", count(summary.lost, "service"))));
+    }
+    #[cfg(feature = "catalog")]
     if let Some(summary) = info.services.filter(|summary| summary.failing > 0) {
         problems.push(failure(format!("{} failing", count(summary.failing, "service instance"))));
     }
@@ -51,6 +55,10 @@ pub(crate) fn problems(info: &InfoBody) -> Vec<Problem> {
     }
     if info.members_missing.count > 0 {
         problems.push(warning(format!("{} missing", count(info.members_missing.count, "member"))));
+    }
+    #[cfg(feature = "catalog")]
+    if info.maintenance.is_some() {
+        problems.push(warning("this host is in maintenance".to_owned()));
     }
     if info.unready.is_some() {
         problems.push(warning("this agent is not ready".to_owned()));

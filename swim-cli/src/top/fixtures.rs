@@ -4,6 +4,7 @@ use serde_json::json;
 use swim_admin::routes::info::InfoBody;
 use swim_admin::routes::members::MembersBody;
 
+use crate::output::instance::InstanceText;
 use crate::top::state::TopState;
 
 /// Returns the state of an agent with this uptime and this number of sent datagrams.
@@ -37,6 +38,14 @@ pub(crate) fn members(of: &[(&str, &str)]) -> MembersBody {
     };
     let members: Vec<_> = of.iter().enumerate().map(member).collect();
     serde_json::from_value(json!({ "members": members })).unwrap()
+}
+
+/// Returns an instance. It has a reason if it is critical.
+pub(crate) fn instance(service: &str, member: &str, status: &str) -> InstanceText {
+    let reason = if status == "critical" { "http: HTTP 500" } else { "" };
+    let [service, id, member, address, status, tags, reason] =
+        [service, service, member, "127.0.0.1:80", status, "v2,eu", reason].map(str::to_owned);
+    InstanceText { service, id, member, address, status, tags, reason }
 }
 
 /// Returns a state with four members.

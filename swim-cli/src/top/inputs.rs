@@ -16,6 +16,7 @@ use swim_admin::routes::members::MembersBody;
 use crate::client::Client;
 use crate::commands::{info, monitor};
 use crate::output::failure::{Failure, cannot};
+use crate::output::instance::InstanceText;
 use crate::signals::{Hangups, Signals};
 use crate::top::state::MemberDetails;
 
@@ -24,8 +25,8 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Minimum pause after a request, as a multiple of its duration. Requests take longer in a huge
 /// cluster.
 const PAUSE_FACTOR: u32 = 4;
-/// Requests up to 100 past events, and all new events.
-const EVENTS_PATH: &str = "/v1/events?backlog=100";
+/// Number of past events to show.
+const BACKLOG: u16 = 100;
 /// Time limit for restoring the terminal after a signal.
 const RESTORE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum number of waiting inputs. When the queue is full, the agent's stream is delayed and
@@ -36,6 +37,9 @@ const QUEUE_SIZE: usize = 1024;
 pub(crate) enum Input {
     /// The agent answered.
     Answer(Box<(InfoBody, MembersBody)>),
+    /// The instances of all services.
+    #[cfg_attr(not(feature = "catalog"), expect(dead_code, reason = "none are requested"))]
+    Instances(Vec<InstanceText>),
     /// The agent did not answer.
     Error(String),
     /// The details of the member with this name, or the error.
@@ -64,6 +68,12 @@ pub(crate) fn start(client: Client) -> Result<Inputs, Failure> {
     let state_client = client.clone();
     let inputs = sender.clone();
     spawn("state", move || while inputs.send(poll_state(&state_client)).is_ok() {})?;
+
+    #[cfg(feature = "catalog")]
+    {
+        let (client, inputs) = (client.clone(), sender.clone());
+        spawn("services", move || while forward_instances(&client, &inputs).is_ok() {})?;
+    }
 
     let details_client = client.clone();
     let inputs = sender.clone();
@@ -98,6 +108,18 @@ fn poll_state(client: &Client) -> Input {
     };
     thread::sleep(POLL_INTERVAL.max(start.elapsed() * PAUSE_FACTOR));
     input
+}
+
+/// Forwards the instances of all services, then pauses.
+#[cfg(feature = "catalog")]
+fn forward_instances(client: &Client, inputs: &SyncSender<Input>) -> Result<(), SendError<Input>> {
+    let start = Instant::now();
+    // The agent may have no catalog. If it does not answer, `poll_state` reports that.
+    if let Ok(body) = client.get("/v1/services", &[]).and_then(|body| body.parse()) {
+        inputs.send(Input::Instances(InstanceText::of_services(&body)))?;
+    }
+    thread::sleep(POLL_INTERVAL.max(start.elapsed() * PAUSE_FACTOR));
+    Ok(())
 }
 
 /// Requests the state of the agent and its members.
@@ -147,7 +169,9 @@ fn forward_events(
     last_id: &mut Option<String>,
     inputs: &SyncSender<Input>,
 ) -> Result<(), SendError<Input>> {
-    let Ok(lines) = client.get_lines(EVENTS_PATH, &[], last_id.as_deref()) else { return Ok(()) };
+    let Ok(lines) = monitor::open_stream(client, BACKLOG, true, last_id.as_deref()) else {
+        return Ok(());
+    };
     let mut data = None;
     let mut id = None;
     for line in lines.map_while(Result::ok) {

@@ -14,6 +14,7 @@ pub(crate) enum Action {
     /// Opens the selected member, or returns from it to the table.
     Open,
     Events,
+    Services,
     Help,
     /// Starts editing the filter.
     Filter,
@@ -37,11 +38,12 @@ pub(crate) enum Movement {
 
 /// The keys, for the help.
 pub(crate) const HELP: &[(&str, &str)] = &[
-    ("up down k j", "one member up or down"),
+    ("up down k j", "one row up or down"),
     ("PgUp PgDn Home End", "one page, or to the start or end"),
     ("Enter", "details of the selected member, and back"),
-    ("/", "filter by words: name, address, state, key=value"),
+    ("/", "filter by words: name, address, state, key=value, tag"),
     ("s S", "sort by the next column, reverse the order"),
+    ("v", "services, and back"),
     ("e", "events, and back"),
     ("Esc", "back; in the table, quit"),
     ("q Ctrl-C", "quit"),
@@ -76,6 +78,7 @@ pub(crate) fn action(key: KeyEvent, typing: bool) -> Option<Action> {
         KeyCode::Char('s') => Action::Sort,
         KeyCode::Char('S') => Action::Reverse,
         KeyCode::Char('e') => Action::Events,
+        KeyCode::Char('v') => Action::Services,
         KeyCode::Char('?') => Action::Help,
         KeyCode::Char('/') => Action::Filter,
         _ => return None,

@@ -1,14 +1,16 @@
 //! `swim top`: a live view of the cluster.
 //!
 //! `inputs` reads the inputs, `keys` maps keys to actions, `state` has the data and the user's
-//! selection, `rows` filters and sorts the members, and `draw` draws the screen.
+//! selection, `rows` filters and sorts the members, `services` the instances, and `draw` draws the screen.
 
+mod cursor;
 mod draw;
 #[cfg(test)]
 pub(crate) mod fixtures;
 mod inputs;
 mod keys;
 mod rows;
+mod services;
 mod state;
 
 use std::io::{IsTerminal, stdin, stdout};
@@ -21,7 +23,7 @@ use crate::output::failure::Failure;
 use inputs::{Input, Inputs};
 use state::TopState;
 
-/// Show problems, members and events on a live screen; press `?` for the keys.
+/// Show problems, members, services and events on a live screen; press `?` for the keys.
 #[derive(clap::Args)]
 pub struct Args {
     #[command(flatten)]
@@ -83,6 +85,7 @@ fn run_screen(
 fn handle_input(state: &mut TopState, input: Input, now: Instant) -> bool {
     match input {
         Input::Answer(answer) => state.on_answer(answer.0, answer.1),
+        Input::Instances(instances) => state.on_instances(&instances),
         Input::Error(why) => state.on_error(why, now),
         Input::Details(name, details) => state.on_details(name, details),
         Input::Event(line) => state.on_event(line),

@@ -6,8 +6,11 @@ use std::time::Instant;
 use swim_admin::routes::info::InfoBody;
 use swim_admin::routes::members::{MemberBody, MemberDetailBody, MembersBody};
 
+use crate::output::instance::InstanceText;
+use crate::top::cursor::Cursor;
 use crate::top::keys::{Action, Movement};
 use crate::top::rows::{self, Sort};
+use crate::top::services::{InstanceRow, Services};
 
 /// Maximum number of events that are kept.
 const MAX_EVENTS: usize = 500;
@@ -25,6 +28,7 @@ pub(crate) struct TopState {
     members: Vec<MemberBody>,
     /// Indices of the members that match the filter, in the order of the table.
     rows: Vec<usize>,
+    pub(crate) services: Services,
     /// The latest answers, the newest last.
     infos: VecDeque<InfoBody>,
     /// The newest first, each as `swim monitor` prints it.
@@ -39,13 +43,11 @@ pub(crate) struct TopState {
     /// Whether keys edit the filter.
     pub(crate) typing: bool,
     pub(crate) pane: Pane,
-    /// The selected row.
-    cursor: usize,
-    /// Whether the user has chosen a member, which the selection then follows. Until then it stays
-    /// in the first row, so that members that fail appear on the screen and not above it.
-    follows_member: bool,
-    /// The first visible row of the table. `scroll` is the first visible line of the other panes.
-    offset: usize,
+    /// The table to which the other panes return.
+    table: Pane,
+    /// The selection among the members.
+    cursor: Cursor,
+    /// The first visible line of a pane that is no table.
     scroll: usize,
     /// Number of rows that fit, as last drawn.
     page_height: usize,
@@ -59,6 +61,7 @@ pub(crate) type MemberDetails = Result<Box<MemberDetailBody>, String>;
 pub(crate) enum Pane {
     #[default]
     Members,
+    Services,
     /// The details of the member with this name.
     Details(String),
     Events,
@@ -86,6 +89,11 @@ impl TopState {
         self.members = members.members;
         self.members.sort_by(|a, b| a.name.cmp(&b.name));
         self.update_rows(selected.as_deref());
+    }
+
+    /// Stores the instances of all services.
+    pub(crate) fn on_instances(&mut self, instances: &[InstanceText]) {
+        self.services.replace(instances, &self.filter);
     }
 
     /// Stores the error of an agent that does not answer. The last data stays.
@@ -159,14 +167,17 @@ impl TopState {
     /// Returns the rows that fit, and the index of the selected row among them.
     pub(crate) fn visible_rows(&mut self, height: usize) -> (Vec<&MemberBody>, Option<usize>) {
         self.page_height = height.max(1);
-        let max_offset = self.rows.len().saturating_sub(self.page_height);
-        // With a lower offset, the selected row would be below the screen.
-        let min_offset = (self.cursor + 1).saturating_sub(self.page_height);
-        self.offset = self.offset.min(max_offset).clamp(min_offset, self.cursor);
-        let rows = self.rows.iter().skip(self.offset).take(self.page_height);
-        let visible: Vec<_> = rows.map(|&row| &self.members[row]).collect();
-        let selected = if visible.is_empty() { None } else { Some(self.cursor - self.offset) };
-        (visible, selected)
+        let (range, selected) = self.cursor.window(self.rows.len(), self.page_height);
+        (self.rows[range].iter().map(|&row| &self.members[row]).collect(), selected)
+    }
+
+    /// Does the same for the table of services.
+    pub(crate) fn visible_instances(
+        &mut self,
+        height: usize,
+    ) -> (Vec<&InstanceRow>, Option<usize>) {
+        self.page_height = height.max(1);
+        self.services.visible_rows(self.page_height)
     }
 
     /// Limits the scroll position to a pane with `lines` lines, of which `height` fit. Returns the
@@ -186,17 +197,22 @@ impl TopState {
             Action::Sort => self.set_order(self.sort.next(), false),
             Action::Reverse => self.set_order(self.sort, !self.reversed),
             Action::Open => {
-                let pane = match self.selected_name() {
-                    Some(name) if self.pane == Pane::Members => Pane::Details(name),
-                    _ => Pane::Members,
+                let member = match self.pane {
+                    Pane::Members => self.selected_name(),
+                    Pane::Services => self.services.selected().map(|it| it.member.clone()),
+                    _ => None,
                 };
-                self.follows_member = true;
-                self.open_pane(pane);
+                if let Some((cursor, _)) = self.table_cursor() {
+                    cursor.is_chosen = true;
+                }
+                self.open_pane(member.map_or_else(|| self.table.clone(), Pane::Details));
             }
+            Action::Services if self.pane == Pane::Services => self.open_pane(Pane::Members),
+            Action::Services => self.open_pane(Pane::Services),
             Action::Events => self.toggle_pane(Pane::Events),
             Action::Help => self.toggle_pane(Pane::Help),
             Action::Filter => {
-                self.open_pane(Pane::Members);
+                self.open_pane(self.table.clone());
                 self.typing = true;
             }
             Action::Accept => self.typing = false,
@@ -212,13 +228,16 @@ impl TopState {
         true
     }
 
-    /// Returns to the table, or clears the filter. Returns `false` if neither applies, to quit.
+    /// Returns to the table, clears the filter, or returns to the members. Returns `false` if none
+    /// of these applies, to quit.
     fn go_back(&mut self) -> bool {
-        if self.pane != Pane::Members {
-            self.open_pane(Pane::Members);
+        if self.pane != self.table {
+            self.open_pane(self.table.clone());
         } else if self.typing || !self.filter.is_empty() {
             self.typing = false;
             self.change_filter(String::clear);
+        } else if self.pane == Pane::Services {
+            self.open_pane(Pane::Members);
         } else {
             return false;
         }
@@ -226,13 +245,16 @@ impl TopState {
     }
 
     fn open_pane(&mut self, pane: Pane) {
+        if matches!(pane, Pane::Members | Pane::Services) {
+            self.table = pane.clone();
+        }
         self.pane = pane;
         self.scroll = 0;
     }
 
     /// Opens a pane, or returns from it to the table.
     fn toggle_pane(&mut self, pane: Pane) {
-        let pane = if self.pane == pane { Pane::Members } else { pane };
+        let pane = if self.pane == pane { self.table.clone() } else { pane };
         self.open_pane(pane);
     }
 
@@ -240,20 +262,14 @@ impl TopState {
     fn set_order(&mut self, sort: Sort, reversed: bool) {
         self.sort = sort;
         self.reversed = reversed;
-        self.cursor = 0;
-        self.follows_member = false;
-        self.offset = 0;
+        self.cursor = Cursor::default();
         self.update_rows(None);
     }
 
     /// Moves the selection in the table, or the text in another pane.
     fn move_position(&mut self, movement: Movement) {
-        if self.pane == Pane::Members {
-            self.follows_member = true;
-        }
         let page = self.page_height;
-        let position = if self.pane == Pane::Members { &mut self.cursor } else { &mut self.scroll };
-        *position = match movement {
+        let moved = |position: usize| match movement {
             Movement::Up => position.saturating_sub(1),
             Movement::Down => position.saturating_add(1),
             Movement::PageUp => position.saturating_sub(page),
@@ -262,18 +278,35 @@ impl TopState {
             // Beyond the end: the cursor is limited below, the scroll position when it is drawn.
             Movement::End => usize::MAX / 2,
         };
-        self.cursor = self.cursor.min(self.rows.len().saturating_sub(1));
+        match self.table_cursor() {
+            Some((cursor, len)) => {
+                cursor.is_chosen = true;
+                cursor.row = moved(cursor.row).min(len.saturating_sub(1));
+            }
+            None => self.scroll = moved(self.scroll),
+        }
+    }
+
+    /// Returns the cursor and the number of rows, if the pane is a table.
+    fn table_cursor(&mut self) -> Option<(&mut Cursor, usize)> {
+        let (_, instances) = self.services.counts();
+        match self.pane {
+            Pane::Members => Some((&mut self.cursor, self.rows.len())),
+            Pane::Services => Some((&mut self.services.cursor, instances)),
+            _ => None,
+        }
     }
 
     fn change_filter(&mut self, change: impl FnOnce(&mut String)) {
         let selected = self.selected_name();
         change(&mut self.filter);
+        self.services.set_filter(&self.filter);
         self.update_rows(selected.as_deref());
     }
 
     /// Returns the name of the selected member.
     fn selected_name(&self) -> Option<String> {
-        let row = *self.rows.get(self.cursor)?;
+        let row = *self.rows.get(self.cursor.row)?;
         Some(self.members[row].name.clone())
     }
 
@@ -285,11 +318,9 @@ impl TopState {
         if self.reversed {
             rows.reverse();
         }
-        if self.follows_member {
-            let selected_row =
-                selected.and_then(|name| rows.iter().position(|&row| members[row].name == name));
-            self.cursor = selected_row.unwrap_or(self.cursor).min(rows.len().saturating_sub(1));
-        }
+        let place =
+            selected.and_then(|name| rows.iter().position(|&row| members[row].name == name));
+        self.cursor.follow(place, rows.len());
         self.rows = rows;
     }
 }

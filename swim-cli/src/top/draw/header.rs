@@ -72,8 +72,9 @@ fn counts_line(info: &InfoBody, theme: &Theme) -> Line<'static> {
         spans.push(Span::raw("  "));
     }
     #[cfg(feature = "catalog")]
-    if let Some(summary) = info.services.filter(|summary| summary.services > 0) {
-        let style = if summary.failing > 0 { theme.style("dead") } else { Style::new() };
+    if let Some(summary) = info.services.filter(|summary| summary.services + summary.lost > 0) {
+        let style =
+            if summary.failing + summary.lost > 0 { theme.style("dead") } else { Style::new() };
         let text = crate::commands::info::services(summary);
         spans.push(Span::styled(format!("services {text}"), style));
     }

@@ -2,6 +2,7 @@
 
 mod header;
 mod panes;
+mod services;
 mod table;
 #[cfg(test)]
 mod tests;
@@ -18,7 +19,8 @@ use crate::output::printable;
 use crate::top::state::{Pane, TopState};
 use header::header_lines;
 use panes::{details_pane, events_pane, help_pane};
-use table::draw_table;
+use services::draw_services;
+use table::{draw_table, row_style};
 pub(crate) use theme::Theme;
 
 /// Number of lines for events below the table, if the screen is high enough.
@@ -47,7 +49,15 @@ pub(crate) fn draw_screen(
     .areas(frame.area());
     frame.render_widget(Paragraph::new(header), header_area);
     match state.pane.clone() {
-        Pane::Members => draw_table(frame, pane_area, state, theme),
+        Pane::Members => draw_overview(frame, pane_area, state, theme),
+        Pane::Services if state.services.counts().0 == 0 => {
+            frame.render_widget(Paragraph::new("No member has a service."), pane_area);
+        }
+        Pane::Services => {
+            let style = row_style(state);
+            let rows = state.visible_instances(usize::from(pane_area.height.saturating_sub(1)));
+            draw_services(frame, pane_area, rows, style, theme);
+        }
         Pane::Details(name) => {
             draw_lines(frame, pane_area, state, details_pane(state, theme, &name));
         }
@@ -59,6 +69,24 @@ pub(crate) fn draw_screen(
         frame.render_widget(Paragraph::new(lines), events_area);
     }
     frame.render_widget(Paragraph::new(footer_line(state)), footer_area);
+}
+
+/// Draws the members, and below them the worst instances. Each table can have half of the lines,
+/// and those that the other does not need.
+fn draw_overview(frame: &mut Frame<'_>, area: Rect, state: &mut TopState, theme: &Theme) {
+    let ((_, members), (_, instances)) = (state.member_counts(), state.services.counts());
+    let height = usize::from(area.height);
+    // Each table has a line of titles, and an empty line is between them if all rows fit.
+    let services_height = (instances + 1).min((height / 2).max(height.saturating_sub(members + 2)));
+    if instances == 0 || services_height < 2 {
+        return draw_table(frame, area, state, theme);
+    }
+    let heights = [(members + 2).min(height - services_height), services_height];
+    let [members_area, services_area] =
+        Layout::vertical(heights.map(|it| Constraint::Length(it as u16))).areas(area);
+    draw_table(frame, members_area, state, theme);
+    let rows = state.services.worst(services_height - 1);
+    draw_services(frame, services_area, (rows, None), row_style(state), theme);
 }
 
 /// Draws a pane of lines from its scroll position. Long lines are wrapped.
@@ -79,13 +107,21 @@ fn footer_line(state: &TopState) -> Line<'static> {
             printable(&state.filter)
         ));
     }
+    let is_services = state.pane == Pane::Services;
     let filter = if state.filter.is_empty() {
         String::new()
     } else {
-        let (all, shown) = state.member_counts();
+        let (all, shown) =
+            if is_services { state.services.counts() } else { state.member_counts() };
         format!("{shown} of {all} with {}  ", printable(&state.filter))
     };
+    if is_services {
+        return Line::raw(format!("{filter}? help  q quit  / filter  Enter member  v back"));
+    }
+    let services = if state.services.counts().0 > 0 { "  v services" } else { "" };
     let column = state.sort.as_str();
     let reversed = if state.reversed { ", reversed" } else { "" };
-    Line::raw(format!("{filter}by {column}{reversed}  ? help  q quit  / filter  s sort  e events"))
+    Line::raw(format!(
+        "{filter}by {column}{reversed}  ? help  q quit  / filter  s sort  e events{services}"
+    ))
 }

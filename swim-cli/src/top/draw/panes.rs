@@ -3,10 +3,10 @@
 use anstream::adapter::strip_str;
 use ratatui::style::Style;
 use ratatui::text::{Line, Span};
-use swim_admin::routes::history::IncidentBody;
 use swim_admin::routes::members::MemberBody;
 
 use crate::commands::history;
+use crate::output::instance::InstanceText;
 use crate::output::{member, printable};
 use crate::top::draw::theme::{Theme, bold};
 use crate::top::keys;
@@ -45,7 +45,10 @@ fn event_line(event: &str, theme: &Theme) -> Line<'static> {
     match text.split_once("  ") {
         Some((_time, rest)) => {
             let kind = rest.split(' ').next().unwrap_or_default();
-            colored_line(text, kind, theme)
+            // The new status gives the colour of a change of a service.
+            let status = rest.split_once(" -> ").and_then(|(_, after)| after.split(' ').next());
+            let word = status.filter(|_| kind == "service").unwrap_or(kind);
+            colored_line(text, word, theme)
         }
         None => Line::raw(text.to_owned()),
     }
@@ -70,6 +73,15 @@ pub(super) fn details_pane(state: &TopState, theme: &Theme, name: &str) -> Vec<L
         Some(member) => lines.extend(member_lines(member, theme)),
         None => lines.push(field_line("state", "forgotten".to_owned(), theme.style("forgotten"))),
     }
+    if let Some(Ok(details)) = state.details(name) {
+        let instances = InstanceText::of_member(details);
+        if !instances.is_empty() {
+            lines.push(Line::styled("Services", bold()));
+        }
+        for instance in instances {
+            lines.push(colored_line(&format!("  {}", instance.line()), &instance.status, theme));
+        }
+    }
     lines.push(Line::styled("History, the latest first", bold()));
     match state.details(name) {
         None => lines.push(Line::raw("  loading")),
@@ -77,22 +89,17 @@ pub(super) fn details_pane(state: &TopState, theme: &Theme, name: &str) -> Vec<L
             lines.push(Line::styled(format!("  {}", printable(why)), theme.error_style()));
         }
         Some(Ok(details)) => {
-            if details.history.is_empty() {
+            let history = history::of_member(details);
+            if history.is_empty() {
                 lines.push(Line::raw("  no events"));
             }
-            for incident in &details.history {
-                lines.extend(incident_lines(incident, &details.agent, theme));
+            for (word, text) in history {
+                let (word, text) = (printable(word), strip_str(&text).to_string());
+                lines.extend(text.lines().map(|line| colored_line(line, &word, theme)));
             }
         }
     }
     lines
-}
-
-/// Formats an incident that `agent` recorded, as `swim info NAME` does.
-fn incident_lines(incident: &IncidentBody, agent: &str, theme: &Theme) -> Vec<Line<'static>> {
-    let text = strip_str(&history::lines(incident, agent)).to_string();
-    let kind = printable(&incident.kind);
-    text.lines().map(|line| colored_line(line, &kind, theme)).collect()
 }
 
 fn field_line(title: &str, value: String, style: Style) -> Line<'static> {

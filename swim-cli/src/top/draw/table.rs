@@ -28,12 +28,17 @@ fn fitting<T>(cells: impl IntoIterator<Item = T>, screen: Rect) -> impl Iterator
     columns.filter(move |(_, (_, narrowest))| screen.width >= *narrowest).map(|(cell, _)| cell)
 }
 
-pub(super) fn draw_table(frame: &mut Frame<'_>, area: Rect, state: &mut TopState, theme: &Theme) {
-    let row_style = match state.outage {
+/// Returns the style of the rows of both tables.
+pub(super) fn row_style(state: &TopState) -> Style {
+    match state.outage {
         // The data may be outdated.
         Some(_) => Style::new().add_modifier(Modifier::DIM),
         None => Style::new(),
-    };
+    }
+}
+
+pub(super) fn draw_table(frame: &mut Frame<'_>, area: Rect, state: &mut TopState, theme: &Theme) {
+    let row_style = row_style(state);
     let (members, selected) = state.visible_rows(usize::from(area.height.saturating_sub(1)));
     let mut rows = Vec::new();
     for member in members {

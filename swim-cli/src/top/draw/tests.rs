@@ -11,7 +11,7 @@ use swim_admin::routes::info::{InfoBody, MemberCounts};
 use swim_admin::routes::members::MemberDetailBody;
 
 use super::{Theme, draw_screen};
-use crate::top::fixtures::{four_members, info, members};
+use crate::top::fixtures::{four_members, info, instance, members};
 use crate::top::keys::{Action, Movement};
 use crate::top::state::TopState;
 
@@ -146,7 +146,15 @@ fn panes_fit_every_screen_size() {
     let mut state = four_members();
     state.on_event("2026-11-24T12:00:00.123Z  died  n1  127.0.0.1:1".to_owned());
     state.on_error("refused".to_owned(), Instant::now());
-    for key in [Action::Filter, Action::Accept, Action::Open, Action::Events, Action::Help] {
+    state.on_instances(&[instance("db", "n1", "passing"), instance("web", "n2", "critical")]);
+    for key in [
+        Action::Filter,
+        Action::Accept,
+        Action::Open,
+        Action::Events,
+        Action::Help,
+        Action::Services,
+    ] {
         state.on_action(key);
         state.on_action(Action::Move(Movement::End));
         for size in [(0, 0), (1, 1), (1, 50), (50, 1), (7, 3), (40, 10), (500, 200)] {
@@ -254,4 +262,50 @@ fn filter_is_shown_while_typing_and_after() {
     state.on_action(Action::Accept);
     let kept = screen(&mut state, (60, 10));
     assert!(kept[9].starts_with("1 of 4 with dead  by state  "), "{kept:#?}");
+}
+
+#[test]
+fn first_screen_has_failing_instances_first() {
+    let mut state = four_members();
+    state.on_instances(&[
+        instance("api", "n1", "passing"),
+        instance("api", "n2", "critical"),
+        instance("db", "n1", "maintenance"),
+        instance("shop", "n3", "critical"),
+    ]);
+    let shown = screen(&mut state, (80, 24));
+    let expected = [
+        "SERVICE  MEMBER  STATUS       TAGS   REASON",
+        "shop     n3      critical     v2,eu  http: HTTP 500",
+        "api      n2      critical     v2,eu  http: HTTP 500",
+        "db       n1      maintenance  v2,eu",
+        "api      n1      passing      v2,eu",
+    ];
+    assert_eq!(shown[10..15], expected, "{shown:#?}");
+    assert!(shown[23].ends_with("v services"), "{shown:#?}");
+    assert!(
+        screen(&mut state, (120, 24))[12].contains("1/2      n2      critical     127.0.0.1:80")
+    );
+}
+
+#[test]
+fn ten_thousand_instances_scroll_filter_and_open() {
+    let mut all: Vec<_> =
+        (0..10_000).map(|n| instance(&format!("s{n:04}"), "n1", "passing")).collect();
+    all[7_000] = instance("s7000", "n2", "critical");
+    let mut state = four_members();
+    state.on_instances(&all);
+    let first = screen(&mut state, (80, 24));
+    assert!(first[8].starts_with("web ") && first[11].starts_with("s7000 "), "{first:#?}");
+    state.on_action(Action::Services);
+    state.on_action(Action::Move(Movement::End));
+    assert!(screen(&mut state, (80, 24))[22].starts_with("s9999 "));
+    for action in [Action::Filter, Action::Type('n'), Action::Type('2'), Action::Accept] {
+        state.on_action(action);
+    }
+    assert!(screen(&mut state, (80, 24))[23].starts_with("1 of 10000 with n2"));
+    state.on_action(Action::Open);
+    assert_eq!(state.open_member(), Some("n2"));
+    // Esc returns to the services, clears the filter, returns to the members, and quits.
+    assert_eq!([(); 4].map(|()| state.on_action(Action::Back)), [true, true, true, false]);
 }

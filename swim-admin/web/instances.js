@@ -1,0 +1,77 @@
+// Instances of services: their order, and the row that shows one. The commands have the same rules
+// in `output/instance.rs`.
+
+import { el, printable } from './dom.js';
+import { memberUrl } from './route.js';
+
+/** For each status: its place in a list, and the state of members whose colour and shape it has. */
+const STATUSES = {
+  critical: { rank: 0, state: 'dead' },
+  warning: { rank: 1, state: 'suspect' },
+  starting: { rank: 2, state: 'suspect' },
+  maintenance: { rank: 3, state: 'left' },
+  passing: { rank: 5, state: 'alive' },
+};
+/** The place of a passing instance whose host is avoided. */
+const AVOIDED_RANK = 4;
+
+const AVOIDED = {
+  lossy: 'its host loses many packets',
+  unreachable: 'this agent does not reach its host directly',
+  flapping: 'its host has failed repeatedly',
+};
+
+/** Maximum number of tags and of characters of a reason, except in the details of a member. */
+const MAX_TAGS = 6;
+const MAX_REASON_LENGTH = 160;
+
+/** Returns the state whose colour a status has. */
+export const stateOf = (status) => STATUSES[status]?.state ?? 'left';
+
+export const isHealthy = ({ status }) => status === 'passing' || status === 'warning';
+
+/** Returns the instances of an answer with their `rank` and their best `reason`, the worst first. */
+export function worstFirst(instances) {
+  const ranked = instances.map((instance) => {
+    const rank = STATUSES[instance.status]?.rank ?? 0;
+    return { ...instance, reason: reasonOf(instance), rank: instance.avoided ? Math.min(rank, AVOIDED_RANK) : rank };
+  });
+  return ranked.sort((a, b) => a.rank - b.rank);
+}
+
+function reasonOf({ status, reason, host_maintenance: isWholeHost, avoided, checks = [] }) {
+  if (isWholeHost) return reason ? `whole host: ${reason}` : 'whole host';
+  if (avoided) return `avoided: ${AVOIDED[avoided] ?? avoided}`;
+  // Only the agent that runs a check has its whole output.
+  const failed = ['critical', 'warning'].includes(status) && checks.find((check) => check.status === status);
+  return failed ? `${failed.kind}: ${failed.output}` : reason ?? '';
+}
+
+/** Returns the address at which clients reach an instance. */
+export const addressOf = ({ address, host, port }) => address ?? (port ? `${host}:${port}` : host);
+
+const text = (value, attributes = {}) => el('bdi', attributes, printable(value));
+
+/** Returns the row of an instance below its service. */
+export function rowOfService(instance) {
+  const { member, tags, reason } = instance;
+  const more = tags.length - MAX_TAGS;
+  return row(instance, el('a', { href: memberUrl(member), 'data-member': member }, text(member)), {
+    tags: more > 0 ? [...tags.slice(0, MAX_TAGS), `and ${more} more`] : tags,
+    reason: reason.length > MAX_REASON_LENGTH ? `${reason.slice(0, MAX_REASON_LENGTH)}…` : reason,
+  });
+}
+
+/** Returns the row of an instance in the details of its member. */
+export const rowOfMember = (instance) => row(instance, text(instance.service), instance);
+
+function row(instance, title, { tags, reason }) {
+  const { service, id, status } = instance;
+  const state = stateOf(status);
+  return el('li', { class: 'instance', 'data-state': state },
+    el('span', { class: 'chip', 'data-state': state }, printable(status)),
+    el('span', { class: 'title' }, title, ' ', id.toLowerCase() === service ? null : text(id, { class: 'muted' })),
+    text(addressOf(instance), { class: 'address muted' }),
+    el('span', { class: 'tags' }, ...tags.map((tag) => text(tag, { class: 'pair' }))),
+    reason === '' ? null : el('span', { class: 'reason' }, text(reason.replace(/\s+/g, ' '))));
+}

@@ -1,0 +1,108 @@
+"""Tests of the page in a real browser: services."""
+
+from __future__ import annotations
+
+import unittest
+import urllib.request
+from typing import Any
+
+from page_test import INFO, member
+from support import FakeAgent, PageTest, until
+
+# Returns a line for each service and each instance below an element.
+LINES = """return [...document.querySelectorAll(`${arguments[0]} :is(.service h3, .instance)`)]
+    .map((line) => line.innerText.replace(/\\s+/g, ' '))"""
+
+
+def instance(service: str, number: int, status: str = "passing") -> dict[str, Any]:
+    return {
+        "service": service,
+        "id": service,
+        "member": f"node-{number}",
+        "address": "10.0.0.1:80",
+        "tags": [f"t{number}"],
+        "status": status,
+    }
+
+
+class Services(PageTest):
+    def until_lines(self, *lines: str, below: str = "#services") -> None:
+        until(f"the lines are {lines}", lambda: self.js(LINES, below) == list(lines))
+
+    def test_services_show_their_failing_checks_as_text(self) -> None:
+        a, b = self.cluster("a", "b")
+        self.open(a)
+        self.until_rows("a:alive", "b:alive")
+        self.assertFalse(self.one("#services").is_displayed())
+        a.swim("service", "add", "api", "--address=api.example")
+        b.swim("service", "add", "web", "--port=80", "--id=<b>1", "--tag=<u>", "--check-ttl=1h")
+        b.swim("service", "fail", "<b>1", "--output=<i>full</i>")
+        api = ["api 1 of 1 healthy", "passing a api.example"]
+        failing = "critical b <b>1 127.0.0.1:80 <u> ttl: <i>full</i>"
+        self.until_lines("web down, 0 of 1 healthy", failing, *api)
+        self.until_headline("failure", "1 service instance failing")
+        self.assertIn("down: web", self.text("#headline-note"))
+        event = "web (<b>1) on b is criticalttl: <i>full</i>"
+        until("the change is an event", lambda: event in self.text("#events"))
+        self.picture("services")
+        self.one("#service-list a").click()
+        self.until_details("b", "web (<b>1) on b is critical")
+        self.close_details()
+        b.swim("service", "pass", "<b>1")
+        self.until_lines(*api, "web 1 of 1 healthy", "passing b <b>1 127.0.0.1:80 <u>")
+        self.until_headline("ok", "All 2 members alive")
+
+    def test_service_of_a_dead_member_stays_a_problem(self) -> None:
+        a, b, _ = self.cluster("a", "b", "c")
+        b.swim("service", "add", "db", "--port=5432")
+        b.swim("kv", "set", "colour", "blue")
+        self.open(a)
+        self.until_lines("db 1 of 1 healthy", "passing b 127.0.0.1:5432")
+        self.one("#service-list a").click()
+        self.until_details("b", "colour")
+        b.end()
+        self.until_lines("critical db 127.0.0.1:5432 its member is dead", below="#detail")
+        self.assertNotIn("swim.service", self.text("#detail"))
+        self.close_details()
+        self.until_lines("db down, 0 of 1 healthy", "critical b 127.0.0.1:5432 its member is dead")
+        self.until_headline("failure", "1 member dead, 1 service without a live member")
+        a.swim("force-leave", "b")
+        self.until_headline("ok", "All 2 members alive")
+        until("the panel is hidden", lambda: not self.one("#services").is_displayed())
+
+    def test_ten_thousand_instances_stay_usable(self) -> None:
+        instances = [instance("big", number) for number in range(5_000)]
+        instances += [instance(f"s{number}", number) for number in range(5_000)]
+        instances[4_000]["status"] = instances[9_000]["status"] = "critical"
+        with urllib.request.urlopen(self.agent("a").url) as answer:
+            policy = answer.headers["content-security-policy"]
+        answers = {
+            "/v1/info": {**INFO, "services": {"services": 5_001, "instances": 10_000}},
+            "/v1/members": {"members": [member(1)]},
+            "/v1/series": {"interval_ms": 5000, "samples": []},
+            "/v1/services": {"instances": instances},
+        }
+        self.agents.append(FakeAgent(policy, answers))
+        self.open(self.agents[-1])
+        count = "5,001 services, 10,000 instances"
+        until("all are known", lambda: self.text("#service-count") == count)
+        first = [
+            "s4000 down, 0 of 1 healthy",
+            "critical node-4000 10.0.0.1:80 t4000",
+            "big 4,999 of 5,000 healthy",
+            "critical node-4000 10.0.0.1:80 t4000",
+        ]
+        lines = self.js(LINES, "#services")
+        self.assertEqual((lines[:4], len(lines)), (first, 44))
+        self.one("#service-list button").click()
+        self.assertEqual(len(self.js(LINES, "#services")), 144)
+        self.one("#service-next").click()
+        self.assertEqual(self.text("#service-range"), "21 to 40 of 5,001")
+        self.one("#service-filter").send_keys("T4321 big")
+        self.until_lines("big 4,999 of 5,000 healthy", "passing node-4321 10.0.0.1:80 t4321")
+        self.one("#service-filter").send_keys("x")
+        until("nothing matches", lambda: self.one("#no-services").is_displayed())
+
+
+if __name__ == "__main__":
+    unittest.main(verbosity=2)
