@@ -194,6 +194,9 @@ tests:
       - {series: 'swim_services_down{job="swim", instance="failing-check"}', values: '0x30 1x30'}
       - {series: 'swim_services_lost{job="swim", instance="last-host-died"}', values: '0x30 1x30'}
       - {series: 'swim_services_lost{job="swim", instance="started-later"}', values: '0x60'}
+      - {series: 'swim_services_stale{job="swim", instance="started-later"}', values: '0x60'}
+      - {series: 'swim_services_lost{job="swim", instance="cut-off"}', values: '5x60'}
+      - {series: 'swim_services_stale{job="swim", instance="cut-off"}', values: '1x60'}
       - {series: 'swim_kv_members_over_limit{job="swim", instance="many-keys"}', values: '0x30 1x30'}
       - {series: 'swim_data_dir_hang_seconds{job="swim", instance="hanging-disk"}', values: '0x50 60+60x9'}
       - {series: 'swim_notices_missed_total{job="swim", instance="missed-events"}', values: '0x50 2x10'}

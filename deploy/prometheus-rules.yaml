@@ -274,8 +274,13 @@ groups:
             maintenance.
 
       - alert: SwimServiceLost
-        # An agent that has started after the deaths does not know the service.
-        expr: max by (job, namespace) (swim_services_lost) > 0
+        # An agent that has started after the deaths does not know the service. An isolated one
+        # takes all others for dead, so it counts only if no agent has contact.
+        expr: >-
+          max by (job, namespace) (
+            swim_services_lost
+            unless (swim_services_stale == 1 and on (job, namespace) swim_services_stale == 0)
+          ) > 0
         for: 2m
         labels: {severity: critical}
         annotations:

@@ -85,6 +85,8 @@ impl ServiceEvents {
         use swim_catalog::{InfoChange, Status};
         use swim_cluster::MemberState;
 
+        const SYNC_CHECK: std::time::Duration = std::time::Duration::from_millis(100);
+
         let (mut watch, mut is_synced) = (catalog.watch(), false);
         loop {
             // The readers must keep up, and so must the protocol on this thread.
@@ -93,7 +95,12 @@ impl ServiceEvents {
                 Some(change) => change,
                 None => {
                     is_synced = is_synced || catalog.summary().synced;
-                    watch.next_info().await
+                    tokio::select! {
+                        biased;
+                        change = watch.next_info() => change,
+                        // A cluster without services becomes synced without a change.
+                        () = tokio::time::sleep(SYNC_CHECK), if !is_synced => continue,
+                    }
                 }
             };
             let Some(InfoChange { instance, is_gone, old_status, .. }) = change else { return };
