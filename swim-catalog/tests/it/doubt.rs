@@ -52,8 +52,10 @@ async fn survivor_drops_the_dead_while_another_is_healthy() {
 #[tokio::test(start_paused = true)]
 async fn joiner_without_its_peers_answers_in_the_end() {
     let network = Network::new();
-    let (_nodes, _catalogs) = cluster(&network, 2).await;
-    network.set_delay(address(3), SECOND / 100);
+    let (nodes, _catalogs) = cluster(&network, 2).await;
+    nodes[0].kv().set("large", [1; 50_000]).await.unwrap();
+    sleep(SECOND).await;
+    (1..=3).for_each(|number| network.set_delay(address(number), SECOND / 100));
     let joiner = node(&network, 3, "n3").await;
     joiner.joined().await.unwrap();
     (1..=2).for_each(|old| network.cut(address(old), address(3)));

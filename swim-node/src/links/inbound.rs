@@ -66,6 +66,10 @@ impl Receiver {
                 None if self.incomplete.len() < MAX_LANES => Vec::new(),
                 _ => return None,
             };
+            if bytes.capacity() - bytes.len() < part.len() {
+                // Doubles as usual, but never beyond the end of the frame.
+                bytes.reserve_exact(bytes.len().clamp(part.len(), missing));
+            }
             bytes.extend_from_slice(part);
             match missing - part.len() {
                 0 => frames.push(bytes.into()),
