@@ -16,7 +16,7 @@ use crate::send::Datagrams;
 use crate::store::Store;
 
 /// Bytes from which the rest of an answer takes another stream.
-const STREAM_BYTES: usize = 256 << 10;
+const STREAM_BYTES: usize = 128 << 10;
 /// Pause before the next try to open a stream.
 const BUSY_PAUSE: Duration = Duration::from_millis(5);
 /// Time after which an answer that found no stream is dropped, and the number of such answers.

@@ -103,8 +103,9 @@ impl Cluster {
         })
     }
 
+    /// Waits until idle links have closed too, so that their buffers are not freed in a measurement.
     fn settle(&self) {
-        self.runtime.block_on(async { sleep(Duration::from_secs(10)).await });
+        self.runtime.block_on(async { sleep(Duration::from_secs(40)).await });
     }
 
     /// Lets each owner write services of about this size.

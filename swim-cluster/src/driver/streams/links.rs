@@ -52,6 +52,7 @@ impl Links {
         core: &mut NodeCore,
         transport: Option<&Arc<dyn DynTransport>>,
     ) {
+        while self.tasks.try_join_next().is_some() {}
         let mut packet = BytesMut::new();
         while let Some(action) = core.poll_link(&mut packet) {
             match action {
@@ -84,7 +85,6 @@ impl Links {
         packets: Option<mpsc::UnboundedSender<BytesMut>>,
         work: impl Future<Output = Result<(), Failure>> + Send + 'static,
     ) {
-        while self.tasks.try_join_next().is_some() {}
         let inputs = self.exchange.inputs.clone();
         let task = async move {
             let result = catch_future(work).await.unwrap_or_else(|| Err(Failure::panic()));
