@@ -10,6 +10,10 @@ use super::Members;
 use crate::view::lease::Lease;
 use crate::view::member_info::MemberInfo;
 
+/// Time for which a successor waits after the death before it, if several members have died. The
+/// verdicts of a partition come within a gossip round or two, and may end its quorum.
+const VERDICTS_TIME: Duration = Duration::from_millis(300);
+
 /// Division of work.
 impl Members {
     /// Returns a ring that assigns keys to the [`live`](Self::live) members. Members set their
@@ -61,6 +65,13 @@ impl Members {
             && self.side_with(self.fewest_live(stable_for)).has_quorum(expected)
             && (!self.is_successor(stable_for)
                 || self.side_with(self.count(MemberState::Alive)).has_quorum(expected))
+            && !self.awaits_verdicts(stable_for)
+    }
+
+    /// Returns true if this node has just become the successor, among several deaths.
+    fn awaits_verdicts(&self, stable_for: Duration) -> bool {
+        let has_died = |it: &&MemberInfo| it.state == MemberState::Dead && it.age() < stable_for;
+        self.is_successor(VERDICTS_TIME) && self.iter().filter(has_died).count() > 1
     }
 
     /// Returns true if a member before this node has died within this time. This node may be on a
