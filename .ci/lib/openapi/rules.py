@@ -62,6 +62,8 @@ ERRORS = {
         r"the name of a header|the header |headers, with|expected a method",
         # The range of a text such as `1m30s`, and the addresses `0.0.0.0` and `::`.
         r"the times of a check are|the address must be one that clients can reach",
+        # No format has both IP addresses and host names with underscores.
+        r"the address must be an IP address or a host name",
         # Lengths in bytes, and control characters.
         r"an ID has 1 to|tags of 1 to|the metadata has at most|tls_ca_file is a path",
     ],
