@@ -1,4 +1,4 @@
-//! Who may open a link, and the checks of each packet on it.
+//! The admission of links, and the checks of each packet on them.
 
 use std::net::SocketAddr;
 
