@@ -6,10 +6,10 @@
 mod common;
 
 use bytes::BytesMut;
-use criterion::{Criterion, Throughput, criterion_group, criterion_main};
-use swim_benches::datagram::Swim;
-use swim_benches::limits::Loopback;
-use swim_benches::{Node as _, Operation, SIZES, protocol};
+use criterion::{BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};
+use swim_benches::loopback::Loopback;
+use swim_benches::member::Agent;
+use swim_benches::{Harness, Node as _, Operation, SIZES, packets, protocol};
 use swim_wire::{Codec as _, ProtobufCodec};
 
 /// Number of members where the size does not matter.
@@ -26,7 +26,7 @@ fn ping_with_updates(c: &mut Criterion) {
 fn whole_view(c: &mut Criterion) {
     let codec = ProtobufCodec::new("swim").expect("a valid cluster name");
     let mut group = common::group(c, "codec/whole view");
-    let (view, packet) = (protocol::view(1..=N), Swim::view(N));
+    let (view, packet) = (protocol::view(1..=N), packets::encode(&[protocol::view(1..=N)]));
     group.throughput(Throughput::Bytes(packet.len() as u64));
     let mut buffer = BytesMut::new();
     group.bench_function("encode", |b| {
@@ -52,11 +52,11 @@ const OPERATIONS: [(Operation, usize); 6] = [
 ];
 
 fn bytes_to_bytes(c: &mut Criterion) {
-    let (mut loopback, node) = (Loopback::default(), Swim::without_members(0));
+    let mut loopback = Loopback::default();
     for (operation, updates) in OPERATIONS {
         let mut group = common::group(c, &format!("datagram/{}", operation.name()));
         common::compare(&mut group, operation, N);
-        let ping = node.ping(1, &[(1, 1); 8][..updates]);
+        let ping = packets::ping(1, &[(1, 1); 8][..updates]);
         group.bench_function("kernel, one datagram", |b| {
             b.iter(|| loopback.send_and_receive(&ping));
         });
@@ -83,5 +83,23 @@ fn growth(c: &mut Criterion) {
     }
 }
 
-criterion_group!(benches, ping_with_updates, whole_view, bytes_to_bytes, growth);
+fn change_of_one_member(c: &mut Criterion) {
+    let mut group = common::group(c, "scale/one member changes");
+    for n in SIZES {
+        let mut harness = None;
+        group.bench_function(BenchmarkId::new(Agent::NAME, n), |b| {
+            let harness = harness.get_or_insert_with(|| Harness::<Agent>::new(n));
+            b.iter_custom(|times| harness.change_members(times));
+        });
+    }
+}
+
+criterion_group!(
+    benches,
+    ping_with_updates,
+    whole_view,
+    bytes_to_bytes,
+    growth,
+    change_of_one_member
+);
 criterion_main!(benches);

@@ -6,17 +6,16 @@
 mod common;
 
 use criterion::{BatchSize, BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};
-use swim_benches::datagram::Swim;
 use swim_benches::engine::{Counting, alive_update, engine_with_members, source};
-use swim_benches::{Node as _, Operation, RandomMembers, SIZES, engine};
-use swim_core::{Engine, Message, Time};
+use swim_benches::member::Swim;
+use swim_benches::{Harness, Node as _, Operation, RandomMembers, SIZES, engine, packets};
+use swim_core::{Digest, Engine, GossipMessage, Message, Time};
 
 const N: usize = 10_000;
 /// Default of `broadcast_queue_size`.
 const FULL: usize = 4_096;
 
-/// Benchmarks gossip rounds. An empty queue has no rounds; the test
-/// `empty_queue_causes_no_wake_ups` in the library checks that.
+/// Benchmarks gossip rounds. An empty queue has no rounds.
 fn gossip(c: &mut Criterion) {
     let operation = Operation::Gossip;
     let mut group = common::group(c, &format!("dissemination/{}", operation.name()));
@@ -68,25 +67,6 @@ fn learn_a_view(c: &mut Criterion) {
     }
 }
 
-/// Measures from the received packet on, as it arrives by stream.
-fn learn_from_bytes(c: &mut Criterion) {
-    let mut group = common::group(c, "sync/learn from bytes");
-    for n in VIEWS {
-        let packet = Swim::view(n);
-        group.throughput(Throughput::Elements(n as u64));
-        group.bench_function(BenchmarkId::new(Swim::NAME, n), |b| {
-            b.iter_batched(
-                || Swim::newcomer(n, true),
-                |mut node| {
-                    node.receive(1, &packet);
-                    node
-                },
-                BatchSize::PerIteration,
-            );
-        });
-    }
-}
-
 fn learn_in_the_engine(c: &mut Criterion) {
     let mut group = common::group(c, "sync/learn, engine");
     for n in VIEWS {
@@ -104,28 +84,20 @@ fn learn_in_the_engine(c: &mut Criterion) {
     }
 }
 
-/// Measures from the timer of one node until the other has compared the views without an answer.
+/// Measures a member that receives the hash of a view that equals its own.
 fn compare_equal_views(c: &mut Criterion) {
     let mut group = common::group(c, "sync/equal views");
     for n in VIEWS {
-        let (mut one, mut other) = Swim::with_equal_views(n);
+        let mut node = Harness::<Swim>::new(n).node;
+        let digest = Digest::View { hash: node.core().protocol().view_hash() };
+        let packet = packets::encode(&[GossipMessage::Digest { digest }]);
+        let (mut random, sent) = (RandomMembers::default(), node.wire().datagrams);
         group.bench_function(BenchmarkId::new(Swim::NAME, n), |b| {
-            b.iter(|| {
-                one.start_sync();
-                other.receive(0, &one.wire().last);
-            });
+            b.iter(|| node.receive(random.member(n), &packet));
         });
-        assert_eq!(other.wire().datagrams, 0, "equal views need no answer");
+        assert_eq!(node.wire().datagrams, sent, "equal views need no answer");
     }
 }
 
-criterion_group!(
-    benches,
-    gossip,
-    queue,
-    learn_a_view,
-    learn_from_bytes,
-    learn_in_the_engine,
-    compare_equal_views
-);
+criterion_group!(benches, gossip, queue, learn_a_view, learn_in_the_engine, compare_equal_views);
 criterion_main!(benches);

@@ -10,8 +10,7 @@ use std::time::{Duration, Instant};
 use bytes::BytesMut;
 use criterion::measurement::WallTime;
 use criterion::{BenchmarkGroup, Criterion, criterion_group, criterion_main};
-use swim_benches::Node as _;
-use swim_benches::datagram::Swim;
+use swim_benches::packets;
 use swim_wire::seal::{Algorithm, Carrier, Key, Keyring, Mode, OVERHEAD, Seal};
 use swim_wire::{Codec as _, ProtobufCodec};
 
@@ -118,10 +117,9 @@ fn other_libraries(c: &mut Criterion) {
 
 /// Creates a ping with as many updates as fit an encrypted datagram of 1,400 bytes.
 fn full_datagram() -> Vec<u8> {
-    let node = Swim::without_members(0);
     let updates: Vec<_> = (2..200).map(|member| (member, 1)).collect();
     let fits = |count: usize| {
-        Some(node.ping(1, &updates[..count])).filter(|it| it.len() + OVERHEAD <= 1_400)
+        Some(packets::ping(1, &updates[..count])).filter(|it| it.len() + OVERHEAD <= 1_400)
     };
     (0..updates.len()).map_while(fits).last().expect("a ping alone fits")
 }

@@ -1,18 +1,18 @@
-//! Hot operations, each ready to run repeatedly. `examples/instructions` counts their
+//! Hot operations, each ready to run repeatedly. `.ci/instructions` counts their
 //! instructions, and the tests their allocations; the preparation does not count.
 
 use std::hint::black_box;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use crate::datagram::Swim;
 use crate::engine::{Counting, alive_update, drain, engine_with_members, source};
-use crate::{Harness, Node as _, RandomMembers};
+use crate::member::Swim;
+use crate::{Harness, Node as _, RandomMembers, packets};
 use swim_core::{
     AdvancedGossipConfig, Config, Coordinate, Dest, DigestRef, Engine, MemberIdx, Message, Options,
     Outgoing, Output, Time, Timer, Timers, Update,
 };
-use swim_wire::{Codec as _, Messages, ProtobufCodec};
+use swim_wire::{Codec as _, Messages};
 
 /// One operation with its state. [`Harness`] times only parts of an operation; here a whole call
 /// counts.
@@ -186,43 +186,24 @@ pub fn equal_digest(n: usize) -> HotOperation {
     })
 }
 
-/// Learns `n` members in a new engine, from the answer to its join. It can run once.
-pub fn learn_in_the_engine(n: usize) -> HotOperation {
-    let (mut view, mut out) = (view(1..=n), Counting::default());
-    let mut engine = Engine::new(Config::from(Options::default()), MemberIdx(0), (), 7);
-    engine.join(Time::ZERO, &[MemberIdx(1)], &mut out);
-    Box::new(move || {
-        engine.handle_message(Time::ZERO, source(1), Message::Sync(&mut view[..]), &mut out);
-    })
-}
-
-/// Learns `n` members in a new protocol, by name. It can run once.
-pub fn learn_in_the_protocol(n: usize) -> HotOperation {
-    let (mut joiner, view) = (Swim::newcomer(n, true), Swim::view(n));
-    Box::new(move || {
-        joiner.learn(&view);
-        assert_eq!(joiner.protocol().cluster_size(), n + 1);
-    })
-}
-
 /// Returns a ping with `updates` known updates, about members far from each other.
-fn packet(node: &Swim, updates: usize, n: usize) -> Vec<u8> {
+fn packet(updates: usize, n: usize) -> Vec<u8> {
     let known: Vec<_> = (0..updates).map(|i| (1 + (i * 7_919) % n, 0)).collect();
-    node.ping(2, &known)
+    packets::ping(2, &known)
 }
 
 /// Encodes a ping with `updates` updates.
 pub fn encode(updates: usize) -> HotOperation {
     let mut node = Swim::newcomer(1, true);
-    let packet = packet(&node, updates, 1_000);
+    let packet = packet(updates, 1_000);
     let decoded = node.decode(&packet);
     Box::new(move || assert_eq!(node.encode(&decoded), packet.len()))
 }
 
 /// Decodes a ping with `updates` updates into a reused list.
 pub fn decode(updates: usize) -> HotOperation {
-    let codec = ProtobufCodec::new("swim").expect("a valid cluster name");
-    let packet = packet(&Swim::newcomer(1, true), updates, 1_000);
+    let codec = packets::codec();
+    let packet = packet(updates, 1_000);
     let mut kept = Messages::<'static>::default();
     Box::new(move || {
         let (mut copies, mut messages) = (Vec::new(), std::mem::take(&mut kept));
@@ -234,7 +215,7 @@ pub fn decode(updates: usize) -> HotOperation {
 /// Handles a ping with known updates, from its bytes to the bytes of the answer.
 pub fn datagram_known(updates: usize, n: usize) -> HotOperation {
     let mut node = Harness::<Swim>::new(n).node;
-    let packet = packet(&node, updates, n);
+    let packet = packet(updates, n);
     Box::new(move || receive(&mut node, &packet, 0))
 }
 
@@ -255,8 +236,9 @@ pub const FRESH_PACKETS: usize = 1_200;
 
 /// Handles a ping of member 2 with this number of new updates, and checks the answer.
 fn receive(node: &mut Swim, ping: &[u8], updates: u64) {
-    let (answered, learned) = (node.wire().datagrams, node.protocol().stats().updates_learned);
+    let (answered, learned) =
+        (node.wire().datagrams, node.core().protocol().stats().updates_learned);
     node.receive(2, ping);
     assert_eq!(node.wire().datagrams, answered + 1);
-    assert_eq!(node.protocol().stats().updates_learned, learned + updates);
+    assert_eq!(node.core().protocol().stats().updates_learned, learned + updates);
 }

@@ -4,12 +4,13 @@
 //! Other implementations are in `benches/common`, so that they stay dev-dependencies.
 #![forbid(unsafe_code)]
 
-pub mod datagram;
 pub mod engine;
 pub mod hot;
-pub mod limits;
+pub mod loopback;
+pub mod member;
 mod node;
 mod operation;
+pub mod packets;
 pub mod protocol;
 
 use std::net::SocketAddr;
@@ -18,8 +19,8 @@ use std::time::{Duration, Instant};
 pub use node::{MemberVersion, Node, Wire};
 pub use operation::{Harness, Operation};
 
-/// Cluster sizes at which growth is measured.
-pub const SIZES: [usize; 4] = [100, 1_000, 10_000, 100_000];
+/// Cluster sizes at which growth is measured. The last is near the default limit of a node.
+pub const SIZES: [usize; 4] = [100, 1_000, 10_000, 65_000];
 
 /// Returns the address of a node.
 pub fn address(node: usize) -> SocketAddr {

@@ -41,8 +41,11 @@ pub trait Node: Sized {
     fn nacks(&mut self) -> Vec<(usize, Vec<u8>)>;
     /// Fires the timers of one idle period, except that of the probe.
     fn idle(&mut self);
-    /// Fires the gossip timer, which sends queued updates.
-    fn gossip(&mut self);
+    /// Fires the gossip timer, which sends queued updates. An implementation that owns its timers
+    /// fires the next one, and returns false if that was no gossip round.
+    fn gossip(&mut self) -> bool;
+    /// Answers the probes and streams that such other timers have caused.
+    fn answer_requests(&mut self) {}
 
     /// Returns the number of queued updates.
     fn waiting(&self) -> usize;

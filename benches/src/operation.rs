@@ -1,7 +1,8 @@
 //! Operations that are compared, each written once.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use crate::member::Member;
 use crate::{MemberVersion, Node, RandomMembers, Stopwatch};
 
 /// Number of updates in a datagram.
@@ -10,6 +11,8 @@ const UPDATES: usize = 8;
 const BATCH: u64 = 256;
 /// Number of queued updates in a busy node; also the maximum of `swim`.
 const BUSY_QUEUE: usize = 4_096;
+/// Number of periods after which a new node has ended the work that follows its join.
+const SETTLING: usize = 90;
 
 /// Operation to measure. Members are random; packets are created before the clock runs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -34,8 +37,6 @@ pub enum Operation {
     FailedProbe,
     /// Gossips to three members with at least eight queued updates.
     Gossip,
-    /// Fires the gossip timer with an empty queue. `swim` has no such wake-up.
-    GossipNothing,
     /// Runs an idle second: a probe and its answer, a ping and its answer, and all other timers.
     IdleSecond,
     /// Learns the view of all members as a new node that has requested it.
@@ -60,7 +61,6 @@ impl Operation {
             Self::Probe => "probe round, previous acked",
             Self::FailedProbe => "failed probe",
             Self::Gossip => "gossip to 3, 8 pending",
-            Self::GossipNothing => "gossip tick, empty queue",
             Self::IdleSecond => "idle second",
             Self::Learn => "learn a view",
             Self::LearnAndGossip => "learn a view and gossip it",
@@ -86,19 +86,26 @@ impl<N: Node> Harness<N> {
     /// Creates a node that learned the view of `n` members, and returns the time that this took. If
     /// it `joins`, its queue is empty.
     pub fn learned(n: usize, joins: bool) -> (Self, Duration) {
-        let (stopwatch, view) = (Stopwatch::default(), N::view(n));
-        let mut node = N::newcomer(n, joins);
-        // Long enough for a plain clock.
-        let start = Instant::now();
-        node.learn(&view);
-        let took = start.elapsed();
-        let (versions, random) = (vec![0; n + 1], RandomMembers::default());
-        (Self { node, n, versions, random, stopwatch }, took)
+        let (mut harness, view) = (Self::newcomer(n, joins), N::view(n));
+        let took = harness.stopwatch.time(|| harness.node.learn(&view));
+        (harness, took)
     }
 
-    /// Creates a node that knows `n` members and has an empty queue.
+    fn newcomer(n: usize, joins: bool) -> Self {
+        let (random, stopwatch) = Default::default();
+        Self { node: N::newcomer(n, joins), n, versions: vec![0; n + 1], random, stopwatch }
+    }
+
+    /// Creates an idle node that knows `n` members and has an empty queue.
     pub fn new(n: usize) -> Self {
-        Self::learned(n, true).0
+        let mut harness = Self::newcomer(n, true);
+        harness.node.learn(&N::view(n));
+        harness.drain();
+        for _ in 0..SETTLING {
+            harness.node.start_probe();
+            harness.answer();
+        }
+        harness
     }
 
     /// Runs an operation `times` times. Returns the time without preparations.
@@ -114,7 +121,6 @@ impl<N: Node> Harness<N> {
             Operation::Probe => self.sum(times, Self::probe),
             Operation::FailedProbe => self.sum(times, Self::failed_probe),
             Operation::Gossip => self.sum(times, Self::gossip),
-            Operation::GossipNothing => self.gossip_nothing(times),
             Operation::IdleSecond => self.sum(times, Self::idle_second),
             Operation::Learn => self.sum(times, |harness| Self::learned(harness.n, true).1),
             Operation::LearnAndGossip => {
@@ -129,6 +135,7 @@ impl<N: Node> Harness<N> {
     pub fn drain(&mut self) {
         while self.node.waiting() > 0 {
             self.node.gossip();
+            self.node.answer_requests();
         }
     }
 
@@ -197,7 +204,10 @@ impl<N: Node> Harness<N> {
 
     fn pings_busy(&mut self, times: u64) -> Duration {
         if self.node.waiting() == 0 {
-            self.pings((2 * self.n.min(BUSY_QUEUE) / UPDATES) as u64, Self::fresh_updates);
+            for _ in 0..2 * self.n.min(BUSY_QUEUE) / UPDATES {
+                let (from, ping) = self.fresh_ping();
+                self.node.receive(from, &ping);
+            }
         }
         self.pings(times, Self::fresh_updates)
     }
@@ -238,11 +248,10 @@ impl<N: Node> Harness<N> {
             let (from, ping) = self.fresh_ping();
             self.node.receive(from, &ping);
         }
-        self.stopwatch.time(|| self.node.gossip())
-    }
-
-    fn gossip_nothing(&mut self, times: u64) -> Duration {
-        self.stopwatch.time(|| (0..times).for_each(|_| self.node.gossip()))
+        let mut is_round = false;
+        let took = self.stopwatch.time(|| is_round = self.node.gossip());
+        self.node.answer_requests();
+        if is_round { took } else { self.gossip() }
     }
 
     fn idle_second(&mut self) -> Duration {
@@ -273,6 +282,21 @@ impl<N: Node> Harness<N> {
             for _ in 0..times {
                 assert_eq!(self.node.encode(&decoded), ping.len());
             }
+        })
+    }
+}
+
+impl<const IS_AGENT: bool> Harness<Member<IS_AGENT>> {
+    /// Handles pings that each give one member new metadata, up to the event and the snapshot. This
+    /// is no [`Operation`], because members of foca have no metadata.
+    pub fn change_members(&mut self, times: u64) -> Duration {
+        self.sum(times, |harness| {
+            let [from, member] = harness.random.members(harness.n);
+            let update = harness.with_new_version(member);
+            let ping = harness.node.ping_with_change(from, update);
+            let took = harness.stopwatch.time(|| harness.node.receive(from, &ping));
+            harness.drain();
+            took
         })
     }
 }

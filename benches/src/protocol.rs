@@ -17,7 +17,7 @@ const FIRST_BOOT: u32 = 1_790_000_000;
 const BOOT_SPAN: usize = 30_000_000;
 
 /// Returns the boot epoch of a node. Members of a real cluster rarely start in the same second.
-fn boot_epoch(node: usize) -> u32 {
+pub(crate) fn boot_epoch(node: usize) -> u32 {
     FIRST_BOOT + (node * 7_919 % BOOT_SPAN) as u32
 }
 
@@ -89,13 +89,8 @@ impl Clock for BenchClock {
 
 /// Creates a node without members, with the options of an agent.
 pub fn newcomer(me: usize, clock: BenchClock) -> GossipProtocol {
-    let options = Options {
-        boot_epoch: boot_epoch(me),
-        events: true,
-        seed: Some(7),
-        envelope: crate::datagram::envelope(),
-        ..Options::default()
-    };
+    let options =
+        Options { boot_epoch: boot_epoch(me), events: true, seed: Some(7), ..Options::default() };
     let builder = GossipProtocol::builder(MemberId(name(me)), address(me));
     builder.options(options).clock(clock).build().expect("valid")
 }

@@ -206,7 +206,7 @@ impl Node for Foca {
     fn idle(&mut self) {
         let timer = self.sink.indirect.clone();
         self.fire(timer);
-        (0..TICKS).for_each(|_| self.gossip());
+        (0..TICKS).for_each(|_| _ = self.gossip());
         self.second += 1;
         if self.second.is_multiple_of(ANNOUNCE) {
             let timer = self.sink.announce.take();
@@ -218,9 +218,10 @@ impl Node for Foca {
         }
     }
 
-    fn gossip(&mut self) {
+    fn gossip(&mut self) -> bool {
         let timer = self.sink.gossip.take();
         self.fire(timer);
+        true
     }
 
     fn waiting(&self) -> usize {

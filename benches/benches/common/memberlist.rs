@@ -233,10 +233,10 @@ impl Node for Memberlist {
 
     /// Fires the gossip ticks. Exchanges of full views, every 30 s or less often, are switched off.
     fn idle(&mut self) {
-        (0..TICKS).for_each(|_| self.gossip());
+        (0..TICKS).for_each(|_| _ = self.gossip());
     }
 
-    fn gossip(&mut self) {
+    fn gossip(&mut self) -> bool {
         self.wake_ups += 1;
         self.gossip.fire();
         self.run();
@@ -244,6 +244,7 @@ impl Node for Memberlist {
             0 => 0,
             sent => self.until_empty.saturating_sub(sent),
         };
+        true
     }
 
     /// Returns eight updates for each datagram with updates, because the crate hides its queue.

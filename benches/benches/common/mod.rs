@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use criterion::measurement::WallTime;
 use criterion::{BenchmarkGroup, BenchmarkId, Criterion};
-use swim_benches::datagram::Swim;
+use swim_benches::member::{Agent, Swim};
 use swim_benches::{Harness, Node, Operation};
 
 use self::foca::Foca;
 
-/// Maximum cluster size for foca. Filling it takes n^2 steps: 9 s for 100,000 members.
+/// Maximum cluster size for foca. Filling it takes n^2 steps.
 pub(crate) const MAX_FOCA_NODES: usize = 10_000;
 
 /// Creates a group for one operation, with short times because there are many groups.
@@ -26,6 +26,7 @@ pub(crate) fn group<'a>(c: &'a mut Criterion, name: &str) -> BenchmarkGroup<'a, 
 /// Benchmarks an operation on `swim` and on foca.
 pub(crate) fn compare(group: &mut BenchmarkGroup<'_, WallTime>, operation: Operation, n: usize) {
     bench::<Swim>(group, operation, n);
+    bench::<Agent>(group, operation, n);
     if n <= MAX_FOCA_NODES {
         bench::<Foca>(group, operation, n);
     }

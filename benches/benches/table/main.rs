@@ -1,5 +1,5 @@
-//! Prints all figures of one run as a Markdown table: `swim`, foca and al8n's memberlist, the
-//! goals, the growth by cluster size, and the limits of the machine.
+//! Prints all figures of one run as a Markdown table: `swim`, foca and al8n's memberlist at each
+//! cluster size, and the time of the kernel.
 //!
 //! Run it with `cargo bench -p swim-benches --bench table [-- --quick]`. It takes two
 //! minutes, or a few seconds with `--quick`. Progress goes to stderr.
@@ -7,7 +7,6 @@
 
 #[path = "../common/foca.rs"]
 mod foca;
-mod goals;
 mod measure;
 #[path = "../common/memberlist.rs"]
 mod memberlist;
@@ -39,7 +38,7 @@ fn main() -> ExitCode {
     };
     println!("{}\n", machine());
     let figures = measure::all(&effort);
-    print!("{}", render::markdown(&figures, effort.sizes));
+    print!("{}", render::markdown(&figures));
     println!(
         "\nAn empty run of tokio's scheduler takes {:.1} us. Each figure of al8n contains at least \
          one run.",
