@@ -33,8 +33,8 @@ pub struct Member<const IS_AGENT: bool> {
     driver: Driver,
     /// The stream of the join request, until it is answered.
     join: Option<StreamId>,
-    /// The member whose probe fails.
-    silent: Option<usize>,
+    /// The packets to the member whose probe fails. It has paused, and answers them afterwards.
+    delayed: Vec<(Transmit, Vec<u8>)>,
     /// The member of the latest ack.
     acked: usize,
     codec: ProtobufCodec,
@@ -61,11 +61,6 @@ impl<const IS_AGENT: bool> Member<IS_AGENT> {
 
     fn probes(&self) -> u64 {
         self.core().protocol().stats().probes
-    }
-
-    fn respond(&mut self, request: (Transmit, Vec<u8>)) {
-        let is_silent = self.silent == Some(node_at(request.0.to));
-        peers::respond(&mut self.driver, request, is_silent);
     }
 }
 
@@ -100,7 +95,7 @@ impl<const IS_AGENT: bool> Node for Member<IS_AGENT> {
         driver.input(|core, now| core.join(now, vec![Lookup::new("seed", Ok(vec![address(1)]))]));
         let join = driver.take_requests().iter().find_map(|(sent, _)| Some(sent.stream?.id));
         let (codec, encoded) = (packets::codec(), BytesMut::new());
-        let mut node = Self { driver, join, silent: None, acked: 0, codec, encoded };
+        let mut node = Self { driver, join, delayed: Vec::new(), acked: 0, codec, encoded };
         if !joins {
             // The node accepts a view that it has not requested only from a member.
             node.learn(&Self::view(1));
@@ -143,9 +138,11 @@ impl<const IS_AGENT: bool> Node for Member<IS_AGENT> {
         let mut requests = self.driver.take_requests();
         let ping = requests.iter().rposition(is_ping).expect("a member was pinged");
         let (sent, ping) = requests.remove(ping);
-        requests.into_iter().for_each(|request| self.respond(request));
+        for request in self.delayed.drain(..).chain(requests) {
+            peers::respond(&mut self.driver, request);
+        }
         self.answer_requests();
-        (self.acked, self.silent) = (node_at(sent.to), None);
+        self.acked = node_at(sent.to);
         peers::answer(self.acked, &ping).expect("a ping has an answer")
     }
 
@@ -159,14 +156,13 @@ impl<const IS_AGENT: bool> Node for Member<IS_AGENT> {
     }
 
     fn nacks(&mut self) -> Vec<(usize, Vec<u8>)> {
-        self.silent = Some(self.pinged());
         let mut nacks = Vec::new();
         for (sent, packet) in self.driver.take_requests() {
             if let [GossipMessage::PingReq { .. }, ..] = packets::decode(&packet)[..] {
                 let relay = node_at(sent.to);
                 nacks.extend(peers::answer(relay, &packet).map(|nack| (relay, nack)));
             } else {
-                self.respond((sent, packet));
+                self.delayed.push((sent, packet));
             }
         }
         nacks
@@ -189,7 +185,7 @@ impl<const IS_AGENT: bool> Node for Member<IS_AGENT> {
             if requests.is_empty() {
                 return;
             }
-            requests.into_iter().for_each(|request| self.respond(request));
+            requests.into_iter().for_each(|request| peers::respond(&mut self.driver, request));
         }
     }
 

@@ -2,7 +2,7 @@
 
 use bytes::BytesMut;
 use swim_core::{GossipMessage, Seq};
-use swim_node::{FailureKind, StreamFailure, Transmit};
+use swim_node::Transmit;
 use swim_wire::Codec as _;
 
 use super::driver::Driver;
@@ -20,7 +20,7 @@ pub(super) fn answer(member: usize, request: &[u8]) -> Option<Vec<u8>> {
                 GossipMessage::Ack { seq: Seq::LongGrant.write(), from }
             }
             GossipMessage::Ping { seq, .. } => GossipMessage::Ack { seq, from },
-            // Only the silent member makes the node ask relays.
+            // Only the paused member makes the node ask relays.
             GossipMessage::PingReq { seq, .. } => GossipMessage::Nack { seq, from },
             _ => continue,
         };
@@ -32,15 +32,11 @@ pub(super) fn answer(member: usize, request: &[u8]) -> Option<Vec<u8>> {
 }
 
 /// Passes the answer to a packet to the node, and ends its stream unless that is a watch.
-pub(super) fn respond(driver: &mut Driver, (sent, request): (Transmit, Vec<u8>), is_silent: bool) {
-    let answer = if is_silent { None } else { answer(node_at(sent.to), &request) };
+pub(super) fn respond(driver: &mut Driver, (sent, request): (Transmit, Vec<u8>)) {
+    let answer = answer(node_at(sent.to), &request);
     driver.input(|core, now| match (sent.stream, answer) {
         (None, None) => {}
         (None, Some(mut answer)) => core.handle_datagram(now, sent.to, &mut answer),
-        (Some(stream), None) if is_silent => {
-            let failure = StreamFailure::new(FailureKind::NotAccepted, "timed out", None);
-            core.handle_stream_end(now, stream.id, Err(failure));
-        }
         (Some(stream), None) => core.handle_stream_end(now, stream.id, Ok(())),
         (Some(stream), Some(mut answer)) => {
             if !(core.handle_answer(now, stream.id, &mut answer) && stream.is_watch) {
