@@ -55,8 +55,7 @@ pub trait Codec: Send + Sync + 'static {
 
     /// Returns the number of bytes that [`append`](Self::append) would add, without an allocation.
     ///
-    /// Nodes call it for each message, and rely on the exact number to keep datagrams below their
-    /// limit.
+    /// Nodes rely on the exact number to keep datagrams below their limit.
     fn encoded_len(&self, message: &GossipMessage) -> usize;
 
     /// Appends one message, and leaves the earlier bytes unchanged.
@@ -300,7 +299,8 @@ impl Codec for ProtobufCodec {
     }
 
     fn decode_frames(&self, packet: &[u8], each: &mut dyn FnMut(ExtensionFrame<'_>)) {
-        ExtensionFrame::all_in(packet).for_each(each);
+        let fields = packet.strip_prefix(&self.envelope[..]).unwrap_or(packet);
+        ExtensionFrame::all_in(fields).for_each(each);
     }
 }
 

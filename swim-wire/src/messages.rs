@@ -72,6 +72,17 @@ impl<'p> Messages<'p> {
         self.entries.is_empty()
     }
 
+    /// Returns the number of updates in all messages.
+    #[doc(hidden)]
+    #[inline]
+    pub fn update_count(&self) -> usize {
+        let count = |entry: &Entry<'_>| match entry {
+            Entry::Updates(_, range) => range.len(),
+            _ => 0,
+        };
+        self.entries.iter().map(count).sum()
+    }
+
     /// Removes all messages.
     #[inline]
     pub fn clear(&mut self) {
@@ -140,7 +151,9 @@ impl<'p> Messages<'p> {
             let start = kept;
             for (index, place) in range.clone().enumerate() {
                 if keep(&mut updates[place]) {
-                    updates[kept] = updates[place];
+                    if kept != place {
+                        updates[kept] = updates[place];
+                    }
                     kept += 1;
                 } else if is_gossip {
                     removed.push(index);
@@ -164,8 +177,12 @@ impl<'p> Messages<'p> {
     }
 
     /// Takes out all signatures.
+    #[inline]
     pub fn take_signatures(&mut self) -> Vec<Signature> {
         let mut taken = Vec::new();
+        if !self.iter().any(|message| matches!(message, MessageRef::Signatures { .. })) {
+            return taken;
+        }
         self.retain(|message| {
             let MessageRef::Signatures { signatures } = message else { return true };
             taken.extend_from_slice(signatures);
@@ -210,7 +227,7 @@ impl<'p> Messages<'p> {
 }
 
 impl Entry<'_> {
-    #[inline]
+    #[inline(always)]
     fn message<'a>(&'a self, updates: &'a [UpdateRef<'a>]) -> MessageRef<'a> {
         match self {
             Entry::Borrowed(message) => *message,

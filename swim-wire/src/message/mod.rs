@@ -23,7 +23,7 @@ mod sync_request;
 mod updates;
 
 use bytes::{BufMut as _, BytesMut};
-use swim_core::{GossipMessage, MessageRef};
+use swim_core::{Coordinate, GossipMessage, MessageRef};
 
 use self::events::{broadcast, event_ids, held, query_answer, recent};
 use self::oneof::one_of;
@@ -83,7 +83,8 @@ fn encode(message: &MessageRef<'_>, sink: &mut impl Sink) {
         MessageRef::Ping { seq, from } => encode_probe(field::PING, &Probe::new(seq, from), sink),
         MessageRef::Ack { seq, from } => encode_probe(field::ACK, &Probe::new(seq, from), sink),
         MessageRef::LocatedAck { seq, from, coordinate } => {
-            let ack = Probe { coordinate: Some(coordinate), ..Probe::new(seq, from) };
+            let coordinate = coordinate.to_bytes();
+            let ack = Probe { coordinate: Some(&coordinate), ..Probe::new(seq, from) };
             encode_probe(field::ACK, &ack, sink);
         }
         MessageRef::PingReq { seq, from, target } => {
@@ -210,7 +211,9 @@ fn decode_probe<'p>(
         (Kind::Ping, _) => MessageRef::Ping { seq, from },
         (Kind::PingReq, _) => MessageRef::PingReq { seq, from, target: probe.target(tally)? },
         (Kind::Nack, _) => MessageRef::Nack { seq, from },
-        (_, Some(coordinate)) => MessageRef::LocatedAck { seq, from, coordinate },
+        (_, Some(bytes)) => {
+            MessageRef::LocatedAck { seq, from, coordinate: Coordinate::from_bytes(*bytes) }
+        }
         (_, None) => MessageRef::Ack { seq, from },
     })
 }

@@ -15,7 +15,7 @@ pub(crate) struct Probe<'a> {
     /// Empty except in a `PingReq`.
     pub(crate) target: &'a [u8],
     /// Only in some `Ack`s.
-    pub(crate) coordinate: Option<Coordinate>,
+    pub(crate) coordinate: Option<&'a [u8; Coordinate::LEN]>,
 }
 
 impl<'a> Probe<'a> {
@@ -38,7 +38,7 @@ impl<'a> Probe<'a> {
         put_bytes(field::FROM, self.from, packet);
         put_bytes(field::TARGET, self.target, packet);
         if let Some(coordinate) = self.coordinate {
-            put_bytes(field::COORDINATE, &coordinate.to_bytes(), packet);
+            put_bytes(field::COORDINATE, coordinate, packet);
         }
     }
 
@@ -73,8 +73,7 @@ impl<'a> Probe<'a> {
 
 /// Any bytes of the right length are a coordinate. The protocol checks whether it is plausible.
 #[inline]
-fn coordinate(bytes: &[u8]) -> Result<Coordinate, DecodeError> {
+fn coordinate(bytes: &[u8]) -> Result<&[u8; Coordinate::LEN], DecodeError> {
     let (found, expected) = (bytes.len(), Coordinate::LEN);
-    let bytes = bytes.try_into().map_err(|_| DecodeError::Coordinate { found, expected })?;
-    Ok(Coordinate::from_bytes(bytes))
+    bytes.try_into().map_err(|_| DecodeError::Coordinate { found, expected })
 }

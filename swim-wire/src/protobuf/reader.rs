@@ -71,7 +71,7 @@ impl<'a> Fields<'a> {
         Ok(None)
     }
 
-    /// Returns `None` for invalid protobuf. Most fields are short strings or messages.
+    /// Returns `None` for invalid protobuf. Most fields are numbers, short strings or messages.
     #[inline(always)]
     fn read(&mut self) -> Option<Field<'a>> {
         match *self.rest {
@@ -81,6 +81,13 @@ impl<'a> Fields<'a> {
                 let (bytes, rest) = rest.split_at_checked(len.into())?;
                 self.rest = rest;
                 Some(Field { number: u32::from(key >> 3), value: Value::Bytes(bytes) })
+            }
+            [key @ 8..0x80, ref rest @ ..] if key & 7 == WireType::Varint as u8 => {
+                self.rest = rest;
+                Some(Field {
+                    number: u32::from(key >> 3),
+                    value: Value::Varint(varint(&mut self.rest)?),
+                })
             }
             _ => self.read_any(),
         }
@@ -98,7 +105,7 @@ impl<'a> Fields<'a> {
             WireType::ThirtyTwoBit => {
                 let (raw, rest) = self.rest.split_first_chunk()?;
                 self.rest = rest;
-                Value::Fixed32(*raw)
+                Value::Fixed32(raw)
             }
             WireType::LengthDelimited => {
                 let len = usize::try_from(varint(&mut self.rest)?).ok()?;
@@ -174,7 +181,8 @@ pub(crate) struct Field<'a> {
 enum Value<'a> {
     Varint(u64),
     Fixed64(u64),
-    Fixed32([u8; 4]),
+    /// A reference, so that all contents have the same place. Mixed sizes stall each copy.
+    Fixed32(&'a [u8; 4]),
     Bytes(&'a [u8]),
     /// A wire type that no field of the schema has.
     Other,
@@ -275,7 +283,7 @@ impl<'a> Column<'a> {
         match (of, value) {
             (_, Value::Bytes(run)) => numbers.extend_from_slice(run),
             (Number::Varint, Value::Varint(number)) => encode_varint(*number, numbers),
-            (Number::Fixed32, Value::Fixed32(number)) => numbers.extend_from_slice(number),
+            (Number::Fixed32, Value::Fixed32(number)) => numbers.extend_from_slice(*number),
             (Number::Fixed64, Value::Fixed64(number)) => numbers.extend(number.to_le_bytes()),
             _ => return Err(DecodeError::WireType { field: name }),
         }

@@ -23,13 +23,17 @@ fn entry_len(key: &str, value: &str) -> usize {
 /// Writes the entries sorted by key, so that equal metadata has equal bytes. Repeated keys keep
 /// their order, because the last value counts.
 pub(crate) fn put(metadata: MetadataRef<'_>, packet: &mut Out<'_>) {
-    let mut entries: Vec<_> = metadata.iter().collect();
-    entries.sort_by_key(|(key, _)| *key);
-    for (key, value) in entries {
+    let put_entry = |(key, value): (&str, &str)| {
         put_header(ENTRIES, entry_len(key, value), packet);
         put_bytes(field::KEY, key.as_bytes(), packet);
         put_bytes(field::VALUE, value.as_bytes(), packet);
+    };
+    if metadata.iter().is_sorted_by_key(|(key, _)| key) {
+        return metadata.iter().for_each(put_entry);
     }
+    let mut entries: Vec<_> = metadata.iter().collect();
+    entries.sort_by_key(|(key, _)| *key);
+    entries.into_iter().for_each(put_entry);
 }
 
 /// Checks the entries in `body`, which are decoded when they are read. If a key is repeated, the
