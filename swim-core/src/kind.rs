@@ -88,7 +88,7 @@ pub enum Kind<'a> {
 
 impl<'a> Kind<'a> {
     /// Returns the kind of a received message.
-    #[inline]
+    #[inline(always)]
     pub fn read(message: MessageRef<'a>) -> Self {
         use MessageRef::{Ack, LocatedAck, Ping, PingReq};
         let is_probe = |seq| seq >> NUMBER_BITS < 0b100;

@@ -132,6 +132,9 @@ pub use protocol::{
     ActionRef, Builder, Clock, EventKind, GossipAction, GossipProtocol, MemberEvent,
     MemberEventRef, ProbeReport, ProbeReportRef, SystemClock,
 };
+/// Used by `swim-node`, which keeps tables of its own.
+#[doc(hidden)]
+pub use protocol::{ChangedRecord, TableHasher};
 pub use stats::{ConvergenceStats, Stats};
 pub use time::Time;
 pub use user_event::{Decline, UserEvent, UserNotice, UserQuery};

@@ -347,6 +347,9 @@ impl UpdateRef<'_> {
     }
 }
 
+/// Number of entries of a map up to which comparing all keys is faster than hashing one.
+const FEW_ENTRIES: usize = 8;
+
 /// Takes the next entry off encoded metadata, which was checked before. Returns `None` at the end.
 pub type NextEntry = for<'a> fn(&mut &'a [u8]) -> Option<(&'a str, &'a str)>;
 
@@ -435,7 +438,12 @@ impl<'a> MetadataRef<'a> {
         let (mut count, mut last_key) = (0, None);
         for (key, value) in self.iter() {
             let is_sorted = last_key < Some(key);
-            if !is_sorted || metadata.get(key).is_none_or(|held| held != value) {
+            let is_held = if metadata.len() <= FEW_ENTRIES {
+                metadata.iter().any(|held| held.0 == key && held.1 == value)
+            } else {
+                metadata.get(key).is_some_and(|held| held == value)
+            };
+            if !is_sorted || !is_held {
                 return false;
             }
             (count, last_key) = (count + 1, Some(key));

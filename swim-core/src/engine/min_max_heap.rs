@@ -150,7 +150,7 @@ impl<K: Copy + Ord, V: Copy> Heap<K, V> {
         self.free.push(slot);
         let (key, _) = self.order.swap_remove(place);
         if place < self.order.len() {
-            self.note_place(place);
+            self.put(place, self.order[place]);
             self.rise(place);
             self.sink(place);
         }
@@ -162,16 +162,17 @@ impl<K: Copy + Ord, V: Copy> Heap<K, V> {
         self.order[place].0
     }
 
-    fn note_place(&mut self, place: usize) {
-        let (_, slot) = self.order[place];
+    #[inline]
+    fn put(&mut self, place: usize, (key, slot): (K, u32)) {
+        self.order[place] = (key, slot);
         self.slots[slot as usize].place = place as u32;
     }
 
     #[inline]
     fn swap(&mut self, a: usize, b: usize) {
-        self.order.swap(a, b);
-        self.note_place(a);
-        self.note_place(b);
+        let (at_a, at_b) = (self.order[a], self.order[b]);
+        self.put(a, at_b);
+        self.put(b, at_a);
     }
 
     /// Returns true if `a` belongs above `b`, on a level where `first` is the order of parent to
@@ -197,14 +198,16 @@ impl<K: Copy + Ord, V: Copy> Heap<K, V> {
 
     /// Moves the entry at `place` up over the levels with the same order.
     fn rise_by_two(&mut self, mut place: usize, first: Ordering) {
+        let entry = self.order[place];
         while place > 2 {
             let grandparent = (place - 3) / 4;
-            if !self.is_above(place, grandparent, first) {
+            if entry.0.cmp(&self.key_at(grandparent)) != first {
                 break;
             }
-            self.swap(place, grandparent);
+            self.put(place, self.order[grandparent]);
             place = grandparent;
         }
+        self.put(place, entry);
     }
 
     /// Moves the entry at `place` down to where it belongs.

@@ -2,9 +2,10 @@
 
 use std::collections::hash_map::RandomState;
 use std::hash::BuildHasher as _;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use crate::hash::mix;
+use crate::time::{Time, micros};
 
 /// The source of the time for round trips, timeouts and `last_update`. Tests can replace it through
 /// the builder to run on virtual time.
@@ -21,6 +22,43 @@ impl Clock for SystemClock {
     #[expect(clippy::disallowed_methods, reason = "the exempt file")]
     fn now(&self) -> Instant {
         Instant::now()
+    }
+}
+
+/// Converts between the instants of the caller and the times of the engine.
+pub(super) struct Timeline {
+    clock: Box<dyn Clock>,
+    origin: Instant,
+    /// The time that the caller has set in place of the clock's.
+    given: Option<(Instant, Time)>,
+}
+
+impl Timeline {
+    pub(super) fn new(clock: Box<dyn Clock>, origin: Instant) -> Self {
+        Self { clock, origin, given: None }
+    }
+
+    /// Replaces the clock's time. Returns the time since the origin.
+    #[inline]
+    pub(super) fn set(&mut self, now: Instant) -> Duration {
+        let elapsed = now.saturating_duration_since(self.origin);
+        self.given = Some((now, Time(micros(elapsed))));
+        elapsed
+    }
+
+    pub(super) fn now(&self) -> Instant {
+        self.given.map_or_else(|| self.clock.now(), |(now, _)| now)
+    }
+
+    pub(super) fn to_time(&self, instant: Instant) -> Time {
+        match self.given {
+            Some((given, time)) if given == instant => time,
+            _ => Time(micros(instant.saturating_duration_since(self.origin))),
+        }
+    }
+
+    pub(super) fn to_instant(&self, time: Time) -> Instant {
+        self.origin + Duration::from_micros(time.0)
     }
 }
 

@@ -6,12 +6,12 @@
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
-use std::hash::{BuildHasher, Hasher as _, RandomState};
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 
 use hashbrown::HashTable;
 
 use super::profile::Card;
+use super::table_hasher::TableHasher;
 use crate::engine::MemberIdx;
 use crate::member::Member;
 
@@ -20,7 +20,7 @@ use crate::member::Member;
 pub(super) struct Directory {
     by_name: HashTable<u32>,
     by_address: HashTable<u32>,
-    hasher: RandomState,
+    hasher: TableHasher,
     /// The lowest index is reused first, which keeps tables dense.
     vacant: BinaryHeap<Reverse<u32>>,
     next: u32,
@@ -49,8 +49,10 @@ impl Directory {
     }
 
     /// Returns the index of a known name.
+    #[inline]
     pub(super) fn find(&self, cards: &[Card], name: &str) -> Option<MemberIdx> {
-        self.find_among(cards, &Newcomers::default(), name)
+        let same = |&at: &u32| card(cards, at).is_some_and(|member| member.id.0 == name);
+        self.by_name.find(self.hasher.name(name), same).copied().map(MemberIdx)
     }
 
     /// Returns the index of a name that is known or occurs in the current message.
@@ -61,7 +63,7 @@ impl Directory {
         name: &str,
     ) -> Option<MemberIdx> {
         let same = |&at: &u32| has_name(cards, newcomers, at, name);
-        self.by_name.find(hash_name(&self.hasher, name), same).copied().map(MemberIdx)
+        self.by_name.find(self.hasher.name(name), same).copied().map(MemberIdx)
     }
 
     /// Makes room for so many further members at once.
@@ -73,9 +75,9 @@ impl Directory {
     ) {
         newcomers.0.reserve(members);
         let Self { by_name, by_address, hasher, .. } = self;
-        let name = |&at: &u32| card(cards, at).map_or(0, |it| hash_name(hasher, &it.id.0));
+        let name = |&at: &u32| card(cards, at).map_or(0, |it| hasher.name(&it.id.0));
         by_name.reserve(members, name);
-        let address = |&at: &u32| card(cards, at).map_or(0, |it| hash_address(hasher, &it.address));
+        let address = |&at: &u32| card(cards, at).map_or(0, |it| hasher.address(&it.address));
         by_address.reserve(members, address);
     }
 
@@ -88,7 +90,7 @@ impl Directory {
         name: &'a str,
     ) -> MemberIdx {
         let Self { by_name, hasher, .. } = self;
-        let hash = hash_name(hasher, name);
+        let hash = hasher.name(name);
         if let Some(&at) = by_name.find(hash, |&at| has_name(cards, newcomers, at, name)) {
             return MemberIdx(at);
         }
@@ -97,7 +99,7 @@ impl Directory {
         newcomers.0.push((at, name));
         by_name.insert_unique(hash, at, |&at| {
             let known = card(cards, at).map(|member| member.id.as_str());
-            known.or(newcomers.name(at)).map_or(0, |name| hash_name(hasher, name))
+            known.or(newcomers.name(at)).map_or(0, |name| hasher.name(name))
         });
         MemberIdx(at)
     }
@@ -114,7 +116,7 @@ impl Directory {
         address: &SocketAddr,
         counts: impl Fn(MemberIdx) -> bool,
     ) -> Option<MemberIdx> {
-        let hash = hash_address(&self.hasher, address);
+        let hash = self.hasher.address(address);
         let there = |at: u32| card(cards, at).filter(|member| member.address == *address);
         let live = |&at: &u32| there(at).is_some_and(|member| member.state.is_live());
         let any = |&at: &u32| there(at).is_some() && counts(MemberIdx(at));
@@ -133,12 +135,12 @@ impl Directory {
         }
         let Self { by_address, hasher, .. } = self;
         let rehash =
-            |&at: &u32| card(cards, at).map_or(0, |member| hash_address(hasher, &member.address));
-        by_address.insert_unique(hash_address(hasher, address), member.0, rehash);
+            |&at: &u32| card(cards, at).map_or(0, |member| hasher.address(&member.address));
+        by_address.insert_unique(hasher.address(address), member.0, rehash);
     }
 
     fn leave_address(&mut self, member: MemberIdx, address: &SocketAddr) {
-        let hash = hash_address(&self.hasher, address);
+        let hash = self.hasher.address(address);
         if let Ok(entry) = self.by_address.find_entry(hash, |&at| at == member.0) {
             entry.remove();
         }
@@ -163,7 +165,7 @@ impl Directory {
     }
 
     fn free(&mut self, name: &str, at: u32) {
-        let hash = hash_name(&self.hasher, name);
+        let hash = self.hasher.name(name);
         if let Ok(entry) = self.by_name.find_entry(hash, |&held| held == at) {
             entry.remove();
             self.vacant.push(Reverse(at));
@@ -175,22 +177,6 @@ fn has_name(cards: &[Card], newcomers: &Newcomers<'_>, at: u32, name: &str) -> b
     match card(cards, at) {
         Some(member) => member.id.0 == name,
         None => newcomers.name(at) == Some(name),
-    }
-}
-
-/// Hashes only the bytes. `Hash` would add an end mark, which takes a quarter of the time.
-fn hash_name(hasher: &RandomState, name: &str) -> u64 {
-    let mut hasher = hasher.build_hasher();
-    hasher.write(name.as_bytes());
-    hasher.finish()
-}
-
-/// Hashes an address as one number, which takes half of the time of its fields.
-fn hash_address(hasher: &RandomState, address: &SocketAddr) -> u64 {
-    let port = address.port();
-    match address.ip() {
-        IpAddr::V4(ip) => hasher.hash_one(u64::from(ip.to_bits()) << 16 | u64::from(port)),
-        IpAddr::V6(ip) => hasher.hash_one((ip.to_bits(), port)),
     }
 }
 

@@ -9,10 +9,12 @@ use crate::coordinate::{Coordinate, RoundTripEstimate};
 use crate::engine::{MemberIdx, ProbeAnswer};
 use crate::member::{Incarnation, Member, MemberId, MemberState};
 use crate::stats::{ConvergenceStats, Stats};
+use crate::time::Time;
 
 /// This node's view of the cluster.
 impl GossipProtocol {
     /// Returns this node as a member.
+    #[inline]
     pub fn local_member(&self) -> &Member {
         // This node's profile is there from the start and is never removed.
         self.engine.profiles()[self.me.0 as usize].member().expect("this node has a card")
@@ -84,7 +86,8 @@ impl GossipProtocol {
     }
 
     /// Returns a member unless it was pruned.
-    fn shown(&self, at: MemberIdx) -> Option<&Member> {
+    #[inline]
+    pub(super) fn shown(&self, at: MemberIdx) -> Option<&Member> {
         let member = self.engine.profiles().get(at.0 as usize)?.member()?;
         let pruned = member.state == MemberState::Left && self.engine.is_pruned(at);
         (!pruned).then_some(member)
@@ -146,7 +149,14 @@ impl GossipProtocol {
 
     /// Returns when the last message of another node arrived; `None` before the first one.
     pub fn last_message(&self) -> Option<Instant> {
-        self.engine.last_message().map(|at| self.origin + Duration::from_micros(at.0))
+        self.engine.last_message().map(|at| self.clock.to_instant(at))
+    }
+
+    /// Like [`last_message`](Self::last_message), as the time since the start.
+    #[doc(hidden)]
+    #[inline]
+    pub fn last_message_time(&self) -> Option<Time> {
+        self.engine.last_message()
     }
 
     /// Returns the local health (Lifeguard): 0 is healthy, 8 is the worst.

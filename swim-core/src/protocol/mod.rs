@@ -4,6 +4,7 @@
 mod action;
 mod action_ref;
 mod builder;
+mod changes;
 mod clock;
 mod directory;
 mod dispatch;
@@ -13,6 +14,7 @@ mod incoming;
 mod outgoing;
 mod pending_replies;
 mod profile;
+mod table_hasher;
 mod timer_name;
 mod user_events;
 
@@ -23,9 +25,12 @@ use std::time::{Duration, Instant};
 pub use action::{EventKind, GossipAction, MemberEvent, ProbeReport};
 pub use action_ref::{ActionRef, MemberEventRef, ProbeReportRef};
 pub use builder::Builder;
+pub use changes::ChangedRecord;
 pub(crate) use clock::time_of_arrival;
 pub use clock::{Clock, SystemClock};
+pub use table_hasher::TableHasher;
 
+use clock::Timeline;
 use directory::{Directory, Newcomers};
 use incoming::LastGossip;
 use outgoing::{Act, Outbox};
@@ -36,7 +41,7 @@ use crate::config::{AdvancedGossipConfig, Config, GossipConfig, Options, Timers}
 use crate::engine::{Connection, Engine, MemberIdx, Profile as _, Update, first_incarnation};
 use crate::error::MetadataError;
 use crate::member::{Member, MemberId, MemberState};
-use crate::time::{Time, micros};
+use crate::time::Time;
 use crate::wire_size::metadata_len;
 
 /// Cluster membership and failure detection by gossip, for one node.
@@ -59,8 +64,7 @@ pub struct GossipProtocol {
     engine: Engine<Card>,
     directory: Directory,
     me: MemberIdx,
-    clock: Box<dyn Clock>,
-    origin: Instant,
+    clock: Timeline,
     named_timers: bool,
     events: bool,
     metadata_limit: usize,
@@ -69,6 +73,8 @@ pub struct GossipProtocol {
     pending_replies: PendingReplies,
     /// The updates of the message at hand; kept to reuse its memory.
     received: Vec<Update<Card>>,
+    /// `None` unless the caller tracks the changed records.
+    changes: Option<Vec<ChangedRecord>>,
 }
 
 impl std::fmt::Debug for GossipProtocol {
@@ -154,8 +160,7 @@ impl GossipProtocol {
             engine,
             directory,
             me,
-            clock,
-            origin,
+            clock: Timeline::new(clock, origin),
             named_timers,
             events,
             metadata_limit,
@@ -163,12 +168,21 @@ impl GossipProtocol {
             last_gossip: LastGossip::default(),
             pending_replies: PendingReplies::default(),
             received: Vec::new(),
+            changes: None,
         }
     }
 }
 
 /// Input.
 impl GossipProtocol {
+    /// Sets the time of all further calls, which then do not read the [`Clock`]. Returns the time
+    /// since the start.
+    #[doc(hidden)]
+    #[inline]
+    pub fn set_time(&mut self, now: Instant) -> Duration {
+        self.clock.set(now)
+    }
+
     /// Joins through `seeds`. Sends each seed a `SyncRequest` and this node's own `Alive`, and
     /// repeats that until a seed answers from its address. Each attempt asks up to 64 of the first
     /// 256 seeds. Replaces a join that is under way. If `seeds` is empty, the join under way ends
@@ -199,7 +213,7 @@ impl GossipProtocol {
 
     /// Returns when to call [`handle_timeout`](Self::handle_timeout) next, with owned timers.
     pub fn next_timeout(&self) -> Option<Instant> {
-        self.engine.next_timeout().map(|at| self.origin + Duration::from_micros(at.0))
+        self.engine.next_timeout().map(|at| self.clock.to_instant(at))
     }
 
     /// Fires all timers that are due at `now`, with owned timers. The [`Clock`] is not read.
@@ -231,7 +245,7 @@ impl GossipProtocol {
     #[doc(hidden)]
     pub fn awaits_refusal(&self, now: Instant, address: SocketAddr) -> bool {
         let member = self.directory.at(self.engine.profiles(), &address);
-        let now = Time(micros(now.saturating_duration_since(self.origin)));
+        let now = self.clock.to_time(now);
         member.is_some_and(|member| self.engine.awaits_refusal(now, member))
     }
 
@@ -366,9 +380,10 @@ impl GossipProtocol {
         (instant, act): (Instant, Act<'_>),
         call: impl FnOnce(&mut Engine<Card>, Time, &mut Outbox<'_>),
     ) {
-        let now = Time(micros(instant.saturating_duration_since(self.origin)));
+        let now = self.clock.to_time(instant);
         let mut out = Outbox {
             directory: &mut self.directory,
+            changes: &mut self.changes,
             act,
             me: self.me,
             now,

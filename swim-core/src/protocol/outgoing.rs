@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use super::action::{EventKind, GossipAction};
 use super::action_ref::{ActionRef, MemberEventRef, ProbeReportRef};
+use super::changes::ChangedRecord;
 use super::directory::Directory;
 use super::force_leave;
 use super::profile::{Card, NOWHERE, name};
@@ -26,6 +27,7 @@ pub(super) type Act<'a> = &'a mut dyn FnMut(ActionRef<'_>);
 /// Names the members in the actions of one call.
 pub(super) struct Outbox<'a> {
     pub(super) directory: &'a mut Directory,
+    pub(super) changes: &'a mut Option<Vec<ChangedRecord>>,
     pub(super) act: Act<'a>,
     pub(super) me: MemberIdx,
     pub(super) now: Time,
@@ -168,7 +170,8 @@ impl Outbox<'_> {
             *age = rumor.age.unwrap_or(0);
             has_ages |= *age > 0;
             let is_forwarded = |(accuser, _)| route.by_stream || accuser != self.me;
-            if rumor.state != MemberState::Left && rumor.accusers.iter().any(is_forwarded) {
+            let is_accusation = matches!(rumor.state, MemberState::Suspect | MemberState::Dead);
+            if is_accusation && rumor.accusers.iter().any(is_forwarded) {
                 accusations.extend(named_accusers(cards, update, rumor));
             }
         }
@@ -286,7 +289,11 @@ impl Output<Card> for Outbox<'_> {
         let from = before.map(|member| &member.address);
         let claimed = self.claimed.take();
         let other = from.or(claimed.as_ref());
-        if change.old.is_none() || updated {
+        let has_new_profile = change.old.is_none() || updated;
+        if let Some(changes) = self.changes {
+            changes.push(ChangedRecord { index: change.member, has_new_profile });
+        }
+        if has_new_profile {
             self.directory.moved(cards, change.member, from);
         }
         let old_state = change.old.unwrap_or(MemberState::Dead);

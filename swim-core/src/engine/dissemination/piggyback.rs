@@ -60,7 +60,7 @@ const SHORT_QUEUE: usize = 64;
 
 /// The update that other members receive about `member`. A suspicion that is local or has no
 /// accuser is sent as Alive. A confirmed death is sent as Dead while it is still being checked.
-#[inline]
+#[inline(always)]
 pub(crate) fn rumor_about<P: Profile>(
     member: MemberIdx,
     table: &Table<P>,
@@ -217,7 +217,7 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
     }
 
     /// Adds an update to the buffer. Returns false if there is no room for it.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn put(&mut self, rumor: &Rumor, room: &mut Room) -> bool {
         let rumors = &self.dissemination.rumors;
         let mut len = self.rumor_len(rumor);
@@ -258,7 +258,7 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
     }
 
     /// The most bytes that an update takes on the wire, evidence included.
-    #[inline]
+    #[inline(always)]
     fn rumor_len(&self, rumor: &Rumor) -> usize {
         let name_len = |member| self.cx.table.profile(member).wire_len(false);
         let subject = self.cx.table.profile(rumor.member).wire_len(rumor.with_profile);
