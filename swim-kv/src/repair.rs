@@ -46,7 +46,7 @@ pub(crate) struct Repair {
     next_check: Option<Instant>,
     next_idle_check: Option<Instant>,
     /// Whether the next datagram that goes out anyway gets a check.
-    is_fill_due: bool,
+    pub(crate) is_fill_due: bool,
     /// Whether that datagram may go to another zone.
     may_fill_far: bool,
     idle_checks: u64,

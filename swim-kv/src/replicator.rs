@@ -400,6 +400,10 @@ impl Extension for Replicator {
         cx.wake_at(now);
     }
 
+    fn has_fill(&self) -> bool {
+        self.repair.is_fill_due
+    }
+
     fn fill(&mut self, to: &MemberId, room: usize, out: &mut BytesMut) {
         let check = self.repair.fill((&self.store, &self.broadcast.tree), to, room);
         out.extend_from_slice(&check.unwrap_or_default());

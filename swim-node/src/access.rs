@@ -73,6 +73,7 @@ impl Allowed {
     }
 
     /// Returns whether the node communicates with an address. O(networks).
+    #[inline]
     pub(crate) fn has(&self, address: &SocketAddr) -> bool {
         self.is_all() || self.0.iter().any(|net| net.contains(address.ip()))
     }

@@ -29,9 +29,8 @@ impl NodeClock {
         Self(Arc::new(Times { start, elapsed: AtomicU64::new(0), host }))
     }
 
-    /// Sets the time of the latest input.
-    pub(crate) fn set(&self, now: Instant) {
-        let elapsed = now.saturating_duration_since(self.0.start.0);
+    /// Sets the time from the start to the latest input.
+    pub(crate) fn set(&self, elapsed: Duration) {
         self.0
             .elapsed
             .store(u64::try_from(elapsed.as_nanos()).unwrap_or(u64::MAX), Ordering::Release);
@@ -65,6 +64,17 @@ impl swim_core::Clock for NodeClock {
     fn now(&self) -> Instant {
         Self::now(self)
     }
+}
+
+/// Returns the earliest of some timeouts.
+#[inline(always)]
+pub(crate) fn earliest<const N: usize>(timeouts: [Option<Instant>; N]) -> Option<Instant> {
+    // Most are not set. This is several times faster than `flatten` and `min`.
+    timeouts.iter().fold(None, |first, &timeout| match (first, timeout) {
+        (_, None) => first,
+        (Some(first), Some(timeout)) if first <= timeout => Some(first),
+        _ => timeout,
+    })
 }
 
 /// A point in time that knows its age.
@@ -106,6 +116,6 @@ impl NodeClock {
     }
 
     pub(crate) fn advance(&self, time: Duration) {
-        self.set(self.now() + time);
+        self.set(self.since_start() + time);
     }
 }

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use swim_core::{GossipAction, GossipProtocol, Member};
+use swim_core::{GossipAction, GossipProtocol, Member, Time};
 
 use crate::access::Allowed;
 use crate::clock::NodeClock;
@@ -23,6 +23,8 @@ use crate::transport::TransportInfo;
 pub(crate) struct Env {
     /// The time of the current input.
     pub(crate) now: Instant,
+    /// The same as the time since the start. Differences of these cost much less.
+    pub(crate) time: Time,
     pub(crate) clock: NodeClock,
     pub(crate) protocol: GossipProtocol,
     pub(crate) transport: Arc<dyn TransportInfo>,

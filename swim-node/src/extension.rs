@@ -54,6 +54,12 @@ pub trait Extension: Any + Send {
     /// turns at being first.
     fn fill(&mut self, _to: &MemberId, _room: usize, _out: &mut BytesMut) {}
 
+    /// Returns false while [`fill`](Self::fill) would append nothing for any member. The node then
+    /// saves the search for the receiver of each datagram.
+    fn has_fill(&self) -> bool {
+        true
+    }
+
     /// Does periodic work. It is called when the node starts, and then at the time that it has
     /// returned or that [`Context::wake_at`] has set, but at most once a millisecond.
     fn on_timeout(&mut self, _cx: &mut Context<'_>) -> Option<Instant> {

@@ -2,6 +2,8 @@
 
 use std::time::{Duration, Instant};
 
+use swim_core::Time;
+
 use crate::env::Env;
 
 /// Delays of at least this length are logged and shown as a standstill. Other members begin to
@@ -17,7 +19,7 @@ pub(crate) struct WakeUp {
 
 impl WakeUp {
     /// Returns false if two inputs are too close for a standstill between them.
-    pub(crate) fn may_be_late(before: Instant, now: Instant) -> bool {
+    pub(crate) fn may_be_late(before: Time, now: Time) -> bool {
         now >= before + MIN_STANDSTILL
     }
 

@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 
 use swim_core::{Connection, Incarnation, Kind, MemberState, Seq, has_restarted};
 
+use crate::clock::earliest;
 use crate::env::Env;
 use crate::event::Event;
 use crate::outbox::Outbox;
@@ -163,7 +164,7 @@ impl Watcher {
     }
 
     pub(crate) fn next_timeout(&self) -> Option<Instant> {
-        self.settled_at().into_iter().chain(self.next_step).min()
+        earliest([self.settled_at(), self.next_step])
     }
 
     /// Opens and closes the streams that are due.

@@ -195,6 +195,14 @@ impl Extensions {
         for index in (first..count).chain(0..first) {
             let running = &mut self.all[index];
             let Running { extension: Some(extension), slot } = running else { continue };
+            match catch(|| extension.has_fill()) {
+                Some(true) => {}
+                Some(false) => continue,
+                None => {
+                    running.stop(env);
+                    continue;
+                }
+            }
             let Some(member) = env.protocol.member_at(&to) else { return };
             let limit = payload_room(&*self.codec, slot.id, room);
             if limit == 0 || slot.find_peer(member.id.as_str()).is_err() {

@@ -129,18 +129,19 @@ impl Admission {
     pub(super) fn remove_rejected(
         &mut self,
         env: &mut Env,
-        (from, by_stream, sender): (SocketAddr, bool, Sender),
+        (from, by_stream): (SocketAddr, bool),
+        sender: impl FnOnce(&Env) -> Sender,
         messages: &mut Messages<'_>,
     ) {
         remove_unrelated_evidence(messages);
-        let pending_members = std::mem::take(&mut self.pending_members);
+        let updates = messages.update_count();
         let mut room = self.max_members.saturating_sub(env.protocol.held_count());
         let mut can_replace_one = false;
         let mut has_room = room > 0;
-        if room == 0 || all_updates(messages).nth(room).is_some() {
+        if room == 0 || updates > room {
             let reapable = env.protocol.reapable_count();
             has_room |= reapable > 0;
-            match sender {
+            match sender(env) {
                 Sender::Member => room += reapable,
                 Sender::Unknown => can_replace_one = reapable > 0,
             }
@@ -158,11 +159,15 @@ impl Admission {
 
         let has_callback = self.admit.is_some() || self.admit_merge.is_some();
         let allows_all = !has_callback && env.allowed.is_all();
-        if allows_all && room > 0 && all_updates(messages).nth(room).is_none() {
+        if allows_all && room > 0 && updates <= room {
             // There is room even if each update adds a member.
+            if !self.pending_members.is_empty() {
+                self.pending_members = HashSet::new();
+            }
             return;
         }
 
+        let pending_members = std::mem::take(&mut self.pending_members);
         let has_delta = messages.iter().any(|it| matches!(it, MessageRef::Delta { .. }));
         let mut adds_members = false;
         messages.retain_updates(|update| {
@@ -315,7 +320,7 @@ impl Admission {
         // The packet may also revive a member that is reaped here, which then needs a place too.
         loop {
             let free = self.max_members.saturating_sub(env.protocol.held_count());
-            if all_updates(messages).nth(free).is_none() {
+            if messages.update_count() <= free {
                 return;
             }
             let is_new = |it: &UpdateRef<'_>| {

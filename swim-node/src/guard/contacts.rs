@@ -1,8 +1,10 @@
 //! The contact with each address: when datagrams and streams last got through, and its rate limit.
 
-use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::time::Instant;
+
+use hashbrown::HashTable;
+use swim_core::TableHasher;
 
 use crate::diagnostics::contact::{Contact, StreamContact};
 use crate::guard::rate_limit::{Bucket, Rate};
@@ -14,7 +16,8 @@ const SLACK: usize = 64;
 /// bytes per member.
 #[derive(Debug, Default)]
 pub(crate) struct Contacts {
-    by_address: HashMap<SocketAddr, AddressContact>,
+    by_address: HashTable<(SocketAddr, AddressContact)>,
+    hasher: TableHasher,
 }
 
 #[derive(Debug, Default)]
@@ -27,30 +30,48 @@ struct AddressContact {
 }
 
 impl Contacts {
+    fn get_mut(&mut self, address: &SocketAddr) -> Option<&mut AddressContact> {
+        let found = self.by_address.find_mut(self.hasher.address(address), |(at, _)| at == address);
+        found.map(|(_, contact)| contact)
+    }
+
+    /// Returns the contact with an address, and adds it if there was none.
+    #[inline]
+    fn entry(&mut self, address: SocketAddr) -> &mut AddressContact {
+        let Self { by_address, hasher } = self;
+        let hash = hasher.address(&address);
+        let entry =
+            by_address.find_entry(hash, |(at, _)| *at == address).unwrap_or_else(|absent| {
+                let new = (address, AddressContact::default());
+                absent.into_table().insert_unique(hash, new, |(at, _)| hasher.address(at))
+            });
+        &mut entry.into_mut().1
+    }
+
     /// Returns whether the rate limit of a member allows one more datagram.
     pub(crate) fn take_datagram(&mut self, from: SocketAddr, rate: Rate, now: Instant) -> bool {
-        self.by_address.entry(from).or_default().bucket.take(rate, now)
+        self.entry(from).bucket.take(rate, now)
     }
 
     /// Takes back the last datagram from an address, because it counts against another limit.
     pub(crate) fn put_back_datagram(&mut self, from: SocketAddr, rate: Rate) {
-        if let Some(contact) = self.by_address.get_mut(&from) {
+        if let Some(contact) = self.get_mut(&from) {
             contact.bucket.put_back(rate);
         }
     }
 
     pub(crate) fn record_datagram(&mut self, from: SocketAddr, now: Instant) {
-        self.by_address.entry(from).or_default().last_datagram = Some(now);
+        self.entry(from).last_datagram = Some(now);
     }
 
     /// Records that a stream worked, or why it failed.
     pub(crate) fn record_stream(&mut self, to: SocketAddr, failure: Option<String>, now: Instant) {
-        self.by_address.entry(to).or_default().last_stream = Some((now, failure));
+        self.entry(to).last_stream = Some((now, failure));
     }
 
     /// Removes a failure that was recorded before the member at this address restarted.
     pub(crate) fn forget_failure(&mut self, address: &SocketAddr) {
-        if let Some(contact) = self.by_address.get_mut(address)
+        if let Some(contact) = self.get_mut(address)
             && let Some((_, Some(_))) = contact.last_stream
         {
             contact.last_stream = None;
@@ -60,13 +81,14 @@ impl Contacts {
     /// Removes the addresses without a member, when there are many. O(1) amortized.
     pub(crate) fn tidy(&mut self, members: usize, is_member: impl Fn(&SocketAddr) -> bool) {
         if self.by_address.len() > 2 * members + SLACK {
-            self.by_address.retain(|address, _| is_member(address));
+            self.by_address.retain(|(address, _)| is_member(address));
         }
     }
 
     /// Returns the contact with an address, without its round-trip time.
     pub(crate) fn of(&self, address: &SocketAddr, now: Instant) -> Contact {
-        let Some(contact) = self.by_address.get(address) else { return Contact::default() };
+        let found = self.by_address.find(self.hasher.address(address), |(at, _)| at == address);
+        let Some((_, contact)) = found else { return Contact::default() };
         let stream = contact.last_stream.as_ref().map(|(at, failure)| StreamContact {
             ago: now.saturating_duration_since(*at),
             failure: failure.clone(),

@@ -48,6 +48,10 @@ pub(crate) struct Identification<'a> {
 impl Identification<'_> {
     /// Sets the member that has sent a datagram, and how the answers to it are limited.
     pub(crate) fn identify(&mut self, packet: &mut Packet, messages: &Messages<'_>) {
+        if packet.is_validated {
+            packet.origin = Origin::Validated;
+            return;
+        }
         let Packet { source, from: member, .. } = *packet;
         if member != source && self.sources.has_new_sender(&source, messages) {
             self.sources.remove(&source);

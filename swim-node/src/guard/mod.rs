@@ -35,6 +35,7 @@ use swim_core::{GossipMessage, Kind, MemberId, MessageRef};
 use swim_wire::Messages;
 
 use crate::access::RateLimits;
+use crate::clock::earliest;
 use crate::config::Config;
 use crate::env::{Env, has_name};
 use crate::join::Joiner;
@@ -136,6 +137,7 @@ impl Guard {
     }
 
     /// Checks the allowed networks and the rate limit of unknown peers, before a packet is read.
+    #[inline]
     pub(crate) fn check_source(
         &mut self,
         env: &mut Env,
@@ -149,6 +151,10 @@ impl Guard {
         }
         if packet.via != Via::Datagram {
             // The queue of inbound streams has their rate limit.
+            return Ok(());
+        }
+        if env.is_validated(&source) {
+            (packet.is_known, packet.is_validated) = (true, true);
             return Ok(());
         }
         packet.from = self.sources.advertised(env, &source).unwrap_or(source);
@@ -192,7 +198,9 @@ impl Guard {
         packet: &mut Packet,
         messages: &mut Messages<'_>,
     ) {
-        if matches!(packet.via, Via::Answer { .. } | Via::ValidatedAddress) {
+        if messages.update_count() == 0
+            || matches!(packet.via, Via::Answer { .. } | Via::ValidatedAddress)
+        {
             return;
         }
         let is_unknown = matches!(packet.origin, Origin::Unvalidated { remembered: false, .. });
@@ -212,13 +220,15 @@ impl Guard {
         messages: &mut Messages<'_>,
     ) {
         let (from, by_stream) = (packet.from, packet.via == Via::Request);
-        let is_trusted = match by_stream {
-            true => env.is_member_stream(from),
-            // A seed is no member yet when it answers with the members of its cluster.
-            false => env.is_validated(&from) || joiner.awaits_answer_of(&from),
+        let sender = |env: &Env| {
+            let is_trusted = match by_stream {
+                true => env.is_member_stream(from),
+                // A seed is no member yet when it answers with the members of its cluster.
+                false => env.is_validated(&from) || joiner.awaits_answer_of(&from),
+            };
+            if is_trusted { Sender::Member } else { Sender::Unknown }
         };
-        let sender = if is_trusted { Sender::Member } else { Sender::Unknown };
-        self.admission.remove_rejected(env, (from, by_stream, sender), messages);
+        self.admission.remove_rejected(env, (from, by_stream), sender, messages);
         self.admission.make_room(env, messages);
     }
 
@@ -318,7 +328,12 @@ impl Guard {
 
     /// Returns when [`send_challenges`](Self::send_challenges) is due next.
     pub(crate) fn next_timeout(&self) -> Option<Instant> {
-        self.challenges.next_timeout().into_iter().chain(self.new_addresses.next_timeout()).min()
+        earliest([self.challenges.next_timeout(), self.new_addresses.next_timeout()])
+    }
+
+    #[inline]
+    pub(crate) fn has_due_challenges(&self, now: Instant) -> bool {
+        self.next_timeout().is_some_and(|due| due <= now)
     }
 
     /// Takes the steps of the challenges that are due, up to the first ping of a new address. The

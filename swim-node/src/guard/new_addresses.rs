@@ -5,7 +5,6 @@
 
 use std::cmp::Ordering;
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use swim_core::{GossipProtocol, MemberState, MemberUpdate, MessageRef, UpdateRef};
@@ -89,10 +88,9 @@ impl NewAddresses {
         // A stream shows the IP address of its sender. Members may report any address, and an
         // unknown peer may report its own.
         let sender_names = if by_stream { env.transport.authenticated_names(from) } else { None };
-        let transport = Arc::clone(&env.transport);
-        let is_about_sender = |name: &str, address: SocketAddr| {
+        let is_about_sender = |env: &Env, name: &str, address: SocketAddr| {
             let can_have_name =
-                sender_names.as_ref().is_none_or(|names| has_name(&*transport, names, name));
+                sender_names.as_ref().is_none_or(|names| has_name(&*env.transport, names, name));
             by_stream && address.ip() == from.ip() && can_have_name
         };
         let mut from_unknown = Vec::new();
@@ -100,7 +98,7 @@ impl NewAddresses {
             restore_last_address(&env.protocol, update);
             let Some(address) = new_address(&env.protocol, update) else { return true };
             let location = env.location(update.id, address);
-            let is_accepted = is_member_stream || is_about_sender(update.id, address);
+            let is_accepted = is_member_stream || is_about_sender(env, update.id, address);
             // If the transport has another peer at this address, a ping decides. The member may
             // just have taken the address over.
             if is_accepted && location != Location::Contradicted {
@@ -225,10 +223,9 @@ fn new_address(protocol: &GossipProtocol, update: &UpdateRef<'_>) -> Option<Sock
 /// Replaces the address in an update about a dead or left member by the one that this node knows.
 /// The received address is not validated, and no member is left to answer there.
 fn restore_last_address(protocol: &GossipProtocol, update: &mut UpdateRef<'_>) {
-    let is_own = update.id == protocol.local_member().id.as_str();
     if update.address.is_some()
         && !update.state.is_live()
-        && !is_own
+        && update.id != protocol.local_member().id.as_str()
         && let Some(known) = protocol.member_named(update.id)
     {
         update.address = Some(known.address);

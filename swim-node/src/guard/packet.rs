@@ -36,6 +36,8 @@ pub(crate) struct Packet {
     pub(crate) len: usize,
     /// Whether `source` belongs to a current or former member.
     pub(crate) is_known: bool,
+    /// Whether the packet is a datagram, and a live member had `source` when it arrived.
+    pub(crate) is_validated: bool,
     /// Decides how answers are sent.
     pub(crate) origin: Origin,
     pub(crate) quota: PacketQuota,
@@ -55,6 +57,7 @@ impl Packet {
             from: source,
             len,
             is_known: false,
+            is_validated: false,
             origin: Origin::Validated,
             quota: PacketQuota::default(),
             has_first_members: false,

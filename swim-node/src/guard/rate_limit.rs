@@ -65,7 +65,7 @@ impl Bucket {
     /// Takes a token. Returns false if none is left.
     pub(crate) fn take(&mut self, rate: Rate, now: Instant) -> bool {
         let next = self.0.map_or(now, |next| next.max(now));
-        let may = next - now <= rate.burst;
+        let may = next == now || next - now <= rate.burst;
         if may {
             self.0 = Some(next + rate.each);
         }

@@ -3,7 +3,7 @@
 //! The table is an exhaustive `match`, so that a new kind needs a decision in each column. Do not
 //! write `_ =>` in it.
 
-use swim_core::{Digest, Member, MemberState, MessageRef, UpdateRef};
+use swim_core::{Digest, Member, MemberState, MessageRef, UpdateRef, Updates};
 use swim_wire::Messages;
 
 /// How a node receives and sends one message.
@@ -142,6 +142,12 @@ pub(crate) fn sender(message: MessageRef<'_>) -> Option<&str> {
     }
 }
 
+/// Returns true for a ping, an ack or a request for a ping. None of them has or asks for updates.
+#[inline]
+pub(crate) fn is_probe(message: MessageRef<'_>) -> bool {
+    rule(message).delivery == Delivery::Probe
+}
+
 /// Returns false for gossip about members that have not left. Others pass it on, and views are
 /// compared, so it can be dropped if the transport allows no new connection. Accusations and
 /// refutations are treated alike, or a false one would spread faster than its correction.
@@ -162,13 +168,25 @@ pub(crate) fn is_forced_leave(update: &UpdateRef<'_>) -> bool {
 /// visits. An update that is missing in one of the two would bypass admission and address
 /// validation.
 pub(crate) fn updates(message: MessageRef<'_>) -> impl Iterator<Item = UpdateRef<'_>> {
-    let updates = match message {
+    update_list(message).iter()
+}
+
+#[inline(always)]
+fn update_list(message: MessageRef<'_>) -> Updates<'_> {
+    match message {
         MessageRef::Gossip { updates }
         | MessageRef::Delta { updates, .. }
-        | MessageRef::Sync { members: updates } => Some(updates),
-        _ => None,
-    };
-    updates.into_iter().flat_map(|updates| updates.iter())
+        | MessageRef::Sync { members: updates } => updates,
+        _ => Updates::from(&[] as &[UpdateRef<'_>]),
+    }
+}
+
+/// Returns true if a message reports that a member has died or left.
+#[inline]
+pub(crate) fn has_gone_member(message: MessageRef<'_>) -> bool {
+    let mut has_gone = false;
+    update_list(message).for_each(|update| has_gone |= !update.state.is_live());
+    has_gone
 }
 
 /// Returns the updates in all messages of a packet.

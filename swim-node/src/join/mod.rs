@@ -24,6 +24,7 @@ use swim_core::{
 };
 use swim_wire::Messages;
 
+use crate::clock::earliest;
 use crate::config::Config;
 use crate::env::Env;
 use crate::error::{JoinError, NoAnswer};
@@ -88,13 +89,12 @@ impl Joiner {
 
     /// Returns when the next lookup, request or deadline is due.
     pub(crate) fn next_timeout(&self) -> Option<Instant> {
-        let all = [
+        earliest([
             self.calls.next_deadline(),
             self.seeds.next_timeout(),
             self.rejoin.next_timeout(),
             self.reachability.next_question(),
-        ];
-        all.into_iter().flatten().min()
+        ])
     }
 
     /// Returns true if only a former member is known at this address. An address that was given

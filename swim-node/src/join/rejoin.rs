@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
+use crate::clock::earliest;
 use crate::env::Env;
 use crate::join::has_live_member;
 use crate::random::Random;
@@ -68,7 +69,7 @@ impl Rejoin {
 
     /// Returns when the next attempt or the end of [`READY_DELAY`] is due.
     pub(super) fn next_timeout(&self) -> Option<Instant> {
-        [self.next_attempt, self.ready_delay_end].into_iter().flatten().min()
+        earliest([self.next_attempt, self.ready_delay_end])
     }
 
     /// Returns the addresses to ask until the next attempt.

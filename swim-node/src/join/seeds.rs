@@ -12,6 +12,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
+use crate::clock::earliest;
 use crate::error::{NoAnswer, Unanswered};
 use crate::join::lookup::Lookup;
 use crate::join::own_address::OwnAddress;
@@ -147,7 +148,7 @@ impl SeedJoin {
     pub(super) fn next_timeout(&self) -> Option<Instant> {
         let can_start_cluster = self.is_seed && !self.has_joined();
         let deadline = if can_start_cluster { self.answer_deadline } else { None };
-        [self.next_lookup, self.addresses.next_fallback(), deadline].into_iter().flatten().min()
+        earliest([self.next_lookup, self.addresses.next_fallback(), deadline])
     }
 
     /// Returns true if a seed has this address.

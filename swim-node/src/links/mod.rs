@@ -18,6 +18,7 @@ mod window;
 
 use std::time::{Duration, Instant};
 
+use crate::clock::earliest;
 use inbound::InboundLinks;
 use outbound::OutboundLinks;
 
@@ -35,7 +36,7 @@ pub(crate) struct Links {
 
 impl Links {
     pub(crate) fn next_timeout(&self) -> Option<Instant> {
-        self.outbound.next_timeout().into_iter().chain(self.inbound.next_timeout()).min()
+        earliest([self.outbound.next_timeout(), self.inbound.next_timeout()])
     }
 
     pub(crate) fn handle_timeout(&mut self, now: Instant) {

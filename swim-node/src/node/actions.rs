@@ -11,7 +11,7 @@ use swim_core::{
 use crate::event::{Event, Reply, UserEvent};
 use crate::guard::identification::Identification;
 use crate::guard::packet::Packet;
-use crate::guard::rules::{FollowUp, is_forced_leave, rule, updates};
+use crate::guard::rules::{FollowUp, has_gone_member, is_forced_leave, rule, updates};
 use crate::node::NodeCore;
 use crate::outbox::origin::Origin;
 use crate::outbox::streams::Purpose;
@@ -58,15 +58,15 @@ impl NodeCore {
 
     /// Passes a message that has passed all checks to the protocol.
     pub(super) fn pass_to_protocol(&mut self, packet: &mut Packet, message: MessageRef<'_>) {
-        let Packet { from, origin, .. } = packet;
-        if !matches!(origin, Origin::Unvalidated { .. }) {
+        let Packet { from, origin, is_validated, .. } = packet;
+        if !matches!(origin, Origin::Unvalidated { .. }) && has_gone_member(message) {
             self.forget_left_members(message);
             self.view.note_own_death(&mut self.env, *from, message);
         }
         let Self { env, joiner, outbox, view, actions, .. } = self;
-        // An answer to a live member needs no check.
-        let is_live = origin.is_validated() && !joiner.is_former_address(env, from);
-        let learned = env.protocol.stats().updates_learned;
+        // An answer to a live member needs no check. An earlier message may have had its leave.
+        let is_live = *is_validated && !env.protocol.has_changes()
+            || origin.is_validated() && !joiner.is_former_address(env, from);
         env.protocol.handle_message_ref(*from, message, &mut |action| match action {
             ActionRef::Send { to, message, by_stream: false, .. }
                 if to == *from && is_live && can_send_at_once(actions, message) =>
@@ -75,10 +75,7 @@ impl NodeCore {
             }
             action => push_action(actions, action),
         });
-        if env.protocol.stats().updates_learned > learned {
-            view.note_incarnations(message, &env.protocol);
-        }
-        view.outliers.record_message(env.now);
+        view.outliers.record_message(env.now, env.time);
         if let Some((member, answer)) = env.protocol.take_answer() {
             view.outliers.record_answer(member.as_str(), answer, env.now);
         }
@@ -112,24 +109,30 @@ impl NodeCore {
     }
 
     /// Executes the actions that a call of the protocol has left, and keeps the memory of the list.
+    #[inline]
     fn execute_collected(&mut self, origin: &mut Origin) {
         if self.actions.is_empty() {
             return;
         }
         let mut actions = std::mem::take(&mut self.actions);
-        for action in actions.drain(..) {
-            self.execute(action, origin);
-        }
+        self.execute_all(&mut actions, origin);
         actions.shrink_to(KEPT_ACTIONS);
         self.actions = actions;
     }
 
     /// Executes the actions of the calls that mechanisms have made of the protocol.
+    #[inline(always)]
     pub(super) fn execute_queued(&mut self) {
         if !self.env.actions.is_empty() {
-            for action in std::mem::take(&mut self.env.actions) {
-                self.execute(action, &mut Origin::Validated);
-            }
+            let mut actions = std::mem::take(&mut self.env.actions);
+            self.execute_all(&mut actions, &mut Origin::Validated);
+        }
+    }
+
+    #[inline(never)]
+    fn execute_all(&mut self, actions: &mut Vec<GossipAction>, origin: &mut Origin) {
+        for action in actions.drain(..) {
+            self.execute(action, origin);
         }
     }
 

@@ -17,11 +17,11 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::BytesMut;
-use swim_core::{GossipAction, MemberState};
+use swim_core::{GossipAction, MemberState, Time};
 use swim_wire::Messages;
 
 use crate::access::Allowed;
-use crate::clock::{HostClocks, NodeClock};
+use crate::clock::{HostClocks, NodeClock, earliest};
 use crate::config::{Config, StartError};
 use crate::diagnostics::counters::Counters;
 use crate::encryption::Carrier;
@@ -102,6 +102,7 @@ impl NodeCore {
         let codec = config.codec()?;
         let mut env = Env {
             now,
+            time: Time::ZERO,
             protocol: config.protocol(&*codec)?.unix_time(origin).clock(clock.clone()).build()?,
             clock: clock.clone(),
             transport: Arc::clone(&config.transport),
@@ -139,7 +140,7 @@ impl NodeCore {
             watcher,
             guard: Guard::new(&mut config, &outbox, secret.derive("guard"), now),
             joiner: Joiner::new(&config, &mut env),
-            view: View::new(&config, &env),
+            view: View::new(&config, &mut env),
             extensions: Extensions::new(
                 config.extensions,
                 &mut env,
@@ -353,7 +354,7 @@ impl NodeCore {
 
     /// Returns when to call [`handle_timeout`](Self::handle_timeout) next.
     pub fn next_timeout(&self) -> Option<Instant> {
-        let timeouts = [
+        earliest([
             self.env.protocol.next_timeout(),
             self.joiner.next_timeout(),
             self.guard.next_timeout(),
@@ -361,20 +362,27 @@ impl NodeCore {
             self.env.links.next_timeout(),
             self.leave.next_timeout(),
             self.watcher.as_ref().and_then(Watcher::next_timeout),
-        ];
-        timeouts.into_iter().flatten().min()
+        ])
     }
 
     /// Replaces the contents of `out` by the next packet to send. Pass the same buffer each time,
     /// and datagrams need no allocation.
+    #[inline]
     pub fn poll_transmit(&mut self, out: &mut BytesMut) -> Option<Transmit> {
+        if self.outbox.is_empty() && !self.guard.has_due_challenges(self.env.now) {
+            return None;
+        }
+        self.next_transmit(out)
+    }
+
+    fn next_transmit(&mut self, out: &mut BytesMut) -> Option<Transmit> {
         let Self { env, guard, outbox, extensions, .. } = self;
         loop {
             let fill = |env: &mut Env, to, room, packet: &mut BytesMut| {
                 extensions.fill(env, to, room, packet);
             };
             let transmit = outbox.poll(env, out, fill);
-            if transmit.is_some() || guard.next_timeout().is_none_or(|due| due > env.now) {
+            if transmit.is_some() || !guard.has_due_challenges(env.now) {
                 return transmit;
             }
             guard.send_challenges(env, outbox);
@@ -383,6 +391,7 @@ impl NodeCore {
     }
 
     /// Returns the next event.
+    #[inline]
     pub fn poll_event(&mut self) -> Option<Event> {
         let event = self.env.events.pop_front();
         if event.is_none() {
@@ -407,14 +416,15 @@ impl NodeCore {
     }
 
     fn set_time(&mut self, now: Instant) {
-        let before = self.env.now;
-        self.env.now = before.max(now);
-        let may_be_late = WakeUp::may_be_late(before, now);
+        self.env.now = self.env.now.max(now);
+        let elapsed = self.env.protocol.set_time(self.env.now);
+        let before = std::mem::replace(&mut self.env.time, Time::ZERO + elapsed);
+        let may_be_late = WakeUp::may_be_late(before, self.env.time);
         if may_be_late && !self.env.is_single_node {
             // Before the clock, from which snapshots learn that this node runs again.
-            self.view.record_gap(now - before, now);
+            self.view.record_gap(self.env.time - before, now);
         }
-        self.env.clock.set(self.env.now);
+        self.env.clock.set(elapsed);
         if may_be_late
             && let Some(lasted) = self.wake_up.detect_standstill(&self.env, self.next_timeout())
         {
@@ -431,7 +441,9 @@ impl NodeCore {
             self.continue_leave();
         }
         self.execute_queued();
-        self.guard.send_challenges(&mut self.env, &mut self.outbox);
+        if self.guard.has_due_challenges(self.env.now) {
+            self.guard.send_challenges(&mut self.env, &mut self.outbox);
+        }
         self.publish();
         self.outbox.flush();
         self.outbox.streams.send_waiting(self.env.now);

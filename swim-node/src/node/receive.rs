@@ -8,6 +8,7 @@ use crate::guard::challenge::address::PendingUpdate;
 use crate::guard::decoder::PacketError;
 use crate::guard::identification::Identified;
 use crate::guard::packet::{Packet, Via};
+use crate::guard::rules::is_probe;
 use crate::guard::{self, Response};
 use crate::join::view_check;
 use crate::node::NodeCore;
@@ -75,9 +76,8 @@ impl NodeCore {
         true
     }
 
-    /// Checks the updates in a packet, and handles its messages. Messages that have waited for the
-    /// answer to a challenge come back here.
-    fn apply(&mut self, packet: &mut Packet, messages: &mut Messages<'_>) {
+    /// Removes the updates and the requests for members that must wait, or that this node rejects.
+    fn check_updates(&mut self, packet: &mut Packet, messages: &mut Messages<'_>) {
         let Self { env, guard, outbox, .. } = self;
         if packet.via == Via::Request {
             guard.namesakes.remove_newcomers((env, outbox), packet, messages);
@@ -88,6 +88,14 @@ impl NodeCore {
             guard.namesakes.remove_newcomers((env, outbox), packet, messages);
         }
         self.guard.admit(&mut self.env, &self.joiner, packet, messages);
+    }
+
+    /// Checks the updates in a packet, and handles its messages. Messages that have waited for the
+    /// answer to a challenge come back here.
+    fn apply(&mut self, packet: &mut Packet, messages: &mut Messages<'_>) {
+        if !messages.iter().all(is_probe) {
+            self.check_updates(packet, messages);
+        }
         self.execute_queued();
         let question = self.identification().question_to_sender(packet, messages);
         for message in messages.iter() {

@@ -64,6 +64,8 @@ pub(crate) struct Outbox {
     envelope_len: usize,
     open: OpenPacket,
     encoded: EncodedGossip,
+    /// Whether the `Gossip` in `encoded` is urgent.
+    is_encoded_urgent: bool,
     datagrams: VecDeque<Datagram>,
     /// Buffers of sent datagrams, kept to reuse their memory.
     spare: Vec<BytesMut>,
@@ -98,6 +100,7 @@ impl Outbox {
             envelope_len: envelope.len(),
             open: OpenPacket::default(),
             encoded: EncodedGossip::default(),
+            is_encoded_urgent: false,
             datagrams: VecDeque::new(),
             spare: Vec::new(),
             unsent_requests: Vec::new(),
@@ -208,8 +211,10 @@ impl Outbox {
 
     /// Queues a message, and before it the signatures under the leaves that it reports.
     fn queue_after_leaves(&mut self, to: SocketAddr, message: MessageRef<'_>) {
-        for leave in self.signatures.of_leaves(message) {
-            self.queue(to, (&leave).into());
+        if self.signatures.has_leaves() {
+            for leave in self.signatures.of_leaves(message) {
+                self.queue(to, (&leave).into());
+            }
         }
         self.queue(to, message);
     }
@@ -291,13 +296,18 @@ impl Outbox {
             self.flush();
             self.start_packet(to);
         }
-        let len = self.len(message);
         // Earlier messages to the same address are sent on the same stream, such as this node's own
         // Alive before a request.
         self.open.by_stream |= needs_stream;
-        if !self.open.by_stream && self.open.packet.len() + len > self.budget {
-            self.start_next_packet(to, message, len);
+        // Nearly all messages fit, and measuring one costs half as much as encoding it.
+        let start = self.open.packet.len();
+        let is_urgent = self.encode(message, false);
+        if self.open.by_stream || self.open.packet.len() <= self.budget {
+            return self.open.add(message, start, is_urgent);
         }
+        let len = self.open.packet.len() - start;
+        self.open.packet.truncate(start);
+        self.start_next_packet(to, message, len);
         self.append(message, false);
     }
 
@@ -356,28 +366,32 @@ impl Outbox {
     }
 
     fn start_packet(&mut self, to: SocketAddr) {
-        let packet = self.new_packet();
+        let packet = self.spare.pop().unwrap_or_default();
         self.open = OpenPacket { to: Some(to), packet, ..OpenPacket::default() };
+        self.codec.start(&mut self.open.packet);
     }
 
     fn append(&mut self, message: MessageRef<'_>, again: bool) {
+        let start = self.open.packet.len();
+        let is_urgent = self.encode(message, again);
+        self.open.add(message, start, is_urgent);
+    }
+
+    /// Writes a message into the open packet, after the signatures that go along. Returns whether
+    /// it is urgent.
+    #[inline(always)]
+    fn encode(&mut self, message: MessageRef<'_>, again: bool) -> bool {
         if let Some(signatures) = self.signatures.of(message) {
             self.codec.append(&signatures, &mut self.open.packet);
-            self.open.messages += 1;
-        }
-        self.open.gossip = None;
-        if matches!(message, MessageRef::Gossip { .. }) {
-            self.open.gossip = Some(self.open.packet.len());
         }
         self.encoded.append(&*self.codec, message, again, &mut self.open.packet);
-        self.open.messages += 1;
-        self.open.is_urgent |= is_urgent(message);
-        match rule(message).delivery {
-            Delivery::Probe => self.open.has_probe = true,
-            Delivery::Events => self.open.has_user_events = true,
-            Delivery::Request => self.open.has_request = true,
-            Delivery::Datagram | Delivery::Updates | Delivery::Stream => {}
+        if !matches!(message, MessageRef::Gossip { .. }) {
+            return is_urgent(message);
         }
+        if !again {
+            self.is_encoded_urgent = is_urgent(message);
+        }
+        self.is_encoded_urgent
     }
 
     /// Returns a packet without messages.
@@ -396,8 +410,14 @@ impl Outbox {
     }
 
     /// Ends the open packet.
+    #[inline]
     pub(crate) fn flush(&mut self) {
-        let Some(to) = self.open.to.take() else { return };
+        if let Some(to) = self.open.to.take() {
+            self.end_packet(to);
+        }
+    }
+
+    fn end_packet(&mut self, to: SocketAddr) {
         let packet = std::mem::take(&mut self.open.packet);
         if self.open.messages == 0 || !self.check_destination(&to) {
             return;
@@ -464,6 +484,12 @@ impl Outbox {
         let mut packet = self.new_packet();
         self.codec.append_frame(frame, &mut packet);
         packet
+    }
+
+    /// Returns true if no packet waits for [`poll`](Self::poll).
+    #[inline]
+    pub(crate) fn is_empty(&self) -> bool {
+        self.datagrams.is_empty() && !self.streams.has_ready()
     }
 
     /// Encrypts the next packet, and swaps it with `out`. `fill` may append that many bytes to a

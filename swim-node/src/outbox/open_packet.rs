@@ -3,7 +3,9 @@
 use std::net::SocketAddr;
 
 use bytes::BytesMut;
+use swim_core::MessageRef;
 
+use crate::guard::rules::{Delivery, rule};
 use crate::outbox::streams::Purpose;
 
 /// A packet to one address, to which messages can still be appended.
@@ -25,6 +27,20 @@ pub(crate) struct OpenPacket {
 }
 
 impl OpenPacket {
+    /// Notes a message that was written into the packet from the position `start` on.
+    #[inline]
+    pub(crate) fn add(&mut self, message: MessageRef<'_>, start: usize, is_urgent: bool) {
+        self.is_urgent |= is_urgent;
+        self.messages += 1;
+        self.gossip = matches!(message, MessageRef::Gossip { .. }).then_some(start);
+        match rule(message).delivery {
+            Delivery::Probe => self.has_probe = true,
+            Delivery::Events => self.has_user_events = true,
+            Delivery::Request => self.has_request = true,
+            Delivery::Datagram | Delivery::Updates | Delivery::Stream => {}
+        }
+    }
+
     /// Returns what the stream for this packet is used for.
     pub(crate) fn purpose(&self) -> Purpose {
         if self.has_request {

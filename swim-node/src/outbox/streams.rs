@@ -200,6 +200,11 @@ impl OutboundStreams {
         }
     }
 
+    #[inline]
+    pub(super) fn has_ready(&self) -> bool {
+        !self.ready.is_empty()
+    }
+
     /// Returns the ID that the next stream gets.
     pub(super) fn next_id(&self) -> StreamId {
         StreamId(self.next_id)

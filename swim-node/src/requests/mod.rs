@@ -169,6 +169,10 @@ impl Extension for Requests {
         }
     }
 
+    fn has_fill(&self) -> bool {
+        false
+    }
+
     fn on_timeout(&mut self, cx: &mut Context<'_>) -> Option<Instant> {
         [self.client.handle_timeout(cx), self.server.handle_timeout(cx)].into_iter().flatten().min()
     }

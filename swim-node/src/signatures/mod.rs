@@ -152,8 +152,13 @@ impl Signatures {
     }
 
     /// Returns the signatures that must go along with `message`.
+    #[inline]
     pub(crate) fn of(&self, message: MessageRef<'_>) -> Option<GossipMessage> {
-        if self.by_subject.is_empty() || self.is_direct_answer(message) {
+        if self.by_subject.is_empty() { None } else { self.collect(message) }
+    }
+
+    fn collect(&self, message: MessageRef<'_>) -> Option<GossipMessage> {
+        if self.is_direct_answer(message) {
             return None;
         }
         let mut signatures = Vec::new();
@@ -165,6 +170,10 @@ impl Signatures {
             }
         }
         (!signatures.is_empty()).then_some(GossipMessage::Signatures { signatures })
+    }
+
+    pub(crate) fn has_leaves(&self) -> bool {
+        !self.leaves.is_empty()
     }
 
     /// Returns a message for each signed leave in `message`. Send them before it. They need not

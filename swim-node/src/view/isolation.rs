@@ -4,7 +4,7 @@
 
 use std::time::{Duration, Instant, SystemTime};
 
-use swim_core::MemberState;
+use swim_core::{MemberState, Time};
 
 use crate::diagnostics::status::{Isolation, Standstill};
 use crate::env::Env;
@@ -26,7 +26,7 @@ pub(crate) struct IsolationMonitor {
     /// Shortest silence that means isolation.
     min_silence: Duration,
     /// When the last message of another node arrived.
-    last_message: Option<Instant>,
+    last_message: Option<Time>,
     /// Whether other members were live then.
     had_live_members: bool,
     /// Beginning of the silence on both clocks, if the node is isolated.
@@ -71,20 +71,25 @@ impl IsolationMonitor {
         has_dead_members: bool,
         has_due_timers: impl FnOnce() -> bool,
     ) -> Option<Turn> {
-        let last = env.protocol.last_message()?;
+        let last = env.protocol.last_message_time()?;
         let is_isolating =
             |silence| silence > self.min_silence && silence > env.protocol.suspicion_timeout();
         if Some(last) != self.last_message {
             let before = self.last_message.replace(last).filter(|_| self.had_live_members);
             self.had_live_members = !env.is_single_node;
             if let Some((began, _)) = self.since.take() {
-                log!(INFO, "no longer isolated, after {:.0} s", (last - began).as_secs_f64());
-                return Some(Turn::Resumed(last - began));
+                let lasted = env.protocol.last_message()? - began;
+                log!(INFO, "no longer isolated, after {:.0} s", lasted.as_secs_f64());
+                return Some(Turn::Resumed(lasted));
             }
             // A standstill is silence too, but no isolation.
             let silence = last - before?;
             return (silence > self.min_silence).then_some(Turn::Resumed(silence));
         }
+        if env.time - last < self.min_silence {
+            return None;
+        }
+        let last = env.protocol.last_message()?;
         let may_be_isolated = !env.is_single_node || self.had_live_members && has_dead_members;
         // A node that stood still could not receive anything.
         let began = self.standstill.map_or(last, |(resumed, _)| last.max(resumed));

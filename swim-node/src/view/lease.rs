@@ -50,7 +50,9 @@ impl Lease {
 
     /// Lets the earlier snapshots expire.
     pub(super) fn renew(&mut self, now: Instant) {
-        std::mem::take(&mut self.replaced).get_or_init(|| now);
+        if Arc::strong_count(&self.replaced) > 1 {
+            std::mem::take(&mut self.replaced).get_or_init(|| now);
+        }
     }
 
     /// Suspends the leases of all snapshots until this time, or for good.

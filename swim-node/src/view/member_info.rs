@@ -31,17 +31,15 @@ pub struct MemberInfo {
     pub(super) presence: Presence,
 }
 
-/// Fields that differ between two versions of one member's record.
-pub(crate) type Version = (Option<Instant>, Incarnation, MemberState);
-
-/// Returns the version of the protocol's record.
-pub(crate) fn version(member: &Member) -> Version {
-    (Some(member.last_update), member.incarnation, member.state)
-}
-
 /// Returns the metadata of a member, without the list of its extensions.
 pub(crate) fn shown_metadata(member: &Member) -> impl Iterator<Item = (&String, &String)> {
     member.metadata.iter().filter(|(key, _)| *key != Member::EXTENSIONS)
+}
+
+fn copy_metadata(member: &Member) -> BTreeMap<String, String> {
+    let mut metadata = BTreeMap::new();
+    metadata.extend(shown_metadata(member).map(|(key, value)| (key.clone(), value.clone())));
+    metadata
 }
 
 impl MemberInfo {
@@ -70,18 +68,15 @@ impl MemberInfo {
         self.metadata.get(key).is_some_and(|it| it == value)
     }
 
-    /// Converts a record. `time` is the system time now.
+    /// Converts a record that has just changed, at the system time `time`.
     pub(crate) fn new(member: &Member, clock: &NodeClock, time: SystemTime) -> Self {
-        let ago = clock.now().saturating_duration_since(member.last_update);
         Self {
             name: member.id.0.clone(),
             address: member.address,
             state: member.state,
             incarnation: member.incarnation,
-            metadata: shown_metadata(member)
-                .map(|(key, value)| (key.clone(), value.clone()))
-                .collect(),
-            last_update: time.checked_sub(ago).unwrap_or(time),
+            metadata: copy_metadata(member),
+            last_update: time,
             presence: Presence::new(clock.moment(member.last_update)),
         }
     }
@@ -105,10 +100,18 @@ impl MemberInfo {
         }
     }
 
-    /// Takes over from the former version of the record since when the member has been live.
-    pub(crate) fn continue_from(&mut self, former: &Self) {
-        let has_restarted = has_restarted(former.incarnation, self.incarnation);
-        self.presence.continue_from(&former.presence, [former.state, self.state], has_restarted);
+    /// Follows a change of the record at the system time `time`, apart from its metadata.
+    pub(super) fn follow(&mut self, member: &Member, time: SystemTime) {
+        let has_restarted = has_restarted(self.incarnation, member.incarnation);
+        self.presence.record_change(member.last_update, [self.state, member.state], has_restarted);
+        self.address = member.address;
+        self.state = member.state;
+        self.incarnation = member.incarnation;
+        self.last_update = time;
+    }
+
+    pub(super) fn follow_metadata(&mut self, member: &Member) {
+        self.metadata = copy_metadata(member);
     }
 
     /// Counts the member as live only from now on.
@@ -144,44 +147,11 @@ impl MemberInfo {
         }
         self.presence.live_for()
     }
-
-    /// Returns the version of the protocol's record that `self` was made from.
-    pub(crate) fn version(&self) -> Version {
-        (self.changed_at(), self.incarnation, self.state)
-    }
-
-    /// Returns whether the protocol's record is the same as when `self` was made from it. In a name
-    /// conflict, two records can have the same version.
-    pub(crate) fn is_current(&self, member: &Member) -> bool {
-        self.version() == version(member)
-            && self.address == member.address
-            && self.metadata.len() == shown_metadata(member).count()
-            && self.metadata.iter().all(|(key, value)| member.metadata.get(key) == Some(value))
-    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn records_of_one_instant_can_differ() {
-        let mut record = Member {
-            id: "a".into(),
-            address: ([127, 0, 0, 1], 7946).into(),
-            state: MemberState::Alive,
-            incarnation: 1,
-            metadata: [("role".to_owned(), "db".to_owned())].into(),
-            last_update: Instant::now(),
-        };
-        let listed = MemberInfo::new(&record, &NodeClock::for_tests(), SystemTime::now());
-        assert!(listed.is_current(&record));
-        record.address.set_port(1);
-        assert!(!listed.is_current(&record));
-        record.address = listed.address;
-        record.metadata.insert("role".to_owned(), "web".to_owned());
-        assert!(!listed.is_current(&record));
-    }
 
     #[test]
     fn age_ignores_system_clock_changes() {

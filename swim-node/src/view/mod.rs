@@ -11,13 +11,14 @@ pub(crate) mod members;
 mod outliers;
 mod own_death;
 mod presence;
+mod record_changes;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use swim_core::{
-    EventKind, GossipProtocol, Member, MemberEvent as ProtocolEvent, MemberId, MemberState,
+    ChangedRecord, EventKind, GossipProtocol, MemberEvent as ProtocolEvent, MemberState,
     MessageRef, ProbeReport, UpdateRef, has_restarted,
 };
 
@@ -34,22 +35,23 @@ use history::History;
 use isolation::{IsolationMonitor, Turn};
 use left_members::LeftMembers;
 use log::MemberLog;
-use member_info::{MemberInfo, Version, shown_metadata, version};
+use member_info::{MemberInfo, shown_metadata};
 use members::Members;
 use outliers::Outliers;
 use own_death::OwnDeath;
 
+/// A longer list of changed records frees its memory, as after the view of a large cluster.
+const KEPT_CHANGES: usize = 128;
+
 /// The data that users see. It follows the protocol after each input.
 pub(crate) struct View {
     members: Members,
-    /// The version of this node's own record in `members`.
-    own_version: Version,
     /// The order of the dead members that `members` lists after they were reaped.
     failed: FailedMembers,
     /// Whether that list has changed since the last [`publish`](Self::publish).
     has_new_failed: bool,
-    /// Members whose records may have changed since then.
-    changed_members: Vec<MemberId>,
+    /// The records that are being published; kept to reuse its memory.
+    changes: Vec<ChangedRecord>,
     /// The position in the queue of events from which on these are not complete.
     first_new_event: Option<usize>,
     /// The last clock of user events that was stored.
@@ -65,7 +67,8 @@ pub(crate) struct View {
 impl View {
     /// Starts with the local member alone. Members that were dead before the start are listed as
     /// long as those that die later.
-    pub(crate) fn new(config: &Config, env: &Env) -> Self {
+    pub(crate) fn new(config: &Config, env: &mut Env) -> Self {
+        env.protocol.track_changes();
         let local =
             MemberInfo::new(env.protocol.local_member(), &env.clock, env.clock.system_time());
         let mut members = Members::single_node(local);
@@ -83,11 +86,10 @@ impl View {
             }
         }
         Self {
-            own_version: members.local().version(),
             members,
             failed,
             has_new_failed: false,
-            changed_members: Vec::new(),
+            changes: Vec::new(),
             first_new_event: None,
             stored_clock: 0,
             left,
@@ -135,7 +137,10 @@ impl View {
         if !self.outliers.needs_review(&self.members, env.now) {
             return;
         }
-        let impairments = self.outliers.review(&self.members, env.now);
+        let is_live = |name: &str| {
+            listed(&self.members, &env.protocol, name).is_some_and(|it| it.state.is_live())
+        };
+        let impairments = self.outliers.review(&self.members, is_live, env.now);
         if self.members.set_impairments(impairments) {
             self.announce(env);
         }
@@ -227,23 +232,9 @@ impl View {
         }
     }
 
-    /// Notes the members of a message whose incarnation differs from the published one. A new
-    /// incarnation alone causes no event.
-    pub(crate) fn note_incarnations(&mut self, message: MessageRef<'_>, protocol: &GossipProtocol) {
-        for update in updates(message) {
-            if let Some(published) = self.members.get(update.id)
-                && let Some(known) = protocol.member_named(update.id)
-                && known.incarnation != published.incarnation
-            {
-                self.changed_members.push(update.id.into());
-            }
-        }
-    }
-
     /// Logs and remembers an event of a member. [`publish`](Self::publish) completes it.
     pub(crate) fn handle_event(&mut self, env: &mut Env, event: ProtocolEvent) {
         self.log.log_event(&event, &mut env.counters, env.now);
-        self.changed_members.push(event.member.clone());
         self.update_failed(env, &event);
         if event.member.as_str() != env.own_name() {
             self.outliers.handle_event(&event, self.members.is_isolated(), env.now);
@@ -293,33 +284,23 @@ impl View {
         }
         let has_expired = self.failed.expire(&mut self.members, env.now);
         let mut changed = std::mem::take(&mut self.has_new_failed) || has_expired;
-        let own_version = version(env.protocol.local_member());
-        if !changed && own_version == self.own_version && self.changed_members.is_empty() {
+        if !changed && !env.protocol.has_changes() && self.first_new_event.is_none() {
             return None;
         }
-        self.own_version = own_version;
         let first_event = self.first_new_event.take();
         let removed = first_event.map(|first| self.complete_events(env, first));
         let time = env.clock.system_time();
-        changed |= self.update_member(env, env.protocol.local_member(), time);
-        for name in std::mem::take(&mut self.changed_members) {
-            let Some(member) = env.protocol.member(&name) else {
-                changed |= self.remove(env, name.as_str());
-                continue;
-            };
-            let place = (member.address, Standing::from(member.state));
-            let before = self.members.get(name.as_str()).map(|it| (it.address, it.state.into()));
-            changed |= self.update_member(env, member, time);
-            if before != Some(place) && name.as_str() != env.own_name() {
-                env.store_member(name.as_str(), place.0, place.1);
-            }
+        env.protocol.take_changes(&mut self.changes);
+        for record in self.changes.drain(..) {
+            changed |= record_changes::apply(&mut self.members, env, record, time);
         }
+        self.changes.shrink_to(KEPT_CHANGES);
         // Removed members are not asked after a restart.
         for (name, address) in removed.into_iter().flatten() {
             env.store_member(&name, address, Standing::Removed);
         }
         // A node that has left is not live itself.
-        let (_, _, own_state) = own_version;
+        let own_state = env.protocol.local_member().state;
         env.is_single_node = self.members.live_count() <= usize::from(own_state.is_live());
         if changed {
             self.announce(env);
@@ -350,7 +331,7 @@ impl View {
         protocol: &GossipProtocol,
         event: &MemberEvent,
     ) -> BTreeMap<String, Option<String>> {
-        let last = self.members.get(&event.name);
+        let last = listed(&self.members, protocol, &event.name);
         let current = protocol.member_named(&event.name);
         let (Some(last), Some(current)) = (last, current) else { return BTreeMap::new() };
         let mut changes = BTreeMap::new();
@@ -366,35 +347,13 @@ impl View {
         }
         changes
     }
-
-    fn update_member(&mut self, env: &Env, member: &Member, time: SystemTime) -> bool {
-        let listed = self.members.get(member.id.as_str());
-        let same = listed.is_some_and(|listed| listed.is_current(member));
-        if !same {
-            let mut info = MemberInfo::new(member, &env.clock, time);
-            if let Some(listed) = listed {
-                info.continue_from(listed);
-            }
-            if info.name != self.members.local().name {
-                env.hosts.move_member(listed.and_then(host), host(&info));
-            }
-            self.members.put(info);
-        }
-        !same
-    }
-
-    /// Removes a member from the snapshot. Returns whether it was there.
-    fn remove(&mut self, env: &Env, name: &str) -> bool {
-        let before = self.members.get(name).and_then(host);
-        let removed = self.members.remove(name);
-        if removed {
-            env.hosts.move_member(before, None);
-        }
-        removed
-    }
 }
 
-/// Returns the host of a member, if it is live.
-fn host(member: &MemberInfo) -> Option<IpAddr> {
-    member.state.is_live().then(|| member.address.ip())
+/// Returns a member of the snapshot. The protocol finds its index without a search.
+fn listed<'a>(
+    members: &'a Members,
+    protocol: &GossipProtocol,
+    name: &str,
+) -> Option<&'a MemberInfo> {
+    members.at(protocol.index_of(name)?).filter(|member| member.name == name)
 }

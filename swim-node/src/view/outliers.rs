@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use swim_core::{EventKind, MemberEvent, MemberState, ProbeAnswer, Reason};
+use swim_core::{EventKind, MemberEvent, MemberState, ProbeAnswer, Reason, Time};
 
 use crate::diagnostics::impairment::Impairment;
 use crate::view::members::Members;
@@ -57,13 +57,14 @@ struct Path {
     has_partial_loss: bool,
     clean_probes: u8,
     unanswered: Option<Unanswered>,
-    last_loss: Instant,
+    /// When the losses no longer count.
+    expires: Instant,
 }
 
 impl Path {
-    fn new(last_loss: Instant) -> Self {
+    fn new(now: Instant) -> Self {
         let (is_bad, has_partial_loss) = (false, false);
-        Self { score: 0, is_bad, has_partial_loss, clean_probes: 0, unanswered: None, last_loss }
+        Self { score: 0, is_bad, has_partial_loss, clean_probes: 0, unanswered: None, expires: now }
     }
 
     fn record_answer(&mut self, answer: ProbeAnswer, now: Instant) {
@@ -99,7 +100,7 @@ impl Path {
     fn record_clean_probe(&mut self) {
         self.clean_probes += 1;
         if self.clean_probes == CLEAN_PROBES {
-            *self = Self::new(self.last_loss);
+            *self = Self::new(self.expires);
         }
     }
 
@@ -112,7 +113,7 @@ impl Path {
         self.score = self.score.saturating_add(score);
         self.is_bad |= self.score >= BAD;
         self.clean_probes = 0;
-        self.last_loss = now;
+        self.expires = now + PATH_MEMORY;
     }
 
     /// Counts a relayed answer that no direct one has followed within `wait`. Returns whether the
@@ -123,7 +124,7 @@ impl Path {
             self.record_loss(WORST_PROBE, now);
         }
         let has_losses = self.score > 0 || self.is_bad;
-        self.unanswered.is_some() || has_losses && now - self.last_loss < PATH_MEMORY
+        self.unanswered.is_some() || has_losses && now < self.expires
     }
 
     fn looks_bad(&self) -> bool {
@@ -165,7 +166,7 @@ pub(crate) struct Outliers {
     interval: Duration,
     /// Whether pings wait for a handshake. A late answer then follows an outage as well as a pause.
     pings_can_wait: bool,
-    last_message: Instant,
+    last_message: Time,
     /// Losses before this time are due to an outage of this node.
     recovery_end: Instant,
     next_review: Instant,
@@ -179,7 +180,7 @@ impl Outliers {
             deaths,
             interval,
             pings_can_wait,
-            last_message: now,
+            last_message: Time::ZERO,
             recovery_end: now,
             next_review: now,
         }
@@ -188,15 +189,15 @@ impl Outliers {
     /// Notes a message from any member. An outage of this node that ends with it explains the
     /// probes at its start and at its end.
     #[inline]
-    pub(crate) fn record_message(&mut self, now: Instant) {
+    pub(crate) fn record_message(&mut self, now: Instant, time: Time) {
         let outage = OUTAGE_INTERVALS * self.interval;
-        if now > self.last_message + outage {
+        if time > self.last_message + outage {
             self.recovery_end = now + outage;
             for path in self.paths.values_mut() {
                 path.unanswered.take_if(|it| *it == Unanswered::Failed);
             }
         }
-        self.last_message = now;
+        self.last_message = time;
     }
 
     #[inline]
@@ -282,10 +283,11 @@ impl Outliers {
     }
 
     /// Drops old evidence, and returns the impaired members. There are none if most members look
-    /// bad, because this node is then the likely cause. O(k log n) for k records.
+    /// bad, because this node is then the likely cause. O(k log k) for k records.
     pub(super) fn review(
         &mut self,
         members: &Members,
+        is_live: impl Fn(&str) -> bool,
         now: Instant,
     ) -> BTreeMap<String, Impairment> {
         let Self { paths, deaths, interval, .. } = self;
@@ -293,24 +295,22 @@ impl Outliers {
         paths.retain(|_, path| path.review(*interval, now));
         deaths.retain(|_, deaths| deaths.returned.is_none_or(|at| now - at < DEATH_MEMORY));
 
-        let mut impaired = BTreeMap::new();
-        for (name, _) in deaths.iter().filter(|(_, deaths)| deaths.is_flapping(now)) {
-            impaired.insert(name.clone(), Impairment::Flapping);
-        }
-        let is_live = |name: &str| members.get(name).is_some_and(|it| it.state.is_live());
+        let is_flapping = |name: &&String| deaths.get(*name).is_some_and(|it| it.is_flapping(now));
+        let flapping = || deaths.keys().filter(is_flapping);
         // A loss of this node's own spoils the paths one by one, so those on the way count too.
-        let mut looking_bad = 0;
-        for (name, path) in paths {
-            if let Some(impairment) = path.impairment() {
-                impaired.entry(name.clone()).or_insert(impairment);
-            } else if path.looks_bad() && is_live(name) && !impaired.contains_key(name) {
-                looking_bad += 1;
-            }
+        let bad_paths = paths.iter().filter(|(_, it)| it.looks_bad() || it.impairment().is_some());
+        let bad_paths = bad_paths.map(|(name, _)| name).filter(|name| !is_flapping(name));
+        let mut looking_bad = bad_paths.chain(flapping()).filter(|name| is_live(name));
+        let half = members.live_count().saturating_sub(1) / 2;
+        let most_look_bad = paths.len() + deaths.len() > half && looking_bad.nth(half).is_some();
+        if members.is_isolated() || most_look_bad {
+            return BTreeMap::new();
         }
-        looking_bad += impaired.keys().filter(|name| is_live(name)).count();
-        if members.is_isolated() || 2 * looking_bad > members.live_count().saturating_sub(1) {
-            impaired.clear();
+        let mut impaired = BTreeMap::new();
+        for (name, path) in paths.iter() {
+            impaired.extend(path.impairment().map(|impairment| (name.clone(), impairment)));
         }
+        impaired.extend(flapping().map(|name| (name.clone(), Impairment::Flapping)));
         impaired
     }
 }

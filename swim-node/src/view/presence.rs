@@ -53,25 +53,26 @@ impl Presence {
         }
     }
 
-    /// Takes over the times of the former version of a record, whose state changes from `old` to
-    /// `new`.
-    pub(super) fn continue_from(
+    /// Notes a change of the record, in which its state changes from `old` to `new`.
+    pub(super) fn record_change(
         &mut self,
-        before: &Self,
+        now: Instant,
         [old, new]: [MemberState; 2],
         has_restarted: bool,
     ) {
-        let (Self::Observed(this), Self::Observed(before)) = (self, before) else { return };
-        let now = this.changed.at;
-        let recovers = old != MemberState::Alive && new == MemberState::Alive;
-        this.recovered = if recovers { Some(now) } else { before.recovered };
-        this.former.clone_from(&before.former);
-        if old.is_live() && new.is_live() && !has_restarted {
-            this.live_since = before.live_since;
-        } else if old.is_live() {
-            this.former.drain(..this.former.len().saturating_sub(MAX_FORMER - 1));
-            this.former.push([before.live_since, now]);
+        let Self::Observed(this) = self else { return };
+        this.changed.at = now;
+        if old != MemberState::Alive && new == MemberState::Alive {
+            this.recovered = Some(now);
         }
+        if old.is_live() && new.is_live() && !has_restarted {
+            return;
+        }
+        if old.is_live() {
+            this.former.drain(..this.former.len().saturating_sub(MAX_FORMER - 1));
+            this.former.push([this.live_since, now]);
+        }
+        this.live_since = now;
     }
 
     /// Returns the time since the last change of the record.

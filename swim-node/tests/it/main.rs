@@ -7,4 +7,5 @@ mod guard;
 mod joiner;
 mod links;
 mod requests;
+mod snapshots;
 mod support;

@@ -1,8 +1,10 @@
 //! An immutable snapshot of the members.
 
 mod coordination;
+mod records;
 #[cfg(feature = "serde")]
 mod serialization;
+mod shared_array;
 
 use std::borrow::Borrow;
 use std::cmp::Ordering;
@@ -13,11 +15,15 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use rpds::RedBlackTreeSetSync;
-use swim_core::MemberState;
+use swim_core::{MemberIdx, MemberState};
 
 use crate::diagnostics::impairment::Impairment;
 use crate::view::lease::Lease;
 use crate::view::member_info::MemberInfo;
+use records::Records;
+
+/// The index of the local member.
+pub(super) const LOCAL: MemberIdx = MemberIdx(0);
 
 /// An immutable snapshot of all members. [`live`](Self::live) returns those that are in the cluster
 /// now. Dead members and those that left stay in the snapshot until they are reaped.
@@ -51,7 +57,7 @@ use crate::view::member_info::MemberInfo;
 /// ```
 #[derive(Clone)]
 pub struct Members {
-    by_name: RedBlackTreeSetSync<ByName>,
+    records: Records,
     /// Dead members that were reaped.
     failed: RedBlackTreeSetSync<ByName>,
     local: Arc<str>,
@@ -110,7 +116,7 @@ impl Members {
     /// Creates a single-node cluster.
     pub(crate) fn single_node(local: MemberInfo) -> Self {
         let mut members = Self {
-            by_name: RedBlackTreeSetSync::new_sync(),
+            records: Records::new(),
             failed: RedBlackTreeSetSync::new_sync(),
             local: local.name.as_str().into(),
             counts: [0; STATES.len()],
@@ -156,9 +162,8 @@ impl Members {
     #[must_use]
     pub fn filter(&self, mut keep: impl FnMut(&MemberInfo) -> bool) -> Self {
         let mut kept = self.clone();
-        for member in self.iter().filter(|member| !keep(member)) {
-            kept.counts[index(member.state)] -= 1;
-            kept.by_name.remove_mut(member.name.as_str());
+        for (at, member) in self.records.sorted_from(Bound::Unbounded).filter(|(_, it)| !keep(it)) {
+            kept.remove(at);
             if member.name == *self.local {
                 kept.filtered_local = Some(Arc::new(member.clone()));
             }
@@ -195,9 +200,9 @@ impl Members {
     /// Returns the other live members, from the one after this node around to the one before it.
     pub(crate) fn live_after_local(&self) -> impl Iterator<Item = &MemberInfo> {
         let local: &str = &self.local;
-        let later = self.by_name.range::<str, _>((Bound::Excluded(local), Bound::Unbounded));
+        let later = self.records.sorted_from(Bound::Excluded(local));
         let earlier = self.iter().take_while(move |member| member.name != local);
-        later.map(|member| &member.0).chain(earlier).filter(|member| member.state.is_live())
+        later.map(|(_, member)| member).chain(earlier).filter(|member| member.state.is_live())
     }
 
     /// Returns the number of members in [`live`](Self::live). O(1).
@@ -208,12 +213,12 @@ impl Members {
     /// Returns all members, dead ones and those that left included, sorted by name. O(n)
     /// altogether.
     pub fn iter(&self) -> impl Iterator<Item = &MemberInfo> {
-        self.by_name.iter().map(|member| &member.0)
+        self.records.sorted_from(Bound::Unbounded).map(|(_, member)| member)
     }
 
     /// Returns the member of that name. O(log n).
     pub fn get(&self, name: &str) -> Option<&MemberInfo> {
-        self.by_name.get(name).map(|member| &member.0)
+        self.at(self.index_of(name)?)
     }
 
     /// Returns the members that died and were reaped, sorted by name. They are no longer in the
@@ -238,12 +243,12 @@ impl Members {
     /// Returns the number of all members, dead ones and those that left included. O(1).
     /// [`live_count`](Self::live_count) is the size of the cluster.
     pub fn len(&self) -> usize {
-        self.by_name.size()
+        self.records.len()
     }
 
     /// Returns true if a [`filter`](Self::filter) has left no member.
     pub fn is_empty(&self) -> bool {
-        self.by_name.is_empty()
+        self.len() == 0
     }
 
     /// Returns the number of members in `state`. Dead members in [`failed`](Self::failed) do not
@@ -254,8 +259,8 @@ impl Members {
 
     /// Returns this node's own record, also after a [`filter`](Self::filter). O(log n).
     pub fn local(&self) -> &MemberInfo {
-        // Added by `single_node`, and never removed by `remove`.
-        let local = self.filtered_local.as_deref().or_else(|| self.get(&self.local));
+        // Added by `single_node`, and removed only by a filter.
+        let local = self.filtered_local.as_deref().or_else(|| self.at(LOCAL));
         local.expect("an agent is a member of its own cluster")
     }
 
@@ -287,26 +292,53 @@ impl Members {
 
     /// Notes that this node is new to the other members, and may have missed changes.
     pub(super) fn restart_local(&mut self, now: Instant) {
-        let mut local = self.local().clone();
-        local.interrupt(now);
-        self.put(local);
+        if let Some(local) = self.records.get_mut(LOCAL) {
+            local.interrupt(now);
+        }
     }
 
-    pub(crate) fn put(&mut self, member: MemberInfo) {
+    pub(super) fn index_of(&self, name: &str) -> Option<MemberIdx> {
+        self.records.index_of(name)
+    }
+
+    /// Returns the member with this index in the protocol.
+    pub(super) fn at(&self, at: MemberIdx) -> Option<&MemberInfo> {
+        self.records.get(at)
+    }
+
+    /// Adds or replaces a member of a snapshot that follows no protocol.
+    fn put(&mut self, member: MemberInfo) {
+        let at = self.index_of(&member.name).unwrap_or(self.records.next_index());
+        self.remove(at);
+        self.insert(at, member);
+    }
+
+    /// Adds a member. No other one may have its index or its name.
+    pub(super) fn insert(&mut self, at: MemberIdx, member: MemberInfo) {
         self.counts[index(member.state)] += 1;
-        if let Some(listed) = self.get(&member.name) {
-            self.counts[index(listed.state)] -= 1;
-        }
-        self.by_name.insert_mut(ByName(member));
+        self.records.insert(at, member);
         debug_assert_eq!(self.counts.iter().sum::<usize>(), self.len());
     }
 
-    /// Removes another member. Returns whether it was in the snapshot.
-    pub(crate) fn remove(&mut self, name: &str) -> bool {
-        let listed = self.get(name).filter(|_| *name != *self.local);
-        let Some(state) = listed.map(|listed| listed.state) else { return false };
-        self.counts[index(state)] -= 1;
-        self.by_name.remove_mut(name)
+    /// Changes anything of a member but its name. Returns `None` if the index has no member of this
+    /// name.
+    pub(super) fn change<R>(
+        &mut self,
+        (at, name): (MemberIdx, &str),
+        change: impl FnOnce(&mut MemberInfo) -> R,
+    ) -> Option<R> {
+        let member = self.records.get_mut(at).filter(|member| member.name == name)?;
+        self.counts[index(member.state)] -= 1;
+        let result = change(member);
+        self.counts[index(member.state)] += 1;
+        Some(result)
+    }
+
+    pub(super) fn remove(&mut self, at: MemberIdx) {
+        if let Some(member) = self.records.get(at) {
+            self.counts[index(member.state)] -= 1;
+            self.records.remove(at);
+        }
     }
 
     pub(crate) fn put_failed(&mut self, member: MemberInfo) {
@@ -354,8 +386,9 @@ mod tests {
         members.put(member("c", MemberState::Dead));
         let live: Vec<&str> = members.live().map(|member| member.name.as_str()).collect();
         assert_eq!((live, members.live_count(), members.len()), (vec!["a", "b"], 2, 3));
-        members.remove("c");
-        assert!(members.remove("a") && !members.remove("a"));
+        members.change((MemberIdx(2), "c"), |member| member.state = MemberState::Suspect);
+        assert_eq!([MemberState::Suspect, MemberState::Dead].map(|it| members.count(it)), [2, 0]);
+        [2, 1, 1].into_iter().for_each(|at| members.remove(MemberIdx(at)));
         assert_eq!(members.count(MemberState::Suspect), 0);
         assert_eq!(members.len(), 1);
     }
@@ -367,13 +400,7 @@ mod tests {
         members.put(member("a", MemberState::Alive));
         let names: Vec<&str> = members.iter().map(|member| member.name.as_str()).collect();
         assert_eq!(names, ["a", "b"]);
-        assert_eq!(before.len(), 1);
-    }
-
-    #[test]
-    fn local_member_is_never_removed() {
-        let mut members = Members::single_node(member("b", MemberState::Alive));
-        assert!(!members.remove("b"));
-        assert_eq!(members.local().name, "b");
+        members.change((LOCAL, "b"), |member| member.incarnation = 7);
+        assert_eq!((before.len(), before.local().incarnation), (1, 0));
     }
 }

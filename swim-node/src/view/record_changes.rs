@@ -1,0 +1,64 @@
+//! Copies a changed record of the protocol into the snapshot, the hosts and the stored state.
+//!
+//! Within one input, a member can be reaped and its index given to another one. The reaped member
+//! can also return with another index.
+
+use std::net::{IpAddr, SocketAddr};
+use std::time::SystemTime;
+
+use swim_core::{ChangedRecord, MemberIdx, MemberState};
+
+use crate::env::Env;
+use crate::stored::Standing;
+use crate::view::member_info::MemberInfo;
+use crate::view::members::{LOCAL, Members};
+
+/// Applies a change at the system time `time`. Returns false if the snapshot is as it was.
+pub(super) fn apply(
+    members: &mut Members,
+    env: &mut Env,
+    record: ChangedRecord,
+    time: SystemTime,
+) -> bool {
+    let at = record.index;
+    let Some(member) = env.protocol.member_by_index(at) else { return remove(members, env, at) };
+    let before = members.change((at, member.id.as_str()), |listed| {
+        let before = (listed.address, listed.state);
+        listed.follow(member, time);
+        if record.has_new_profile {
+            listed.follow_metadata(member);
+        }
+        before
+    });
+    if before.is_none() {
+        remove(members, env, at);
+        if let Some(former) = members.index_of(member.id.as_str()) {
+            remove(members, env, former);
+        }
+        members.insert(at, MemberInfo::new(member, &env.clock, time));
+    }
+
+    let after = (member.address, member.state);
+    if at != LOCAL && before != Some(after) {
+        env.hosts.move_member(before.and_then(host), host(after));
+        let place = |(address, state)| (address, Standing::from(state));
+        if env.is_stored && before.map(place) != Some(place(after)) {
+            let name = member.id.clone();
+            env.store_member(name.as_str(), after.0, after.1.into());
+        }
+    }
+    true
+}
+
+/// Removes another member. Returns whether it was in the snapshot.
+fn remove(members: &mut Members, env: &Env, at: MemberIdx) -> bool {
+    let Some(listed) = members.at(at).filter(|_| at != LOCAL) else { return false };
+    env.hosts.move_member(host((listed.address, listed.state)), None);
+    members.remove(at);
+    true
+}
+
+/// Returns the host of a member, if it is live.
+fn host((address, state): (SocketAddr, MemberState)) -> Option<IpAddr> {
+    state.is_live().then(|| address.ip())
+}
