@@ -1,4 +1,6 @@
 //! The command line of the program, and the commands that need the settings of an agent.
+//!
+//! The program is a module of the library, because a fuzzer cannot call a binary.
 
 use std::env;
 use std::process::ExitCode;

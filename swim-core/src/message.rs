@@ -3,6 +3,20 @@
 //! The first six kinds are plain SWIM and anti-entropy. The other kinds carry data for which the
 //! first six have no fields.
 
+// These files of the repository have a part for each kind of message:
+//
+// - `proto/swim/v1/swim.proto`: the schema. After a change, run
+//   `GENERATE=1 cargo test -p swim-wire --test it generated`.
+// - `swim-core/src/engine/message.rs`: the variant with indices in place of names. It exists only
+//   if the engine handles the kind itself. `protocol/dispatch.rs` translates to it.
+// - `swim-wire/src/message/`: the encoder and the decoder.
+// - `swim-node/src/guard/rules.rs`: its cost, the sources that may send it, and whether it goes by
+//   datagram or stream.
+// - `swim-wire/tests/it/common/schema.rs`: the comparison with the codec that prost generates.
+// - `swim-wire/src/conformance/messages.rs`, `tools/fuzz/src/choices.rs`: random messages.
+// - `swim-wire/tests/it/golden.rs`, `swim-wire/testdata/v1.txt`: a recorded packet, which shows any
+//   change of the wire format.
+
 use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -2,6 +2,9 @@
 //!
 //! The start, a reload, `check-config` and `tls check` all call [`load`], so they cannot disagree.
 //! A flag overrides a variable, which overrides the file.
+//!
+//! Settings are not read by serde or clap. Both stop at the first error, and each would need its
+//! own definition of a setting. Clap only collects texts.
 
 mod choices;
 mod document;

@@ -3,6 +3,9 @@
 //!
 //! These are the rules of that release. They must not follow later changes of `Service` or `Check`,
 //! and so they share no code with them.
+//!
+//! A service with a new option of a check is in that file without the option. A service with any
+//! other new field or value is left out.
 
 use std::net::IpAddr;
 

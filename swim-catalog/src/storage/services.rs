@@ -3,6 +3,11 @@
 //! A service that 0.3.0 would refuse is an [`Extension`] in `services.extended.json`, and
 //! `services.json` has its reduced form or nothing. An extension applies only while `services.json`
 //! has exactly that. So a change by 0.3.0 wins, and one rename decides each change of a service.
+//!
+//! In `services.json`, `services` has the services by ID, and `maintenance` is a list of IDs. In
+//! the extended file, each entry of `services` has the whole `service`, and its `reduced` form or
+//! `null`. That file also has the entries that the agent cannot run, `maintenance_reasons` and
+//! `host_maintenance`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;

@@ -1,5 +1,7 @@
 //! Queries that list and change keys, and their answers. They are text, except for keys, which are
 //! encrypted.
+//!
+//! Changes of keys are queries, because a rotation without answers could lock members out.
 
 use std::fmt::Write as _;
 

@@ -2,6 +2,9 @@
 //!
 //! Payloads are protobuf messages, so that fields can be appended. Never reuse or change the number
 //! of a kind or field: older releases skip kinds that they do not know.
+//!
+//! Stored members are only addresses to ask. They do not enter the member table, because the
+//! cluster's view is newer.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

@@ -1,4 +1,18 @@
 //! The protocol period: the steps at its start, and its length.
+//!
+//! These steps lead from a ping to a verdict:
+//!
+//! 1. `Timer::Period` starts the period, and renews the limits on the work that other members can
+//!    cause (`budget.rs`).
+//! 2. `membership/probe_schedule.rs` proposes the next member, and `membership/probe_order.rs`
+//!    makes sure that none is left out. `detection/probe.rs` pings it, and `ping.rs` adds gossip.
+//! 3. Without an ack, `detection/probe.rs` repeats the ping and then asks relays.
+//!    `detection/probe_timeout.rs` computes how long each step waits.
+//! 4. A failed probe makes the member a suspect of this node alone. A second failed probe gossips
+//!    the suspicion (`detection/reprobe.rs`).
+//! 5. When the suspicion and the tolerated pause are over, `detection/suspicion.rs` marks the
+//!    member dead. `detection/receive_clock.rs` can delay that, and `detection/crash.rs` can hasten
+//!    it.
 
 use std::time::Duration;
 

@@ -1,4 +1,7 @@
 //! Pings and acks with the gossip that shares their datagrams: first updates, then user events.
+//!
+//! While many members may have failed, a node that follows the schedule also searches for them at
+//! the start of each period. If one of the failures was a crash, gossip avoids the suspects.
 
 use super::Engine;
 use super::message::{Accusers, Dest, MemberIdx, Source};

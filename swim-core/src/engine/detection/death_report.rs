@@ -4,6 +4,9 @@
 //! The member keeps its state during the check, and the report is not gossiped on. So a wrong
 //! verdict ends at the first member that knows better. A refused connection lets the report of a
 //! crash pass at once, because a crash must be known to all within a second.
+//!
+//! A node skips the probe if the member has had its `TIME_TO_REFUTE`, and has sent nothing within
+//! the tolerated pause. A node that relays between separated groups always probes.
 
 use std::time::Duration;
 

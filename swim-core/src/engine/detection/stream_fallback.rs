@@ -3,6 +3,12 @@
 //! Without datagrams, relays, nacks and gossip fail, and only pings by stream get through. After
 //! several probes in a row that were answered by stream, a node also gossips, compares views and
 //! checks its relays by stream. One answer by datagram ends that.
+//!
+//! The engine decides this, and not the outbox that sends the packets. The outbox does not match
+//! probes with answers, so it would open a stream for each lost datagram.
+//!
+//! One answer by stream switches one member to streams, because a mistake costs only a stream or
+//! two. A packet loss of 20 % switches all members one time in a thousand.
 
 use std::time::Duration;
 

@@ -1,4 +1,9 @@
 //! Dissemination: how updates about members spread.
+//!
+//! Receiving a queued update again counts as half a transmission, because it is already widespread
+//! (Demers et al. 1987). Suspicions are sent half as often, because only a few members must act on
+//! them. A node that follows the probe schedule repeats a death with its next ping, because those
+//! pings reach everybody.
 
 pub(crate) mod broadcast_queue;
 pub(crate) mod direct;

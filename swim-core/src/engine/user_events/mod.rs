@@ -2,6 +2,8 @@
 //!
 //! In the code an event or a query is a notice, and its event ID a stamp. The engine does not read
 //! the body.
+//!
+//! An event has an ID of its own instead of its sender's index, because indices are reused.
 
 mod archive;
 mod backlog;

@@ -4,6 +4,7 @@
   unless that agent may still avoid its host.
 - A failed instance leaves the answers in time.
 - An agent in doubt gives an error, and does not say that there is no instance.
+- A request through HAProxy succeeds while each instance is either healthy or out of the answers.
 """
 
 from __future__ import annotations

@@ -1,6 +1,8 @@
 """Promise: an acknowledged change survives, and a refused one has changed nothing.
 
 Each subject of an agent is a register with one writer. A reading must show a possible value.
+
+That holds after a crash too. A command without a clear result needs a fault that explains it.
 """
 
 from __future__ import annotations

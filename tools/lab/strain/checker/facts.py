@@ -1,4 +1,8 @@
-"""Which faults touch which agent, and when. All promises build on these definitions."""
+"""Which faults touch which agent, and when. All promises build on these definitions.
+
+Faults of the disk and reloads touch nothing, and a silent resolver touches only the checks that
+need it.
+"""
 
 from __future__ import annotations
 
