@@ -9,7 +9,7 @@ The hosts use bridges, veth and nftables, all within one outer namespace of this
 runs through all cases. After each case, all eight views must be equal, no live member may be dead,
 and no agent may have more threads, descriptors or memory than before.
 
-The script prints one table, and fails if a case fails. `docs/internals/testing.md` describes the
+The script prints one table, and fails if a case fails. `docs/results.md` describes the
 cases, and `faults.py` contains them. Needs Linux, iproute2, nftables and Python 3.11, but no
 packages.
 """
