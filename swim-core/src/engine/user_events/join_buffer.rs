@@ -7,6 +7,8 @@
 //! A caller may know of a join before the engine does, as while it resolves the names of seeds. It
 //! can delay events for that time. They wait apart from the others, because they do not expire and
 //! must leave room for queries.
+//!
+//! An event spreads only to known members, so one that is sent before the join would reach nobody.
 
 use std::collections::VecDeque;
 use std::time::Duration;
