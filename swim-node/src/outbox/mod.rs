@@ -360,6 +360,7 @@ impl Outbox {
         self.start_packet(to);
         if let Some(gossip) = gossip {
             self.open.packet.extend_from_slice(&gossip);
+            self.open.is_urgent = self.is_encoded_urgent;
             self.open.messages += 1;
         }
         self.open.by_stream = self.open.packet.len() + len > self.budget;

@@ -90,6 +90,20 @@ fn evidence_stays_with_its_gossip() {
     assert_eq!(datagrams, [vec!["a"], vec!["b", "evidence"], vec!["c"], vec!["evidence"]]);
 }
 
+#[test]
+fn leave_stays_urgent_in_the_next_packet() {
+    let mut outbox = outbox();
+    for (state, bytes) in [(MemberState::Alive, 800), (MemberState::Left, 400)] {
+        let metadata = Some([("k".to_owned(), "v".repeat(bytes))].into());
+        let update =
+            MemberUpdate { id: "a".into(), state, incarnation: 1, address: None, metadata };
+        outbox.send(TO, (&GossipMessage::Gossip { updates: vec![update] }).into());
+    }
+    outbox.send(TO, MessageRef::Evidence { ages: &[1; 200], accusations: &[] });
+    outbox.flush();
+    assert!(outbox.datagrams[1].is_urgent);
+}
+
 /// Returns an event with a payload of `bytes` bytes.
 fn event(ltime: u64, bytes: usize) -> Notice<UserNotice> {
     let (origin, name, payload) = (MemberId::from("n1"), "e".to_owned(), vec![0; bytes]);
