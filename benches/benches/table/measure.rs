@@ -53,7 +53,8 @@ fn of_size(each: Duration, n: usize) -> Vec<Row> {
     let mut put = |name, figures: &[f64]| {
         rows.push(Row { name, members: n, figures: figures.to_vec() });
     };
-    // `swim` remembers failed probes for minutes, so each row gets new nodes.
+    // Each row gets new nodes of `swim`, because their virtual time and their metadata would carry
+    // over. The others take too long to fill.
     let ours = || (Harness::<Swim>::new(n), Harness::<Agent>::new(n));
     let (mut foca, mut al8n) = (Harness::<Foca>::new(n), Harness::<Memberlist>::new(n));
 

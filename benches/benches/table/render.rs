@@ -10,16 +10,15 @@ pub(crate) fn markdown(rows: &[Row]) -> String {
         "Microseconds, medians. `NodeCore` has its defaults, and `agent` is `NodeCore` as the \
          program runs it. foca has version 2.0. al8n is memberlist-core 0.8 on tokio, without \
          exchanges of full views.\n\n\
-         | operation | members | NodeCore | agent | foca | al8n | foca / NodeCore |\n\
-         |---|---:|---:|---:|---:|---:|---:|\n",
+         | operation | members | NodeCore | agent | foca | al8n | foca / NodeCore | foca / agent |\n\
+         |---|---:|---:|---:|---:|---:|---:|---:|\n",
     );
     let mut sorted: Vec<&Row> = rows.iter().collect();
     sorted.sort_by_key(|row| rows.iter().position(|first| first.name == row.name));
     for Row { name, members, figures } in sorted {
-        let [swim, agent, foca, al8n] = [0, 1, 2, 3].map(|at| number(figures.get(at).copied()));
-        let ratio = number(figures.get(2).map(|foca| foca / figures[0]));
-        let _ =
-            writeln!(text, "| {name} | {members} | {swim} | {agent} | {foca} | {al8n} | {ratio} |");
+        let times = [0, 1, 2, 3].map(|at| number(figures.get(at).copied())).join(" | ");
+        let ratios = [0, 1].map(|at| number(figures.get(2).map(|foca| foca / figures[at])));
+        let _ = writeln!(text, "| {name} | {members} | {times} | {} |", ratios.join(" | "));
     }
     text
 }

@@ -18,6 +18,7 @@ const DATAGRAM_GAP: Duration = Duration::from_micros(2);
 pub(super) struct Driver {
     pub(super) core: NodeCore,
     pub(super) now: Instant,
+    pub(super) next_timeout: Instant,
     pub(super) wire: Wire,
     pub(super) wake_ups: u64,
     /// The snapshot that users read. While it is kept, a change has to copy what it touches.
@@ -45,6 +46,7 @@ impl Driver {
             snapshot: is_agent.then(|| core.members().clone()),
             core,
             now,
+            next_timeout: now,
             wire: Wire::default(),
             wake_ups: 0,
             received: Vec::new(),
@@ -69,14 +71,10 @@ impl Driver {
         result
     }
 
-    pub(super) fn next_timeout(&self) -> Instant {
-        self.core.next_timeout().expect("a period is always due")
-    }
-
     /// Advances the clock to the next timeout and handles it. Returns the number of sent packets.
     pub(super) fn wake(&mut self) -> u64 {
         let sent = self.wire.datagrams;
-        self.now = self.now.max(self.next_timeout());
+        self.now = self.now.max(self.next_timeout);
         self.wake_ups += 1;
         self.input(NodeCore::handle_timeout);
         self.wire.datagrams - sent
@@ -97,9 +95,9 @@ impl Driver {
             }
         }
         if self.snapshot.is_some() {
-            // The agent's driver asks for these after each input.
-            black_box((self.core.poll_link(&mut self.packet), self.core.next_timeout()));
+            black_box(self.core.poll_link(&mut self.packet));
         }
+        self.next_timeout = self.core.next_timeout().expect("a period is always due");
     }
 
     /// Returns the packets that may need an answer, the oldest first.

@@ -149,7 +149,7 @@ impl<const IS_AGENT: bool> Node for Member<IS_AGENT> {
     fn ask_relays(&mut self) {
         while self.driver.wake() < FANOUT {}
         let nacks = self.driver.now + NACK;
-        while self.driver.next_timeout() < nacks {
+        while self.driver.next_timeout < nacks {
             self.driver.wake();
         }
         self.driver.now = nacks;
