@@ -55,8 +55,6 @@
 //! `serde` of `swim-core` in your dependencies.
 //!
 //! `NodeBuilder::codec` of the crate `swim-cluster` takes the codec. All members need the same one.
-//! A release of `swim-core` may add kinds and fields to the messages. Then raise the version, and
-//! upgrade all members together.
 //!
 //! # Features
 //!

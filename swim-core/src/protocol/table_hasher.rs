@@ -1,8 +1,8 @@
 //! Hashes names and addresses for the tables that each packet looks into.
 //!
-//! SipHash would take a fifth of a packet's work. The keys here are just as random, so a peer cannot
-//! compute names that collide. But foldhash does not hide its keys from someone who sees hashes, so
-//! neither a hash nor the order of a table may leave the process.
+//! SipHash would take a fifth of a packet's work. The price is that foldhash is no cryptographic
+//! function. Its random keys defeat a prepared list of colliding names, but not an attacker who can
+//! study the hashes. So neither a hash nor the order of a table may leave the process.
 
 use std::fmt;
 use std::hash::Hasher as _;

@@ -37,19 +37,18 @@ impl Contacts {
 
     /// Returns the contact with an address, and adds it if there was none.
     #[inline]
-    fn entry(&mut self, address: SocketAddr) -> &mut AddressContact {
+    fn entry(&mut self, address: &SocketAddr) -> &mut AddressContact {
         let Self { by_address, hasher } = self;
-        let hash = hasher.address(&address);
-        let entry =
-            by_address.find_entry(hash, |(at, _)| *at == address).unwrap_or_else(|absent| {
-                let new = (address, AddressContact::default());
-                absent.into_table().insert_unique(hash, new, |(at, _)| hasher.address(at))
-            });
+        let hash = hasher.address(address);
+        let entry = by_address.find_entry(hash, |(at, _)| at == address).unwrap_or_else(|absent| {
+            let new = (*address, AddressContact::default());
+            absent.into_table().insert_unique(hash, new, |(at, _)| hasher.address(at))
+        });
         &mut entry.into_mut().1
     }
 
     /// Returns whether the rate limit of a member allows one more datagram.
-    pub(crate) fn take_datagram(&mut self, from: SocketAddr, rate: Rate, now: Instant) -> bool {
+    pub(crate) fn take_datagram(&mut self, from: &SocketAddr, rate: Rate, now: Instant) -> bool {
         self.entry(from).bucket.take(rate, now)
     }
 
@@ -60,13 +59,13 @@ impl Contacts {
         }
     }
 
-    pub(crate) fn record_datagram(&mut self, from: SocketAddr, now: Instant) {
+    pub(crate) fn record_datagram(&mut self, from: &SocketAddr, now: Instant) {
         self.entry(from).last_datagram = Some(now);
     }
 
     /// Records that a stream worked, or why it failed.
     pub(crate) fn record_stream(&mut self, to: SocketAddr, failure: Option<String>, now: Instant) {
-        self.entry(to).last_stream = Some((now, failure));
+        self.entry(&to).last_stream = Some((now, failure));
     }
 
     /// Removes a failure that was recorded before the member at this address restarted.
@@ -119,7 +118,7 @@ mod tests {
         let now = Instant::now();
         let mut contacts = Contacts::default();
         let member: SocketAddr = ([127, 0, 0, 1], 1).into();
-        contacts.record_datagram(member, now);
+        contacts.record_datagram(&member, now);
         for port in 2..=100 {
             contacts.record_stream(([127, 0, 0, 1], port).into(), None, now);
             contacts.tidy(1, |address| *address == member);

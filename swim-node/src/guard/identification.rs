@@ -48,7 +48,7 @@ pub(crate) struct Identification<'a> {
 impl Identification<'_> {
     /// Sets the member that has sent a datagram, and how the answers to it are limited.
     pub(crate) fn identify(&mut self, packet: &mut Packet, messages: &Messages<'_>) {
-        if packet.is_validated {
+        if packet.is_from_live_member {
             packet.origin = Origin::Validated;
             return;
         }

@@ -154,7 +154,7 @@ impl Guard {
             return Ok(());
         }
         if env.is_validated(&source) {
-            (packet.is_known, packet.is_validated) = (true, true);
+            (packet.is_known, packet.is_from_live_member) = (true, true);
             return Ok(());
         }
         packet.from = self.sources.advertised(env, &source).unwrap_or(source);
@@ -176,7 +176,8 @@ impl Guard {
         env: &mut Env,
         packet: &Packet,
     ) -> Result<(), PacketError> {
-        if packet.is_known && !self.contacts.take_datagram(packet.source, self.member_rate, env.now)
+        if packet.is_known
+            && !self.contacts.take_datagram(&packet.source, self.member_rate, env.now)
         {
             env.counters.member_datagrams_dropped += 1;
             return Err(PacketError::Source);

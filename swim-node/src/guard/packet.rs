@@ -37,7 +37,7 @@ pub(crate) struct Packet {
     /// Whether `source` belongs to a current or former member.
     pub(crate) is_known: bool,
     /// Whether the packet is a datagram, and a live member had `source` when it arrived.
-    pub(crate) is_validated: bool,
+    pub(crate) is_from_live_member: bool,
     /// Decides how answers are sent.
     pub(crate) origin: Origin,
     pub(crate) quota: PacketQuota,
@@ -57,7 +57,7 @@ impl Packet {
             from: source,
             len,
             is_known: false,
-            is_validated: false,
+            is_from_live_member: false,
             origin: Origin::Validated,
             quota: PacketQuota::default(),
             has_first_members: false,

@@ -58,15 +58,18 @@ impl NodeCore {
 
     /// Passes a message that has passed all checks to the protocol.
     pub(super) fn pass_to_protocol(&mut self, packet: &mut Packet, message: MessageRef<'_>) {
-        let Packet { from, origin, is_validated, .. } = packet;
+        let Packet { from, origin, is_from_live_member, .. } = packet;
         if !matches!(origin, Origin::Unvalidated { .. }) && has_gone_member(message) {
             self.forget_left_members(message);
             self.view.note_own_death(&mut self.env, *from, message);
         }
         let Self { env, joiner, outbox, view, actions, .. } = self;
-        // An answer to a live member needs no check. An earlier message may have had its leave.
-        let is_live = *is_validated && !env.protocol.has_changes()
-            || origin.is_validated() && !joiner.is_former_address(env, from);
+        // An earlier message of the datagram may have had the sender's leave. The protocol lists
+        // such changes until they are published, which is after the last message.
+        let is_still_live = *is_from_live_member && !env.protocol.has_changes();
+        // An answer to a live member needs no check.
+        let is_live =
+            is_still_live || (origin.is_validated() && !joiner.is_former_address(env, from));
         env.protocol.handle_message_ref(*from, message, &mut |action| match action {
             ActionRef::Send { to, message, by_stream: false, .. }
                 if to == *from && is_live && can_send_at_once(actions, message) =>

@@ -66,7 +66,7 @@ impl NodeCore {
                     return false;
                 }
                 if is_validated && !messages.is_empty() {
-                    guard.contacts.record_datagram(packet.from, env.now);
+                    guard.contacts.record_datagram(&packet.from, env.now);
                     self.tidy_contacts();
                 } else if !messages.is_empty() {
                     renewal.after_dead_sender(env, &packet.origin);
@@ -93,7 +93,9 @@ impl NodeCore {
     /// Checks the updates in a packet, and handles its messages. Messages that have waited for the
     /// answer to a challenge come back here.
     fn apply(&mut self, packet: &mut Packet, messages: &mut Messages<'_>) {
-        if !messages.iter().all(is_probe) {
+        if messages.iter().all(is_probe) {
+            debug_assert_eq!(messages.update_count(), 0);
+        } else {
             self.check_updates(packet, messages);
         }
         self.execute_queued();

@@ -298,11 +298,13 @@ impl Outliers {
         let is_flapping = |name: &&String| deaths.get(*name).is_some_and(|it| it.is_flapping(now));
         let flapping = || deaths.keys().filter(is_flapping);
         // A loss of this node's own spoils the paths one by one, so those on the way count too.
-        let bad_paths = paths.iter().filter(|(_, it)| it.looks_bad() || it.impairment().is_some());
-        let bad_paths = bad_paths.map(|(name, _)| name).filter(|name| !is_flapping(name));
-        let mut looking_bad = bad_paths.chain(flapping()).filter(|name| is_live(name));
+        let count_looking_bad = || {
+            let bad = paths.iter().filter(|(_, it)| it.looks_bad() || it.impairment().is_some());
+            let not_flapping = bad.map(|(name, _)| name).filter(|name| !is_flapping(name));
+            not_flapping.chain(flapping()).filter(|name| is_live(name)).count()
+        };
         let half = members.live_count().saturating_sub(1) / 2;
-        let most_look_bad = paths.len() + deaths.len() > half && looking_bad.nth(half).is_some();
+        let most_look_bad = paths.len() + deaths.len() > half && count_looking_bad() > half;
         if members.is_isolated() || most_look_bad {
             return BTreeMap::new();
         }

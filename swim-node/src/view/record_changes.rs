@@ -1,7 +1,7 @@
 //! Copies a changed record of the protocol into the snapshot, the hosts and the stored state.
 //!
 //! Within one input, a member can be reaped and its index given to another one. The reaped member
-//! can also return with another index.
+//! can also return with another index, and then has no history, as after any later return.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::SystemTime;

@@ -49,6 +49,11 @@ impl Extension for Probe {
         }
     }
 
+    fn has_fill(&self) -> bool {
+        assert!(self.habit != Habit::Panics("has_fill"));
+        true
+    }
+
     fn on_timeout(&mut self, cx: &mut Context<'_>) -> Option<Instant> {
         assert!(self.habit != Habit::Panics("on_timeout"));
         let peer = cx.random_peer();
@@ -136,7 +141,7 @@ fn flood_takes_no_quota_from_probes() {
 
 #[test]
 fn panic_stops_only_the_extension() {
-    for method in ["on_frame", "on_member", "fill", "on_timeout"] {
+    for method in ["on_frame", "on_member", "has_fill", "fill", "on_timeout"] {
         let mut cluster =
             Cluster::new([with_probe(0, Habit::Panics(method)), with_probe(1, Habit::Fills)]);
         cluster.run(10 * SECOND);

@@ -192,7 +192,7 @@ impl Members {
     }
 
     /// Returns the members that are in the cluster now, this node included: alive and suspected
-    /// ones, sorted by name. O(n) altogether.
+    /// ones, sorted by name. O(n log n) altogether.
     pub fn live(&self) -> impl Iterator<Item = &MemberInfo> {
         self.iter().filter(|member| member.state.is_live())
     }
@@ -210,7 +210,7 @@ impl Members {
         self.count(MemberState::Alive) + self.count(MemberState::Suspect)
     }
 
-    /// Returns all members, dead ones and those that left included, sorted by name. O(n)
+    /// Returns all members, dead ones and those that left included, sorted by name. O(n log n)
     /// altogether.
     pub fn iter(&self) -> impl Iterator<Item = &MemberInfo> {
         self.records.sorted_from(Bound::Unbounded).map(|(_, member)| member)
