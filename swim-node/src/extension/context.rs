@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use swim_core::MemberId;
+use swim_core::{Member, MemberId};
 use swim_wire::{Codec, ExtensionFrame};
 
 use crate::env::Env;
@@ -123,6 +123,12 @@ impl Context<'_> {
     /// Returns all members, with or without the extension.
     pub fn members(&self) -> &Members {
         self.members
+    }
+
+    /// Returns the protocol's record of one of the [`members`](Self::members). O(1).
+    #[doc(hidden)]
+    pub fn member(&self, name: &str) -> Option<&Member> {
+        self.env.protocol.member_named(name)
     }
 
     /// Returns true if this node has just restarted, and has not yet found all members that were

@@ -12,7 +12,7 @@ use swim_wire::{Codec, ExtensionFrame};
 use crate::env::Env;
 use crate::event::Event;
 use crate::extension::context::{Context, Slot, payload_room};
-use crate::extension::{Extension, announcement};
+use crate::extension::{Extension, ExtensionId, announcement};
 use crate::outbox::Outbox;
 use crate::panics::catch;
 use crate::random::Secret;
@@ -20,6 +20,15 @@ use crate::view::members::Members;
 
 /// The parts of a node that a [`Context`] borrows.
 pub(crate) type Parts<'a> = (&'a mut Env, &'a mut Outbox, &'a Members);
+
+/// Number of events from which new peers are sorted in together. Each insertion moves half of all.
+const MANY_EVENTS: usize = 1_024;
+
+fn is_peer(env: &Env, id: ExtensionId, name: &str) -> bool {
+    let member = env.protocol.member_named(name);
+    name != env.own_name()
+        && member.is_some_and(|it| it.state.is_live() && announcement::has(it, id))
+}
 
 /// An extension with its state.
 struct Running {
@@ -114,15 +123,21 @@ impl Extensions {
     /// Passes on the member events in the queue, from the position `first` on.
     pub(crate) fn handle_member_events(&mut self, (env, outbox, members): Parts<'_>, first: usize) {
         let mut events = std::mem::take(&mut env.events);
+        let member_events = events.iter().skip(first).filter_map(|event| match event {
+            Event::Member(event) => Some(event),
+            _ => None,
+        });
         for running in &mut self.all {
-            for event in events.iter().skip(first) {
-                let Event::Member(event) = event else { continue };
-                let Slot { id, .. } = running.slot;
-                let is_peer = event.name != env.own_name()
-                    && env.protocol.member_named(&event.name).is_some_and(|member| {
-                        member.state.is_live() && announcement::has(member, id)
-                    });
-                match (running.slot.find_peer(&event.name), is_peer) {
+            let id = running.slot.id;
+            if events.len() >= first + MANY_EVENTS {
+                let (peers, names) =
+                    (&mut running.slot.peers, member_events.clone().map(|it| &*it.name));
+                peers.extend(names.filter(|name| is_peer(env, id, name)).map(MemberId::from));
+                peers.sort();
+                peers.dedup();
+            }
+            for event in member_events.clone() {
+                match (running.slot.find_peer(&event.name), is_peer(env, id, &event.name)) {
                     (Err(at), true) => running.slot.peers.insert(at, event.name.as_str().into()),
                     (Ok(at), false) => drop(running.slot.peers.remove(at)),
                     _ => {}

@@ -186,6 +186,12 @@ impl Members {
         self.impairments.as_ref()?.get(name).copied()
     }
 
+    /// Returns the members that have an [`impairment`](Self::impairment).
+    #[doc(hidden)]
+    pub fn impaired(&self) -> impl Iterator<Item = &str> {
+        self.impairments.iter().flat_map(|all| all.keys()).map(String::as_str)
+    }
+
     /// Returns true if any member has an [`impairment`](Self::impairment). O(1).
     pub fn has_impairments(&self) -> bool {
         self.impairments.is_some()
