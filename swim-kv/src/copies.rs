@@ -1,5 +1,6 @@
 //! The data of all members, as readers see it.
 
+use std::cmp::Ordering;
 use std::fmt;
 use std::sync::Arc;
 
@@ -25,7 +26,13 @@ pub struct Update {
 impl Copies {
     /// Returns the data of a member, or `None` if it has written nothing.
     pub fn of(&self, member: &str) -> Option<&Snapshot> {
-        self.0.get(self.search(member).ok()?).map(|(_, snapshot)| snapshot)
+        self.with_name(member).map(|(_, snapshot)| snapshot)
+    }
+
+    /// Like [`of`](Self::of), with a name that the caller can share.
+    #[doc(hidden)]
+    pub fn with_name(&self, member: &str) -> Option<&(Arc<str>, Snapshot)> {
+        self.0.get(self.search(member).ok()?)
     }
 
     /// Returns all members that have written something, sorted by name.
@@ -53,11 +60,21 @@ impl Copies {
     #[doc(hidden)]
     pub fn changed_since<'a>(&'a self, older: &'a Self) -> impl Iterator<Item = &'a str> {
         let mut comparison = Comparison::default();
-        let next = move || comparison.next((&older.0, &self.0), |old, new| old.0.cmp(&new.0));
+        let next = move || {
+            comparison.next((&older.0, &self.0), |(old, _), (new, _)| {
+                if Arc::ptr_eq(old, new) { Ordering::Equal } else { old.cmp(new) }
+            })
+        };
         std::iter::from_fn(next).filter_map(|pair| match pair {
             (Some(old), Some(new)) if old.1.has_memory_of(&new.1) => None,
             (old, new) => old.or(new).map(|(member, _)| &**member),
         })
+    }
+
+    /// Returns the sorted members whose names follow this one.
+    pub(crate) fn members_after(&self, name: &str) -> impl Iterator<Item = &str> + use<'_> {
+        let start = self.0.partition_point(|(member, _)| **member <= *name);
+        self.0.range(start, self.0.end()).map(|(member, _)| &**member)
     }
 
     pub(crate) fn len(&self) -> usize {

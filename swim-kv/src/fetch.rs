@@ -150,6 +150,15 @@ impl Fetcher {
         }
     }
 
+    /// Handles a change of a member, after which its version may be known or outdated.
+    pub(crate) fn follow_member(&mut self, cx: &Context<'_>, store: &Store, member: &str) {
+        let Some(want) = self.wants.get(member) else { return };
+        match store.age(cx, member, want.stamp) {
+            Age::Old => self.give_up(member),
+            _ => self.retry(member, true, cx.now()),
+        }
+    }
+
     pub(crate) fn give_up(&mut self, member: &str) {
         self.wants.remove(member);
     }
@@ -174,17 +183,20 @@ impl Fetcher {
             return;
         }
         let mut due: BTreeMap<MemberId, Vec<(&str, &mut Want)>> = BTreeMap::new();
-        self.wants.retain(|member, want| match store.age(cx.members(), member, want.stamp) {
-            Age::Old => false,
-            Age::Early => {
-                want.due = want.since + EARLY_WAIT;
-                now < want.due
-            }
-            Age::New => {
-                let is_arriving =
-                    || want.asked.as_ref().is_some_and(|(it, _)| cx.is_receiving_from(it));
-                want.due > now || want.tries < MAX_TRIES || want.is_long() && is_arriving()
-            }
+        self.wants.retain(|member, want| {
+            want.due > now
+                || match store.age(cx, member, want.stamp) {
+                    Age::Old => false,
+                    Age::Early => {
+                        want.due = want.since + EARLY_WAIT;
+                        now < want.due
+                    }
+                    Age::New => {
+                        let is_arriving =
+                            || want.asked.as_ref().is_some_and(|(it, _)| cx.is_receiving_from(it));
+                        want.tries < MAX_TRIES || want.is_long() && is_arriving()
+                    }
+                }
         });
         for (member, want) in self.wants.iter_mut().filter(|(_, want)| want.due <= now) {
             if let Some(source) = want.next_source(cx, member, tree) {
@@ -213,7 +225,8 @@ fn fetch(
         let Stamp { history, version, .. } =
             store.get(member).map(|it| it.stamp).unwrap_or_default();
         let size = want.size.try_into().unwrap_or(u32::MAX);
-        if history != want.stamp.history && !has_link {
+        // A link shows that a long answer arrives, but not that many short ones wait in line.
+        if history != want.stamp.history && !(has_link && want.is_long()) {
             bytes = bytes.saturating_add(size);
         }
         want.due = cx.now() + TIMEOUT * (1 << want.tries) + TIME_PER_BYTE * bytes;

@@ -5,6 +5,9 @@
 //!
 //! When a whole cluster starts, no peer is synced. The heads of such peers count only if a sample
 //! of all peers has nothing better.
+//!
+//! The heads of a large cluster come in pages, by name. The node asks for the next page when it has
+//! the versions of the last one, and any peer can continue where another has stopped.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,7 +18,8 @@ use swim_node::extension::Context;
 use swim_node::swim_core::{EventKind, MemberId, MemberState};
 
 use crate::fetch::Fetcher;
-use crate::frame::{Frame, Heads};
+use crate::frame::{Frame, Heads, Page};
+use crate::hash::hash_name;
 use crate::repair::partner;
 use crate::replica::Stamp;
 use crate::send::send;
@@ -24,6 +28,8 @@ use crate::tree::{Reach, Tree};
 /// Pause between two questions. Most peers do not know a new member at first.
 const ASK_INTERVAL: Duration = Duration::from_millis(100);
 const MAX_ASK_INTERVAL: Duration = Duration::from_secs(5);
+/// Time for the sender of a page to send the next one, before others are asked.
+const PAGE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Pause while the node waits for members from before its restart. These questions do not count.
 const WAITING_INTERVAL: Duration = Duration::from_millis(250);
 /// Number of questions after which the sample is asked too, and the pauses grow.
@@ -51,12 +57,19 @@ enum Step {
 #[derive(Debug, Default)]
 pub(crate) struct FirstFetch {
     step: Step,
+    /// The last name of the previous page, and that of the present page unless it has no end.
+    after: String,
+    last: Option<String>,
+    /// The synced peer that has sent the present page.
+    source: Option<MemberId>,
+    /// Whether a fetch has failed, so that the questions start again after the last page.
+    has_gap: bool,
     /// The versions in the answers that have not arrived.
     missing: BTreeMap<Arc<str>, Stamp>,
     /// The members of the sample that have not answered.
     silent: BTreeSet<MemberId>,
-    /// The members that were peers during the wait. The deaths of others cost no keys.
-    peers: BTreeSet<MemberId>,
+    /// Hashes of the members that were peers during the wait. The deaths of others cost no keys.
+    peers: BTreeSet<u64>,
     /// The peers that have died since the first question.
     dead: BTreeSet<MemberId>,
 }
@@ -78,13 +91,18 @@ impl FirstFetch {
         matches!(self.step, Step::Asking { .. })
     }
 
+    /// Returns true while pages are fetched. A comparison would only find those that are to come.
+    pub(crate) fn has_pages(&self) -> bool {
+        !self.after.is_empty() || self.last.is_some()
+    }
+
     /// Asks a peer that has sent a frame, and so knows this node. The first questions stay in the
     /// own zone.
     pub(crate) fn ask_sender(&self, cx: &mut Context<'_>, tree: &Tree, peer: &MemberId) {
         let is_early = matches!(self.step, Step::Asking { asks, .. } if asks < QUICK_ASKS);
         let has_nearer = || tree.neighbours().iter().any(|it| !tree.is_in_other_zone(it));
         if !(is_early && tree.is_in_other_zone(peer) && has_nearer()) {
-            ask(cx, peer);
+            self.ask(cx, peer);
         }
     }
 
@@ -93,21 +111,21 @@ impl FirstFetch {
         if self.is_done() && !cx.peers().is_empty() {
             return;
         }
-        let member = MemberId::from(event.name.as_str());
+        let (member, hash) = (MemberId::from(event.name.as_str()), hash_name(&event.name));
         if cx.peers().binary_search(&member).is_ok() {
-            self.peers.insert(member.clone());
+            self.peers.insert(hash);
         }
         if !self.is_synced() {
             if !event.state.is_some_and(MemberState::is_live) {
                 self.silent.remove(&member);
             }
-            if event.kind == EventKind::Died && self.peers.contains(&member) {
+            if event.kind == EventKind::Died && self.peers.contains(&hash) {
                 self.dead.insert(member.clone());
             } else if event.kind != EventKind::Forgotten || event.reason.is_removal() {
                 self.dead.remove(&member);
             }
             if event.kind == EventKind::Forgotten {
-                self.peers.remove(&member);
+                self.peers.remove(&hash);
             }
         }
         if cx.peers().is_empty() {
@@ -142,6 +160,12 @@ impl FirstFetch {
     /// Handles an answer, after its versions were [expected](Self::expect).
     pub(crate) fn handle_answer(&mut self, cx: &Context<'_>, from: &MemberId, heads: &Heads<'_>) {
         let Step::Asking { asks, .. } = self.step else { return };
+        let Page { after, last } = heads.page;
+        if after > self.after.as_str() || last.is_some_and(|last| last <= self.after.as_str()) {
+            return;
+        }
+        self.last = self.last.take().into_iter().chain(last.map(str::to_owned)).min();
+        self.source = heads.is_synced.then(|| from.clone());
         self.silent.remove(from);
         let has_sample = asks >= QUICK_ASKS && self.silent.is_empty() || asks >= MAX_SAMPLE_ASKS;
         // New members that are cut off together must not confirm each other.
@@ -160,18 +184,31 @@ impl FirstFetch {
         let now = cx.now();
         match (self.step, self.missing.keys().next()) {
             (Step::Asking { due, asks }, _) if due <= now => self.ask_peers(cx, tree, asks),
-            (Step::Fetching, None) => {
-                *self = Self { step: Step::Done, ..Self::default() };
-                return true;
-            }
-            (Step::Fetching, Some(member)) if !fetcher.is_wanted(member) => {
-                // The fetch has failed. A new answer shows whether the version still exists.
-                self.missing.clear();
-                self.step = Step::Asking { due: now + ASK_INTERVAL, asks: 0 };
+            (Step::Fetching, member) if member.is_none_or(|it| !fetcher.is_wanted(it)) => {
+                self.end_page(cx);
+                return self.is_done();
             }
             _ => {}
         }
         false
+    }
+
+    /// Goes on after the versions of a page have arrived, or a fetch has failed.
+    fn end_page(&mut self, cx: &mut Context<'_>) {
+        self.has_gap |= !std::mem::take(&mut self.missing).is_empty();
+        self.step = Step::Asking { due: cx.now() + ASK_INTERVAL, asks: 0 };
+        if let Some(last) = self.last.take() {
+            self.after = last;
+            if let Some(source) = &self.source {
+                self.ask(cx, source);
+                self.step = Step::Asking { due: cx.now() + PAGE_TIMEOUT, asks: 0 };
+            }
+        } else if std::mem::take(&mut self.has_gap) {
+            // A new answer shows whether the version still exists.
+            self.after.clear();
+        } else {
+            *self = Self { step: Step::Done, ..Self::default() };
+        }
     }
 
     fn ask_peers(&mut self, cx: &mut Context<'_>, tree: &Tree, asks: u32) {
@@ -188,19 +225,23 @@ impl FirstFetch {
         }
         let partner = partner(cx, tree);
         if asks < QUICK_ASKS {
-            partner.iter().for_each(|peer| ask(cx, peer));
+            partner.iter().for_each(|peer| self.ask(cx, peer));
             return self.silent.extend(partner);
         }
         if asks == QUICK_ASKS {
             self.silent.extend(partner.clone().into_iter().chain(further_sample(cx, tree)));
         }
         let partner = partner.filter(|it| !self.silent.contains(it));
-        partner.iter().chain(&self.silent).for_each(|peer| ask(cx, peer));
+        partner.iter().chain(&self.silent).for_each(|peer| self.ask(cx, peer));
     }
-}
 
-fn ask(cx: &mut Context<'_>, peer: &MemberId) {
-    send(cx, peer, &Frame::Buckets(Vec::new()).encode());
+    fn ask(&self, cx: &mut Context<'_>, peer: &MemberId) {
+        let question = match self.after.is_empty() || !cx.has_link(peer) {
+            true => Frame::Buckets(Vec::new()),
+            false => Frame::NextPage(&self.after),
+        };
+        send(cx, peer, &question.encode());
+    }
 }
 
 /// Returns the peers that the sample has beside the partners of the first questions. With QUIC, each

@@ -6,6 +6,8 @@
 //! 2 Heads     flags (1) ‖ length ‖ one byte for each bucket, 1 if its heads are wanted ‖ items
 //! 3 Fetch     flags (1) ‖ for each member: name ‖ history (8) ‖ version
 //! 4 Items     items
+//! 5 NextPage  name after which the heads are wanted
+//! 6 Page      that name ‖ last name, or an empty one in the last page ‖ the fields of Heads
 //!
 //! item        flags (1) ‖ history (8) ‖ version ‖ [name ‖ incarnation (8) ‖ size]
 //!             ‖ [range end (4)] ‖ [version - base ‖ count ‖ changes ‖ length ‖ signature]
@@ -16,6 +18,8 @@
 //! Items that are passed on by zones have the form of Heads without buckets, with the depth + 1 in
 //! the upper six bits of the flags. Release 0.3.0 ignores these bits. It covers the members of all
 //! zones in the range, which includes those that were meant.
+//!
+//! Only members with links get the kinds 5 and 6, which 0.3.0 does not know.
 //!
 //! Numbers without a size are varints. Protobuf would add a tenth to a small change, which every
 //! member sends once.
@@ -76,11 +80,20 @@ pub(crate) struct Request<'a> {
     pub(crate) version: u64,
 }
 
+/// A range of the names of members. The default has all.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Page<'a> {
+    pub(crate) after: &'a str,
+    /// `None` if the range has no end.
+    pub(crate) last: Option<&'a str>,
+}
+
 /// The heads in some buckets.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Heads<'a> {
-    /// Whether these are all heads of the sender.
+    /// Whether these are all heads of the sender in `page`.
     pub(crate) is_all: bool,
+    pub(crate) page: Page<'a>,
     /// Whether the sender has fetched the data of the cluster.
     pub(crate) is_synced: bool,
     /// For each bucket, whether the sender wants the receiver's heads.
@@ -93,6 +106,7 @@ pub(crate) enum Frame<'a> {
     Check(u64),
     Buckets(Vec<u32>),
     Heads(Heads<'a>),
+    NextPage(&'a str),
     Fetch {
         by_stream: bool,
         requests: Vec<Request<'a>>,
@@ -113,8 +127,19 @@ impl<'a> Frame<'a> {
                 out.put_u8(1);
                 hashes.iter().for_each(|hash| out.put_u32(*hash));
             }
-            Self::Heads(Heads { is_all, is_synced, wanted, items }) => {
-                out.extend([2, u8::from(*is_all) | u8::from(*is_synced) << 1]);
+            Self::NextPage(after) => {
+                out.put_u8(5);
+                put_text(&mut out, after);
+            }
+            Self::Heads(Heads { is_all, page, is_synced, wanted, items }) => {
+                if *page == Page::default() {
+                    out.put_u8(2);
+                } else {
+                    out.put_u8(6);
+                    put_text(&mut out, page.after);
+                    put_text(&mut out, page.last.unwrap_or_default());
+                }
+                out.put_u8(u8::from(*is_all) | u8::from(*is_synced) << 1);
                 put_bytes(&mut out, wanted);
                 items.iter().for_each(|item| item.encode(&mut out));
             }
@@ -143,13 +168,15 @@ impl<'a> Frame<'a> {
         Some(match from.byte()? {
             0 => Self::Check(from.word()?),
             1 if bytes.len() <= 1 + 4 * MAX_BUCKETS => Self::Buckets(from.list(Reader::point)?),
-            2 => {
+            kind @ (2 | 6) => {
+                let (after, last) = if kind == 6 { (from.text()?, from.text()?) } else { ("", "") };
+                let page = Page { after, last: (!last.is_empty()).then_some(last) };
                 let (flags, wanted) = (from.byte()?, from.bytes()?);
                 let (is_all, is_synced) = (flags & 1 != 0, flags & 2 != 0);
                 let items = from.list(Item::decode)?;
                 match (flags >> 2).checked_sub(1) {
                     Some(depth) => Self::Items(Some(depth.min(ONE_ZONE)), items),
-                    None => Self::Heads(Heads { is_all, is_synced, wanted, items }),
+                    None => Self::Heads(Heads { is_all, page, is_synced, wanted, items }),
                 }
             }
             3 => {
@@ -160,6 +187,7 @@ impl<'a> Frame<'a> {
                 Self::Fetch { by_stream, requests }
             }
             4 => Self::Items(None, from.list(Item::decode)?),
+            5 => Self::NextPage(from.text()?),
             _ => return None,
         })
     }
@@ -315,6 +343,10 @@ mod tests {
         assert_eq!(by_zones.encode(), [b"\x02\x84\0", &bytes[1..]].concat());
         assert!(item.max_len() >= by_zones.encode().len());
         let requests = vec![Request { member: "a", history: 1, version: 0 }];
+        let page = Page { after: "a", last: Some("b") };
+        let page = Frame::Heads(Heads { is_all: true, page, ..Heads::default() });
+        assert_eq!(page.encode(), b"\x06\x01a\x01b\x01\0");
+        assert_eq!(Frame::NextPage("a").encode(), b"\x05\x01a");
         for frame in [
             by_zones,
             Frame::Check(7),
@@ -323,8 +355,10 @@ mod tests {
                 is_synced: true,
                 wanted: &[0, 1],
                 items: vec![item],
-                is_all: false,
+                ..Heads::default()
             }),
+            Frame::NextPage("a"),
+            page,
             Frame::Fetch { by_stream: true, requests },
         ] {
             let bytes = frame.encode();

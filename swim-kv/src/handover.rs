@@ -11,10 +11,10 @@ use swim_node::extension::Context;
 use swim_node::swim_core::MemberId;
 
 use crate::frame::{Frame, Heads, MAX_BUCKETS, Request};
-use crate::repair::bucket;
 use crate::replica::{Replica, Stamp};
 use crate::send::{Datagrams, send};
 use crate::store::Store;
+use crate::table::bucket;
 use crate::tree::Tree;
 
 /// Number of members that should have the version.

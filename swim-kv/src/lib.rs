@@ -66,6 +66,7 @@ mod signature;
 mod snapshot;
 mod stats;
 mod store;
+mod table;
 mod tree;
 
 pub use copies::{Copies, Update};

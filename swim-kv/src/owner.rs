@@ -60,7 +60,7 @@ impl Owner {
         }
         let stamp = Stamp { version: stamp.version + 1, ..stamp };
         let after = before.apply(&changes, stamp.version);
-        let dropped = store.find_room(cx.members(), &name, after.size())?;
+        let dropped = store.find_room(cx, &name, after.size())?;
         store.make_room(dropped);
         store.put(&name, (stamp, after), Some(&changes));
         self.publish_soon(cx.now());
@@ -77,7 +77,7 @@ impl Owner {
         let before = store.get(name).map(|own| own.snapshot.clone()).unwrap_or_default();
         let changes = batch.effect_on(&before).inspect_err(|error| store.stats.count(*error))?;
         let size = before.apply(&changes, before.version()).size();
-        store.find_room(cx.members(), name, size).map(drop)
+        store.find_room(cx, name, size).map(drop)
     }
 
     fn publish_soon(&mut self, now: Instant) {

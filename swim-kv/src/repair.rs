@@ -3,7 +3,7 @@
 //! ```text
 //! Check    one hash of all versions; no answer if it is equal
 //! Buckets  a hash for every few members
-//! Heads    the versions in the buckets that differ, and then those of the other side
+//! Heads    the versions in the buckets that differ, and then those of the other side that differ
 //! ```
 //!
 //! A node sends three checks after a change. An idle one adds a check to a probe every ten seconds,
@@ -18,10 +18,11 @@ use std::time::{Duration, Instant};
 use swim_node::extension::Context;
 use swim_node::swim_core::MemberId;
 
-use crate::frame::{Frame, Heads, MAX_BUCKETS};
+use crate::frame::{Frame, Heads, Item, MAX_BUCKETS, Page};
 use crate::hash::hash_name;
 use crate::send::send;
 use crate::store::Store;
+use crate::table::{Row, bucket};
 use crate::tree::Tree;
 
 /// Number of checks after a change.
@@ -29,6 +30,9 @@ const CHECKS: u32 = 3;
 /// Time after which a change has passed the tree.
 const FIRST_CHECK: Duration = Duration::from_millis(250);
 const CHECK_INTERVAL: Duration = Duration::from_millis(750);
+/// Number of members that add one such interval. Among so many, most checks meet a version
+/// that is still on its way, and costs the heads of its bucket.
+const MEMBERS_PER_INTERVAL: usize = 16_384;
 const IDLE_INTERVAL: Duration = Duration::from_secs(10);
 /// One of this many idle checks may go to another zone.
 const FAR_CHECK_EVERY: u64 = 6;
@@ -36,6 +40,8 @@ const FAR_CHECK_EVERY: u64 = 6;
 const GREETING_DELAY: Duration = Duration::from_millis(20);
 const MAX_GREETINGS: usize = 64;
 const MEMBERS_PER_BUCKET: usize = 4;
+/// Maximum heads in a frame, which then has 600 kB at most. Later comparisons bring the others.
+const MAX_HEADS: usize = 2_048;
 /// Number of copies that comparisons may visit in a second.
 const MAX_VISITS: usize = 200_000;
 
@@ -54,25 +60,8 @@ pub(crate) struct Repair {
     greetings: Vec<MemberId>,
     next_greeting: Option<Instant>,
     visits: Option<(Instant, usize)>,
-}
-
-pub(crate) fn bucket(member: &str, buckets: usize) -> usize {
-    (hash_name(member) >> 32) as usize % buckets
-}
-
-fn bucket_hashes(store: &Store, buckets: usize) -> Vec<u32> {
-    let mut hashes = vec![0_u32; buckets];
-    for (member, replica) in store.iter() {
-        let hash = &mut hashes[bucket(member, buckets)];
-        *hash = hash.wrapping_add(replica.stamp.hash() as u32);
-    }
-    hashes
-}
-
-/// Returns the heads in the buckets that are marked.
-fn heads<'a>(store: &'a Store, marks: &[u8]) -> Heads<'a> {
-    let marked = store.iter().filter(|(member, _)| marks[bucket(member, marks.len())] != 0);
-    Heads { items: marked.map(|(member, it)| it.head(member)).collect(), ..Heads::default() }
+    /// The bucket in which the last list of heads was cut off. The next one begins there.
+    first_bucket: usize,
 }
 
 /// Returns one of the members that this node sends to anyway, so that it needs no new connection.
@@ -93,6 +82,12 @@ fn far_partners(cx: &mut Context<'_>, tree: &Tree) -> Vec<MemberId> {
     let nearest = delegates.pop();
     let other = delegates.get(cx.random() as usize % delegates.len().max(1)).copied();
     nearest.into_iter().chain(other).cloned().collect()
+}
+
+/// Returns about the most copies that one step of a comparison visits.
+fn visits(store: &Store, buckets: usize) -> usize {
+    let all = store.table().len();
+    if buckets == MAX_BUCKETS { all.min(MAX_HEADS) } else { all }
 }
 
 impl Repair {
@@ -136,7 +131,8 @@ impl Repair {
         }
         if is_due(&mut self.next_check) {
             self.checks_left -= 1;
-            self.next_check = (self.checks_left > 0).then(|| now + CHECK_INTERVAL);
+            let interval = CHECK_INTERVAL * (1 + cx.peers().len() / MEMBERS_PER_INTERVAL) as u32;
+            self.next_check = (self.checks_left > 0).then(|| now + interval);
             checked.extend(partner(cx, tree));
             checked.extend(far_partners(cx, tree));
         }
@@ -157,22 +153,47 @@ impl Repair {
     }
 
     /// Returns false if comparisons have taken too much time in this second.
-    fn take_visits(&mut self, store: &Store, now: Instant) -> bool {
+    fn take_visits(&mut self, count: usize, now: Instant) -> bool {
         self.visits.take_if(|(since, _)| now - *since >= Duration::from_secs(1));
         let (_, visits) = self.visits.get_or_insert((now, 0));
         let has_room = *visits < MAX_VISITS;
-        *visits += store.iter().len();
+        *visits += count;
         has_room
     }
 
     /// Starts a comparison with a peer whose data differs.
     pub(crate) fn compare(&mut self, cx: &mut Context<'_>, store: &Store, peer: &MemberId) {
-        let buckets = (store.iter().len() / MEMBERS_PER_BUCKET).clamp(1, MAX_BUCKETS);
-        if self.take_visits(store, cx.now()) {
-            send(cx, peer, &Frame::Buckets(bucket_hashes(store, buckets)).encode());
+        let buckets = (store.table().len() / MEMBERS_PER_BUCKET).clamp(1, MAX_BUCKETS);
+        if self.take_visits(visits(store, buckets), cx.now()) {
+            send(cx, peer, &Frame::Buckets(store.table().bucket_hashes(buckets)).encode());
         }
     }
 
+    /// Answers the question of a first fetch with the heads that follow a name.
+    pub(crate) fn send_page(
+        &mut self,
+        cx: &mut Context<'_>,
+        (store, is_synced): (&Store, bool),
+        to: &MemberId,
+        after: &str,
+    ) {
+        let most = if cx.has_link(to) { MAX_HEADS } else { usize::MAX };
+        if !self.take_visits(most.min(store.table().len()), cx.now()) {
+            return;
+        }
+        let mut rest = store.copies.members_after(after);
+        let members: Vec<&str> = rest.by_ref().take(most).collect();
+        let page = Page { after, last: rest.next().and(members.last().copied()) };
+        let items = members.iter().filter_map(|it| Some(store.get(it)?.head(it))).collect();
+        let wanted: &[u8] = if after.is_empty() { &[1] } else { &[] };
+        send(
+            cx,
+            to,
+            &Frame::Heads(Heads { is_all: true, page, is_synced, wanted, items }).encode(),
+        );
+    }
+
+    /// Answers with the heads in the buckets that differ. There must be a bucket.
     pub(crate) fn handle_buckets(
         &mut self,
         cx: &mut Context<'_>,
@@ -180,20 +201,27 @@ impl Repair {
         from: &MemberId,
         theirs: &[u32],
     ) {
-        if !self.take_visits(store, cx.now()) {
+        if !self.take_visits(visits(store, theirs.len()), cx.now()) {
             return;
         }
-        let is_all = theirs.is_empty();
-        let ours = if is_all { Vec::new() } else { bucket_hashes(store, theirs.len()) };
-        let differ = ours.iter().zip(theirs).map(|(ours, theirs)| u8::from(ours != theirs));
-        let wanted: Vec<u8> = if is_all { vec![1] } else { differ.collect() };
-        if wanted.contains(&1) {
-            let heads = Heads { is_all, is_synced, wanted: &wanted, ..heads(store, &wanted) };
-            send(cx, from, &Frame::Heads(heads).encode());
+        let ours = store.table().bucket_hashes(theirs.len());
+        let mut wanted = Vec::from_iter(ours.iter().zip(theirs).map(|(a, b)| u8::from(a != b)));
+        if !wanted.contains(&1) {
+            return;
         }
+        let items = self.heads(store, &wanted, |_| true);
+        if items.len() == MAX_HEADS {
+            // The peer would take all heads of the buckets that were cut off for missing.
+            wanted.fill(0);
+            for header in items.iter().filter_map(|item| item.header) {
+                wanted[bucket(header.member, theirs.len())] = 1;
+            }
+        }
+        let heads = Heads { is_synced, wanted: &wanted, items, ..Heads::default() };
+        send(cx, from, &Frame::Heads(heads).encode());
     }
 
-    /// Answers with the own heads. The caller handles the items.
+    /// Answers with the own heads that the peer has not listed. The caller handles the items.
     pub(crate) fn handle_heads(
         &mut self,
         cx: &mut Context<'_>,
@@ -201,11 +229,35 @@ impl Repair {
         from: &MemberId,
         theirs: &Heads<'_>,
     ) {
-        if !theirs.wanted.is_empty() && self.take_visits(store, cx.now()) {
-            let ours = heads(store, theirs.wanted);
-            if !ours.items.is_empty() {
-                send(cx, from, &Frame::Heads(ours).encode());
-            }
+        let buckets = theirs.wanted.len();
+        if buckets == 0 || !self.take_visits(visits(store, buckets), cx.now()) {
+            return;
         }
+        let mut listed = Vec::from_iter(theirs.items.iter().map(|it| (it.history, it.version)));
+        listed.sort_unstable();
+        // The peer's own head confirms its `handover`.
+        let items = self.heads(store, theirs.wanted, |Row { member, replica, .. }| {
+            listed.binary_search(&(replica.stamp.history, replica.stamp.version)).is_err()
+                || **member == *from.as_str()
+        });
+        if !items.is_empty() {
+            send(cx, from, &Frame::Heads(Heads { items, ..Heads::default() }).encode());
+        }
+    }
+
+    /// Returns the needed heads in the marked buckets. If they are too many, the buckets take turns.
+    fn heads<'a>(
+        &mut self,
+        store: &'a Store,
+        marks: &[u8],
+        is_needed: impl Fn(&Row) -> bool,
+    ) -> Vec<Item<'a>> {
+        let marked = store.table().marked(marks, self.first_bucket);
+        let rows: Vec<&Row> = marked.filter(|row| is_needed(row)).take(MAX_HEADS).collect();
+        if let Some(last) = rows.get(MAX_HEADS - 1) {
+            let cut = bucket(&last.member, MAX_BUCKETS);
+            self.first_bucket = (cut + usize::from(cut == self.first_bucket)) % MAX_BUCKETS;
+        }
+        rows.iter().map(|row| row.replica.head(&row.member)).collect()
     }
 }

@@ -29,7 +29,7 @@ impl Stamp {
 }
 
 /// The latest version that this node has of a member.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Replica {
     pub(crate) stamp: Stamp,
     pub(crate) snapshot: Snapshot,

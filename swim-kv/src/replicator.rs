@@ -35,7 +35,7 @@ type Listener = Box<dyn FnMut(&Copies) + Send>;
 enum Origin {
     /// The tree with the depth of its branch, or the answer to a fetch.
     Items(Option<u8>),
-    /// These are all heads of the peer.
+    /// These are all heads of the peer, or a page of them.
     FirstFetch,
     Repair,
 }
@@ -166,6 +166,9 @@ impl Replicator {
 
     /// Starts a comparison with a peer whose data may differ.
     fn compare(&mut self, cx: &mut Context<'_>, peer: &MemberId) {
+        if self.first_fetch.has_pages() {
+            return;
+        }
         if self.first_fetch.is_asking() {
             self.first_fetch.ask_sender(cx, &self.broadcast.tree, peer);
         } else {
@@ -189,7 +192,8 @@ impl Replicator {
                 None => has_unknown = true,
             }
         }
-        if has_unknown {
+        // Each change in the cluster would make a new member ask for all heads once more.
+        if has_unknown && !self.first_fetch.is_asking() {
             self.compare(cx, from);
         }
     }
@@ -229,12 +233,12 @@ impl Replicator {
             }
             return self.owner.handle_own_stamp(cx, &mut self.store, stamp);
         }
-        let age = self.store.age(cx.members(), member, stamp);
+        let age = self.store.age(cx, member, stamp);
         let is_done = match (age, &item.body) {
             (Age::Old, _) => true,
             (Age::Early, _) => false,
             (Age::New, Some(body)) => self.apply(cx, from, (member, stamp), body),
-            (Age::New, None) => self.store.find_room(cx.members(), member, size).is_err(),
+            (Age::New, None) => self.store.find_room(cx, member, size).is_err(),
         };
         if is_done {
             return self.first_fetch.settle(member, stamp);
@@ -242,7 +246,7 @@ impl Replicator {
         self.fetcher.want((member, from), (stamp, size, age), cx.now());
         match origin {
             // A member that has died before this node's join stays unknown.
-            Origin::FirstFetch if cx.members().get(member).is_some() => {
+            Origin::FirstFetch if cx.member(member).is_some() => {
                 self.first_fetch.expect(member, stamp);
             }
             Origin::Repair if age == Age::New => self.pass_into_zone(cx, from, (member, stamp)),
@@ -287,7 +291,7 @@ impl Replicator {
                     self.store.stats.frames_refused += 1;
                     // The certificate in it may have expired. The owner signs anew.
                     self.fetcher.retry(member, from.as_str() == member, cx.now());
-                    let is_live = cx.members().get(member).is_some_and(|it| it.state.is_live());
+                    let is_live = cx.member(member).is_some_and(|it| it.state.is_live());
                     if from.as_str() == member || !is_live {
                         // No better signature will come, and one member must not block the others.
                         self.first_fetch.settle(member, stamp);
@@ -297,14 +301,14 @@ impl Replicator {
                 None => return false,
             }
         }
-        let Ok(dropped) = self.store.find_room(cx.members(), member, snapshot.size()) else {
+        let Ok(dropped) = self.store.find_room(cx, member, snapshot.size()) else {
             self.fetcher.give_up(member);
             return true;
         };
         self.store.make_room(dropped);
         self.store.put(member, (stamp, snapshot), changes);
         // The last version of a member can arrive after its leave.
-        self.store.follow_member(cx.members(), member);
+        self.store.follow_member(cx, member);
         self.store.set_signature(member, body.signature);
         self.store.stats.versions_received += 1;
         self.fetcher.handle_progress(member, stamp, cx.now());
@@ -319,6 +323,7 @@ impl Extension for Replicator {
 
     fn on_frame(&mut self, cx: &mut Context<'_>, from: &MemberId, frame: &[u8]) {
         self.handover.record_contact(from);
+        let own = (&self.store, self.first_fetch.is_done());
         match Frame::decode(frame) {
             Some(Frame::Check(hash)) => {
                 if hash == self.store.hash() {
@@ -328,13 +333,13 @@ impl Extension for Replicator {
                     self.compare(cx, from);
                 }
             }
+            Some(Frame::NextPage(after)) => self.repair.send_page(cx, own, from, after),
             Some(Frame::Buckets(hashes)) => {
-                self.repair.handle_buckets(
-                    cx,
-                    (&self.store, self.first_fetch.is_done()),
-                    from,
-                    &hashes,
-                );
+                if hashes.is_empty() {
+                    self.repair.send_page(cx, own, from, "");
+                } else if !self.first_fetch.has_pages() {
+                    self.repair.handle_buckets(cx, own, from, &hashes);
+                }
             }
             Some(Frame::Heads(heads)) => {
                 self.handover.handle_heads(from, &heads);
@@ -360,19 +365,19 @@ impl Extension for Replicator {
     fn on_member(&mut self, cx: &mut Context<'_>, event: &MemberEvent) {
         let (member, now) = (event.name.as_str(), cx.now());
         let tree = &mut self.broadcast.tree;
-        tree.set_own(cx.name().as_str(), zone(cx.members().local()));
+        tree.set_own(cx.name().as_str(), zone(cx, cx.name().as_str()));
         if member == cx.name().as_str() {
             self.owner.follow_incarnation(cx, &mut self.store);
             return self.finish(cx);
         }
         let is_peer = cx.peers().binary_search_by(|peer| peer.as_str().cmp(member)).is_ok();
-        let alive = cx.members().get(member).filter(|it| is_peer && it.state == MemberState::Alive);
-        tree.set_peer(member, alive.map(zone));
+        let alive = cx.member(member).filter(|it| is_peer && it.state == MemberState::Alive);
+        tree.set_peer(member, alive.map(|_| zone(cx, member)));
         if !is_peer || event.reason == Reason::Restarted {
             self.handover.forget(&member.into());
         }
-        self.store.follow_member(cx.members(), member);
-        self.fetcher.retry(member, true, now);
+        self.store.follow_member(cx, member);
+        self.fetcher.follow_member(cx, &self.store, member);
         if is_peer
             && self.first_fetch.is_done()
             && event.kind == EventKind::Joined

@@ -40,6 +40,11 @@ impl Entry {
         self.parts().1
     }
 
+    /// Returns true if both are clones of one entry. It reads neither.
+    pub fn has_memory_of(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
+    }
+
     fn size(&self) -> usize {
         (self.0.len() - 1).max(MIN_SIZE)
     }
@@ -147,7 +152,7 @@ impl Snapshot {
     ) -> impl Iterator<Item = (Option<&'a Entry>, Option<&'a Entry>)> + use<'a> {
         let (old, new) = (older.range(prefix).iter(), self.range(prefix).iter());
         pairs(old, new, |old, new| old.parts().0.cmp(new.parts().0))
-            .filter(|pair| !matches!(pair, (Some(old), Some(new)) if Arc::ptr_eq(&old.0, &new.0)))
+            .filter(|pair| !matches!(pair, (Some(old), Some(new)) if old.has_memory_of(new)))
     }
 
     /// Returns the differences from an older snapshot, among the keys with this prefix.

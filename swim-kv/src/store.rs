@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use swim_node::Members;
+use swim_node::extension::Context;
 use swim_node::swim_core::has_restarted;
 
 use crate::copies::Copies;
@@ -11,6 +11,7 @@ use crate::limits::{Limits, WriteError};
 use crate::replica::{Replica, Stamp};
 use crate::snapshot::{ChangeRef, Snapshot};
 use crate::stats::Stats;
+use crate::table::{Row, Table};
 
 /// Number of dropped copies whose stamps are remembered.
 const MAX_FLOORS: usize = 65_536;
@@ -36,10 +37,10 @@ struct Rank {
 #[derive(Debug, Default)]
 pub(crate) struct Store {
     limits: Limits,
-    replicas: BTreeMap<Arc<str>, Replica>,
+    replicas: Table,
     by_history: BTreeMap<u64, Arc<str>>,
-    /// The last of these are dropped first.
-    by_rank: BTreeSet<(Rank, Arc<str>)>,
+    /// The last of these are dropped first. `None` until the total limit is first reached.
+    by_rank: Option<BTreeSet<(Rank, Arc<str>)>>,
     /// The owners of copies that have died or left.
     departed: BTreeSet<Arc<str>>,
     /// The last stamps of dropped copies, and their order. A reaped member may return, and another
@@ -54,8 +55,13 @@ pub(crate) struct Store {
     pub(crate) stats: Stats,
 }
 
-fn has_departed(members: &Members, member: &str) -> bool {
-    member != members.local().name && members.get(member).is_none_or(|it| !it.state.is_live())
+fn has_departed(cx: &Context<'_>, member: &str) -> bool {
+    member != cx.name().as_str() && cx.member(member).is_none_or(|it| !it.state.is_live())
+}
+
+fn ranked(departed: &BTreeSet<Arc<str>>, Row { member, replica, .. }: &Row) -> (Rank, Arc<str>) {
+    let rank = Rank { has_departed: departed.contains(member), size: replica.snapshot.size() };
+    (rank, Arc::clone(member))
 }
 
 impl Store {
@@ -64,11 +70,11 @@ impl Store {
     }
 
     pub(crate) fn get(&self, member: &str) -> Option<&Replica> {
-        self.replicas.get(member)
+        self.replicas.get(member).map(|row| &row.replica)
     }
 
-    pub(crate) fn iter(&self) -> impl ExactSizeIterator<Item = (&str, &Replica)> {
-        self.replicas.iter().map(|(member, replica)| (&**member, replica))
+    pub(crate) fn table(&self) -> &Table {
+        &self.replicas
     }
 
     pub(crate) fn owner_of(&self, history: u64) -> Option<&Arc<str>> {
@@ -80,7 +86,7 @@ impl Store {
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.replicas.is_empty()
+        self.replicas.len() == 0
     }
 
     pub(crate) fn lacks_room(&self) -> bool {
@@ -95,11 +101,13 @@ impl Store {
         }
     }
 
-    pub(crate) fn age(&self, members: &Members, member: &str, stamp: Stamp) -> Age {
+    pub(crate) fn age(&self, cx: &Context<'_>, member: &str, stamp: Stamp) -> Age {
         let is_known = self.get(member).is_some_and(|replica| stamp <= replica.stamp)
             || self.floors.0.get(member).is_some_and(|floor| stamp < *floor);
-        match members.get(member) {
-            _ if is_known => Age::Old,
+        if is_known {
+            return Age::Old;
+        }
+        match cx.member(member) {
             Some(owner) if has_restarted(stamp.incarnation, owner.incarnation) => Age::Old,
             Some(owner) if stamp.incarnation <= owner.incarnation => Age::New,
             _ => Age::Early,
@@ -110,19 +118,25 @@ impl Store {
     /// data of small live members so gets through, whatever large and departed ones have.
     pub(crate) fn find_room(
         &mut self,
-        members: &Members,
+        cx: &Context<'_>,
         member: &str,
         size: usize,
     ) -> Result<Vec<Arc<str>>, WriteError> {
-        let own = members.local().name.as_str();
-        let rank = Rank { has_departed: has_departed(members, member), size };
+        if size <= self.limits.member && size <= self.limits.total - self.stats.bytes {
+            return Ok(Vec::new());
+        }
+        let own = cx.name().as_str();
+        let rank = Rank { has_departed: has_departed(cx, member), size };
         let others = self.stats.bytes - self.get(member).map_or(0, |it| it.snapshot.size());
         let (mut total, mut dropped) = (others.saturating_add(size), Vec::new());
         let error = if size > self.limits.member {
             WriteError::MemberLimit { size, limit: self.limits.member }
         } else {
             let error = WriteError::TotalLimit { size: total, limit: self.limits.total };
-            let lesser = self.by_rank.iter().rev().take_while(|(other, _)| *other > rank);
+            let rank_of = |row| ranked(&self.departed, row);
+            let by_rank =
+                self.by_rank.get_or_insert_with(|| self.replicas.iter().map(rank_of).collect());
+            let lesser = by_rank.iter().rev().take_while(|(other, _)| *other > rank);
             for (other, name) in lesser.filter(|(_, name)| ![member, own].contains(&&**name)) {
                 if total <= self.limits.total {
                     break;
@@ -169,80 +183,91 @@ impl Store {
         (stamp, snapshot): (Stamp, Snapshot),
         changes: Option<&[ChangeRef<'_>]>,
     ) {
-        let (name, replica) = match (self.take(member), changes) {
-            (Some((name, mut replica)), Some(changes)) => {
-                replica.advance(snapshot, changes);
-                (name, replica)
+        let has_copy = self.subtract(member);
+        let name = self.replicas.change(member, |replica| {
+            match changes {
+                Some(changes) if has_copy => replica.advance(snapshot.clone(), changes),
+                _ => *replica = Replica::new(stamp, snapshot.clone()),
             }
-            _ => (member.into(), Replica::new(stamp, snapshot)),
-        };
-        debug_assert_eq!(replica.stamp, stamp, "`take` subtracts the hash of this stamp");
+            debug_assert_eq!(replica.stamp, stamp, "`subtract` needs the hash of this stamp");
+        });
         self.over_limit.remove(member);
         self.hash = self.hash.wrapping_add(stamp.hash());
-        self.stats.bytes += replica.snapshot.size();
-        self.stats.keys += replica.snapshot.len();
+        self.stats.bytes += snapshot.size();
+        self.stats.keys += snapshot.len();
         self.by_history.insert(stamp.history, Arc::clone(&name));
-        self.by_rank.insert((self.rank(member, &replica), Arc::clone(&name)));
-        self.copies.insert(Arc::clone(&name), replica.snapshot.clone());
-        self.replicas.insert(name, replica);
-        debug_assert_eq!([self.by_rank.len(), self.copies.len()], [self.replicas.len(); 2]);
+        self.set_ranked(member, true);
+        self.copies.insert(name, snapshot);
+        debug_assert_eq!(self.copies.len(), self.replicas.len());
+        debug_assert!(self.by_rank.as_ref().is_none_or(|it| it.len() == self.replicas.len()));
         // A member can copy the number of another one's history.
         debug_assert!(self.by_history.len() <= self.replicas.len());
         debug_assert!(self.stats.bytes <= self.limits.total, "`find_room` comes first");
         self.has_changed = true;
     }
 
-    fn rank(&self, member: &str, replica: &Replica) -> Rank {
-        Rank { has_departed: self.departed.contains(member), size: replica.snapshot.size() }
-    }
-
-    pub(crate) fn set_signature(&mut self, member: &str, signature: &[u8]) {
-        if let Some(replica) = self.replicas.get_mut(member) {
-            replica.signature = signature.into();
+    /// Adds a copy to `by_rank`, or removes it before its rank changes.
+    fn set_ranked(&mut self, member: &str, is_ranked: bool) {
+        if let Some(by_rank) = &mut self.by_rank
+            && let Some(row) = self.replicas.get(member)
+        {
+            let entry = ranked(&self.departed, row);
+            if is_ranked {
+                by_rank.insert(entry);
+            } else {
+                by_rank.remove(&entry);
+            }
         }
     }
 
-    /// Removes a copy from the sums and indices, but not from the copies of readers.
-    fn take(&mut self, member: &str) -> Option<(Arc<str>, Replica)> {
-        let (name, replica) = self.replicas.remove_entry(member)?;
+    pub(crate) fn set_signature(&mut self, member: &str, signature: &[u8]) {
+        if self.get(member).is_some_and(|replica| *replica.signature != *signature) {
+            self.replicas.change(member, |replica| replica.signature = signature.into());
+        }
+    }
+
+    /// Removes a copy from the sums and indices. Returns false if there is none.
+    fn subtract(&mut self, member: &str) -> bool {
+        let Some(Row { replica, .. }) = self.replicas.get(member) else {
+            return false;
+        };
         self.hash = self.hash.wrapping_sub(replica.stamp.hash());
         self.stats.bytes -= replica.snapshot.size();
         self.stats.keys -= replica.snapshot.len();
         self.by_history.remove(&replica.stamp.history);
-        self.by_rank.remove(&(self.rank(member, &replica), Arc::clone(&name)));
+        self.set_ranked(member, false);
         debug_assert!(
-            !self.is_empty() || (self.hash, self.stats.bytes, self.stats.keys) == (0, 0, 0)
+            self.replicas.len() > 1 || (self.hash, self.stats.bytes, self.stats.keys) == (0, 0, 0)
         );
-        Some((name, replica))
+        true
     }
 
     /// Drops the data of another member if it has restarted or was reaped, and ranks it by whether
     /// the member is live.
-    pub(crate) fn follow_member(&mut self, members: &Members, member: &str) {
+    pub(crate) fn follow_member(&mut self, cx: &Context<'_>, member: &str) {
         let incarnation = self.get(member).map(|replica| replica.stamp.incarnation);
-        let is_current = members.get(member).is_some_and(|owner| {
+        let is_current = cx.member(member).is_some_and(|owner| {
             incarnation.is_none_or(|before| !has_restarted(before, owner.incarnation))
         });
         if !is_current {
             self.remove(member);
         }
-        let has_departed = has_departed(members, member);
+        let has_departed = has_departed(cx, member);
         if has_departed || !is_current {
             self.over_limit.remove(member);
         }
-        if let Some((name, replica)) = self.replicas.get_key_value(member)
-            && has_departed != self.departed.contains(member)
-        {
-            self.by_rank.remove(&(self.rank(member, replica), Arc::clone(name)));
+        if has_departed != self.departed.contains(member) && self.get(member).is_some() {
+            self.set_ranked(member, false);
             if !self.departed.remove(member) {
-                self.departed.insert(Arc::clone(name));
+                self.departed.insert(member.into());
             }
-            self.by_rank.insert((self.rank(member, replica), Arc::clone(name)));
+            self.set_ranked(member, true);
         }
     }
 
     fn remove(&mut self, member: &str) {
-        let Some((name, replica)) = self.take(member) else { return };
+        self.subtract(member);
+        let Some(Row { member: name, replica, .. }) = self.replicas.remove(member) else { return };
         self.departed.remove(member);
         self.copies.remove(member);
         self.has_changed = true;

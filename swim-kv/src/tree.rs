@@ -12,7 +12,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use swim_node::MemberInfo;
+use swim_node::extension::Context;
 use swim_node::swim_core::MemberId;
 
 use crate::hash::hash_name;
@@ -49,8 +49,8 @@ fn point(name: &str) -> u32 {
     hash_name(name) as u32
 }
 
-pub(crate) fn zone(member: &MemberInfo) -> Zone {
-    point(member.metadata.get("zone").map_or("", String::as_str))
+pub(crate) fn zone(cx: &Context<'_>, member: &str) -> Zone {
+    point(cx.member(member).and_then(|it| it.metadata.get("zone")).map_or("", String::as_str))
 }
 
 /// Returns the end of the range that begins at this point and goes around the ring.
