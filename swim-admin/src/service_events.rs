@@ -81,28 +81,14 @@ impl ServiceEvents {
     /// Records the changes of a catalog until it ends.
     #[cfg(feature = "catalog")]
     pub(crate) async fn record(self, node: swim_cluster::Node, catalog: swim_catalog::Catalog) {
-        use futures_util::FutureExt as _;
-        use swim_catalog::{InfoChange, Status};
+        use swim_catalog::InfoChange;
         use swim_cluster::MemberState;
 
-        const SYNC_CHECK: std::time::Duration = std::time::Duration::from_millis(100);
-
-        let (mut watch, mut is_synced) = (catalog.watch(), false);
+        let mut watch = catalog.watch().without_join();
         loop {
             // The readers must keep up, and so must the protocol on this thread.
             tokio::task::yield_now().await;
-            let change = match watch.next_info().now_or_never() {
-                Some(change) => change,
-                None => {
-                    is_synced = is_synced || catalog.summary().synced;
-                    tokio::select! {
-                        biased;
-                        change = watch.next_info() => change,
-                        // A cluster without services becomes synced without a change.
-                        () = tokio::time::sleep(SYNC_CHECK), if !is_synced => continue,
-                    }
-                }
-            };
+            let change = watch.next_info().await;
             let Some(InfoChange { instance, is_gone, old_status, .. }) = change else { return };
             let is_dead = || {
                 let members = node.members();
@@ -114,8 +100,6 @@ impl ServiceEvents {
                 _ if is_gone && is_dead() => ("critical", Some("its member is dead".to_owned())),
                 _ if is_gone => ("gone", None),
                 Some(old) if old == instance.status => continue,
-                // An agent that joins finds all instances of the cluster.
-                None if !is_synced && instance.status != Status::Critical => continue,
                 _ => (instance.status.as_str(), instance.reason),
             };
             let time = SystemTime::now();

@@ -418,8 +418,8 @@ impl Catalog {
         let Summary { services, instances, failing, stale, storage_problems, lost, .. } =
             self.summary();
         let all = self.listings(None);
-        let own = all.iter().filter(|it| *it.host.name == *self.0.node.name());
-        let own_failing = own.filter(|instance| instance.status == Status::Critical).count();
+        let critical = all.iter().filter(|it| it.status == Status::Critical);
+        let own_failing = critical.filter(|it| it.member() == self.0.node.name()).count();
         let down = all.count_services_down();
         let not_run = self.0.sources.registry.capacity.not_run();
         vec![

@@ -2,7 +2,7 @@
 //!
 //! The listings share their memory with the member's keys, and keep these after it is reaped.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use swim_cluster::kv::{Copies, Snapshot};
@@ -22,22 +22,20 @@ pub(crate) struct Dead {
 }
 
 impl Dead {
-    /// Follows the states of the members. O(n) in the members.
-    pub(crate) fn follow_members(&mut self, members: &Members, copies: &Copies) {
-        let mut former: BTreeSet<String> = self.hosts.keys().cloned().collect();
-        for member in
-            members.iter().chain(members.failed()).filter(|it| it.state == MemberState::Dead)
-        {
-            if !former.remove(&member.name) {
-                let address = member.address.ip().to_canonical();
-                let host = Arc::new(Host { name: member.name.as_str().into(), address });
-                self.hosts.insert(member.name.clone(), (host, Snapshot::default()));
-                self.follow_keys(&member.name, copies);
+    /// Follows the state of a member.
+    pub(crate) fn follow_member(&mut self, name: &str, members: &Members, copies: &Copies) {
+        let member = members.get(name).or_else(|| members.get_failed(name));
+        match (member.filter(|it| it.state == MemberState::Dead), self.hosts.contains_key(name)) {
+            (Some(member), false) => {
+                let host = Arc::new(Host::new(name.into(), member));
+                self.hosts.insert(name.to_owned(), (host, Snapshot::default()));
+                self.follow_keys(name, copies);
             }
-        }
-        for member in former {
-            self.follow_keys(&member, &Copies::default());
-            self.hosts.remove(&member);
+            (None, true) => {
+                self.follow_keys(name, &Copies::default());
+                self.hosts.remove(name);
+            }
+            _ => {}
         }
     }
 

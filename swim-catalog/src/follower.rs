@@ -1,11 +1,10 @@
 //! Keeps the index equal to the keys of the live members.
 
 use std::collections::BTreeSet;
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use swim_cluster::kv::{Copies, Snapshot};
+use swim_cluster::kv::{Copies, KvView, Snapshot};
 use swim_cluster::{MemberInfo, Members, Node};
 use swim_kv::internal::{SharedList, pairs};
 use tokio::sync::watch;
@@ -26,6 +25,8 @@ const RETURN_TIME: Duration = Duration::from_secs(3);
 /// The keys and addresses that the index shows.
 #[derive(Default)]
 struct Shown {
+    /// The last input. While the answers are old, the index has other members and keys.
+    view: Option<KvView>,
     copies: Copies,
     /// The members with instances and their keys, sorted by name.
     hosts: SharedList<(Arc<Host>, Snapshot)>,
@@ -39,47 +40,70 @@ pub(crate) async fn run(
     index: watch::Sender<Index>,
     mut policy: watch::Receiver<Policy>,
 ) {
-    let (kv, mut members, mut shown) = (node.kv(), node.watch(), Shown::default());
-    let (mut keys, mut is_synced) = (kv.subscribe(), false);
-    members.mark_changed();
+    let (kv, mut shown) = (node.kv(), Shown::default());
+    let (mut views, mut is_synced) = (kv.views(), false);
+    views.mark_changed();
     let mut synced = std::pin::pin!(async {
         node.joined().await?;
         tokio::time::timeout(MAX_FIRST_FETCH, kv.synced()).await.unwrap_or(Ok(()))
     });
     loop {
-        let mut has_new_members = false;
         tokio::select! {
             // In a fixed order, so that equal seeds give equal runs.
             biased;
-            changed = members.changed() => match changed {
-                Ok(()) => has_new_members = true,
-                Err(_) => return,
-            },
             () = sleep_until(shown.stale_until.unwrap_or_else(Instant::now)),
                 if shown.stale_until.is_some() => {}
             result = &mut synced, if !is_synced => match result {
-                // The channel of members may lag behind the keys that are fetched by now.
-                Ok(()) => (is_synced, has_new_members) = (true, true),
+                Ok(()) => is_synced = true,
                 Err(error) => return tracing::debug!("the catalog ends: {error}"),
             },
             changed = policy.changed() => if changed.is_err() { return },
-            changed = keys.changed() => if changed.is_err() { return },
+            changed = views.changed() => if changed.is_err() { return },
         }
-        let policy = *policy.borrow_and_update();
+        let (policy, view) = (*policy.borrow_and_update(), views.borrow_and_update().clone());
         index.send_if_modified(|index| {
             let before = (index.version, index.is_synced, index.policy);
             if std::mem::replace(&mut index.policy, policy) != policy {
-                index.note_new_choice(|_| true);
+                index.note_new_choices();
             }
-            shown.update(index, (kv.all(), node.members()), has_new_members);
+            shown.update(index, &view);
             index.is_synced = is_synced;
             before != (index.version, is_synced, policy)
         });
     }
 }
 
-fn live_address(member: Option<&MemberInfo>) -> Option<IpAddr> {
-    member.filter(|it| it.state.is_live()).map(|it| it.address.ip().to_canonical())
+fn is_live(members: &Members, host: &Host) -> bool {
+    members.get(&host.name).is_some_and(|it| it.state.is_live())
+}
+
+/// Returns the names of the members that differ between two sorted lists.
+fn differing<'a>(
+    old: impl Iterator<Item = &'a MemberInfo>,
+    new: impl Iterator<Item = &'a MemberInfo>,
+) -> impl Iterator<Item = &'a str> {
+    let changed = pairs(old, new, |a, b| a.name.cmp(&b.name)).filter(|(old, new)| {
+        old.zip(*new).is_none_or(|(old, new)| !std::ptr::eq(old, new) && old != new)
+    });
+    changed.filter_map(|(old, new)| Some(old.or(new)?.name.as_str()))
+}
+
+/// Returns the members that may have changed. O(n) in all members only if the events are unknown.
+fn changed_members<'a>(
+    old: &'a Members,
+    new: &'a Members,
+    with_events: Option<&'a [String]>,
+) -> BTreeSet<&'a str> {
+    let mut names: BTreeSet<&str> = match with_events {
+        Some(names) => names.iter().map(String::as_str).collect(),
+        None => differing(old.iter(), new.iter()).collect(),
+    };
+    // These can change without an event.
+    names.insert(&new.local().name);
+    names.extend(differing(old.failed(), new.failed()));
+    let impaired = old.impaired().chain(new.impaired());
+    names.extend(impaired.filter(|name| old.impairment(name) != new.impairment(name)));
+    names
 }
 
 impl Shown {
@@ -91,66 +115,67 @@ impl Shown {
             return members.is_isolated();
         }
         let mut shown = self.hosts.iter();
-        let lacks_one = shown.any(|(host, _)| live_address(members.get(&host.name)).is_none());
+        let lacks_one = shown.any(|(host, _)| !is_live(members, host));
         self.stale_until = Some(until).filter(|until| lacks_one && Instant::now() < *until);
         self.stale_until.is_some()
     }
 
-    fn update(&mut self, index: &mut Index, (copies, members): (Copies, Members), are_new: bool) {
-        if are_new {
-            index.dead.follow_members(&members, &copies);
-        }
+    fn update(&mut self, index: &mut Index, view: &KvView) {
+        let KvView { members, copies, .. } = view;
+        let last = self.view.replace(view.clone());
+        let with_events = last.as_ref().and_then(|last| view.members_with_events(last));
+        let mut changed = match &last {
+            None => members.iter().chain(members.failed()).map(|it| it.name.as_str()).collect(),
+            Some(last) if last.members_version == view.members_version => BTreeSet::new(),
+            Some(last) => changed_members(&last.members, members, with_events.as_deref()),
+        };
+        changed.iter().for_each(|member| index.dead.follow_member(member, members, copies));
         let was_stale = index.is_stale;
-        index.is_stale = self.keeps_answers(&members, was_stale);
+        index.is_stale = self.keeps_answers(members, was_stale);
         if index.is_stale != was_stale {
-            index.note_new_choice(|_| true);
+            index.note_new_choices();
         }
         if index.is_stale {
-            self.follow(index, &copies, &members.local().name);
-            return index.set_aside(|host| live_address(members.get(&host.name)).is_none());
+            self.follow(index, copies, &members.local().name);
+            return index.set_aside(|host| !is_live(members, host));
         }
         if was_stale {
             index.set_aside(|_| false);
         }
-        if are_new || was_stale {
-            let before = index.members.clone();
-            index.set_members(members.clone());
-            for (old, new) in pairs(before.iter(), members.iter(), |a, b| a.name.cmp(&b.name)) {
-                if let Some(member) = old.or(new)
-                    && live_address(old) != live_address(new)
-                {
-                    self.follow(index, &copies, &member.name);
-                }
-            }
-            self.follow_choice(index, &before);
+        let before = std::mem::replace(&mut index.members, members.clone());
+        if was_stale || last.is_none() {
+            changed = changed_members(&before, members, None);
+        }
+        for member in changed {
+            index.follow_member(member, &before);
+            self.follow(index, copies, member);
+            self.follow_choice(index, member, &before);
         }
         let before = std::mem::replace(&mut self.copies, copies.clone());
         for member in copies.changed_since(&before) {
-            self.follow(index, &copies, member);
+            self.follow(index, copies, member);
             // A reaped member loses its keys, and is still listed as failed.
             if copies.of(member).is_some() {
-                index.dead.follow_keys(member, &copies);
+                index.dead.follow_keys(member, copies);
             }
         }
     }
 
-    /// Raises the versions of the services whose choice depends on a change of the members.
-    fn follow_choice(&self, index: &mut Index, before: &Members) {
+    /// Raises the versions of the services whose choice depends on a change of this member.
+    fn follow_choice(&self, index: &mut Index, member: &str, before: &Members) {
         let (policy, now) = (index.policy, &index.members);
-        if policy.zone(Some(before.local())) != policy.zone(Some(now.local())) {
-            return index.note_new_choice(|_| true);
+        if member == now.local().name
+            && policy.zone(Some(before.local())) != policy.zone(Some(now.local()))
+        {
+            return index.note_new_choices();
         }
-        if !policy.prefer_zone && !before.has_impairments() && !now.has_impairments() {
-            return;
-        }
-        let has_changed = |name: &&str| {
-            policy.impairment(before, name) != policy.impairment(now, name)
-                || policy.zone(before.get(name)) != policy.zone(now.get(name))
-        };
-        let names = self.hosts.iter().map(|(host, _)| &*host.name);
-        let changed: BTreeSet<&str> = names.filter(has_changed).collect();
-        if !changed.is_empty() {
-            index.note_new_choice(|host| changed.contains(&*host.name));
+        if policy.impairment(before, member) != policy.impairment(now, member)
+            && let Ok(at) = self.hosts.search(|(host, _)| (*host.name).cmp(member))
+            && let Some((host, keys)) = self.hosts.get(at)
+        {
+            for listing in keys.entries(KEY_PREFIX).filter_map(|it| Listing::read(host, &it)) {
+                index.note_new_choice(listing.service());
+            }
         }
     }
 
@@ -158,13 +183,15 @@ impl Shown {
     fn follow(&mut self, index: &mut Index, copies: &Copies, member: &str) {
         let place = self.hosts.search(|(host, _)| (*host.name).cmp(member));
         let old = place.ok().and_then(|at| self.hosts.get(at)).cloned();
-        let keys = copies.of(member).filter(|keys| keys.prefix(KEY_PREFIX).next().is_some());
-        let new = live_address(index.members.get(member)).zip(keys).map(|(address, keys)| {
-            let host = match &old {
-                Some((host, _)) if host.address == address => Arc::clone(host),
-                _ => Arc::new(Host { name: member.into(), address }),
-            };
-            (host, keys.clone())
+        let keys =
+            copies.with_name(member).filter(|(_, keys)| keys.prefix(KEY_PREFIX).next().is_some());
+        let new = keys.and_then(|(name, keys)| {
+            let live = index.members.get(member).filter(|it| it.state.is_live())?;
+            let host = Host::new(Arc::clone(name), live);
+            match &old {
+                Some((same, _)) if **same == host => Some((Arc::clone(same), keys.clone())),
+                _ => Some((Arc::new(host), keys.clone())),
+            }
         });
         replace_instances(index, old.as_ref(), new.as_ref());
         match (place, new) {
@@ -181,7 +208,7 @@ fn replace_instances(
     old: Option<&(Arc<Host>, Snapshot)>,
     new: Option<&(Arc<Host>, Snapshot)>,
 ) {
-    // A new address changes the instances whose keys are the same, too.
+    // A new address or zone changes the instances whose keys are the same, too.
     if old.zip(new).is_some_and(|(old, new)| old.0 != new.0) {
         replace_instances(index, old, None);
         return replace_instances(index, None, new);

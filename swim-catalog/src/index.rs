@@ -3,16 +3,15 @@
 //! A service is a range of that list, and has no memory of its own. So a lookup takes time only for
 //! the instances of its service, and many small services cost no more than a large one.
 
-use std::collections::HashMap;
 use std::net::IpAddr;
-use std::sync::OnceLock;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use swim_cluster::{MemberState, Members};
+use swim_cluster::{MemberInfo, MemberState, Members};
 use swim_kv::internal::{Position, SharedList};
 
 use crate::dead::Dead;
 use crate::listing::{Host, Listing, Listings};
+use crate::member_names::MemberNames;
 use crate::selection::{Candidates, Policy};
 use crate::status::Status;
 
@@ -39,20 +38,28 @@ pub(crate) struct Index {
     pub(crate) is_stale: bool,
     pub(crate) members: Members,
     pub(crate) policy: Policy,
-    /// The addresses of the live members, by their names in lower case.
-    addresses: OnceLock<HashMap<String, IpAddr>>,
+    pub(crate) names: MemberNames,
 }
 
-/// Returns the fields of the members that clients get. A suspicion changes none of them.
-fn outlines(members: &Members) -> impl Iterator<Item = impl PartialEq> {
-    let listed = members.iter().chain(members.failed()).filter(|it| it.state != MemberState::Left);
-    listed.map(|it| (&it.name, it.address, it.state.is_live(), &it.metadata))
+/// Returns the fields of a member that clients get. A suspicion changes none of them.
+fn outline(member: &MemberInfo) -> impl PartialEq {
+    (member.address, member.state.is_live(), &member.metadata)
+}
+
+/// Returns a member that is live or dead.
+fn listed<'a>(members: &'a Members, name: &str) -> Option<&'a MemberInfo> {
+    members
+        .get(name)
+        .or_else(|| members.get_failed(name))
+        .filter(|it| it.state != MemberState::Left)
 }
 
 impl Index {
     pub(crate) fn new(members: Members) -> Self {
         let version =
             SystemTime::now().duration_since(UNIX_EPOCH).map_or(1, |it| it.as_micros() as u64);
+        let mut names = MemberNames::default();
+        members.live().for_each(|member| names.set_live(&member.name, true));
         Self {
             list: SharedList::default(),
             reserve: SharedList::default(),
@@ -67,25 +74,28 @@ impl Index {
             is_stale: false,
             members,
             policy: Policy::default(),
-            addresses: OnceLock::new(),
+            names,
         }
     }
 
-    pub(crate) fn set_members(&mut self, members: Members) {
-        if !outlines(&self.members).eq(outlines(&members)) {
+    /// Notes how a member differs from the previous value of `members`.
+    pub(crate) fn follow_member(&mut self, name: &str, before: &Members) {
+        let (old, new) = (listed(before, name), listed(&self.members, name));
+        if old.map(outline) != new.map(outline) {
             self.version += 1;
             self.members_version = self.version;
         }
-        (self.members, self.addresses) = (members, OnceLock::new());
+        let [was_live, is_live] = [old, new].map(|it| it.is_some_and(|it| it.state.is_live()));
+        if was_live != is_live {
+            self.names.set_live(name, is_live);
+        }
     }
 
     /// Returns the address of a live member, by its name in lower case.
     pub(crate) fn address_of(&self, name: &str) -> Option<IpAddr> {
-        let entry = |it: &swim_cluster::MemberInfo| (it.name.to_ascii_lowercase(), it.address.ip());
-        let exact =
-            self.members.get(name).filter(|it| it.state.is_live()).map(|it| it.address.ip());
-        let all = || self.addresses.get_or_init(|| self.members.live().map(entry).collect());
-        exact.or_else(|| all().get(name).copied()).map(|ip| ip.to_canonical())
+        let exact = self.members.get(name).filter(|it| it.state.is_live());
+        let member = exact.or_else(|| self.members.get(self.names.spelling(name)?))?;
+        Some(member.address.ip().to_canonical())
     }
 
     /// Returns the version at which the answer for a service has last changed.
@@ -112,15 +122,15 @@ impl Index {
         Candidates { listed, reserve, members: self.members.clone(), policy }
     }
 
-    /// Raises the versions of the services on these hosts, because the choice among their instances
-    /// may have changed. O(n) in all instances.
-    pub(crate) fn note_new_choice(&mut self, is_concerned: impl Fn(&Host) -> bool) {
-        for (service, listings) in self.all().by_service() {
-            if listings.iter().any(|it| is_concerned(&it.host)) {
-                self.version += 1;
-                self.note_change(&service);
-            }
-        }
+    /// Raises the version of a listed service, because the choice among its instances may differ.
+    pub(crate) fn note_new_choice(&mut self, service: &str) {
+        self.version += 1;
+        self.note_change(service);
+    }
+
+    /// Does so for all services.
+    pub(crate) fn note_new_choices(&mut self) {
+        self.all().by_service().for_each(|(service, _)| self.note_new_choice(&service));
     }
 
     /// Keeps in reserve the instances on dead hosts whose service has a healthy instance on another
@@ -176,10 +186,19 @@ impl Index {
         }
     }
 
-    fn put(&mut self, new: Listing) {
+    fn put(&mut self, mut new: Listing) {
         self.failing += usize::from(new.status == Status::Critical);
-        self.services += usize::from(self.first_of(new.service()).is_none());
-        match self.list.search(|it| it.compare(&new)) {
+        let (first, place) =
+            (self.first_of(new.service()), self.list.search(|it| it.compare(&new)));
+        self.services += usize::from(first.is_none());
+        // The instances of a service mostly have the same tags, and can share their memory.
+        let near = first.into_iter().chain([place.unwrap_or_else(|next| next)]);
+        if let Some(same) =
+            near.filter_map(|at| self.list.get(at)).find(|it| it.labels == new.labels)
+        {
+            new.labels = same.labels.clone();
+        }
+        match place {
             Ok(at) => {
                 let old = std::mem::replace(self.list.get_mut(at), new.clone());
                 self.failing -= usize::from(old.status == Status::Critical);
@@ -207,7 +226,7 @@ impl Index {
     }
 
     fn first_of(&self, service: &str) -> Option<Position> {
-        self.list.search(|it| it.service().cmp(service)).ok()
+        self.list.search(|it| it.labels.service_bytes().cmp(service.as_bytes())).ok()
     }
 }
 

@@ -51,6 +51,11 @@ impl Labels {
         self.word(0)
     }
 
+    /// Returns the name without a check of its encoding, for comparisons.
+    pub(crate) fn service_bytes(&self) -> &[u8] {
+        self.bytes().split(|byte| *byte == END).next().unwrap_or_default()
+    }
+
     pub(crate) fn tags(&self) -> impl Iterator<Item = &str> {
         let words = str::from_utf8(self.bytes()).expect("it was made from text");
         words.split_terminator(char::from(END)).skip(1)

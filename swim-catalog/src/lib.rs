@@ -43,6 +43,7 @@ mod instance;
 mod labels;
 mod listing;
 mod location;
+mod member_names;
 mod monitor;
 pub mod prometheus;
 mod publisher;

@@ -4,10 +4,12 @@
 //! bytes with the copy of its member's keys, and has beside them only the fields that select it.
 
 use std::cmp::Ordering;
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::net::IpAddr;
 use std::num::NonZeroU16;
 use std::sync::Arc;
 
+use swim_cluster::MemberInfo;
 use swim_kv::internal::{Entry, Position, SharedList};
 
 use crate::instance::{Instance, InstanceInfo};
@@ -18,8 +20,23 @@ use crate::status::Status;
 /// A member with instances.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Host {
-    pub(crate) name: Box<str>,
+    pub(crate) name: Arc<str>,
     pub(crate) address: IpAddr,
+    /// A hash of its zone. A search in the members for each instance would slow down large answers.
+    pub(crate) zone: u32,
+}
+
+impl Host {
+    /// The key of the zone in a member's metadata.
+    pub(crate) const ZONE: &str = "zone";
+
+    pub(crate) fn new(name: Arc<str>, member: &MemberInfo) -> Self {
+        Self { name, address: member.address.ip().to_canonical(), zone: Self::zone_of(member) }
+    }
+
+    pub(crate) fn zone_of(member: &MemberInfo) -> u32 {
+        BuildHasherDefault::<DefaultHasher>::new().hash_one(member.metadata.get(Self::ZONE)) as u32
+    }
 }
 
 /// One instance. It is cheap to clone.
@@ -109,12 +126,19 @@ impl Listing {
     pub(crate) fn has_instance_of(&self, other: &Self) -> bool {
         self.host == other.host
             && self.status == other.status
-            && (self.entry == other.entry || self.info() == other.info())
+            && (self.entry.has_memory_of(&other.entry)
+                || self.entry == other.entry
+                || self.info() == other.info())
     }
 
     /// Compares by service, member and ID.
     pub(crate) fn compare(&self, other: &Self) -> Ordering {
-        let order = (self.service(), &self.host.name).cmp(&(other.service(), &other.host.name));
+        // A comparison of two versions of the list mostly meets the same key twice.
+        if self.entry.has_memory_of(&other.entry) {
+            return Ordering::Equal;
+        }
+        let order = self.labels.service_bytes().cmp(other.labels.service_bytes());
+        let order = order.then_with(|| self.host.name.cmp(&other.host.name));
         order.then_with(|| self.entry.key().cmp(other.entry.key()))
     }
 }
@@ -139,8 +163,8 @@ impl Listings {
 
     /// Returns those of a service, by its name in lower case.
     pub(crate) fn of(list: &SharedList<Listing>, service: &str) -> Self {
-        let start = list.partition_point(|it| it.service() < service);
-        let end = list.partition_point(|it| it.service() <= service);
+        let start = list.partition_point(|it| it.labels.service_bytes() < service.as_bytes());
+        let end = list.partition_point(|it| it.labels.service_bytes() <= service.as_bytes());
         Self { list: list.clone(), start, end }
     }
 
@@ -162,11 +186,11 @@ impl Listings {
 
     /// Counts the services without a healthy instance, in one pass.
     pub(crate) fn count_services_down(&self) -> usize {
-        let (mut down, mut last, mut is_down) = (0, "", false);
+        let (mut down, mut last, mut is_down) = (0, &[][..], false);
         for listing in self.iter() {
-            if listing.service() != last {
+            if listing.labels.service_bytes() != last {
                 down += usize::from(is_down);
-                (last, is_down) = (listing.service(), true);
+                (last, is_down) = (listing.labels.service_bytes(), true);
             }
             is_down &= !listing.is_healthy();
         }

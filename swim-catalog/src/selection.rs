@@ -10,7 +10,7 @@ use std::net::IpAddr;
 use swim_cluster::diagnostics::Impairment;
 use swim_cluster::{MemberInfo, Members};
 
-use crate::listing::{Listing, Listings};
+use crate::listing::{Host, Listing, Listings};
 use crate::status::Status;
 
 /// How a catalog chooses among the healthy instances; for
@@ -32,7 +32,7 @@ impl Default for Policy {
 
 impl Policy {
     /// The key of a member's zone in its metadata.
-    pub const ZONE: &str = "zone";
+    pub const ZONE: &str = Host::ZONE;
 
     /// Returns the zone of a member, if the choice depends on it.
     pub(crate) fn zone(self, member: Option<&MemberInfo>) -> Option<&str> {
@@ -109,7 +109,7 @@ impl Candidates {
         self.listed.iter().chain(self.reserve.iter())
     }
 
-    /// Returns the instances that a client gets, in a fixed order. O(k log n) for k instances.
+    /// Returns the instances that a client gets, in a fixed order. O(k log k) for k instances.
     pub(crate) fn choose(&self, selection: &Selection) -> Vec<&Listing> {
         self.choose_and_report(selection, |_, _| {})
     }
@@ -156,11 +156,14 @@ impl Candidates {
     /// Keeps only the instances of the own zone, if it has two thirds of an even share. Members
     /// without a zone count as one further zone.
     fn prefer_zone(&self, found: &mut Vec<&Listing>) {
-        let Some(own) = self.policy.zone(Some(self.members.local())) else { return };
+        if self.policy.zone(Some(self.members.local())).is_none() {
+            return;
+        }
+        let own = Host::zone_of(self.members.local());
         let (mut near, mut other_zones) = (Vec::new(), Vec::new());
-        for of_member in found.chunk_by(|a, b| a.host.name == b.host.name) {
-            match self.policy.zone(self.members.get(&of_member[0].host.name)) {
-                Some(zone) if zone == own => near.extend_from_slice(of_member),
+        for listing in &*found {
+            match listing.host.zone {
+                zone if zone == own => near.push(*listing),
                 zone => other_zones.push(zone),
             }
         }

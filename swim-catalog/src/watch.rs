@@ -1,14 +1,21 @@
 //! [`Watch`]: the changes of all instances.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use swim_kv::internal::{Comparison, SharedList};
 use tokio::sync::watch;
+use tokio::time::timeout;
 
 use crate::index::Index;
 use crate::instance::{Instance, InstanceInfo};
 use crate::listing::Listing;
 use crate::status::Status;
+
+/// A watch [without the join](Watch::without_join) lets a join of more instances than this go on for
+/// so long. Otherwise the index would copy most of its list for each frame that arrives.
+const LARGE_JOIN: usize = 4_096;
+const JOIN_PAUSE: Duration = Duration::from_secs(10);
 
 /// An instance that is new, has changed or is gone.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -43,13 +50,23 @@ pub struct Watch {
     new: SharedList<Listing>,
     removals: Comparison,
     others: Comparison,
+    /// Whether `old` and `new` are from before the end of a join that is left out.
+    is_old_in_join: bool,
+    is_new_in_join: bool,
 }
 
 impl Watch {
     pub(crate) fn new(mut index: watch::Receiver<Index>) -> Self {
         index.mark_changed();
         let (old, new, removals, others) = Default::default();
-        Self { index, old, new, removals, others }
+        Self { index, old, new, removals, others, is_old_in_join: false, is_new_in_join: false }
+    }
+
+    /// Leaves out the instances that the member finds when it joins, unless they are critical.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn without_join(self) -> Self {
+        Self { is_new_in_join: true, ..self }
     }
 
     /// Returns the next change, or `None` when the catalog has ended. An instance that loses its IP
@@ -94,10 +111,15 @@ impl Watch {
                     return Some(InfoChange { instance, is_gone, old_status });
                 }
             }
-            self.old = self.new.clone();
+            (self.old, self.is_old_in_join) = (self.new.clone(), self.is_new_in_join);
             (self.removals, self.others) = Default::default();
+            if self.is_new_in_join && self.new.len() > LARGE_JOIN {
+                let _ = timeout(JOIN_PAUSE, self.index.clone().wait_for(|it| it.is_synced)).await;
+            }
             self.index.changed().await.ok()?;
-            self.new = self.index.borrow_and_update().list.clone();
+            let index = self.index.borrow_and_update();
+            self.new = index.list.clone();
+            self.is_new_in_join &= !index.is_synced;
         }
     }
 
@@ -113,6 +135,7 @@ impl Watch {
         loop {
             if let (old, Some(new)) = self.others.next(lists, Listing::compare)?
                 && !old.is_some_and(|old| old.has_instance_of(new))
+                && (old.is_some() || !self.is_old_in_join || new.status == Status::Critical)
             {
                 return Some((old, Some(new)));
             }

@@ -41,6 +41,8 @@ use swim_node::{MemberInfo, Stopped};
 use tokio::sync::watch;
 
 use crate::diagnostics::Metric;
+#[doc(hidden)]
+pub use crate::driver::kv_view::KvView;
 use crate::node::Node;
 pub use member_watch::{MemberChange, MemberChangeKind, MemberWatch};
 
@@ -185,10 +187,10 @@ impl Kv {
         MemberWatch::new(&self.node, prefix.into())
     }
 
-    /// Returns the channel of [`all`](Self::all), for a reader that finds the changes itself.
+    /// Returns the members with their keys, for a reader that finds the changes itself.
     #[doc(hidden)]
-    pub fn subscribe(&self) -> watch::Receiver<Copies> {
-        self.node.context.copies.clone()
+    pub fn views(&self) -> watch::Receiver<KvView> {
+        self.node.outputs.kv_view.clone()
     }
 
     /// Waits until the node has joined, and has fetched the data that another member had then.

@@ -117,7 +117,9 @@ impl Domain {
             && member.split('.').all(is_label)
             && !member.bytes().any(|byte| byte.is_ascii_uppercase());
         let labels = match ip {
-            _ if is_plain && ip == instance.host.address => format!("{member}.node"),
+            _ if is_plain && ip == instance.host.address => {
+                return encode(&[member, "node", &self.0]);
+            }
             IpAddr::V4(ip) => format!("{:08x}.addr", ip.to_bits()),
             IpAddr::V6(ip) => format!("{:032x}.addr", ip.to_bits()),
         };

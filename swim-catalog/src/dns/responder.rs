@@ -229,8 +229,7 @@ impl Answer<'_> {
     /// Returns whether the name or one below it exists.
     fn add_member(&mut self, name: &str) -> bool {
         let Some(ip) = self.catalog.index().address_of(name) else {
-            let members = self.catalog.index().members.clone();
-            return members.live().any(|it| is_below(&it.name, name));
+            return self.catalog.index().names.has_name_below(name);
         };
         self.add_address(ip);
         true

@@ -10,14 +10,12 @@ use std::task::{Context, Poll, ready};
 
 use futures_core::Stream;
 use swim_core::has_restarted;
-use swim_kv::{Change, Copies, Snapshot};
+use swim_kv::{Change, Snapshot};
 use swim_node::MemberInfo;
 use tokio::sync::watch;
 
 use crate::driver::dyn_transport::BoxFuture;
 use crate::driver::kv_view::KvView;
-use crate::events::EventItem;
-use crate::events::ring_buffer::EventLog;
 use crate::node::Node;
 
 /// One item of a [`MemberWatch`].
@@ -66,7 +64,6 @@ pub struct MemberWatch {
 impl MemberWatch {
     pub(super) fn new(node: &Node, prefix: String) -> Self {
         let follower = Follower {
-            log: node.outputs.events.clone(),
             views: node.outputs.kv_view.clone(),
             prefix,
             compared: None,
@@ -110,11 +107,10 @@ type Step = (Follower, Vec<MemberChange>);
 
 /// Finds the differences from the state that was reported.
 struct Follower {
-    log: EventLog,
     views: watch::Receiver<KvView>,
     prefix: String,
-    /// The copies and the position of the last comparison.
-    compared: Option<(Copies, u64)>,
+    /// The view of the last comparison.
+    compared: Option<KvView>,
     reported: BTreeMap<String, (MemberInfo, Snapshot)>,
 }
 
@@ -127,23 +123,16 @@ impl Follower {
         let view = self.views.borrow_and_update().clone();
         let names = self.touched_members(&view).unwrap_or_else(|| self.all_members(&view));
         let changes = names.iter().filter_map(|name| self.compare(name, &view)).collect();
-        self.compared = Some((view.copies, view.position));
+        self.compared = Some(view);
         Some((self, changes))
     }
 
     /// Returns the members of the new events in their order, and then those with other keys.
     /// Returns `None` at first, and if events were missed.
     fn touched_members(&self, view: &KvView) -> Option<Vec<String>> {
-        let (copies, first) = self.compared.as_ref()?;
-        let mut names = Vec::new();
-        for position in *first..view.position {
-            match self.log.read(position)?.0 {
-                EventItem::Event(event) => names.push(event.name),
-                EventItem::Missed(_) => return None,
-                _ => {}
-            }
-        }
-        names.extend(view.copies.changed_since(copies).map(str::to_owned));
+        let older = self.compared.as_ref()?;
+        let mut names = view.members_with_events(older)?;
+        names.extend(view.copies.changed_since(&older.copies).map(str::to_owned));
         Some(names)
     }
 
