@@ -8,7 +8,6 @@ use axum::http::Uri;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
 use futures_util::{StreamExt as _, stream};
-use serde_json::Value;
 use swim_cluster::internal::json::JsonText;
 use tokio::sync::Mutex;
 use tokio::task::yield_now;
@@ -95,7 +94,7 @@ impl Api {
         &self,
         name: &str,
         parameters: &Parameters,
-        row: fn(&View, &InstanceInfo) -> Value,
+        row: fn(&View, &InstanceInfo) -> Vec<u8>,
     ) -> Answer {
         let name = name.to_ascii_lowercase();
         let choose = |mut candidates: Candidates, view: View| {
@@ -111,6 +110,10 @@ impl Api {
             let first = found.clone().filter(is_first.clone());
             let ordered = first.chain(found.filter(move |it| !is_first(it)));
             let rows = ordered.map(move |it| row(&view, &it.info()));
+            if !parameters.filter.is_set() {
+                return Ok(JsonText::list(rows.map(JsonText::raw)));
+            }
+            let rows = rows.map(|text| serde_json::from_slice(&text).expect("a row is JSON"));
             Ok(bodies::list(parameters.filter.apply(rows)?))
         };
         let topic = Topic::Service(name.clone());

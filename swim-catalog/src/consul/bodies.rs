@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use serde::Serialize;
 use serde_json::{Value, json};
 use swim_cluster::internal::json::JsonText;
 use swim_cluster::{MemberInfo, MemberState, Members};
@@ -14,8 +15,22 @@ use swim_cluster::{MemberInfo, MemberState, Members};
 use crate::instance::InstanceInfo;
 use crate::status::Status;
 
+/// Like `json!` for one object, but builds no tree, which takes several times as long as its text.
+macro_rules! object {
+    ($($field:ident: $value:expr),* $(,)?) => {{
+        #[derive(Serialize)]
+        #[allow(non_snake_case, reason = "the names are those of Consul")]
+        struct Object<$($field),*> { $($field: $field),* }
+        Object { $($field: $value),* }
+    }};
+}
+
+pub(super) fn bytes(row: impl Serialize) -> Vec<u8> {
+    serde_json::to_vec(&row).expect("all keys are text")
+}
+
 pub(super) fn text(value: Value) -> JsonText {
-    JsonText::raw(value.to_string())
+    JsonText::raw(bytes(value))
 }
 
 pub(super) fn list(rows: impl Iterator<Item = Value> + Send + 'static) -> JsonText {
@@ -149,27 +164,28 @@ impl View {
         self.member(member).map_or(&NONE, |it| &it.metadata)
     }
 
-    pub(super) fn node(&self, member: &str, address: IpAddr) -> Value {
+    pub(super) fn node(&self, member: &str, address: IpAddr) -> impl Serialize {
         let address = address.to_canonical();
-        json!({
-            "ID": node_id(member), "Node": member, "Address": address,
-            "Datacenter": *self.datacenter, "TaggedAddresses": {"lan": address, "wan": address},
-            "Meta": self.metadata(member), "CreateIndex": 0, "ModifyIndex": 0,
-        })
+        object! {
+            Address: address, CreateIndex: 0, Datacenter: &*self.datacenter, ID: node_id(member),
+            Meta: self.metadata(member), ModifyIndex: 0, Node: member,
+            TaggedAddresses: BTreeMap::from([("lan", address), ("wan", address)]),
+        }
     }
 
-    pub(super) fn service(&self, it: &InstanceInfo) -> Value {
-        json!({
-            "Kind": "", "ID": it.id, "Service": self.name(it), "Tags": it.tags,
-            "Address": it.location.host(), "Port": it.location.port().unwrap_or(0),
-            "Meta": it.metadata, "Weights": {"Passing": it.weight, "Warning": it.weight},
-            "EnableTagOverride": false, "CreateIndex": 0, "ModifyIndex": 0,
-        })
+    pub(super) fn service(&self, it: &InstanceInfo) -> impl Serialize {
+        object! {
+            Address: it.location.host(), CreateIndex: 0, EnableTagOverride: false, ID: &it.id,
+            Kind: "", Meta: &it.metadata, ModifyIndex: 0, Port: it.location.port().unwrap_or(0),
+            Service: self.name(it), Tags: &it.tags,
+            Weights: object! { Passing: it.weight, Warning: it.weight },
+        }
     }
 
     /// Returns a row of `catalog/service`: the node, and the service with a prefix on each field.
     pub(super) fn catalog_entry(&self, it: &InstanceInfo) -> Value {
-        let (mut entry, mut service) = (self.node(&it.member, it.member_address), self.service(it));
+        let (mut entry, mut service) =
+            (json!(self.node(&it.member, it.member_address)), json!(self.service(it)));
         entry["NodeMeta"] = entry.as_object_mut().and_then(|it| it.remove("Meta")).into();
         entry["ServiceName"] = service["Service"].take();
         for field in
@@ -181,13 +197,13 @@ impl View {
     }
 
     /// Returns a row of `health/service`. Only live members have instances.
-    pub(super) fn health_entry(&self, it: &InstanceInfo) -> Value {
+    pub(super) fn health_entry(&self, it: &InstanceInfo) -> Vec<u8> {
         let mut checks = vec![member_check(&it.member, true), self.service_check(it)];
         if it.is_host_in_maintenance {
             checks.push(host_maintenance(&it.member, it.reason.as_deref().unwrap_or_default()));
         }
         let node = self.node(&it.member, it.member_address);
-        json!({"Node": node, "Service": self.service(it), "Checks": checks})
+        bytes(object! { Checks: checks, Node: node, Service: self.service(it) })
     }
 
     /// Returns one check that stands for all of an instance, because only its status is published.

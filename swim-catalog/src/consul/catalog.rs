@@ -25,7 +25,8 @@ pub(super) async fn nodes(State(api): State<Api>, uri: Uri) -> Answer {
         if parameters.prefers_own {
             names.sort_by_key(|name| name != api.catalog.node().name());
         }
-        let row = move |name: String| Some(view.node(&name, view.member(&name)?.address.ip()));
+        let row =
+            move |name: String| Some(json!(view.node(&name, view.member(&name)?.address.ip())));
         Ok(bodies::list(parameters.filter.apply(names.into_iter().filter_map(row))?))
     };
     api.answer(&parameters, Topic::Members, |_| (), body).await
@@ -54,9 +55,11 @@ async fn answer_node(
     let parameters = api.parameters(uri, &["filter"])?;
     let body = |all: Listings, view: View| {
         let Some(member) = view.find_member(name) else { return Ok(bodies::text(if_unknown)) };
-        let (node, name) = (view.node(&member.name, member.address.ip()), member.name.clone());
-        let rows =
-            all.filter(move |it| it.member() == name).map(move |it| view.service(&it.info()));
+        let (node, name) =
+            (json!(view.node(&member.name, member.address.ip())), member.name.clone());
+        let rows = all
+            .filter(move |it| it.member() == name)
+            .map(move |it| json!(view.service(&it.info())));
         let services = collect(Box::new(parameters.filter.apply(rows)?));
         Ok(JsonText::object([("Node", bodies::text(node)), ("Services", services)].into_iter()))
     };
@@ -91,5 +94,5 @@ pub(super) async fn services(State(api): State<Api>, uri: Uri) -> Answer {
 
 pub(super) async fn service(State(api): State<Api>, Path(name): Path<String>, uri: Uri) -> Answer {
     let parameters = api.parameters(&uri, &["tag", "near", "node-meta", "filter"])?;
-    api.answer_instances(&name, &parameters, View::catalog_entry).await
+    api.answer_instances(&name, &parameters, |view, it| bodies::bytes(view.catalog_entry(it))).await
 }

@@ -21,7 +21,7 @@ pub(super) async fn service(State(api): State<Api>, Path(name): Path<String>, ur
 
 pub(super) async fn checks(State(api): State<Api>, Path(name): Path<String>, uri: Uri) -> Answer {
     let parameters = api.parameters(&uri, &["near", "node-meta", "filter"])?;
-    api.answer_instances(&name, &parameters, View::service_check).await
+    api.answer_instances(&name, &parameters, |view, it| bodies::bytes(view.service_check(it))).await
 }
 
 pub(super) async fn node(State(api): State<Api>, Path(name): Path<String>, uri: Uri) -> Answer {
