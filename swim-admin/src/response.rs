@@ -4,11 +4,11 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use axum::Json;
+use axum::body::Body;
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse as _, Response};
-use futures_util::{Stream, StreamExt as _};
+use futures_util::{Stream, StreamExt as _, stream};
 use serde::Serialize;
-#[cfg(any(feature = "kv", feature = "catalog"))]
 use swim_cluster::internal::json::JsonText;
 use swim_cluster::swim_transport::blocking;
 use tokio::runtime::Handle;
@@ -34,18 +34,13 @@ pub(crate) async fn large_json<B: Serialize>(
 }
 
 /// Returns a list whose items are made only when they are written.
-#[cfg(any(feature = "kv", feature = "catalog"))]
 pub(crate) fn json_list(items: impl Iterator<Item: Serialize> + Send + 'static) -> JsonText {
     JsonText::list(items.map(|it| JsonText::raw(serde_json::to_vec(&it).expect("keys are text"))))
 }
 
 /// Writes a text on another thread. A short one is sent whole, and a long one while the client
 /// reads it.
-#[cfg(any(feature = "kv", feature = "catalog"))]
 pub(crate) async fn chunked_json(text: JsonText) -> Result<Response, ApiError> {
-    use axum::body::Body;
-    use futures_util::stream;
-
     let body = match off_thread(|| text.write()).await? {
         (whole, None) => Body::from(whole),
         (first, rest) => {

@@ -11,6 +11,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use swim_cluster::diagnostics::Contact;
+use swim_cluster::internal::json::JsonText;
 use swim_cluster::{MemberInfo, MemberState, Members};
 
 use crate::Shared;
@@ -18,7 +19,7 @@ use crate::body::Parameters;
 use crate::error::ApiError;
 use crate::openapi::Operation;
 use crate::patterns::Budget;
-use crate::response::{large_json, off_thread};
+use crate::response::{chunked_json, json_list, large_json, off_thread};
 use crate::routes::history::{self, IncidentBody, PathBody};
 #[cfg(feature = "catalog")]
 use crate::routes::services;
@@ -27,6 +28,8 @@ use crate::time::{millis, rfc3339};
 
 /// Maximum number of parameters. Each may be a regular expression to compile and match.
 const MAX_PARAMETERS: usize = 16;
+/// The node answers no probe during a call, which takes about a millisecond for this many members.
+const CONTACTS_PER_CALL: usize = 1_024;
 
 /// The names of all states of a member.
 pub const STATES: [&str; 4] = ["alive", "suspect", "dead", "left"];
@@ -150,16 +153,26 @@ pub(crate) async fn members(
         return Err(ApiError::bad_request(message));
     }
     let members = admin.node.members();
-    let (local, has_left) = (members.local().name.clone(), !members.local().state.is_live());
     // Many members or a costly expression must not block the thread that gossips.
-    let matching = off_thread(move || filter_members(&members, &query)).await??;
-    let names = matching.iter().map(|member| member.name.clone()).collect();
-    let contacts = match admin.node.contacts(names).await {
-        // The last handlers of an agent that has left get its last view.
-        Err(_) if has_left => vec![Contact::default(); matching.len()],
-        contacts => contacts?,
-    };
-    large_json(move || members_body(&matching, contacts, &local)).await
+    let listed = members.clone();
+    let names = off_thread(move || matching_names(&listed, &query)).await??;
+    let mut contacts = Vec::with_capacity(names.len());
+    for some in names.chunks(CONTACTS_PER_CALL) {
+        let found = match admin.node.contacts(some.to_vec()).await {
+            // The last handlers of an agent that has left get its last view.
+            Err(_) if !members.local().state.is_live() => vec![Contact::default(); some.len()],
+            found => found?,
+        };
+        // An agent has had no contact with most members of a large cluster.
+        contacts
+            .extend(found.into_iter().map(|it| (it != Contact::default()).then(|| Box::new(it))));
+    }
+    let (now, local) = (SystemTime::now(), admin.node.name().to_owned());
+    let bodies = names.into_iter().zip(contacts).filter_map(move |(name, contact)| {
+        let member = members.get(&name).or_else(|| members.get_failed(&name))?;
+        Some(member_body(member, *contact.filter(|_| name != local).unwrap_or_default(), now))
+    });
+    chunked_json(JsonText::object([("members", json_list(bodies))].into_iter())).await
 }
 
 pub(crate) fn describe_member() -> Operation {
@@ -204,26 +217,12 @@ pub(crate) async fn member(
     .await
 }
 
-fn filter_members(
-    members: &Members,
-    query: &[(String, String)],
-) -> Result<Vec<MemberInfo>, ApiError> {
+fn matching_names(members: &Members, query: &[(String, String)]) -> Result<Vec<String>, ApiError> {
     let filter = MemberFilter::parse(query)?;
-    let listed = members.iter().chain(members.failed());
-    let mut matching: Vec<_> = listed.filter(|member| filter.matches(member)).cloned().collect();
-    matching.sort_by(|a, b| a.name.cmp(&b.name));
-    Ok(matching)
-}
-
-/// Builds the response from members and the contact with each.
-fn members_body(members: &[MemberInfo], contacts: Vec<Contact>, local: &str) -> MembersBody {
-    let now = SystemTime::now();
-    let mut bodies = Vec::with_capacity(members.len());
-    for (member, contact) in members.iter().zip(contacts) {
-        let contact = if member.name == local { Contact::default() } else { contact };
-        bodies.push(member_body(member, contact, now));
-    }
-    MembersBody { members: bodies }
+    let matching = members.iter().chain(members.failed()).filter(|member| filter.matches(member));
+    let mut names: Vec<String> = matching.map(|member| member.name.clone()).collect();
+    names.sort();
+    Ok(names)
 }
 
 fn member_body(member: &MemberInfo, contact: Contact, now: SystemTime) -> MemberBody {

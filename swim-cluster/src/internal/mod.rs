@@ -3,7 +3,6 @@
 pub mod duration;
 pub mod file;
 pub mod home;
-#[cfg(feature = "kv")]
 pub mod json;
 #[cfg(feature = "_shell")]
 pub mod shell;
