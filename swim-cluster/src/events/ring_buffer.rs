@@ -61,6 +61,10 @@ impl Ring {
             let is_kept = count <= KEPT || (is_recent && count <= MAX_KEPT);
             // A single event may be larger.
             if is_kept && (self.bytes <= KEPT_BYTES || count == 1) {
+                // The join of a large cluster has an event for each member.
+                if count <= KEPT {
+                    self.items.shrink_to(4 * KEPT);
+                }
                 return;
             }
             self.bytes -= carried(&oldest.item);
