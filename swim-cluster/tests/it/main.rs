@@ -31,6 +31,8 @@ mod keys;
 #[cfg(feature = "kv")]
 mod kv;
 #[cfg(feature = "kv")]
+mod kv_large;
+#[cfg(feature = "kv")]
 mod kv_members;
 #[cfg(feature = "kv")]
 mod kv_model;
