@@ -12,8 +12,8 @@ use crate::instance::{Instance, InstanceInfo};
 use crate::listing::Listing;
 use crate::status::Status;
 
-/// A watch [without the join](Watch::without_join) lets a join of more instances than this go on for
-/// so long. Otherwise the index would copy most of its list for each frame that arrives.
+/// A watch [without the join](Watch::without_join) lets a join of more instances than this go on
+/// for so long. Otherwise the index would copy most of its list for each frame that arrives.
 const LARGE_JOIN: usize = 4_096;
 const JOIN_PAUSE: Duration = Duration::from_secs(10);
 

@@ -245,7 +245,7 @@ impl Repair {
         }
     }
 
-    /// Returns the needed heads in the marked buckets. If they are too many, the buckets take turns.
+    /// Returns the needed heads in the marked buckets. Above the limit, the buckets take turns.
     fn heads<'a>(
         &mut self,
         store: &'a Store,

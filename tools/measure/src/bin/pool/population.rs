@@ -1,7 +1,7 @@
 //! The simulated members and their instances, of which one in a hundred changes each minute.
 //!
-//! An instance changes by failing or recovering. A member changes by leaving, dying or joining under
-//! a new name, which also changes its instances. `swim-kv/src/frame.rs` describes the frames.
+//! An instance changes by failing or recovering. A member changes by leaving, dying or joining
+//! under a new name, which also changes its instances. `swim-kv/src/frame.rs` has the frames.
 
 use std::collections::{BTreeSet, HashMap};
 use std::io::Read as _;
