@@ -4,8 +4,8 @@ use std::cmp::Ordering;
 use std::fmt;
 use std::sync::Arc;
 
-use crate::list::{Comparison, Position, SharedList};
 use crate::snapshot::{Change, Snapshot};
+use swim_node::shared_list::{Comparison, Position, SharedList};
 
 /// The data of all members at one moment. It never changes, and is cheap to clone.
 #[derive(Clone, Default)]

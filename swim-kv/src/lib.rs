@@ -56,7 +56,6 @@ mod frame;
 mod handover;
 mod hash;
 mod limits;
-mod list;
 mod owner;
 mod repair;
 mod replica;
@@ -78,6 +77,6 @@ pub use stats::Stats;
 /// For the other crates of swim only. This module is not part of the public API.
 #[doc(hidden)]
 pub mod internal {
-    pub use crate::list::{Comparison, Position, SharedList, pairs};
     pub use crate::snapshot::Entry;
+    pub use swim_node::shared_list::{Comparison, Position, SharedList, pairs};
 }

@@ -6,7 +6,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use crate::limits::{Limits, MAX_KEY, MAX_VALUE, WriteError};
-use crate::list::pairs;
+use swim_node::shared_list::pairs;
 
 /// Least bytes that an entry counts. It takes that much memory besides its key and value.
 const MIN_SIZE: usize = 32;

@@ -60,6 +60,8 @@ mod queries;
 mod random;
 mod received_queries;
 mod requests;
+#[doc(hidden)]
+pub mod shared_list;
 mod signatures;
 pub mod stored;
 mod transport;

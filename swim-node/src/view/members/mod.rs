@@ -6,18 +6,15 @@ mod records;
 mod serialization;
 mod shared_array;
 
-use std::borrow::Borrow;
-use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::fmt;
-use std::ops::Bound;
 use std::sync::Arc;
 use std::time::Instant;
 
-use rpds::RedBlackTreeSetSync;
 use swim_core::{MemberIdx, MemberState};
 
 use crate::diagnostics::impairment::Impairment;
+use crate::shared_list::{Position, SharedList};
 use crate::view::lease::Lease;
 use crate::view::member_info::MemberInfo;
 use records::Records;
@@ -30,7 +27,8 @@ pub(super) const LOCAL: MemberIdx = MemberIdx(0);
 /// [`failed`](Self::failed) lists dead members for longer.
 ///
 /// Snapshots share unchanged data. Taking or cloning a snapshot is O(1). Each changed member adds
-/// O(log n) to the next snapshot. Holding a snapshot never blocks the node.
+/// O(log n) to the next snapshot. A new or reaped one also copies a pointer for every hundred
+/// members. Holding a snapshot never blocks the node.
 ///
 /// # Divide work
 ///
@@ -58,8 +56,8 @@ pub(super) const LOCAL: MemberIdx = MemberIdx(0);
 #[derive(Clone)]
 pub struct Members {
     records: Records,
-    /// Dead members that were reaped.
-    failed: RedBlackTreeSetSync<ByName>,
+    /// Dead members that were reaped, sorted by name.
+    failed: SharedList<Arc<MemberInfo>>,
     local: Arc<str>,
     counts: [usize; STATES.len()],
     /// Whether this node receives nothing from other members.
@@ -74,36 +72,6 @@ pub struct Members {
     lease: Option<Lease>,
 }
 
-/// A member, ordered by name. The tree looks members up by the name inside `MemberInfo`, so that
-/// each name is stored once.
-struct ByName(MemberInfo);
-
-impl Borrow<str> for ByName {
-    fn borrow(&self) -> &str {
-        &self.0.name
-    }
-}
-
-impl Ord for ByName {
-    fn cmp(&self, other: &Self) -> Ordering {
-        self.0.name.cmp(&other.0.name)
-    }
-}
-
-impl PartialOrd for ByName {
-    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
-        Some(self.cmp(other))
-    }
-}
-
-impl PartialEq for ByName {
-    fn eq(&self, other: &Self) -> bool {
-        self.cmp(other).is_eq()
-    }
-}
-
-impl Eq for ByName {}
-
 const STATES: [MemberState; 4] =
     [MemberState::Alive, MemberState::Suspect, MemberState::Dead, MemberState::Left];
 
@@ -117,7 +85,7 @@ impl Members {
     pub(crate) fn single_node(local: MemberInfo) -> Self {
         let mut members = Self {
             records: Records::new(),
-            failed: RedBlackTreeSetSync::new_sync(),
+            failed: SharedList::default(),
             local: local.name.as_str().into(),
             counts: [0; STATES.len()],
             is_isolated: false,
@@ -162,14 +130,14 @@ impl Members {
     #[must_use]
     pub fn filter(&self, mut keep: impl FnMut(&MemberInfo) -> bool) -> Self {
         let mut kept = self.clone();
-        for (at, member) in self.records.sorted_from(Bound::Unbounded).filter(|(_, it)| !keep(it)) {
+        for (at, member) in self.records.sorted().filter(|(_, it)| !keep(it)) {
             kept.remove(at);
             if member.name == *self.local {
                 kept.filtered_local = Some(Arc::new(member.clone()));
             }
         }
         for member in self.failed().filter(|member| !keep(member)) {
-            kept.failed.remove_mut(member.name.as_str());
+            kept.remove_failed(&member.name);
         }
         kept
     }
@@ -206,9 +174,9 @@ impl Members {
     /// Returns the other live members, from the one after this node around to the one before it.
     pub(crate) fn live_after_local(&self) -> impl Iterator<Item = &MemberInfo> {
         let local: &str = &self.local;
-        let later = self.records.sorted_from(Bound::Excluded(local));
+        let later = self.records.sorted_after(local);
         let earlier = self.iter().take_while(move |member| member.name != local);
-        later.map(|(_, member)| member).chain(earlier).filter(|member| member.state.is_live())
+        later.chain(earlier).filter(|member| member.state.is_live())
     }
 
     /// Returns the number of members in [`live`](Self::live). O(1).
@@ -219,7 +187,7 @@ impl Members {
     /// Returns all members, dead ones and those that left included, sorted by name. O(n log n)
     /// altogether.
     pub fn iter(&self) -> impl Iterator<Item = &MemberInfo> {
-        self.records.sorted_from(Bound::Unbounded).map(|(_, member)| member)
+        self.records.sorted().map(|(_, member)| member)
     }
 
     /// Returns the member of that name. O(log n).
@@ -233,17 +201,17 @@ impl Members {
     /// the [retention](crate::Config::failed_retention). The list holds the
     /// latest 1,024.
     pub fn failed(&self) -> impl Iterator<Item = &MemberInfo> {
-        self.failed.iter().map(|member| &member.0)
+        self.failed.iter().map(Arc::as_ref)
     }
 
     /// Returns the member of that name from [`failed`](Self::failed). O(log n).
     pub fn get_failed(&self, name: &str) -> Option<&MemberInfo> {
-        self.failed.get(name).map(|member| &member.0)
+        self.failed.get(self.find_failed(name).ok()?).map(Arc::as_ref)
     }
 
     /// Returns the number of members in [`failed`](Self::failed). O(1).
     pub fn failed_count(&self) -> usize {
-        self.failed.size()
+        self.failed.len()
     }
 
     /// Returns the number of all members, dead ones and those that left included. O(1).
@@ -347,14 +315,20 @@ impl Members {
         }
     }
 
+    fn find_failed(&self, name: &str) -> Result<Position, Position> {
+        self.failed.search(|member| member.name.as_str().cmp(name))
+    }
+
     pub(crate) fn put_failed(&mut self, member: MemberInfo) {
-        self.failed.insert_mut(ByName(member));
+        match self.find_failed(&member.name) {
+            Ok(at) => *self.failed.get_mut(at) = Arc::new(member),
+            Err(at) => self.failed.insert(at, Arc::new(member)),
+        }
     }
 
     pub(crate) fn remove_failed(&mut self, name: &str) -> Option<MemberInfo> {
-        let member = self.get_failed(name).cloned()?;
-        self.failed.remove_mut(name);
-        Some(member)
+        let at = self.find_failed(name).ok()?;
+        Some(Arc::unwrap_or_clone(self.failed.remove(at)))
     }
 }
 

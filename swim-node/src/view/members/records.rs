@@ -3,12 +3,10 @@
 //! A record has the index that its member has in the protocol. So the node changes it without a
 //! search, and the order of names changes only when a member is added or removed.
 
-use std::ops::Bound;
-
-use rpds::RedBlackTreeMapSync;
 use swim_core::MemberIdx;
 
 use super::shared_array::SharedArray;
+use crate::shared_list::{Position, SharedList};
 use crate::view::member_info::MemberInfo;
 
 /// Members by index and by name.
@@ -16,24 +14,29 @@ use crate::view::member_info::MemberInfo;
 pub(super) struct Records {
     by_index: SharedArray<MemberInfo>,
     next_index: u32,
-    indices: RedBlackTreeMapSync<Box<str>, MemberIdx>,
+    /// Sorted by the names in their records, so that each name is stored once.
+    indices: SharedList<MemberIdx>,
 }
 
 impl Records {
     pub(super) fn new() -> Self {
-        Self {
-            by_index: SharedArray::new(),
-            next_index: 0,
-            indices: RedBlackTreeMapSync::new_sync(),
-        }
+        Self { by_index: SharedArray::new(), next_index: 0, indices: SharedList::default() }
     }
 
     pub(super) fn len(&self) -> usize {
-        self.indices.size()
+        self.indices.len()
     }
 
     pub(super) fn index_of(&self, name: &str) -> Option<MemberIdx> {
-        self.indices.get(name).copied()
+        self.indices.get(self.find(name).ok()?).copied()
+    }
+
+    fn find(&self, name: &str) -> Result<Position, Position> {
+        self.indices.search(|&index| self.name(index).cmp(name))
+    }
+
+    fn name(&self, index: MemberIdx) -> &str {
+        self.get(index).map_or("", |member| &member.name)
     }
 
     /// Returns an index that no record has had.
@@ -50,26 +53,31 @@ impl Records {
         self.by_index.get_mut(index.0)
     }
 
-    /// Returns the records from a name on, sorted by name.
-    pub(super) fn sorted_from<'a>(
-        &'a self,
-        start: Bound<&'a str>,
-    ) -> impl Iterator<Item = (MemberIdx, &'a MemberInfo)> {
-        let indices = self.indices.range::<str, _>((start, Bound::Unbounded));
-        indices.filter_map(|(_, &index)| Some((index, self.get(index)?)))
+    /// Returns all records, sorted by name.
+    pub(super) fn sorted(&self) -> impl Iterator<Item = (MemberIdx, &MemberInfo)> {
+        self.indices.iter().filter_map(|&index| Some((index, self.get(index)?)))
+    }
+
+    /// Returns the records after a name, sorted by name.
+    pub(super) fn sorted_after(&self, name: &str) -> impl Iterator<Item = &MemberInfo> {
+        let start = self.indices.partition_point(|&index| self.name(index) <= name);
+        self.indices.range(start, self.indices.end()).filter_map(|&index| self.get(index))
     }
 
     /// Adds a record. No other one may have its index or its name.
     pub(super) fn insert(&mut self, index: MemberIdx, member: MemberInfo) {
         debug_assert!(self.get(index).is_none() && self.index_of(&member.name).is_none());
-        self.indices.insert_mut(member.name.as_str().into(), index);
+        let place = self.indices.partition_point(|&other| *self.name(other) < *member.name);
+        self.indices.insert(place, index);
         self.by_index.set(index.0, Some(member));
         self.next_index = self.next_index.max(index.0 + 1);
     }
 
     pub(super) fn remove(&mut self, index: MemberIdx) {
-        if let Some(member) = self.by_index.get(index.0) {
-            self.indices.remove_mut(member.name.as_str());
+        if let Some(member) = self.get(index)
+            && let Ok(place) = self.find(&member.name)
+        {
+            self.indices.remove(place);
             self.by_index.set(index.0, None);
         }
     }

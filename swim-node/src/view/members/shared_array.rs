@@ -1,6 +1,6 @@
 //! A sparse array whose clones share all that has not changed: a tree over the digits of the index.
 //!
-//! The vector of `rpds` has two allocations for each node, and takes three times as long to reach a
+//! The vector of the crate `rpds` has two allocations for each node, and takes longer to reach a
 //! value for a change. Each received update pays for that.
 
 use triomphe::Arc;
