@@ -23,6 +23,7 @@ use crate::hash::hash_name;
 use crate::repair::partner;
 use crate::replica::Stamp;
 use crate::send::send;
+use crate::store::{Age, Store};
 use crate::tree::{Reach, Tree};
 
 /// Pause between two questions. Most peers do not know a new member at first.
@@ -164,6 +165,10 @@ impl FirstFetch {
         if after > self.after.as_str() || last.is_some_and(|last| last <= self.after.as_str()) {
             return;
         }
+        // Other new members would end the list early.
+        if !heads.is_synced && self.source_of_pages(cx).is_some_and(|source| source != from) {
+            return;
+        }
         self.last = self.last.take().into_iter().chain(last.map(str::to_owned)).min();
         self.source = heads.is_synced.then(|| from.clone());
         self.silent.remove(from);
@@ -172,6 +177,20 @@ impl FirstFetch {
         let has_majority = self.dead.len() <= cx.peers().len();
         if heads.is_synced || has_sample && has_majority {
             self.step = Step::Fetching;
+        }
+    }
+
+    /// Returns the synced peer that has announced a further page, as long as it is live.
+    fn source_of_pages(&self, cx: &Context<'_>) -> Option<&MemberId> {
+        self.source.as_ref().filter(|it| self.has_pages() && cx.peers().binary_search(it).is_ok())
+    }
+
+    /// Stops waiting for the version of an owner that has restarted. In a large cluster, some owner
+    /// always does, and each would repeat all pages.
+    pub(crate) fn follow_owner(&mut self, cx: &Context<'_>, store: &Store, member: &str) {
+        let is_old = |stamp: &Stamp| store.age(cx, member, *stamp) == Age::Old;
+        if self.has_pages() && self.missing.get(member).is_some_and(is_old) {
+            self.missing.remove(member);
         }
     }
 
@@ -230,6 +249,7 @@ impl FirstFetch {
         }
         if asks == QUICK_ASKS {
             self.silent.extend(partner.clone().into_iter().chain(further_sample(cx, tree)));
+            self.silent.extend(self.source_of_pages(cx).cloned());
         }
         let partner = partner.filter(|it| !self.silent.contains(it));
         partner.iter().chain(&self.silent).for_each(|peer| self.ask(cx, peer));

@@ -31,7 +31,7 @@ const CHECKS: u32 = 3;
 const FIRST_CHECK: Duration = Duration::from_millis(250);
 const CHECK_INTERVAL: Duration = Duration::from_millis(750);
 /// Number of members that add one such interval. Among so many, most checks meet a version
-/// that is still on its way, and costs the heads of its bucket.
+/// that is still on its way, and cost the heads of its bucket.
 const MEMBERS_PER_INTERVAL: usize = 16_384;
 const IDLE_INTERVAL: Duration = Duration::from_secs(10);
 /// One of this many idle checks may go to another zone.
@@ -42,6 +42,8 @@ const MAX_GREETINGS: usize = 64;
 const MEMBERS_PER_BUCKET: usize = 4;
 /// Maximum heads in a frame, which then has 600 kB at most. Later comparisons bring the others.
 const MAX_HEADS: usize = 2_048;
+/// Number of missed versions since the last check that show an outage, and not only a delay.
+const MANY_MISSED: usize = 8;
 /// Number of copies that comparisons may visit in a second.
 const MAX_VISITS: usize = 200_000;
 
@@ -62,6 +64,8 @@ pub(crate) struct Repair {
     visits: Option<(Instant, usize)>,
     /// The bucket in which the last list of heads was cut off. The next one begins there.
     first_bucket: usize,
+    /// The versions that comparisons have found since the last check.
+    missed: usize,
 }
 
 /// Returns one of the members that this node sends to anyway, so that it needs no new connection.
@@ -98,6 +102,16 @@ impl Repair {
         self.next_idle_check.get_or_insert(now + IDLE_INTERVAL);
     }
 
+    /// Notes a version that a comparison has found. In a large cluster, one comparison covers only a
+    /// part of the members, so the next follows soon if this node has missed many.
+    pub(crate) fn handle_missed_version(&mut self, cx: &Context<'_>) {
+        self.missed += 1;
+        if self.missed == MANY_MISSED && cx.members().len() > MAX_HEADS {
+            self.next_check = None;
+            self.handle_change(cx.now());
+        }
+    }
+
     /// Sends a check to a new member soon. It then knows a peer that accepts its frames.
     pub(crate) fn greet(&mut self, member: &str, now: Instant) {
         if self.greetings.len() < MAX_GREETINGS {
@@ -131,6 +145,7 @@ impl Repair {
         }
         if is_due(&mut self.next_check) {
             self.checks_left -= 1;
+            self.missed = 0;
             let interval = CHECK_INTERVAL * (1 + cx.peers().len() / MEMBERS_PER_INTERVAL) as u32;
             self.next_check = (self.checks_left > 0).then(|| now + interval);
             checked.extend(partner(cx, tree));

@@ -249,7 +249,10 @@ impl Replicator {
             Origin::FirstFetch if cx.member(member).is_some() => {
                 self.first_fetch.expect(member, stamp);
             }
-            Origin::Repair if age == Age::New => self.pass_into_zone(cx, from, (member, stamp)),
+            Origin::Repair if age == Age::New => {
+                self.repair.handle_missed_version(cx);
+                self.pass_into_zone(cx, from, (member, stamp));
+            }
             _ => {}
         }
     }
@@ -378,6 +381,7 @@ impl Extension for Replicator {
         }
         self.store.follow_member(cx, member);
         self.fetcher.follow_member(cx, &self.store, member);
+        self.first_fetch.follow_owner(cx, &self.store, member);
         if is_peer
             && self.first_fetch.is_done()
             && event.kind == EventKind::Joined

@@ -67,6 +67,9 @@ impl Tree {
     pub(crate) fn set_peer(&mut self, name: &str, zone: Option<Zone>) {
         let point = point(name);
         let place = (point, name.into());
+        if self.ring.get(&place).copied() == zone {
+            return;
+        }
         if let Some(former) = self.ring.remove(&place)
             && self.member_at(point, Some(former)).is_none()
         {

@@ -81,6 +81,28 @@ async fn repair_and_pages_survive_large_gaps() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn new_members_do_not_end_each_others_pages() {
+    let network = Network::new();
+    let (first, members) = spawn_with_crowd(&network, 5_000).await;
+    let second = spawn(&network, 2).await;
+    second.kv().synced().await.unwrap();
+    first.kv().synced().await.unwrap();
+    second.leave().await.unwrap();
+    give_keys(&first, &members).await;
+    let new = [spawn(&network, 3).await, spawn(&network, 4).await];
+    let cut_in_first_page = async |node: &Node| {
+        node.kv().views().wait_for(|view| view.copies.iter().count() > 0).await.unwrap();
+        network.cut(addr(1), node.local_addr());
+    };
+    tokio::join!(cut_in_first_page(&new[0]), cut_in_first_page(&new[1]));
+    new[0].join(vec![addr(4).to_string()]).await.unwrap();
+    assert!(timeout(4 * MINUTE, new[0].kv().synced()).await.is_err(), "{}", copies(&new[0]));
+    network.heal_all();
+    timeout(3 * MINUTE, new[0].kv().synced()).await.unwrap().unwrap();
+    assert_eq!(copies(&new[0]), members.len());
+}
+
+#[tokio::test(start_paused = true)]
 async fn changes_during_first_fetch_cause_no_questions() {
     let network = Network::new();
     let (_first, new) = (spawn(&network, 1).await, spawn(&network, 2).await);
