@@ -130,7 +130,7 @@ impl Records<'_> {
             (hasher.finish(), item)
         };
         let mut ranked: Vec<_> = items.map(with_rank).collect();
-        ranked.sort_by_key(|(rank, _)| *rank);
+        ranked.sort_unstable_by_key(|(rank, _)| *rank);
         ranked.dedup_by_key(|(rank, _)| *rank);
         ranked.into_iter().map(|(_, item)| item).collect()
     }

@@ -21,6 +21,7 @@ const NO_SUCH_NAME: u8 = 3;
 /// previous answer has delayed it.
 pub(crate) fn ask(server: SocketAddr, mirror: &Mirror, seconds: u32) -> Outcome<Vec<Duration>> {
     let (socket, mut times, mut due) = (connect(server)?, Vec::new(), Instant::now());
+    let mut empty = 0;
     for number in 0..seconds * QUESTIONS_PER_SECOND {
         let name = match number / 2 % 10 {
             0 => format!("{LARGE_SERVICE}.service"),
@@ -34,15 +35,20 @@ pub(crate) fn ask(server: SocketAddr, mirror: &Mirror, seconds: u32) -> Outcome<
             sleep(pause);
             due = Instant::now();
         }
-        exchange(&socket, &name, [A, SRV][number as usize % 2])?;
+        let records = exchange(&socket, &name, [A, SRV][number as usize % 2])?;
         times.push(due.elapsed());
+        empty += usize::from(records == 0 && name.ends_with(".service"));
+    }
+    // In a small cluster, all instances of a service can fail.
+    if empty > times.len() / 100 {
+        return Err(format!("{empty} answers for services have no record").into());
     }
     times.sort();
     Ok(times)
 }
 
 pub(crate) fn ask_once(server: SocketAddr) -> Outcome {
-    exchange(&connect(server)?, &format!("{LARGE_SERVICE}.service"), A)
+    exchange(&connect(server)?, &format!("{LARGE_SERVICE}.service"), A).map(drop)
 }
 
 fn connect(server: SocketAddr) -> Outcome<UdpSocket> {
@@ -52,8 +58,8 @@ fn connect(server: SocketAddr) -> Outcome<UdpSocket> {
     Ok(socket)
 }
 
-/// Asks one question, and accepts 4,096 bytes.
-fn exchange(socket: &UdpSocket, name: &str, kind: u8) -> Outcome {
+/// Asks one question, and accepts 4,096 bytes. Returns the number of records in the answer.
+fn exchange(socket: &UdpSocket, name: &str, kind: u8) -> Outcome<u16> {
     let mut question = vec![0, 0, 0, 0, 0, 1, 0, 0, 0, 0, 0, 1];
     for label in name.split('.').chain(["swim", ""]) {
         question.push(label.len() as u8);
@@ -64,8 +70,8 @@ fn exchange(socket: &UdpSocket, name: &str, kind: u8) -> Outcome {
     let mut answer = [0; 4_096];
     socket.recv(&mut answer)?;
     match answer[3] & 15 {
-        NO_ERROR => Ok(()),
-        NO_SUCH_NAME if !name.starts_with(LARGE_SERVICE) => Ok(()),
+        NO_ERROR => Ok(u16::from_be_bytes([answer[6], answer[7]])),
+        NO_SUCH_NAME if !name.starts_with(LARGE_SERVICE) => Ok(0),
         code => Err(format!("the answer for {name} has the code {code}").into()),
     }
 }
