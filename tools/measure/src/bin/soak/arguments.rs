@@ -35,6 +35,12 @@ pub(crate) struct Arguments {
     /// Do not encrypt packets
     #[arg(long)]
     pub(crate) plain: bool,
+    /// Use QUIC with certificates; each pair of agents has a connection, so choose fewer agents
+    #[arg(long, conflicts_with = "plain")]
+    pub(crate) quic: bool,
+    /// Run on virtual time and the in-memory network, without data directories
+    #[arg(long)]
+    pub(crate) virtual_time: bool,
     /// Run 24 agents for 40 seconds, with wider limits
     #[arg(long)]
     pub(crate) quick: bool,
@@ -78,6 +84,6 @@ impl Arguments {
 
     /// Returns the time between two measurements: a run has some hundreds.
     pub(crate) fn pause(&self) -> Duration {
-        (self.time() / 720).clamp(Duration::from_secs(1), Duration::from_secs(5))
+        (self.time() / 720).max(Duration::from_secs(1))
     }
 }

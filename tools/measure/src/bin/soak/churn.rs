@@ -2,17 +2,17 @@
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use rand::{RngExt as _, SeedableRng as _};
 use rand_pcg::Pcg32;
 use tokio::sync::mpsc;
-use tokio::time::sleep_until;
+use tokio::time::{Instant, sleep_until};
 
 use crate::arguments::Arguments;
 use crate::fleet::{Ending, Fleet, LOSS, Stopped, Then};
-use crate::life;
 use crate::sample::{Replay, Sample};
+use crate::{data, life};
 
 type Error = Box<dyn std::error::Error + Send + Sync>;
 
@@ -43,6 +43,10 @@ enum Action {
     Stop,
     /// An agent changes its metadata.
     Metadata,
+    /// An agent replaces a key.
+    Key,
+    /// An agent replaces a service, and reports to a check.
+    Service,
     /// An agent sends a user event.
     Event,
     /// An agent sends a query.
@@ -79,10 +83,10 @@ impl Churn {
         stopped: mpsc::UnboundedReceiver<Stopped>,
     ) -> Self {
         // Full capacity from the start, so that the list does not grow while memory is measured.
-        let samples = arguments.seconds as usize + 1;
+        let samples = arguments.time().div_duration_f64(arguments.pause()) as usize + 1;
         Self {
             fleet,
-            samples: Vec::with_capacity(samples.min(4_096)),
+            samples: Vec::with_capacity(samples),
             arguments: arguments.clone(),
             replay,
             rng: Pcg32::seed_from_u64(arguments.seed),
@@ -110,8 +114,8 @@ impl Churn {
     pub(crate) async fn run(&mut self) -> Result<(), Error> {
         self.started = Instant::now();
         let end = self.started + self.arguments.time();
-        use Action::{Burst, Event, Isolate, Measure, Metadata, Query, Stop};
-        for action in [Stop, Metadata, Event, Query, Burst, Isolate, Measure] {
+        use Action::{Burst, Event, Isolate, Key, Measure, Metadata, Query, Service, Stop};
+        for action in [Stop, Metadata, Key, Service, Event, Query, Burst, Isolate, Measure] {
             self.schedule(action);
         }
         loop {
@@ -119,7 +123,7 @@ impl Churn {
             let next_start = self.fleet.next().unwrap_or(end);
             let next = next_action.min(next_start).min(end);
             tokio::select! {
-                () = sleep_until(next.into()) => {}
+                () = sleep_until(next) => {}
                 Some(stopped) = self.stopped.recv() => {
                     self.fleet.handle_stopped(stopped, &mut self.rng);
                 }
@@ -161,7 +165,9 @@ impl Churn {
         let event_factor = if self.is_filling_memory() { FILL_FACTOR } else { 1.0 };
         let seconds = match action {
             Action::Stop => chance(arguments.life / movable.max(1) as f64),
-            Action::Metadata => chance(200.0 / arguments.agents as f64),
+            Action::Metadata | Action::Key | Action::Service => {
+                chance(200.0 / arguments.agents as f64)
+            }
             Action::Event => chance(1.0 / (event_factor * arguments.events).max(1e-6)),
             Action::Query => chance(part(40.0, 10.0)),
             Action::Burst | Action::Isolate => chance(part(5.0, 90.0)),
@@ -189,6 +195,8 @@ impl Churn {
         match action {
             Action::Stop => self.stop(),
             Action::Metadata => self.metadata(),
+            Action::Key => self.key(),
+            Action::Service => self.service(),
             Action::Event => self.event(),
             Action::Query => self.query(),
             Action::Burst => self.fleet.set_loss(BURST_LOSS),
@@ -223,6 +231,18 @@ impl Churn {
                 false => handle.update_metadata(key, value).await,
             };
         });
+    }
+
+    fn key(&mut self) {
+        let Some(handle) = self.fleet.pick_handle(&mut self.rng) else { return };
+        tokio::spawn(data::write_key(handle, self.rng.random()));
+    }
+
+    fn service(&mut self) {
+        let Some(at) = self.fleet.pick(&mut self.rng, false) else { return };
+        let catalog = self.fleet.running[at].catalog.clone();
+        // Errors are ignored, because the agent may be stopping.
+        tokio::spawn(data::change_services(catalog, self.rng.random()));
     }
 
     fn event(&mut self) {
@@ -271,8 +291,6 @@ impl Churn {
         if self.samples.len().is_multiple_of(PRINT_INTERVAL) {
             sample.print();
         }
-        if self.samples.len() < self.samples.capacity() {
-            self.samples.push(sample);
-        }
+        self.samples.push(sample);
     }
 }

@@ -1,18 +1,20 @@
 //! All agents: the running ones, and those that will start.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use rand::RngExt as _;
 use rand_pcg::Pcg32;
 use swim_cluster::diagnostics::Info;
 use swim_cluster::{MemberInfo, MemberState, Node};
 use tokio::sync::mpsc;
+use tokio::time::Instant;
 
+use crate::data;
 use crate::life::{Common, Identity, Life};
 use crate::records::Records;
 
@@ -71,7 +73,6 @@ pub(crate) struct Stopped {
 pub(crate) type CounterSums = BTreeMap<&'static str, u64>;
 
 /// All agents.
-#[derive(Debug)]
 pub(crate) struct Fleet {
     pub(crate) common: Common,
     pub(crate) running: Vec<Life>,
@@ -84,7 +85,8 @@ pub(crate) struct Fleet {
     /// Number of lives so far.
     pub(crate) lives: u32,
     names: u32,
-    addresses: u32,
+    /// Unused addresses, the next one first.
+    addresses: VecDeque<SocketAddr>,
     /// Current share of lost datagrams.
     loss: f64,
     /// Counters of agents that have stopped.
@@ -95,9 +97,12 @@ impl Fleet {
     /// Creates a fleet without agents. Their data directories will be in `root`.
     pub(crate) fn new(
         common: Common,
+        agents: usize,
         root: &Path,
         stopped: mpsc::UnboundedSender<Stopped>,
     ) -> Self {
+        // The in-memory network keeps counters for each pair of addresses, so it gets only a few.
+        let addresses = if common.network.is_some() { 3 * agents as u32 } else { OCTETS * OCTETS };
         Self {
             common,
             running: Vec::new(),
@@ -107,7 +112,7 @@ impl Fleet {
             root: root.to_owned(),
             lives: 0,
             names: 0,
-            addresses: 0,
+            addresses: (0..addresses).map(address).collect(),
             loss: LOSS,
             ended: CounterSums::new(),
         }
@@ -118,17 +123,15 @@ impl Fleet {
         let number = self.names;
         self.names += 1;
         let name = format!("node-{number:06}");
-        let has_directory = number.is_multiple_of(NAMES_PER_DIRECTORY);
+        let has_directory =
+            self.common.network.is_none() && number.is_multiple_of(NAMES_PER_DIRECTORY);
         let directory = has_directory.then(|| self.root.join(&name));
         let address = self.address();
         Identity { name, address, directory, runs_always, answers: number.is_multiple_of(2) }
     }
 
     fn address(&mut self) -> SocketAddr {
-        let number = self.addresses;
-        self.addresses = (self.addresses + 1) % (OCTETS * OCTETS);
-        let octet = |number: u32| (1 + number % OCTETS) as u8;
-        (Ipv4Addr::new(127, 45, octet(number / OCTETS), octet(number)), PORT).into()
+        self.addresses.pop_front().expect("there are more addresses than agents")
     }
 
     /// Starts an agent.
@@ -179,6 +182,9 @@ impl Fleet {
             Then::Moved => Identity { address: self.address(), ..life.identity.clone() },
             Then::Another => self.new_identity(life.identity.runs_always),
         };
+        if ending.then != Then::Back {
+            self.addresses.push_back(life.identity.address);
+        }
         let (sender, old) = (self.stopped.clone(), life.identity.directory.clone());
         tokio::spawn(async move {
             let counted = end(life.handle, ending.leaves).await;
@@ -293,7 +299,8 @@ impl Fleet {
                 ));
             }
         }
-        None
+        let owners: Vec<_> = self.running.iter().map(|life| &life.handle).collect();
+        self.running.iter().find_map(|life| data::difference(&life.handle, &life.catalog, &owners))
     }
 
     /// Stops all agents. Every second one leaves gracefully.
@@ -306,11 +313,17 @@ impl Fleet {
         for counted in ends.join_all().await {
             add(&mut self.ended, &counted);
         }
+        self.common.network = None;
     }
 
     pub(crate) fn records(&self) -> Arc<Records> {
         Arc::clone(&self.common.records)
     }
+}
+
+fn address(number: u32) -> SocketAddr {
+    let octet = |number: u32| (1 + number % OCTETS) as u8;
+    (Ipv4Addr::new(127, 45, octet(number / OCTETS), octet(number)), PORT).into()
 }
 
 /// Ends a life and returns its counters.

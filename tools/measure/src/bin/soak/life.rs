@@ -4,14 +4,17 @@ use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use swim_cluster::keys::{Keyring, Mode};
-use swim_cluster::{EventItem, Node, Options, Query};
+use swim_catalog::Catalog;
+use swim_cluster::{EventItem, Node, NodeBuilder, Options, Query};
 use swim_cluster::{EventStream, QueryItem, QueryStream};
-use swim_transport::{Faults, Faulty, NetTransport};
+use swim_transport::{Faults, Faulty, NetTransport, Network, Transport};
+use tokio::time::Instant;
 
+use crate::data;
 use crate::records::Records;
+use crate::security::Security;
 
 type Error = Box<dyn std::error::Error + Send + Sync>;
 
@@ -37,20 +40,38 @@ pub(crate) struct Identity {
 }
 
 /// Settings of all agents.
-#[derive(Debug, Clone)]
 pub(crate) struct Common {
-    pub(crate) ring: Option<Keyring>,
+    pub(crate) security: Security,
+    /// The network of a run on virtual time.
+    pub(crate) network: Option<Network>,
     pub(crate) retention: Duration,
     pub(crate) records: Arc<Records>,
 }
 
+impl Common {
+    /// Starts a node. Its faults lie below the encryption, so that they hit handshakes too.
+    async fn spawn(
+        &self,
+        builder: NodeBuilder,
+        name: &str,
+        transport: impl Transport,
+        seed: u32,
+        loss: f64,
+    ) -> Result<(Node, Faults), Error> {
+        let transport = Faulty::new(transport, seed.into());
+        let faults = transport.faults();
+        faults.set_loss(loss);
+        Ok((self.security.spawn(builder, name, transport).await?, faults))
+    }
+}
+
 /// Running agent.
-#[derive(Debug)]
 pub(crate) struct Life {
     pub(crate) identity: Identity,
     /// Sequence number among all lives; also the boot epoch.
     pub(crate) number: u32,
     pub(crate) handle: Node,
+    pub(crate) catalog: Catalog,
     pub(crate) faults: Faults,
     pub(crate) cut: bool,
 }
@@ -64,9 +85,6 @@ impl Life {
         seeds: Vec<String>,
         loss: f64,
     ) -> Result<Self, Error> {
-        let transport = Faulty::new(NetTransport::bind(identity.address)?, number.into());
-        let faults = transport.faults();
-        faults.set_loss(loss);
         let options = Options {
             boot_epoch: number,
             dead_retention: common.retention.as_millis() as u64,
@@ -80,21 +98,28 @@ impl Life {
             // The list of dead members must stop growing within the run.
             .failed_retention(2 * common.retention)
             .metadata([("role", "soak"), ("life", &number.to_string())])
-            .join(seeds)
-            .transport(transport);
+            .join(seeds);
         if let Some(directory) = &identity.directory {
             builder = builder.data_dir(directory);
         }
-        if let Some(ring) = &common.ring {
-            builder = builder.seal(ring.clone(), Mode::Require);
-        }
-        let handle = builder.spawn().await?;
+        let Identity { name, address, .. } = &identity;
+        let (handle, faults) = match &common.network {
+            Some(network) => {
+                common.spawn(builder, name, network.bind(*address)?, number, loss).await?
+            }
+            None => {
+                common.spawn(builder, name, NetTransport::bind(*address)?, number, loss).await?
+            }
+        };
         let records = &common.records;
         records.agent_started(&identity.name, number, Instant::now());
         let reader = Reader { name: identity.name.clone(), number, records: Arc::clone(records) };
         let queries = identity.answers.then(|| handle.queries());
         tokio::spawn(reader.read(handle.events(), queries));
-        Ok(Self { identity, number, handle, faults, cut: false })
+        let catalog = Catalog::start(&handle, identity.directory.as_deref()).await;
+        tokio::spawn(data::change_services(catalog.clone(), number));
+        tokio::spawn(data::write_key(handle.clone(), number));
+        Ok(Self { identity, number, handle, catalog, faults, cut: false })
     }
 
     pub(crate) fn ip(&self) -> IpAddr {

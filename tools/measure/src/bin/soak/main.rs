@@ -19,23 +19,26 @@
 
 mod arguments;
 mod churn;
+mod data;
 mod fleet;
 mod life;
 mod records;
 mod report;
 mod sample;
+mod security;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use clap::Parser as _;
-use swim_cluster::keys::{Algorithm, Key, Keyring};
 use swim_measure as proc;
+use swim_transport::Network;
+use tokio::runtime::Builder;
 use tokio::sync::mpsc;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use arguments::Arguments;
 use churn::Churn;
@@ -44,6 +47,7 @@ use life::Common;
 use records::Records;
 use report::End;
 use sample::{Process, Replay};
+use security::Security;
 
 type Error = Box<dyn std::error::Error + Send + Sync>;
 
@@ -72,8 +76,10 @@ fn main() -> Result<ExitCode, Error> {
         PANICS.fetch_add(1, Relaxed);
         default_hook(panic);
     }));
-    let mut builder = tokio::runtime::Builder::new_multi_thread();
-    let runtime = builder.worker_threads(2).enable_all().build()?;
+    let runtime = match arguments.virtual_time {
+        true => Builder::new_current_thread().enable_time().start_paused(true).build()?,
+        false => Builder::new_multi_thread().worker_threads(2).enable_all().build()?,
+    };
     // Runs in its own task, because the runtime would poll the main task on a third thread.
     let passes = runtime.block_on(runtime.spawn(soak(arguments)))??;
     Ok(if passes { ExitCode::SUCCESS } else { ExitCode::FAILURE })
@@ -100,15 +106,13 @@ impl Drop for Root {
 async fn soak(arguments: Arguments) -> Result<bool, Error> {
     let root = Root::new()?;
     let records = Arc::<Records>::default();
-    let ring = match arguments.plain {
-        true => None,
-        false => Some(Keyring::new(Key::generate(Algorithm::default())?)),
-    };
-    let replay = Replay::measure(ring.as_ref())?;
+    let security = Security::new(&arguments)?;
+    let network = arguments.virtual_time.then(Network::new);
+    let replay = Replay::measure(&security)?;
     let retention = Duration::from_secs(arguments.retention);
-    let common = Common { ring, retention, records: Arc::clone(&records) };
+    let common = Common { security, network, retention, records: Arc::clone(&records) };
     let (sender, stopped) = mpsc::unbounded_channel();
-    let fleet = Fleet::new(common, &root.0, sender);
+    let fleet = Fleet::new(common, arguments.agents, &root.0, sender);
     let mut churn = Churn::new(&arguments, replay, fleet, stopped);
     let before = Process::now();
     let (agents, seconds) = (arguments.agents, arguments.seconds);

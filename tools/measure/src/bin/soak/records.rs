@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use swim_cluster::{EventItem, EventKind, MemberEvent};
+use tokio::time::Instant;
 
 /// Time after an isolation in which wrong reports are attributed to it.
 const AFTER_ISOLATION: Duration = Duration::from_secs(30);

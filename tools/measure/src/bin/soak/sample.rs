@@ -12,12 +12,13 @@ use std::time::Duration;
 use bytes::BytesMut;
 use peak_alloc::PeakAlloc;
 use swim_cluster::diagnostics::Info;
-use swim_cluster::keys::{Keyring, Mode};
+use swim_cluster::keys::Mode;
 use swim_measure as proc;
 use swim_wire::seal::{Carrier, Seal};
 use tokio::runtime::Handle;
 
 use crate::fleet::Fleet;
+use crate::security::Security;
 
 /// Allocator of the whole process, which counts allocated bytes and uses the system's allocator.
 #[global_allocator]
@@ -128,8 +129,8 @@ pub(crate) struct Replay(Vec<usize>);
 impl Replay {
     /// Receives one packet from each of many senders, and measures the heap. Nothing else may run
     /// at the same time.
-    pub(crate) fn measure(ring: Option<&Keyring>) -> Result<Self, Error> {
-        let Some(ring) = ring else { return Ok(Self(Vec::new())) };
+    pub(crate) fn measure(security: &Security) -> Result<Self, Error> {
+        let Security::Key(ring) = security else { return Ok(Self(Vec::new())) };
         let seal = || Seal::new("soak", ring.clone(), Mode::Require);
         let receiver = seal()?;
         let (mut bytes, mut packet) = (Vec::with_capacity(SESSIONS + 1), BytesMut::new());
