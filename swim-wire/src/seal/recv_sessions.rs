@@ -19,16 +19,20 @@ const OPEN: usize = 16_384;
 /// Maximum number of closed sessions whose next sequence number is kept, about 120 bytes each. A
 /// closed session can be replayed only after this many other sessions have been closed.
 const REMEMBERED: usize = 131_072;
+/// Sessions in one allocation. Each start of any member adds a session, so one list would move to
+/// a larger place again and again. The places that it left would stay in resident memory.
+const PAGE: usize = 16;
 
 /// The sessions of other senders.
 #[derive(Debug)]
 pub(super) struct RecvSessions {
-    open: Vec<Session>,
+    /// The sessions with a replay window, in pages.
+    open: Vec<Vec<Session>>,
     index: HashMap<Name, usize>,
     /// Index of the next candidate for replacement.
     hand: usize,
     closed: Closed,
-    /// Maximum length of `open`.
+    /// Maximum number of sessions in `open`.
     room: usize,
 }
 
@@ -53,14 +57,18 @@ impl RecvSessions {
 
     /// Number of sessions with a replay window.
     pub(super) fn len(&self) -> usize {
-        self.open.len()
+        self.index.len()
+    }
+
+    fn session_mut(&mut self, at: usize) -> &mut Session {
+        &mut self.open[at / PAGE][at % PAGE]
     }
 
     /// Checks for a replay before the packet is decrypted. O(1).
     pub(super) fn check(&self, header: &Header) -> Result<(), OpenError> {
         let name = name(header);
         match self.index.get(&name) {
-            Some(&at) => self.open[at].window.check(header.counter),
+            Some(&at) => self.open[at / PAGE][at % PAGE].window.check(header.counter),
             None => self.closed.window(name).check(header.counter),
         }
     }
@@ -70,7 +78,7 @@ impl RecvSessions {
     pub(super) fn take(&mut self, header: &Header) -> Result<(), OpenError> {
         let name = name(header);
         if let Some(&at) = self.index.get(&name) {
-            let session = &mut self.open[at];
+            let session = self.session_mut(at);
             session.heard = true;
             return session.window.take(header.counter);
         }
@@ -82,19 +90,18 @@ impl RecvSessions {
     }
 
     fn enter(&mut self, session: Session) {
-        if self.open.len() < self.room {
-            if self.open.len() == self.open.capacity() {
-                // Grows by an eighth only, because sessions are large and the table may need no
-                // further growth.
-                self.open.reserve_exact(self.open.len() / 8 + 8);
+        let len = self.len();
+        if len < self.room {
+            if len.is_multiple_of(PAGE) {
+                self.open.push(Vec::with_capacity(PAGE));
             }
-            self.index.insert(session.name, self.open.len());
-            self.open.push(session);
+            self.index.insert(session.name, len);
+            self.open[len / PAGE].push(session);
             return;
         }
         let at = self.quiet();
         self.index.insert(session.name, at);
-        let old = std::mem::replace(&mut self.open[at], session);
+        let old = std::mem::replace(self.session_mut(at), session);
         self.index.remove(&old.name);
         self.closed.remember(old.name, old.window.next());
     }
@@ -104,8 +111,8 @@ impl RecvSessions {
     fn quiet(&mut self) -> usize {
         loop {
             let at = self.hand;
-            self.hand = (at + 1) % self.open.len();
-            if !std::mem::take(&mut self.open[at].heard) {
+            self.hand = (at + 1) % self.len();
+            if !std::mem::take(&mut self.session_mut(at).heard) {
                 return at;
             }
         }
@@ -210,17 +217,16 @@ mod tests {
     }
 
     #[test]
-    fn table_grows_in_small_steps() {
+    fn growing_table_moves_no_session() {
         let mut sessions = RecvSessions::with_room(2_000, 0);
-        let (mut before, mut grown) = (0, 0);
+        let mut places = Vec::new();
         for sender in 0..1_000 {
             sessions.take(&header(sender, 0)).unwrap();
-            let (len, room) = (sessions.open.len(), sessions.open.capacity());
-            assert!(room <= len + len / 8 + 8, "{room} for {len}");
-            grown += usize::from(room != before);
-            before = room;
+            places.push(std::ptr::from_ref(sessions.session_mut(sender.into())));
+            let room: usize = sessions.open.iter().map(Vec::capacity).sum();
+            assert!(room < sessions.len() + PAGE);
         }
-        assert!(grown <= 30, "{grown} times");
+        assert!(sessions.open.iter().flatten().map(std::ptr::from_ref).eq(places));
     }
 
     #[test]
@@ -257,7 +263,7 @@ mod tests {
             sessions.take(&header(sender, 0)).unwrap();
             // Some replaced sessions become active again.
             let _ = sessions.take(&header(sender / 2, 1 + u32::from(sender)));
-            assert!(sessions.open.len() <= 10 && sessions.index.len() == sessions.open.len());
+            assert!(sessions.len() <= 10 && sessions.len() == sessions.open[0].len());
             assert!(sessions.closed.next.len() <= 50 && sessions.closed.order.len() <= 100);
         }
     }
