@@ -33,30 +33,45 @@ const UNANSWERED: u64 = 50;
 /// time, so their wrong reports and missed events do not count.
 const TOO_LATE: f64 = 0.2;
 
-/// Figure of a sample, for each agent that ran at that time.
+/// Name, decimals and value of a figure.
+///
+/// Memory is that of the whole process. Most of it belongs to the agents that always run, so a
+/// share for each running agent would rise and fall with the number of the others.
 type Figure = (&'static str, usize, fn(&Sample) -> f64);
 
-const FIGURES: [Figure; 13] = [
-    ("heap but for replay, KiB", 1, |it| heap(it) - replay(it)),
-    ("resident but for replay, KiB", 1, |it| it.process.resident as f64 - replay(it)),
-    ("tasks", 3, |it| it.process.tasks as f64),
-    ("descriptors", 3, |it| it.process.files as f64),
-    ("heap KiB", 1, heap),
-    ("resident KiB", 1, |it| it.process.resident as f64),
-    ("sessions of the replay protection", 0, |it| it.sessions as f64),
-    ("KiB of those", 1, replay),
-    ("threads", 3, |it| it.process.threads as f64),
-    ("live members", 1, |it| it.live_members as f64),
-    ("dead and left members", 1, |it| it.dead_members as f64),
-    ("queued messages", 2, |it| it.waiting as f64),
-    ("disk KiB", 2, |it| it.disk as f64 / 1_024.0),
+const FIGURES: [Figure; 14] = [
+    ("heap but for replay, MiB", 2, |it| heap(it) - replay(it)),
+    ("resident but for replay, MiB", 2, |it| resident(it) - replay(it)),
+    ("tasks per agent", 2, |it| per_agent(it, it.process.tasks)),
+    ("descriptors per agent", 2, |it| per_agent(it, it.process.files)),
+    ("agents that run", 0, |it| it.agents as f64),
+    ("heap, MiB", 2, heap),
+    ("resident, MiB", 2, resident),
+    ("replay protection, MiB", 2, replay),
+    ("its sessions per agent", 0, |it| per_agent(it, it.sessions)),
+    ("threads per agent", 2, |it| per_agent(it, it.process.threads)),
+    ("live members per agent", 1, |it| per_agent(it, it.live_members)),
+    ("dead and left members per agent", 1, |it| per_agent(it, it.dead_members)),
+    ("queued messages per agent", 2, |it| per_agent(it, it.waiting)),
+    ("disk per agent, KiB", 2, |it| per_agent(it, it.disk as usize) / 1_024.0),
 ];
+
+const MIB: f64 = 1_024.0 * 1_024.0;
+
 fn heap(sample: &Sample) -> f64 {
-    sample.process.heap as f64 / 1_024.0
+    sample.process.heap as f64 / MIB
+}
+
+fn resident(sample: &Sample) -> f64 {
+    sample.process.resident as f64 / 1_024.0
 }
 
 fn replay(sample: &Sample) -> f64 {
-    sample.replay as f64 / 1_024.0
+    sample.replay as f64 / MIB
+}
+
+fn per_agent(sample: &Sample, total: usize) -> f64 {
+    total as f64 / sample.agents.max(1) as f64
 }
 
 /// Number of figures at the start of the list that must not grow.
@@ -69,28 +84,28 @@ pub(crate) fn print(arguments: &Arguments, samples: &[Sample], end: &End) -> boo
     verdicts(arguments, &growths, end)
 }
 
-/// Prints the mean of each figure per agent in each quarter. Returns the growth from the second to
-/// the last quarter in percent, for the figures that must not grow.
+/// Prints the median of each figure in each quarter, which a leak moves and a burst of streams does
+/// not. Returns the growth from the second to the last quarter in percent, for the figures that must
+/// not grow.
 fn quarters(arguments: &Arguments, samples: &[Sample]) -> Vec<(&'static str, f64)> {
     let quarter = |sample: &Sample| {
         ((sample.at.as_secs_f64() / arguments.seconds as f64 * 4.0) as usize).min(3)
     };
-    println!("\n| of each agent | 1st quarter | 2nd | 3rd | 4th | 4th to 2nd |");
+    println!("\n| median | 1st quarter | 2nd | 3rd | 4th | 4th to 2nd |");
     println!("|---|---|---|---|---|---|");
     let mut growths = Vec::new();
-    let agents: Figure = ("agents that run", 1, |it| (it.agents * it.agents) as f64);
-    for (name, decimals, figure) in std::iter::once(agents).chain(FIGURES) {
-        let mean = |of: usize| {
-            let of: Vec<_> = samples.iter().filter(|it| quarter(it) == of).collect();
-            of.iter().map(|it| figure(it) / it.agents.max(1) as f64).sum::<f64>() / of.len() as f64
-        };
-        let means = [0, 1, 2, 3].map(mean);
-        let growth = (means[3] / means[1] - 1.0) * 100.0;
-        let [one, two, three, four] = means.map(|mean| format_figure(Some(mean), decimals));
+    for (name, decimals, figure) in FIGURES {
+        let medians = [0, 1, 2, 3].map(|of| {
+            let mut values: Vec<_> =
+                samples.iter().filter(|it| quarter(it) == of).map(figure).collect();
+            values.sort_by(f64::total_cmp);
+            values.get(values.len() / 2).copied().unwrap_or(f64::NAN)
+        });
+        let growth = (medians[3] / medians[1] - 1.0) * 100.0;
+        let [one, two, three, four] = medians.map(|it| format_figure(Some(it), decimals));
         println!("| {name} | {one} | {two} | {three} | {four} | {growth:+.2} % |");
         growths.push((name, growth));
     }
-    growths.drain(..1);
     growths.truncate(BOUNDED);
     growths
 }
