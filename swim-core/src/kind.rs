@@ -28,6 +28,10 @@ pub enum Seq {
     LongGrant,
     /// Goes with the question whether a member is still at its address.
     Namesake,
+    /// Marks a join request: the sender would follow a referral to another member.
+    Referable,
+    /// Marks a join request that follows a referral.
+    Referred,
     /// The random number of a challenge. Its highest bit is set when it is written.
     Cookie(u64),
 }
@@ -49,6 +53,8 @@ impl Seq {
             (0b100, 3) => Self::Grant,
             (0b100, 4) => Self::Namesake,
             (0b100, 5) => Self::LongGrant,
+            (0b100, 6) => Self::Referable,
+            (0b100, 7) => Self::Referred,
             _ => Self::Cookie(seq),
         }
     }
@@ -66,6 +72,8 @@ impl Seq {
             Self::Grant => (0b100, 3),
             Self::Namesake => (0b100, 4),
             Self::LongGrant => (0b100, 5),
+            Self::Referable => (0b100, 6),
+            Self::Referred => (0b100, 7),
             Self::Cookie(random) => (0b100, random),
         };
         kind << NUMBER_BITS | number

@@ -9,6 +9,7 @@ pub(crate) mod lookup;
 pub(crate) mod own_address;
 mod pending_calls;
 pub(crate) mod reachability;
+mod referral;
 mod rejoin;
 mod seed_addresses;
 mod seeds;
@@ -20,7 +21,8 @@ use std::net::SocketAddr;
 use std::time::Instant;
 
 use swim_core::{
-    EventKind, GossipProtocol, MemberEvent as ProtocolEvent, MessageRef, Reachability, UpdateRef,
+    EventKind, GossipProtocol, Kind, MemberEvent as ProtocolEvent, MessageRef, Reachability, Seq,
+    UpdateRef,
 };
 use swim_wire::Messages;
 
@@ -29,6 +31,7 @@ use crate::config::Config;
 use crate::env::Env;
 use crate::error::{JoinError, NoAnswer};
 use crate::event::{Event, JoinId};
+use crate::guard::packet::Packet;
 use crate::guard::rules::all_updates;
 use crate::outbox::Outbox;
 use crate::stored::Standing;
@@ -38,6 +41,7 @@ use lookup::Lookup;
 use own_address::{OwnAddress, without_scope};
 use pending_calls::PendingCalls;
 use reachability::ReachabilityQuestion;
+use referral::{Referrals, Referrer};
 use rejoin::Rejoin;
 use seeds::SeedJoin;
 
@@ -60,6 +64,8 @@ pub(crate) struct Joiner {
     pub(crate) expected: ExpectedMembers,
     /// Whether other members reach this node.
     pub(crate) reachability: ReachabilityQuestion,
+    pub(crate) referrer: Referrer,
+    referrals: Referrals,
 }
 
 impl Joiner {
@@ -84,6 +90,8 @@ impl Joiner {
             seeds: SeedJoin::new(own_address, config.seeds.clone(), env.random.fork(), env.now),
             expected: ExpectedMembers::new(stored),
             reachability: ReachabilityQuestion::new(),
+            referrer: Referrer::default(),
+            referrals: Referrals::default(),
         }
     }
 
@@ -145,14 +153,14 @@ impl Joiner {
 
     /// Returns whether another node may list this one, although none has answered.
     pub(crate) fn may_be_listed(&self) -> bool {
-        self.has_unanswered || !self.open_requests.is_empty()
+        self.has_unanswered || !self.open_requests.is_empty() || !self.referrals.is_empty()
     }
 
-    /// Notes that an answer with all members has come from `member`, before the protocol handles
-    /// it.
-    pub(crate) fn note_answer(&mut self, member: SocketAddr, now: Instant) {
+    /// Notes an answer with all members, before the protocol handles it.
+    pub(crate) fn note_answer(&mut self, packet: &Packet, now: Instant) {
+        let member = packet.source;
         log!(DEBUG, "{member} has answered the join");
-        self.open_requests.remove(&member);
+        self.open_requests.remove(&packet.from);
         self.reachability.handle_join(member, self.is_ready(now), now);
         self.has_answer = true;
     }
@@ -179,6 +187,56 @@ impl Joiner {
         log!(DEBUG, "connecting to {to} to join");
         self.open_requests.insert(to);
         self.reachability.extend_join_request(env, outbox, to);
+        if env.is_single_node && !self.has_answer && self.referrals.is_empty() {
+            outbox.send(to, Kind::Ack(Seq::Referable, env.own_name()).write());
+        }
+    }
+
+    /// Asks the member to which a seed has referred this node.
+    pub(crate) fn handle_referral(
+        &mut self,
+        env: &Env,
+        outbox: &mut Outbox,
+        seed: SocketAddr,
+        member: SocketAddr,
+    ) {
+        if self.awaits_answer_of(&seed) && self.referrals.follow(env, outbox, seed, member) {
+            log!(DEBUG, "{seed} is busy, and refers this agent to {member}");
+            self.extend_request(env, outbox, member);
+        }
+    }
+
+    /// Returns whether a request was referred to this node, which has not received the list yet.
+    pub(crate) fn is_referred_early(&self, request: &Messages<'_>) -> bool {
+        !self.has_answer && referral::has_mark(request, Seq::Referred)
+    }
+
+    /// Lets the list of a member count as the answer of the seed that has referred this node to it.
+    /// Returns false if the member rejects this node, because the seed decides that.
+    pub(crate) fn attribute_answer(
+        &mut self,
+        env: &mut Env,
+        packet: &mut Packet,
+        messages: &Messages<'_>,
+    ) -> bool {
+        if !messages.iter().any(|message| matches!(message, MessageRef::Sync { .. })) {
+            return true;
+        }
+        let Some(seed) = self.referrals.finish(packet.source) else { return true };
+        self.open_requests.remove(&packet.source);
+        let is_rejection = |message: MessageRef<'_>| {
+            matches!(
+                message,
+                MessageRef::Reachability { answer: Some(Reachability::Unreached(_)), .. }
+            )
+        };
+        if messages.iter().any(is_rejection) {
+            self.send_requests(env, None);
+            return false;
+        }
+        packet.from = seed;
+        self.open_requests.insert(seed);
+        true
     }
 
     /// Starts the join of a caller. A node that `is_leaving` refuses it.
@@ -309,7 +367,7 @@ impl Joiner {
         }
     }
 
-    /// Returns whether the callers of `join` now need answers from other addresses.
+    /// Returns whether requests must now go to other addresses.
     fn note_failure(
         &mut self,
         to: SocketAddr,
@@ -325,12 +383,14 @@ impl Joiner {
         }
         self.seeds.handle_failure(to, why, kind, now);
         self.calls.note_failure(to, why);
-        self.calls.handle_failure(to, kind, now)
+        let was_referred = self.referrals.finish(to).is_some();
+        self.calls.handle_failure(to, kind, now) || was_referred
     }
 
     /// Remembers that no stream was free for a request. The protocol repeats it.
     pub(crate) fn note_unsent(&mut self, to: SocketAddr) {
         let why = &"too many streams are open".into();
+        self.referrals.finish(to);
         self.open_requests.remove(&to);
         self.seeds.note_failure(to, why);
         self.calls.note_failure(to, why);

@@ -1,6 +1,6 @@
 //! The one pipeline of received packets: datagrams, requests on streams, and answers on streams.
 
-use swim_core::{GossipMessage, Kind, MessageRef, Seq, Updates};
+use swim_core::{GossipMessage, Kind, MessageRef, Reachability, Seq, Updates};
 use swim_wire::Messages;
 
 use crate::encryption::{Carrier, Plaintext};
@@ -51,13 +51,17 @@ impl NodeCore {
         guard.sender_names.remove_false(env, packet.source, messages);
         guard.signatures.remove_unsigned((env, outbox), packet, messages);
         match packet.via {
-            Via::Request => return !joiner.note_own_request(env, messages),
+            Via::Request => {
+                return !joiner.note_own_request(env, messages)
+                    && !joiner.is_referred_early(messages);
+            }
             Via::Answer { .. } => {
                 if env.is_validated(&packet.from) && guard::acks_unknown_member(env, messages) {
                     return false;
                 }
                 renewal.after_stream_answer(env, messages);
                 packet.has_first_members = view_check::has_first_members(env, messages);
+                return joiner.attribute_answer(env, packet, messages);
             }
             _ => {
                 guard.identification(env, joiner, outbox).identify(packet, messages);
@@ -100,10 +104,21 @@ impl NodeCore {
         }
         self.execute_queued();
         let question = self.identification().question_to_sender(packet, messages);
+        let mut may_refer = true;
         for message in messages.iter() {
             match (message, packet.via) {
                 (MessageRef::Sync { members }, Via::Answer { .. }) => {
                     self.handle_join_answer(packet, members, messages);
+                }
+                // Only once, because it reads the whole packet.
+                (MessageRef::SyncRequest { .. }, Via::Request) if may_refer => {
+                    may_refer = false;
+                    if let Some(referral) = self.joiner.referrer.refer(&self.env, messages) {
+                        // The other member also answers the question about reachability.
+                        self.outbox.reply(packet.from, referral, &mut packet.origin);
+                        break;
+                    }
+                    self.handle_message(packet, message);
                 }
                 _ => self.handle_message(packet, message),
             }
@@ -154,7 +169,10 @@ impl NodeCore {
                         outbox.reply(packet.from, (&answer).into(), &mut packet.origin);
                     }
                     (Some(answer), Via::Answer { .. }) if node == env.own_name() => {
-                        joiner.handle_reachability(env, packet.from, address, answer);
+                        joiner.handle_reachability(env, packet.source, address, answer);
+                    }
+                    (Some(Reachability::Reached), Via::Answer { .. }) => {
+                        joiner.handle_referral(env, outbox, packet.source, address);
                     }
                     _ => {}
                 }
@@ -208,7 +226,7 @@ impl NodeCore {
             self.handle_message(packet, MessageRef::Delta { updates: members, wanted: &[] });
             return self.joiner.handle_failure(&mut self.env, from, &why, FailureKind::Rejected);
         }
-        self.joiner.note_answer(from, self.env.now);
+        self.joiner.note_answer(packet, self.env.now);
         self.handle_message(packet, MessageRef::Sync { members });
         // The joins depend on the snapshot that has the new members.
         self.complete_outputs();

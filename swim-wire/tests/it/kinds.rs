@@ -19,6 +19,8 @@ fn each_kind_keeps_its_bytes() {
         (Kind::Ping(Seq::Watch, "a"), "22100a0e0882808080808080808001120161"),
         (Kind::Ack(Seq::Grant, "a"), "2210120e0883808080808080808001120161"),
         (Kind::Ack(Seq::LongGrant, "a"), "2210120e0885808080808080808001120161"),
+        (Kind::Ack(Seq::Referable, "a"), "2210120e0886808080808080808001120161"),
+        (Kind::Ack(Seq::Referred, "a"), "2210120e0887808080808080808001120161"),
         (Kind::Ping(Seq::Namesake, "a"), "22100a0e0884808080808080808001120161"),
         (Kind::Ping(Seq::Cookie(COOKIE), "a"), "22100a0e08ff808080808080808001120161"),
         (Kind::Ack(Seq::Cookie(u64::MAX), "a"), "2210120e08ffffffffffffffffff01120161"),

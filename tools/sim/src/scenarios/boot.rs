@@ -23,7 +23,15 @@ pub(super) static BOOT: Scenario = Scenario {
     defaults: Defaults { nodes: &[100, 1_000, 2_000], seeds: 3, against: &[], seconds: 120 },
     quick: Defaults { nodes: &[24], seeds: 2, against: &[], seconds: 30 },
     flags: &[Flag::Nodes, Flag::Against, Flag::Loss, Flag::Length, Flag::Profile],
-    run: boot,
+    run: |settings| boot(settings, "boot", &WAYS[..2]),
+};
+
+pub(super) static SLOW_SEED: Scenario = Scenario {
+    name: "slow-seed",
+    about: "a whole cluster joins at once through one seed with a slow processor",
+    defaults: Defaults { nodes: &[2_000], ..BOOT.defaults },
+    run: |settings| boot(settings, "slow-seed", &WAYS[2..]),
+    ..BOOT
 };
 
 /// All nodes but the first join through the first.
@@ -130,9 +138,11 @@ impl Boot {
     }
 }
 
-/// Variants of the join storm: label in the table, time within which all join, and whether the seed
+/// Variant of the join storm: label in the table, time within which all join, and whether the seed
 /// needs processor time.
-const WAYS: [(&str, Duration, bool); 3] = [
+type Way = (&'static str, Duration, bool);
+
+const WAYS: [Way; 3] = [
     ("within 1 s", Duration::from_secs(1), false),
     ("at once", Duration::ZERO, false),
     ("at once, busy seed", Duration::ZERO, true),
@@ -165,17 +175,16 @@ fn record_bytes() -> f64 {
     size::message(MemberIdx(0), |_| false, &Message::Sync(&view)) as f64 / f64::from(members)
 }
 
-fn boot(settings: &Settings) -> Report {
-    let of_way = |way: usize| {
-        let (_, within, is_busy) = WAYS[way];
+fn boot(settings: &Settings, name: &'static str, ways: &[Way]) -> Report {
+    let of_way = |&(way, within, is_busy): &Way| {
         settings.clusters().map(move |(nodes, contender)| {
             let (network, limit) = (settings.network(), settings.length);
             let seed_cpu = is_busy.then(busy);
             (way, Trial::new(nodes, contender, Boot { nodes, network, within, seed_cpu, limit }))
         })
     };
-    let (ways, trials): (Vec<_>, Vec<_>) = (0..WAYS.len()).flat_map(of_way).unzip();
-    let outcomes = run_all(settings, "boot", &trials);
+    let (labels, trials): (Vec<_>, Vec<_>) = ways.iter().flat_map(of_way).unzip();
+    let outcomes = run_all(settings, name, &trials);
     let columns = [
         ("all join", ""),
         ("nodes", ""),
@@ -189,9 +198,9 @@ fn boot(settings: &Settings) -> Report {
         ("handshakes", "per node"),
     ];
     let mut table = Table::new("A cluster starts through one seed", columns);
-    for ((way, trial), runs) in ways.iter().zip(&trials).zip(&outcomes) {
+    for ((way, trial), runs) in labels.iter().zip(&trials).zip(&outcomes) {
         table.row([
-            WAYS[*way].0.into(),
+            (*way).into(),
             Cell::count(trial.nodes.into()),
             trial.contender.name.clone().into(),
             mean(runs, 2, |it| or_never(it.half)),
@@ -208,7 +217,8 @@ fn boot(settings: &Settings) -> Report {
         "Seconds from the last join; 0 if reached before it. View sizes are sampled once a second. \
          Handshakes are those of the first minute.",
     );
-    table.note(format!(
+    if ways.iter().any(|(.., is_busy)| *is_busy) {
+        table.note(format!(
         "A busy seed spends {} ms on each packet, and {} us on each member that it reads or sends: \
          {:.0} us per kB, at {:.1} B per member.",
         PER_JOIN.as_millis(),
@@ -216,7 +226,8 @@ fn boot(settings: &Settings) -> Report {
         busy().per_kilobyte.as_secs_f64() * 1e6,
         record_bytes()
     ));
-    Report::new("boot", vec![table])
+    }
+    Report::new(name, vec![table])
 }
 
 #[cfg(test)]

@@ -90,6 +90,7 @@ pub static ALL: &[&Scenario] = &[
     &events::EVENTS,
     &join::JOIN,
     &boot::BOOT,
+    &boot::SLOW_SEED,
     &partition::PARTITION,
     &agreement::AGREEMENT,
     &udp_blocked::UDP_BLOCKED,

@@ -92,6 +92,16 @@ fn busy_seed_serves_joins_one_by_one() {
 }
 
 #[test]
+fn slow_seed_shares_a_mass_join() {
+    let per_packet = Duration::from_millis(1);
+    let seed_cpu = Some(Cpu { per_packet, per_kilobyte: 2 * per_packet });
+    let (within, limit) = (Duration::ZERO, secs(10));
+    let boot = run(&Boot { nodes: 300, network: network(), within, seed_cpu, limit }, 1);
+    // A list for each node would take 300² / 2 records of 20 bytes.
+    assert!(boot.all.is_some() && boot.seed_bytes < 600_000.0, "{boot:?}");
+}
+
+#[test]
 fn busy_node_handles_waiting_packets_later() {
     let setup = Setup::product();
     let make = move |me, boot, seed| SwimNode::new(&setup, me, boot, seed);

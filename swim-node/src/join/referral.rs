@@ -1,0 +1,134 @@
+//! Lets joining nodes share the work of a busy seed, which would send n²/2 records in a mass join.
+//!
+//! The seed adds each node as usual. But in place of the member list, it may answer with a
+//! *referral* to a member that has just received the list. The node repeats its request there, and
+//! takes the answer for that of the seed. If none comes, it asks the seed again.
+//!
+//! A node is referred only if its request offers that, which those of older agents do not.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::net::SocketAddr;
+use std::slice::from_ref;
+use std::time::{Duration, Instant};
+
+use swim_core::{Kind, MessageRef, Reachability, Seq};
+use swim_wire::Messages;
+
+use crate::env::Env;
+use crate::guard::rate_limit::{Bucket, Rate};
+use crate::outbox::Outbox;
+
+/// A shorter list costs hardly more than a referral.
+const MIN_MEMBERS: usize = 128;
+/// A seed is busy when it has sent more lists than this.
+const LISTS_PER_SECOND: u32 = 8;
+const LIST_BURST: Duration = Duration::from_secs(2);
+/// Time for a list to reach its receiver, before any node is referred there.
+const TRANSFER_TIME: Duration = Duration::from_millis(100);
+/// Age at which a list is too old to stand for that of the seed.
+const MAX_AGE: Duration = Duration::from_secs(1);
+/// Referrals to one member. Its queue of streams serves so many unknown peers at once.
+const PER_RECEIVER: u32 = 32;
+/// Maximum number of seeds whose referrals a node follows: all that one attempt asks.
+const MAX_FOLLOWED: usize = 64;
+
+/// Returns whether a join request has this mark.
+pub(super) fn has_mark(messages: &Messages<'_>, mark: Seq) -> bool {
+    messages.iter().any(|message| matches!(Kind::read(message), Kind::Ack(seq, _) if seq == mark))
+}
+
+/// A member to which this node has sent the list.
+struct Receiver {
+    address: SocketAddr,
+    sent: Instant,
+    referrals: u32,
+}
+
+/// The side of the seed.
+#[derive(Default)]
+pub(crate) struct Referrer {
+    lists: Bucket,
+    /// The oldest first.
+    receivers: VecDeque<Receiver>,
+}
+
+impl Referrer {
+    /// Returns the referral that answers a join request, or `None` if the list has to. The record
+    /// in the request must have been merged: a rejected node gets the usual answer with the reason.
+    pub(crate) fn refer<'e>(
+        &mut self,
+        env: &'e Env,
+        request: &Messages<'_>,
+    ) -> Option<MessageRef<'e>> {
+        if env.protocol.cluster_size() < MIN_MEMBERS || !has_mark(request, Seq::Referable) {
+            return None;
+        }
+        let (name, address) = request.iter().find_map(|message| match message {
+            MessageRef::Reachability { node, address, .. } => Some((node, address)),
+            _ => None,
+        })?;
+        if env.live_address(name) != Some(address) {
+            return None;
+        }
+        let member = env.protocol.member_at(&self.choose(address, env.now)?)?;
+        member.state.is_live().then(|| MessageRef::Reachability {
+            node: member.id.as_str(),
+            address: member.address,
+            incarnation: member.incarnation,
+            answer: Some(Reachability::Reached),
+        })
+    }
+
+    /// Chooses the member with the latest list, or notes that the `joining` node receives one.
+    fn choose(&mut self, joining: SocketAddr, now: Instant) -> Option<SocketAddr> {
+        self.receivers.retain(|it| {
+            now - it.sent < MAX_AGE && it.referrals < PER_RECEIVER && it.address != joining
+        });
+        let is_busy = !self.lists.take(Rate::new(LISTS_PER_SECOND, LIST_BURST), now);
+        let latest = self.receivers.iter_mut().rfind(|it| now - it.sent >= TRANSFER_TIME);
+        if is_busy && let Some(receiver) = latest {
+            receiver.referrals += 1;
+            return Some(receiver.address);
+        }
+        self.receivers.push_back(Receiver { address: joining, sent: now, referrals: 0 });
+        None
+    }
+}
+
+/// The side of the joining node. For each seed that has referred it, the member whose answer is
+/// still expected.
+#[derive(Default)]
+pub(super) struct Referrals(BTreeMap<SocketAddr, Option<SocketAddr>>);
+
+impl Referrals {
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Sends a join request to `member`. Returns false if `seed` has referred this node before, as
+    /// in its answer to a repeated request.
+    pub(super) fn follow(
+        &mut self,
+        env: &Env,
+        outbox: &mut Outbox,
+        seed: SocketAddr,
+        member: SocketAddr,
+    ) -> bool {
+        if self.0.contains_key(&seed) || self.0.len() == MAX_FOLLOWED {
+            return false;
+        }
+        self.0.insert(seed, Some(member));
+        let updates = from_ref(env.protocol.local_member()).into();
+        outbox.send(member, MessageRef::Gossip { updates });
+        outbox.send(member, MessageRef::SyncRequest { from: env.own_name() });
+        outbox.send(member, Kind::Ack(Seq::Referred, env.own_name()).write());
+        true
+    }
+
+    /// Stops expecting the answer of a member. Returns the seed that has referred this node to it.
+    pub(super) fn finish(&mut self, member: SocketAddr) -> Option<SocketAddr> {
+        let (seed, expected) = self.0.iter_mut().find(|(_, it)| **it == Some(member))?;
+        *expected = None;
+        Some(*seed)
+    }
+}
