@@ -5,6 +5,9 @@
 //! Only its next sequence number is kept, and packets below that are rejected.
 
 use std::collections::{HashMap, VecDeque};
+use std::hash::{BuildHasher as _, RandomState};
+
+use hashbrown::HashTable;
 
 use super::error::OpenError;
 use super::header::Header;
@@ -13,7 +16,7 @@ use super::replay_window::ReplayWindow;
 /// Key ID and session ID. Each pair has its own sequence numbers.
 type Name = u128;
 
-/// Maximum number of sessions with a replay window, about 250 bytes each. Each sending member has
+/// Maximum number of sessions with a replay window, about 190 bytes each. Each sending member has
 /// one session per carrier. With more members than this, reordered packets may be rejected.
 const OPEN: usize = 16_384;
 /// Maximum number of closed sessions whose next sequence number is kept, about 120 bytes each. A
@@ -28,7 +31,9 @@ const PAGE: usize = 16;
 pub(super) struct RecvSessions {
     /// The sessions with a replay window, in pages.
     open: Vec<Vec<Session>>,
-    index: HashMap<Name, usize>,
+    /// Their positions, without the names. This table does move when it grows.
+    index: HashTable<u32>,
+    hasher: RandomState,
     /// Index of the next candidate for replacement.
     hand: usize,
     closed: Closed,
@@ -52,12 +57,29 @@ impl RecvSessions {
     fn with_room(room: usize, remembered: usize) -> Self {
         let closed =
             Closed { next: HashMap::new(), order: VecDeque::new(), times: 0, room: remembered };
-        Self { open: Vec::new(), index: HashMap::new(), hand: 0, closed, room }
+        Self {
+            open: Vec::new(),
+            index: HashTable::new(),
+            hasher: RandomState::new(),
+            hand: 0,
+            closed,
+            room,
+        }
     }
 
     /// Number of sessions with a replay window.
     pub(super) fn len(&self) -> usize {
         self.index.len()
+    }
+
+    fn find(&self, name: Name) -> Option<usize> {
+        let has_name = |at: &u32| session(&self.open, *at as usize).name == name;
+        self.index.find(self.hasher.hash_one(name), has_name).map(|at| *at as usize)
+    }
+
+    fn add_to_index(&mut self, at: usize) {
+        let hash = |at: &u32| self.hasher.hash_one(session(&self.open, *at as usize).name);
+        self.index.insert_unique(hash(&(at as u32)), at as u32, hash);
     }
 
     fn session_mut(&mut self, at: usize) -> &mut Session {
@@ -67,8 +89,8 @@ impl RecvSessions {
     /// Checks for a replay before the packet is decrypted. O(1).
     pub(super) fn check(&self, header: &Header) -> Result<(), OpenError> {
         let name = name(header);
-        match self.index.get(&name) {
-            Some(&at) => self.open[at / PAGE][at % PAGE].window.check(header.counter),
+        match self.find(name) {
+            Some(at) => session(&self.open, at).window.check(header.counter),
             None => self.closed.window(name).check(header.counter),
         }
     }
@@ -77,7 +99,7 @@ impl RecvSessions {
     /// have received the same packet. Amortised O(1); the hand may pass all sessions once.
     pub(super) fn take(&mut self, header: &Header) -> Result<(), OpenError> {
         let name = name(header);
-        if let Some(&at) = self.index.get(&name) {
+        if let Some(at) = self.find(name) {
             let session = self.session_mut(at);
             session.heard = true;
             return session.window.take(header.counter);
@@ -95,14 +117,17 @@ impl RecvSessions {
             if len.is_multiple_of(PAGE) {
                 self.open.push(Vec::with_capacity(PAGE));
             }
-            self.index.insert(session.name, len);
             self.open[len / PAGE].push(session);
+            self.add_to_index(len);
             return;
         }
         let at = self.quiet();
-        self.index.insert(session.name, at);
         let old = std::mem::replace(self.session_mut(at), session);
-        self.index.remove(&old.name);
+        let old_hash = self.hasher.hash_one(old.name);
+        if let Ok(entry) = self.index.find_entry(old_hash, |it| *it as usize == at) {
+            entry.remove();
+        }
+        self.add_to_index(at);
         self.closed.remember(old.name, old.window.next());
     }
 
@@ -165,6 +190,10 @@ impl Closed {
     }
 }
 
+fn session(pages: &[Vec<Session>], at: usize) -> &Session {
+    &pages[at / PAGE][at % PAGE]
+}
+
 fn name(header: &Header) -> Name {
     let mut name = [0; 16];
     name[..4].copy_from_slice(&header.key.0);
@@ -210,7 +239,7 @@ mod tests {
                 talkers.iter().for_each(|it| sessions.take(&header(*it, counter)).unwrap());
                 sessions.take(&header(100 + counter as u16, 0)).unwrap();
                 assert_eq!(sessions.len(), 4);
-                let stays = |it: &u16| sessions.index.contains_key(&name(&header(*it, 0)));
+                let stays = |it: &u16| sessions.find(name(&header(*it, 0))).is_some();
                 assert!(talkers.iter().all(stays), "{talkers:?}");
             }
         }
