@@ -8,8 +8,8 @@ const MEAN_RESTART_DELAY: f64 = 10.0;
 /// Runs agents on loopback under churn, loss and partitions, and looks for anything that grows.
 #[derive(Debug, Clone, clap::Parser)]
 pub(crate) struct Arguments {
-    /// Agents; nine in ten of them run at any time
-    #[arg(long, default_value_t = 200)]
+    /// Agents; three in four of them run at any time
+    #[arg(long, default_value_t = 100)]
     pub(crate) agents: usize,
     /// Seconds of churn, in which memory is measured
     #[arg(long, default_value_t = 3_600)]
@@ -21,7 +21,7 @@ pub(crate) struct Arguments {
     #[arg(long, default_value_t = 20)]
     pub(crate) staying: usize,
     /// Mean life of all other agents, in seconds
-    #[arg(long, default_value_t = 60.0)]
+    #[arg(long, default_value_t = 25.0)]
     pub(crate) life: f64,
     /// Seconds until dead and left members are reaped
     #[arg(long, default_value_t = 120)]
@@ -29,7 +29,7 @@ pub(crate) struct Arguments {
     /// User events per second from the second quarter on; twenty times as many before
     #[arg(long, default_value_t = 2.0)]
     pub(crate) events: f64,
-    /// Maximum growth from the second to the last quarter, in percent; the run fails above it
+    /// Maximum growth of memory from the second to the last quarter, in percent
     #[arg(long, default_value_t = 2.0)]
     pub(crate) growth: f64,
     /// Do not encrypt packets

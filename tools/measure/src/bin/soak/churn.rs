@@ -116,7 +116,7 @@ impl Churn {
         let end = self.started + self.arguments.time();
         use Action::{Burst, Event, Isolate, Key, Measure, Metadata, Query, Service, Stop};
         for action in [Stop, Metadata, Key, Service, Event, Query, Burst, Isolate, Measure] {
-            self.schedule(action);
+            self.schedule(action, self.started);
         }
         loop {
             let next_action = self.actions.peek().map_or(end, |Reverse((at, _))| *at);
@@ -134,9 +134,9 @@ impl Churn {
             }
             self.fleet.start_due(&mut self.rng).await?;
             if next_action <= now
-                && let Some(Reverse((_, action))) = self.actions.pop()
+                && let Some(Reverse((due, action))) = self.actions.pop()
             {
-                self.perform(action).await;
+                self.perform(action, due).await;
             }
         }
         self.fleet.set_loss(LOSS);
@@ -155,7 +155,7 @@ impl Churn {
     }
 
     /// Schedules the next time of an action: at random if many agents do it independently.
-    fn schedule(&mut self, action: Action) {
+    fn schedule(&mut self, action: Action, after: Instant) {
         let arguments = &self.arguments;
         let movable = self.fleet.running.iter().filter(|life| !life.identity.runs_always).count();
         let drawn = self.rng.random::<f64>();
@@ -174,7 +174,7 @@ impl Churn {
             Action::EndBurst | Action::Reconnect => chance(part(12.0, 10.0)),
             Action::Measure => arguments.pause().as_secs_f64(),
         };
-        let at = Instant::now() + Duration::from_secs_f64(seconds.min(1e6));
+        let at = after + Duration::from_secs_f64(seconds.min(1e6));
         self.actions.push(Reverse((at, action)));
     }
 
@@ -183,7 +183,7 @@ impl Churn {
         self.started.elapsed() < self.arguments.time() / 4
     }
 
-    async fn perform(&mut self, action: Action) {
+    async fn perform(&mut self, action: Action, due: Instant) {
         let next = match action {
             Action::Burst => Action::EndBurst,
             Action::EndBurst => Action::Burst,
@@ -191,7 +191,8 @@ impl Churn {
             Action::Reconnect => Action::Isolate,
             other => other,
         };
-        self.schedule(next);
+        // A busy machine must not lower the rates, or tables would still fill in later quarters.
+        self.schedule(next, due);
         match action {
             Action::Stop => self.stop(),
             Action::Metadata => self.metadata(),
@@ -250,13 +251,8 @@ impl Churn {
         let life = &self.fleet.running[at];
         let (handle, by, records) = (life.handle.clone(), life.number, self.fleet.records());
         let large = self.rng.random_range(0..EVENTS_PER_LARGE) == 0;
-        let len = match large {
-            // As many bytes as later on, but without many streams at once.
-            _ if self.is_filling_memory() => EVENT + LARGE / EVENTS_PER_LARGE,
-            true => LARGE,
-            false => EVENT,
-        };
-        let mut payload = vec![0; len];
+        // The sizes are the same in all quarters, so that new events fit where old ones were.
+        let mut payload = vec![0; if large { LARGE } else { EVENT }];
         let number = self.events;
         payload[..8].copy_from_slice(&number.to_be_bytes());
         self.events += 1;

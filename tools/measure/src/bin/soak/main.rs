@@ -1,7 +1,7 @@
 //! Soak test: does anything grow, in hours of churn, loss and partitions?
 //!
 //! ```sh
-//! cargo run --release -p swim-measure --bin soak                   # 200 agents for an hour
+//! cargo run --release -p swim-measure --bin soak                   # 100 agents for an hour
 //! cargo run --release -p swim-measure --bin soak -- --seconds 600
 //! cargo run --release -p swim-measure --bin soak -- --quick
 //! ```
@@ -9,8 +9,9 @@
 //! The test runs one cluster of real agents with UDP and TCP in one process. Each agent has its own
 //! loopback address (127.45.x.y, so Linux only). A third of them have a data directory, and packets
 //! are encrypted. All the time agents crash, leave and return with the same or another name. They
-//! change their metadata, send events and send queries. Datagrams are lost, sometimes in bursts,
-//! and some agents are isolated for a while. A fifth of the agents runs all the time.
+//! change their metadata, keys and services, and send events and queries. Datagrams are lost,
+//! sometimes in bursts, and some agents are isolated for a while. A fifth of the agents runs all
+//! the time.
 //!
 //! After the churn, all views must become equal. After the last agent has stopped, nothing may
 //! remain of them. A seed decides all actions, but not their exact times.
@@ -51,8 +52,8 @@ use security::Security;
 
 type Error = Box<dyn std::error::Error + Send + Sync>;
 
-/// Open files of an agent: two sockets, a lock and a log, and streams for a moment.
-const FILES: usize = 8;
+/// Open files of an agent: two sockets, a lock and a log, and above all the links for keys.
+const FILES: usize = 80;
 /// Maximum time until views are equal, and until all tasks have ended.
 const TIME_LIMIT: Duration = Duration::from_secs(180);
 /// Time between two checks.

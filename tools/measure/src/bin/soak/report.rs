@@ -76,6 +76,11 @@ fn per_agent(sample: &Sample, total: usize) -> f64 {
 
 /// Number of figures at the start of the list that must not grow.
 const BOUNDED: usize = 4;
+/// Number of these that measure memory.
+const OF_MEMORY: usize = 2;
+/// Growth of the others in percent that can be chance. Most tasks and descriptors serve links for
+/// keys, which last some seconds. One that remained of each life would double the figures.
+const CHANCE: f64 = 5.0;
 
 /// Prints the report and returns true if the run passes.
 pub(crate) fn print(arguments: &Arguments, samples: &[Sample], end: &End) -> bool {
@@ -167,8 +172,8 @@ fn verdicts(arguments: &Arguments, growths: &[(&'static str, f64)], end: &End) -
         println!("{} {what}", if holds { "ok  " } else { "FAIL" });
         all &= holds;
     };
-    for (name, growth) in growths {
-        let max = arguments.growth;
+    for (at, (name, growth)) in growths.iter().enumerate() {
+        let max = if at < OF_MEMORY { arguments.growth } else { arguments.growth.max(CHANCE) };
         // NaN fails the check, because it means that nothing was measured.
         check(*growth <= max, format!("{name}: grown by {growth:.2} %, at most {max} %"));
     }
