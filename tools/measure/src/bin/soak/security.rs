@@ -27,7 +27,7 @@ impl Security {
         let mut authority = CertificateParams::default();
         authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         authority.distinguished_name.push(DnType::CommonName, "soak");
-        let authority = CertifiedIssuer::self_signed(authority, KeyPair::generate()?)?;
+        let authority = CertifiedIssuer::self_signed(authority, new_key()?)?;
         Ok(Self::Certificates(Box::new(authority)))
     }
 
@@ -44,7 +44,7 @@ impl Security {
                 builder.seal(ring.clone(), Mode::Require).transport(transport).spawn().await?
             }
             Self::Certificates(authority) => {
-                let key = KeyPair::generate()?;
+                let key = new_key()?;
                 let own = CertificateParams::new([name.to_owned()])?.signed_by(&key, authority)?;
                 let (ca, own, key) = (authority.pem(), own.pem(), key.serialize_pem());
                 let identity = Identity::from_pem(ca.as_bytes(), own.as_bytes(), key.as_bytes())?;
@@ -53,4 +53,9 @@ impl Security {
             }
         })
     }
+}
+
+/// The default of rcgen is P-384, which would take most of the time of a run.
+fn new_key() -> Result<KeyPair, rcgen::Error> {
+    KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
 }
