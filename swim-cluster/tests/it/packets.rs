@@ -92,6 +92,8 @@ async fn join_request_and_own_update_share_a_stream() {
         GossipMessage::Gossip { updates },
         GossipMessage::SyncRequest { from: name },
         GossipMessage::Reachability { answer: None, .. },
+        // The offer to follow a referral.
+        GossipMessage::Ack { .. },
     ] = &asked[..]
     else {
         panic!("{asked:?}")
