@@ -14,10 +14,11 @@ use rustls::pki_types::CertificateDer;
 use swim_transport::canonical;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
-use tokio::task::yield_now;
+use tokio::task::{AbortHandle, yield_now};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::connections::{Connections, Progress, RETENTION, Route};
+use crate::drivers::Drivers;
 use crate::error::Failure;
 use crate::handshakes::{Decision, Handshakes};
 use crate::identity::Identity;
@@ -42,6 +43,8 @@ const PAUSE: u32 = 16;
 const PAUSE_LIMITS: (Duration, Duration) = (Duration::from_millis(20), Duration::from_secs(1));
 /// Time for which a peer that connects waits for the handshake that this node has started with it.
 const PREFERENCE_TIME: Duration = Duration::from_secs(1);
+/// Time in which the peer can still learn why its handshake has failed.
+const FAILED_LINGER: Duration = Duration::from_secs(2);
 /// Time for the streams of a connection after two newer ones have replaced it.
 const REPLACED_LINGER: Duration = Duration::from_secs(5);
 /// Time for the last streams of a connection whose certificates are outdated.
@@ -98,6 +101,7 @@ struct Proved {
 /// State that the tasks of a transport share.
 pub(crate) struct Shared {
     pub(crate) endpoint: Endpoint,
+    drivers: Arc<Drivers>,
     local: SocketAddr,
     pub(crate) runtime: Handle,
     connections: Mutex<Connections>,
@@ -120,7 +124,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 impl Shared {
     pub(crate) fn new(
-        (endpoint, local): (Endpoint, SocketAddr),
+        (endpoint, drivers, local): (Endpoint, Arc<Drivers>, SocketAddr),
         identity: (Identity, ClientConfig),
         max_connections: usize,
         datagrams: mpsc::Sender<Received>,
@@ -128,6 +132,7 @@ impl Shared {
     ) -> Self {
         Self {
             endpoint,
+            drivers,
             local,
             runtime: Handle::current(),
             connections: Mutex::new(Connections::new(max_connections)),
@@ -282,7 +287,8 @@ impl Shared {
 
     async fn open_connection(&self, to: SocketAddr, mut active: Active) -> Result<Proved, Failure> {
         let client = lock(&self.identity).1.clone();
-        let connecting = self.endpoint.connect_with(client, mapped(to), PEER_NAME);
+        let (connecting, _) =
+            self.drivers.create(|| self.endpoint.connect_with(client, mapped(to), PEER_NAME));
         let connecting = connecting.map_err(|error| {
             Failure::new(io::ErrorKind::HostUnreachable, format!("cannot be reached: {error}"))
         })?;
@@ -353,14 +359,19 @@ impl Shared {
                 Decision::Accept(open_handshake) => {
                     let shared = Arc::clone(&self);
                     self.runtime.spawn(async move {
-                        let accepted = match incoming.accept() {
+                        let (connecting, driver) = shared.drivers.create(|| incoming.accept());
+                        let accepted = match connecting {
                             Ok(connecting) => shared.finish_handshake(connecting).await,
                             Err(error) => Err(Failure::from(&error)),
                         };
                         drop(open_handshake);
                         match accepted {
                             Ok(proved) => shared.serve(proved).await,
-                            Err(failure) => shared.log_failure(peer, &failure),
+                            Err(failure) => {
+                                shared.log_failure(peer, &failure);
+                                sleep(FAILED_LINGER).await;
+                                driver.inspect(AbortHandle::abort);
+                            }
                         }
                     });
                 }

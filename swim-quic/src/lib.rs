@@ -48,6 +48,7 @@
 #![forbid(unsafe_code)]
 
 mod connections;
+mod drivers;
 mod endpoint;
 mod error;
 mod expiry;

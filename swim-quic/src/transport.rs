@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use bytes::BytesMut;
-use quinn::{Endpoint, TokioRuntime};
+use quinn::Endpoint;
 use swim_transport::{
     BindError, CertificateProblem, NetStats, NetTransport, Oversize, Protocol, Transport,
     WatchPort, canonical,
@@ -16,6 +16,7 @@ use tokio::sync::{Mutex, mpsc};
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::drivers::Drivers;
 use crate::endpoint::{Accepted, Received, Shared};
 use crate::error::Failure;
 use crate::expiry;
@@ -131,15 +132,16 @@ impl<T: Transport> QuicTransport<T> {
         let (stream_sender, streams) = mpsc::channel(MAX_STREAMS);
         let socket = Arc::new(Socket::new(Arc::clone(&inner), plain_sender));
         let (client, server) = connection_settings(&identity);
+        let drivers = Arc::<Drivers>::default();
         let endpoint = Endpoint::new_with_abstract_socket(
             endpoint_settings(&identity, inner.local_addr()),
             Some(server),
             Arc::clone(&socket) as _,
-            Arc::new(TokioRuntime),
+            Arc::clone(&drivers) as _,
         );
         let endpoint = endpoint.expect("the socket has an address");
         let shared = Arc::new(Shared::new(
-            (endpoint, inner.local_addr()),
+            (endpoint, drivers, inner.local_addr()),
             (identity, client),
             MAX_CONNECTIONS,
             datagram_sender,

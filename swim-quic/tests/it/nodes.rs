@@ -342,3 +342,21 @@ async fn connections_end_with_their_members() {
     network.thaw(addr(3));
     until(&nodes[0], "one has returned", |node| node.members().live_count() == 3).await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn handshake_that_begins_with_its_close_leaves_nothing() {
+    let (network, authority) = (Network::new(), Authority::new());
+    let tasks = || tokio::runtime::Handle::current().metrics().num_alive_tasks();
+    let _server = transport(&network, 1, authority.identity("n1"), Mode::Require);
+    sleep(Duration::from_secs(1)).await;
+    let before = tasks();
+
+    let client = transport(&network, 2, authority.identity("n2"), Mode::Require);
+    network.cut(addr(1), addr(2));
+    client.send_to(addr(1), b"lost").unwrap();
+    sleep(Duration::from_secs(1)).await;
+    network.heal_all();
+    drop(client);
+    sleep(Duration::from_secs(30)).await;
+    assert_eq!(tasks(), before);
+}
