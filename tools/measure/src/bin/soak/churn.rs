@@ -133,7 +133,7 @@ impl Churn {
                 break;
             }
             self.fleet.start_due(&mut self.rng).await?;
-            if next_action <= now
+            while self.actions.peek().is_some_and(|Reverse((at, _))| *at <= now)
                 && let Some(Reverse((due, action))) = self.actions.pop()
             {
                 self.perform(action, due).await;
@@ -192,7 +192,7 @@ impl Churn {
             other => other,
         };
         // A busy machine must not lower the rates, or tables would still fill in later quarters.
-        self.schedule(next, due);
+        self.schedule(next, if action == Action::Measure { Instant::now() } else { due });
         match action {
             Action::Stop => self.stop(),
             Action::Metadata => self.metadata(),

@@ -259,12 +259,12 @@ impl Fleet {
 
     /// Collects the status of all running agents.
     pub(crate) async fn infos(&self) -> Vec<Info> {
-        let mut infos = Vec::with_capacity(self.running.len());
-        for life in &self.running {
-            // The reader of an agent reports if it has stopped by itself.
-            infos.extend(life.handle.info().await.ok());
+        let mut infos = tokio::task::JoinSet::new();
+        for handle in self.running.iter().map(|life| life.handle.clone()) {
+            infos.spawn(async move { handle.info().await });
         }
-        infos
+        // The reader of an agent reports if it has stopped by itself.
+        infos.join_all().await.into_iter().flatten().collect()
     }
 
     /// Sums the counters of all agents, including those that have stopped.
