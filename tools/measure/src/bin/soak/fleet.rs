@@ -20,8 +20,9 @@ use crate::records::Records;
 
 /// Share of datagrams lost at all times.
 pub(crate) const LOSS: f64 = 0.05;
-/// Port of all agents; each has its own address.
-const PORT: u16 = 7_946;
+/// All agents have one of these ports, and each has its own IP address. The ID of the process
+/// chooses the port, so that several runs can share a machine.
+const PORTS: std::ops::Range<u16> = 20_000..30_000;
 /// Number of values of each of the last two octets. Addresses go from 127.45.1.1 to 127.45.250.250,
 /// then repeat.
 const OCTETS: u32 = 250;
@@ -102,7 +103,12 @@ impl Fleet {
         stopped: mpsc::UnboundedSender<Stopped>,
     ) -> Self {
         // The in-memory network keeps counters for each pair of addresses, so it gets only a few.
-        let addresses = if common.network.is_some() { 3 * agents as u32 } else { OCTETS * OCTETS };
+        let (addresses, port) = match common.network {
+            Some(_) => (3 * agents as u32, 7_946),
+            None => {
+                (OCTETS * OCTETS, PORTS.start + (std::process::id() as usize % PORTS.len()) as u16)
+            }
+        };
         Self {
             common,
             running: Vec::new(),
@@ -112,7 +118,7 @@ impl Fleet {
             root: root.to_owned(),
             lives: 0,
             names: 0,
-            addresses: (0..addresses).map(address).collect(),
+            addresses: (0..addresses).map(|number| address(number, port)).collect(),
             loss: LOSS,
             ended: CounterSums::new(),
         }
@@ -321,9 +327,9 @@ impl Fleet {
     }
 }
 
-fn address(number: u32) -> SocketAddr {
+fn address(number: u32, port: u16) -> SocketAddr {
     let octet = |number: u32| (1 + number % OCTETS) as u8;
-    (Ipv4Addr::new(127, 45, octet(number / OCTETS), octet(number)), PORT).into()
+    (Ipv4Addr::new(127, 45, octet(number / OCTETS), octet(number)), port).into()
 }
 
 /// Ends a life and returns its counters.

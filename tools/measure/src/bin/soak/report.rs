@@ -78,9 +78,9 @@ fn per_agent(sample: &Sample, total: usize) -> f64 {
 const BOUNDED: usize = 4;
 /// Number of these that measure memory.
 const OF_MEMORY: usize = 2;
-/// Growth of the others in percent that can be chance. Most tasks and descriptors serve links for
-/// keys, which last some seconds. One that remained of each life would double the figures.
-const CHANCE: f64 = 5.0;
+/// Factor for the limit of the others. Most tasks and descriptors serve links for keys, whose number
+/// varies by chance. One that remained of each life would add more than half in an hour.
+const CHANCE: f64 = 2.5;
 
 /// Prints the report and returns true if the run passes.
 pub(crate) fn print(arguments: &Arguments, samples: &[Sample], end: &End) -> bool {
@@ -173,7 +173,7 @@ fn verdicts(arguments: &Arguments, growths: &[(&'static str, f64)], end: &End) -
         all &= holds;
     };
     for (at, (name, growth)) in growths.iter().enumerate() {
-        let max = if at < OF_MEMORY { arguments.growth } else { arguments.growth.max(CHANCE) };
+        let max = if at < OF_MEMORY { arguments.growth } else { CHANCE * arguments.growth };
         // NaN fails the check, because it means that nothing was measured.
         check(*growth <= max, format!("{name}: grown by {growth:.2} %, at most {max} %"));
     }
