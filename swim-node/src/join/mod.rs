@@ -9,7 +9,7 @@ pub(crate) mod lookup;
 pub(crate) mod own_address;
 mod pending_calls;
 pub(crate) mod reachability;
-mod referral;
+pub(crate) mod referral;
 mod rejoin;
 mod seed_addresses;
 mod seeds;
@@ -41,7 +41,7 @@ use lookup::Lookup;
 use own_address::{OwnAddress, without_scope};
 use pending_calls::PendingCalls;
 use reachability::ReachabilityQuestion;
-use referral::{Referrals, Referrer};
+use referral::{Referral, Referrals, Referrer};
 use rejoin::Rejoin;
 use seeds::SeedJoin;
 
@@ -102,6 +102,7 @@ impl Joiner {
             self.seeds.next_timeout(),
             self.rejoin.next_timeout(),
             self.reachability.next_question(),
+            self.referrals.deadline,
         ])
     }
 
@@ -193,16 +194,21 @@ impl Joiner {
     }
 
     /// Asks the member to which a seed has referred this node.
-    pub(crate) fn handle_referral(
-        &mut self,
-        env: &Env,
-        outbox: &mut Outbox,
-        seed: SocketAddr,
-        member: SocketAddr,
-    ) {
-        if self.awaits_answer_of(&seed) && self.referrals.follow(env, outbox, seed, member) {
+    pub(crate) fn handle_referral(&mut self, env: &Env, outbox: &mut Outbox, referral: Referral) {
+        let Referral { seed, member, .. } = referral;
+        if self.awaits_answer_of(&seed) && self.referrals.follow(env, outbox, referral) {
             log!(DEBUG, "{seed} is busy, and refers this agent to {member}");
-            self.extend_request(env, outbox, member);
+            // The outbox drops a request to other networks, and the deadline then ends the wait.
+            if env.allowed.has(&member) {
+                self.extend_request(env, outbox, member);
+            }
+        }
+    }
+
+    /// Asks the seed for the list that its referral has not brought.
+    fn return_to_seed(&mut self, env: &mut Env, referral: Option<Referral>) {
+        if let Some(Referral { seed, .. }) = referral.filter(|_| !env.is_leaving) {
+            self.send_requests(env, Some(seed));
         }
     }
 
@@ -212,7 +218,7 @@ impl Joiner {
     }
 
     /// Lets the list of a member count as the answer of the seed that has referred this node to it.
-    /// Returns false if the member rejects this node, because the seed decides that.
+    /// Returns false if it cannot stand for that answer.
     pub(crate) fn attribute_answer(
         &mut self,
         env: &mut Env,
@@ -222,20 +228,14 @@ impl Joiner {
         if !messages.iter().any(|message| matches!(message, MessageRef::Sync { .. })) {
             return true;
         }
-        let Some(seed) = self.referrals.finish(packet.source) else { return true };
+        let Some(referral) = self.referrals.finish(packet.source) else { return true };
         self.open_requests.remove(&packet.source);
-        let is_rejection = |message: MessageRef<'_>| {
-            matches!(
-                message,
-                MessageRef::Reachability { answer: Some(Reachability::Unreached(_)), .. }
-            )
-        };
-        if messages.iter().any(is_rejection) {
-            self.send_requests(env, None);
+        if !referral.accepts(messages) {
+            self.return_to_seed(env, Some(referral));
             return false;
         }
-        packet.from = seed;
-        self.open_requests.insert(seed);
+        packet.from = referral.seed;
+        self.open_requests.insert(referral.seed);
         true
     }
 
@@ -280,6 +280,8 @@ impl Joiner {
         if self.rejoin.handle_timeout(env) || has_ended_call {
             self.send_requests(env, None);
         }
+        let overdue = self.referrals.take_overdue(env.now);
+        self.return_to_seed(env, overdue);
         self.follow_attempts(env, is_alone);
         self.reachability.handle_timeout(env, outbox);
         env.events.extend(self.seeds.handle_timeout(env.now).map(Event::LookUp));
@@ -343,6 +345,8 @@ impl Joiner {
         failure: Option<&StreamFailure>,
     ) {
         let was_request = self.open_requests.remove(&to);
+        let referral = self.referrals.finish(to);
+        self.return_to_seed(env, referral);
         let Some(StreamFailure { kind, reason }) = failure else { return };
         self.reachability.handle_no_answer(env, to);
         let is_plain = env.transport.authenticated_names(to).is_none();
@@ -367,7 +371,7 @@ impl Joiner {
         }
     }
 
-    /// Returns whether requests must now go to other addresses.
+    /// Returns whether the callers of `join` now need answers from other addresses.
     fn note_failure(
         &mut self,
         to: SocketAddr,
@@ -383,14 +387,12 @@ impl Joiner {
         }
         self.seeds.handle_failure(to, why, kind, now);
         self.calls.note_failure(to, why);
-        let was_referred = self.referrals.finish(to).is_some();
-        self.calls.handle_failure(to, kind, now) || was_referred
+        self.calls.handle_failure(to, kind, now)
     }
 
     /// Remembers that no stream was free for a request. The protocol repeats it.
     pub(crate) fn note_unsent(&mut self, to: SocketAddr) {
         let why = &"too many streams are open".into();
-        self.referrals.finish(to);
         self.open_requests.remove(&to);
         self.seeds.note_failure(to, why);
         self.calls.note_failure(to, why);

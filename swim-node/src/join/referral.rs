@@ -2,7 +2,8 @@
 //!
 //! The seed adds each node as usual. But in place of the member list, it may answer with a
 //! *referral* to a member that has just received the list. The node repeats its request there, and
-//! takes the answer for that of the seed. If none comes, it asks the seed again.
+//! takes the answer for that of the seed. If none comes or the list is too short, it asks the seed
+//! again.
 //!
 //! A node is referred only if its request offers that, which those of older agents do not.
 
@@ -29,6 +30,8 @@ const TRANSFER_TIME: Duration = Duration::from_millis(100);
 const MAX_AGE: Duration = Duration::from_secs(1);
 /// Referrals to one member. Its queue of streams serves so many unknown peers at once.
 const PER_RECEIVER: u32 = 32;
+/// Time after which a referred node asks the seed again. A firewall may hide the member.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 /// Maximum number of seeds whose referrals a node follows: all that one attempt asks.
 const MAX_FOLLOWED: usize = 64;
 
@@ -38,7 +41,10 @@ pub(super) fn has_mark(messages: &Messages<'_>, mark: Seq) -> bool {
 }
 
 /// A member to which this node has sent the list.
+#[derive(Clone, Copy)]
 struct Receiver {
+    /// The number of live members in that list.
+    members: u64,
     address: SocketAddr,
     sent: Instant,
     referrals: u32,
@@ -64,23 +70,25 @@ impl Referrer {
             return None;
         }
         let (name, address) = request.iter().find_map(|message| match message {
-            MessageRef::Reachability { node, address, .. } => Some((node, address)),
+            MessageRef::Reachability { node, address, answer: None, .. } => Some((node, address)),
             _ => None,
         })?;
         if env.live_address(name) != Some(address) {
             return None;
         }
-        let member = env.protocol.member_at(&self.choose(address, env.now)?)?;
+        let receiver = self.choose(address, env.protocol.cluster_size() as u64, env.now)?;
+        let member = env.protocol.member_at(&receiver.address)?;
         member.state.is_live().then(|| MessageRef::Reachability {
             node: member.id.as_str(),
             address: member.address,
-            incarnation: member.incarnation,
+            // The message can get no new field.
+            incarnation: receiver.members,
             answer: Some(Reachability::Reached),
         })
     }
 
     /// Chooses the member with the latest list, or notes that the `joining` node receives one.
-    fn choose(&mut self, joining: SocketAddr, now: Instant) -> Option<SocketAddr> {
+    fn choose(&mut self, joining: SocketAddr, members: u64, now: Instant) -> Option<Receiver> {
         self.receivers.retain(|it| {
             now - it.sent < MAX_AGE && it.referrals < PER_RECEIVER && it.address != joining
         });
@@ -88,36 +96,58 @@ impl Referrer {
         let latest = self.receivers.iter_mut().rfind(|it| now - it.sent >= TRANSFER_TIME);
         if is_busy && let Some(receiver) = latest {
             receiver.referrals += 1;
-            return Some(receiver.address);
+            return Some(*receiver);
         }
-        self.receivers.push_back(Receiver { address: joining, sent: now, referrals: 0 });
+        self.receivers.push_back(Receiver { members, address: joining, sent: now, referrals: 0 });
         None
     }
 }
 
-/// The side of the joining node. For each seed that has referred it, the member whose answer is
-/// still expected.
+/// A referral that this node has received.
+#[derive(Clone, Copy)]
+pub(crate) struct Referral {
+    pub(crate) seed: SocketAddr,
+    pub(crate) member: SocketAddr,
+    /// The number of live members in the list that the seed has sent to the member.
+    pub(crate) members: u64,
+}
+
+impl Referral {
+    /// Returns true if an answer can stand for that of the seed. The member may reject this node or
+    /// many others, or have only the list of another seed that is alone.
+    pub(super) fn accepts(&self, answer: &Messages<'_>) -> bool {
+        let is_rejection = |message: MessageRef<'_>| {
+            matches!(
+                message,
+                MessageRef::Reachability { answer: Some(Reachability::Unreached(_)), .. }
+            )
+        };
+        answer.update_count() as u64 >= self.members && !answer.iter().any(is_rejection)
+    }
+}
+
+/// The side of the joining node.
 #[derive(Default)]
-pub(super) struct Referrals(BTreeMap<SocketAddr, Option<SocketAddr>>);
+pub(super) struct Referrals {
+    /// Each seed that has referred this node, with its referral while the answer is expected.
+    by_seed: BTreeMap<SocketAddr, Option<Referral>>,
+    pub(super) deadline: Option<Instant>,
+}
 
 impl Referrals {
     pub(super) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.by_seed.is_empty()
     }
 
-    /// Sends a join request to `member`. Returns false if `seed` has referred this node before, as
-    /// in its answer to a repeated request.
-    pub(super) fn follow(
-        &mut self,
-        env: &Env,
-        outbox: &mut Outbox,
-        seed: SocketAddr,
-        member: SocketAddr,
-    ) -> bool {
-        if self.0.contains_key(&seed) || self.0.len() == MAX_FOLLOWED {
+    /// Sends a join request to the member. Returns false if the seed has referred this node before,
+    /// as in its answer to a repeated request.
+    pub(super) fn follow(&mut self, env: &Env, outbox: &mut Outbox, referral: Referral) -> bool {
+        let Referral { seed, member, .. } = referral;
+        if self.by_seed.contains_key(&seed) || self.by_seed.len() == MAX_FOLLOWED {
             return false;
         }
-        self.0.insert(seed, Some(member));
+        self.by_seed.insert(seed, Some(referral));
+        self.deadline.get_or_insert(env.now + ANSWER_TIMEOUT);
         let updates = from_ref(env.protocol.local_member()).into();
         outbox.send(member, MessageRef::Gossip { updates });
         outbox.send(member, MessageRef::SyncRequest { from: env.own_name() });
@@ -125,10 +155,14 @@ impl Referrals {
         true
     }
 
-    /// Stops expecting the answer of a member. Returns the seed that has referred this node to it.
-    pub(super) fn finish(&mut self, member: SocketAddr) -> Option<SocketAddr> {
-        let (seed, expected) = self.0.iter_mut().find(|(_, it)| **it == Some(member))?;
-        *expected = None;
-        Some(*seed)
+    /// Stops expecting the answer of a member. Returns the referral to it.
+    pub(super) fn finish(&mut self, member: SocketAddr) -> Option<Referral> {
+        self.by_seed.values_mut().find_map(|open| open.take_if(|it| it.member == member))
+    }
+
+    /// Returns a referral without an answer, once its time is over. A late answer still counts.
+    pub(super) fn take_overdue(&mut self, now: Instant) -> Option<Referral> {
+        self.deadline.take_if(|deadline| *deadline <= now)?;
+        self.by_seed.values().find_map(|open| *open)
     }
 }

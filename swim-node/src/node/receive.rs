@@ -10,6 +10,7 @@ use crate::guard::identification::Identified;
 use crate::guard::packet::{Packet, Via};
 use crate::guard::rules::is_probe;
 use crate::guard::{self, Response};
+use crate::join::referral::Referral;
 use crate::join::view_check;
 use crate::node::NodeCore;
 use crate::outbox::origin::Origin;
@@ -172,7 +173,9 @@ impl NodeCore {
                         joiner.handle_reachability(env, packet.source, address, answer);
                     }
                     (Some(Reachability::Reached), Via::Answer { .. }) => {
-                        joiner.handle_referral(env, outbox, packet.source, address);
+                        let referral =
+                            Referral { seed: packet.source, member: address, members: incarnation };
+                        joiner.handle_referral(env, outbox, referral);
                     }
                     _ => {}
                 }

@@ -92,6 +92,31 @@ fn seed_answers_if_member_rejects_the_node() {
 }
 
 #[test]
+fn seed_answers_if_member_lists_only_a_part() {
+    let mut cluster = busy_seed();
+    let mut selective = config(RECEIVER);
+    selective.seeds = vec![addr(1).to_string()];
+    selective.allow = vec!["10.0.0.0/26".parse().unwrap()];
+    cluster.nodes[RECEIVER] = NodeCore::new(selective, cluster.now).unwrap();
+    cluster.run(SECOND / 1_000);
+    start(&mut cluster, config(JOINING));
+    assert_joins_through(&mut cluster, &[0, RECEIVER, 0]);
+}
+
+#[test]
+fn seed_answers_if_member_is_out_of_reach() {
+    let mut cluster = busy_seed();
+    let mut slow = config(JOINING);
+    slow.options.gossip.base.probe_interval = 60_000;
+    slow.allow = [0, JOINING].map(|it| format!("{}/32", addr(it).ip()).parse().unwrap()).into();
+    start(&mut cluster, slow);
+    cluster.run(SECOND / 100);
+    assert!(!cluster.nodes[JOINING].is_ready());
+    cluster.run(SECOND * 3 / 2);
+    assert!(cluster.nodes[JOINING].is_ready());
+}
+
+#[test]
 fn older_agent_is_not_referred() {
     let mut cluster = busy_seed();
     let mut node = NodeCore::new(without_seeds(JOINING), cluster.now).unwrap();
