@@ -64,7 +64,9 @@ static PANICS: AtomicUsize = AtomicUsize::new(0);
 
 fn main() -> Result<ExitCode, Error> {
     let arguments = Arguments::parse().completed();
-    let (needed, open) = (arguments.agents * FILES, proc::open_files());
+    // An agent of a small cluster has fewer peers to link to.
+    let each = if arguments.virtual_time { 0 } else { FILES.min(arguments.agents * 3 / 2) };
+    let (needed, open) = (arguments.agents * each, proc::open_files());
     if let Some(open) = open.filter(|&open| open < needed) {
         let agents = arguments.agents;
         let text = format!(
