@@ -400,7 +400,7 @@ impl<T: Transport, C: Codec> NodeBuilder<T, C> {
     }
 
     /// Limits the size of the member table, this node and dead members included. The default is
-    /// 65,536 members, which take 40 MiB. When the table is full, a new member replaces the one
+    /// 65,536 members. When the table is full, a new member replaces the one
     /// that died or left first. If there is none, the new member is rejected.
     pub fn max_members(mut self, most: usize) -> Self {
         self.settings.core.max_members = most;

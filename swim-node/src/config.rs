@@ -20,8 +20,8 @@ use crate::signatures::Signatures;
 use crate::stored::Stored;
 use crate::transport::{Plain, TransportInfo};
 
-/// Default size limit of the member table. At 600 bytes per member, the table takes 40 MiB. The
-/// longest packet by stream has 256 bytes for each member, so that it can hold a full view.
+/// Default size limit of the member table. The longest packet by stream has 256 bytes for each
+/// member, so that it can hold a full view.
 const MAX_MEMBERS: usize = 65_536;
 /// How long dead members are listed by default.
 const FAILED_RETENTION: Duration = Duration::from_secs(24 * 3_600);
