@@ -14,12 +14,13 @@ pub fn is_secret_name(name: &str) -> bool {
     SECRET_WORDS.iter().any(|word| name.contains(word))
 }
 
-/// Returns whether a text ends like an encryption key in Base64.
+/// Returns whether a text ends like an encryption key in Base64. A path can have only such digits
+/// too, so an existing file is no key.
 pub fn is_key(text: &str) -> bool {
     let digits = text.rsplit(':').next().unwrap_or(text);
     let is_digit = |it: char| it.is_ascii_alphanumeric() || "+/=".contains(it);
     let is_padded = digits.ends_with('=') || digits.len() == 32;
-    digits.len() >= 24 && is_padded && digits.chars().all(is_digit)
+    digits.len() >= 24 && is_padded && digits.chars().all(is_digit) && !Path::new(text).exists()
 }
 
 /// Returns the path of a secret file, unless it may be the secret that was pasted in its place.
@@ -43,6 +44,13 @@ pub fn without_value(error: String) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    #[cfg(unix)]
+    fn existing_path_of_32_characters_is_no_key() {
+        assert!(!is_key(&format!("{:/<32}", "src")));
+        assert!(is_key(&format!("{:/<32}", "missing")));
+    }
 
     #[test]
     fn pasted_secrets_are_hidden() {
