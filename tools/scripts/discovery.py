@@ -61,6 +61,8 @@ def report(host: str, *, passing: bool) -> None:
 
 def start_agent(lab: Lab, host: str) -> Agent:
     flags = [f"--join={HOSTS[0]}:7946", f"--dns-listen={host}:8600", "--dns-domain=consul"]
+    # One host is killed in each round, and would be avoided for minutes.
+    flags.append("--avoid-hosts=false")
     agent = lab.agent_at(host, f"n{host[-1]}", *flags)
     agent.prefix = FIRST_CORE
     agent.start().swim("service", "add", "web", "--port=80", "--check-ttl=1h")
