@@ -6,7 +6,6 @@ use std::ops::Range;
 use swim_cluster::swim_transport::Traffic;
 use swim_cluster::{Reason, RequestError};
 
-use crate::known_failures::VIRTUAL_TIME;
 use crate::payload::Payload;
 use crate::plan::{Call, Fault, Kind, Member, Millis, Plan, SECOND};
 
@@ -110,16 +109,5 @@ impl History {
         let faults =
             self.faults(time).filter(|it| members.iter().any(|member| it.touches(*member)));
         faults.map(|fault| fault.kind)
-    }
-
-    /// Returns what the list of known failures can require of a violation.
-    pub(crate) fn circumstances(&self, violation: &Violation) -> BTreeSet<String> {
-        let Violation { members, time, .. } = violation;
-        let describe = |fault: &Fault| {
-            let is_here = members.is_empty() || members.iter().any(|it| fault.touches(*it));
-            format!("{}{}", fault.kind.name(), if is_here { "" } else { " elsewhere" })
-        };
-        let general = [VIRTUAL_TIME.to_owned(), format!("{} members", self.plan.members)];
-        self.faults(time).map(describe).chain(general).collect()
     }
 }

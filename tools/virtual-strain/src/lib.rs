@@ -1,12 +1,10 @@
 //! Tests keys, requests and services under random faults, on virtual time.
 //!
-//! A seed gives a `Plan`. Running it gives a `History`, and the checks read only that. The test has
-//! a crate of its own, because no package of a shipped crate has the list of known failures.
+//! A seed gives a `Plan`. Running it gives a `History`, and the checks read only that.
 #![cfg(test)]
 
 mod checks;
 mod history;
-mod known_failures;
 mod payload;
 mod plan;
 mod report;
@@ -17,7 +15,7 @@ use std::ops::Range;
 
 use plan::Plan;
 
-/// Together, these show every known failure.
+/// Seeds that have found faults.
 const FIXED_SEEDS: [u64; 8] = [10, 6, 26, 46, 70, 308, 374, 831];
 
 /// Reads `SWIM_SEEDS`, which has seeds and ranges, as in `7,100..200`.
@@ -39,36 +37,24 @@ fn parse_seeds(text: &str) -> Range<u64> {
 
 #[test]
 fn promises_hold_under_random_faults() {
-    let (known, selected) = (known_failures::load(), selected_seeds());
-    let seeds: Box<dyn Iterator<Item = u64>> = match selected.clone() {
+    let seeds: Box<dyn Iterator<Item = u64>> = match selected_seeds() {
         Some(ranges) => Box::new(ranges.into_iter().flatten()),
         None => Box::new(FIXED_SEEDS.into_iter()),
     };
-    let (mut failed, mut occurred) = (Vec::new(), BTreeSet::new());
+    let mut failed = Vec::new();
     for seed in seeds {
         let history = run::run(Plan::new(seed));
-        let (mut names, mut kinds) = (BTreeSet::new(), BTreeSet::new());
+        let mut kinds = BTreeSet::new();
         for violation in checks::check(&history) {
-            let circumstances = history.circumstances(&violation);
-            match known.iter().find(|(_, entry)| entry.matches(&violation, &circumstances)) {
-                Some((name, _)) => drop(names.insert(name)),
-                // Later violations of a kind mostly have the same cause.
-                None if kinds.insert(violation.kind) => report::print(&history, &violation),
-                None => {}
+            // Later violations of a kind mostly have the same cause.
+            if kinds.insert(violation.kind) {
+                report::print(&history, &violation);
             }
         }
-        println!("seed {seed}: violations {kinds:?}, known failures {names:?}");
+        println!("seed {seed}: violations {kinds:?}");
         failed.extend((!kinds.is_empty()).then_some(seed));
-        occurred.extend(names);
     }
     assert!(failed.is_empty(), "promises are broken with the seeds {failed:?}");
-    let missing: Vec<_> = known.keys().filter(|name| !occurred.contains(name)).collect();
-    assert!(
-        selected.is_some() || missing.is_empty(),
-        "the known failures {missing:?} no longer occur: remove them from {}, or if they are not \
-         fixed, add a seed that shows them to FIXED_SEEDS",
-        known_failures::PATH
-    );
 }
 
 #[test]

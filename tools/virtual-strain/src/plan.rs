@@ -45,20 +45,6 @@ pub(crate) enum Kind {
 }
 
 impl Kind {
-    pub(crate) fn name(self) -> &'static str {
-        match self {
-            Self::Slow { .. } => "slow link",
-            Self::Delay(_) => "delay",
-            Self::Loss(_) => "loss",
-            Self::BlockedUdp => "blocked udp",
-            Self::Freeze => "freeze",
-            Self::Cut { .. } => "cut",
-            Self::Isolation => "isolation",
-            Self::Crash => "crash",
-            Self::Leave => "leave",
-        }
-    }
-
     pub(crate) fn is_stop(self) -> bool {
         matches!(self, Self::Crash | Self::Leave)
     }

@@ -1,7 +1,7 @@
 //! Prints a violation with its timeline.
 
 use crate::history::{Event, History, Record, Violation};
-use crate::plan::{Millis, SECOND};
+use crate::plan::{Millis, Plan, SECOND};
 
 /// The timeline has the first and the last half of so many records.
 const MAX_RECORDS: usize = 40;
@@ -13,8 +13,8 @@ fn seconds(time: Millis) -> String {
 pub(crate) fn print(history: &History, violation: &Violation) {
     let (plan, Violation { kind, time, members, text }) = (&history.plan, violation);
     println!("\n{kind}: {text}");
-    println!("  circumstances: {:?}", history.circumstances(violation));
-    println!("  tolerated pause {} ms, delay {} ms", plan.tolerate_pause, plan.delay);
+    let Plan { members: count, tolerate_pause, delay, .. } = plan;
+    println!("  {count} members, tolerated pause {tolerate_pause} ms, delay {delay} ms");
     let mut lines = vec![(time.end, "VIOLATION".to_owned())];
     for fault in history.faults(time) {
         let (member, kind, end) = (fault.member, fault.kind, seconds(fault.time.end));
