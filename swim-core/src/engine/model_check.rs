@@ -126,7 +126,7 @@ impl<P: Profile> Engine<P> {
             )
                 .hash(to);
             let pause_end = suspicion.silent_since + self.cx.config.tolerate_pause;
-            (pause_end.since(now), suspicion.quick_reprobes).hash(to);
+            (pause_end.since(now), suspicion.quick_reprobes, suspicion.was_excused).hash(to);
             if pause_end > now {
                 now.since(suspicion.last_failure).hash(to);
             }

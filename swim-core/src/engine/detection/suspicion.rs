@@ -43,6 +43,8 @@ pub(crate) struct Suspicion {
     /// Start of the tolerated pause: this node's first unanswered ping, or the arrival of the
     /// gossiped suspicion.
     pub(crate) silent_since: Time,
+    /// True if the pause has started again because this node may have been cut off.
+    pub(crate) was_excused: bool,
     /// End of this node's last failed probe, or the start of the suspicion.
     pub(crate) last_failure: Time,
     /// True if a probe of this node failed after the pause, while it was not isolated.
@@ -220,6 +222,7 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
             extension: Duration::ZERO,
             own_probes: [None; OWN_PROBES],
             silent_since: now,
+            was_excused: false,
             last_failure: now,
             own_probe_failed: false,
             quick_reprobes: 0,
@@ -399,6 +402,28 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         self.detection.receive_clock.passed_at(now, self.cx.config.probe_interval)
     }
 
+    /// Handles the return of an accused member. After silent relays, that looks like a healed cut.
+    pub(crate) fn handle_return(&mut self, now: Time) {
+        if self.detection.contacts.suggests_mass_failure(now, self.cx.config.probe_interval) {
+            self.excuse_suspects(now);
+        }
+    }
+
+    /// Starts the tolerated pause of all suspects again, because this node may have been cut off
+    /// together with some relays. Each suspect is excused only once, so that lasting trouble does
+    /// not prevent a verdict.
+    pub(crate) fn excuse_suspects(&mut self, now: Time) {
+        if self.cx.config.tolerate_pause.is_zero() {
+            return;
+        }
+        for suspicion in self.detection.suspicions.suspects.values_mut() {
+            if !std::mem::replace(&mut suspicion.was_excused, true) {
+                suspicion.silent_since = now;
+                suspicion.own_probe_failed = false;
+            }
+        }
+    }
+
     /// Marks a suspect as Alive again, because it answered this node's probe. Only this node's view
     /// changes. For some time, it ignores gossiped suspicions of the member.
     pub(crate) fn confirm_alive(&mut self, now: Time, member: MemberIdx) {
@@ -408,6 +433,7 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
             return;
         }
         self.cx.stats.refuted += 1;
+        self.handle_return(now);
         if !self.detection.suspicions.is_local(member) {
             self.gossiper().dequeue(member);
         }

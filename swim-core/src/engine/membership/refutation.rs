@@ -44,6 +44,9 @@ impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
         if self.cx.config.mechanisms.local_health && rumor.state != MemberState::Left {
             self.detection.local_health.worsen(1);
         }
+        if rumor.state != MemberState::Left {
+            self.suspector().excuse_suspects(now);
+        }
         let forced_leave = force_leave::reason(rumor.removed());
         let reason = forced_leave.unwrap_or(Reason::Refutation);
         let cause = Cause { by: origin.cause(&rumor).by, reason };

@@ -95,3 +95,22 @@ fn paused_member_is_never_reported_dead() {
         }
     }
 }
+
+#[test]
+fn outage_of_accusers_does_not_count() {
+    for (seed, members) in (0..6).zip([7, 16, 40].into_iter().cycle()) {
+        for seconds in [3.0, 4.0] {
+            let mut cluster = Cluster::converged(seed, members, Options::lan());
+            let all = Vec::from_iter(0..members);
+            let (group, rest) = all.split_at(members / 2);
+            cluster.split(&[group, rest]);
+            cluster.run(seconds);
+            cluster.split(&[&all[..members - 1], &all[members - 1..]]);
+            cluster.run(4.5);
+            cluster.heal();
+            cluster.run(10.0);
+            let deaths = cluster.events_about(members - 1, EventKind::Died);
+            assert_eq!(deaths, [], "seed {seed}, cut for {seconds} s");
+        }
+    }
+}
