@@ -21,6 +21,11 @@ const BACKLOG: i32 = 1024;
 /// Without the pause, they would cause a busy loop.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
+/// Segments of this size pass an MTU of 1,280, as the datagrams do. A tunnel may drop larger ones
+/// without notice, and its member would then look healthy but get no long message.
+#[cfg(unix)]
+const MAX_SEGMENT: u32 = 1_220;
+
 #[derive(Debug)]
 pub(crate) struct Tcp {
     listener: TcpListener,
@@ -68,6 +73,9 @@ impl Tcp {
     /// minute. Other sockets share ports if their destinations differ.
     fn socket_towards(&self, to: SocketAddr) -> io::Result<TcpSocket> {
         let socket = if to.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+        // The limit holds for both directions. Some systems refuse it, and then use their own.
+        #[cfg(unix)]
+        let _ = socket2::SockRef::from(&socket).set_tcp_mss(MAX_SEGMENT);
         let mut from = canonical(self.local_addr()?);
         let alike =
             from.is_ipv4() == to.is_ipv4() && from.ip().is_loopback() == to.ip().is_loopback();
@@ -127,6 +135,16 @@ fn without_delay(stream: &TcpStream) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[cfg(target_os = "linux")]
+    #[tokio::test]
+    async fn segments_pass_wherever_datagrams_do() {
+        let (tcp, counters) = (Tcp::bind(([127, 0, 0, 1], 0).into()).unwrap(), Counters::default());
+        let opened = tcp.connect(tcp.local_addr().unwrap(), &counters).await.unwrap();
+        for stream in [opened, tcp.accept(&counters).await.unwrap().0] {
+            assert!(socket2::SockRef::from(&stream).tcp_mss().unwrap() <= 1_220);
+        }
+    }
 
     /// Whether a stream from `from` to `to` is bound before it connects.
     fn is_bound(from: &str, to: &str) -> bool {
