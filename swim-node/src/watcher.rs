@@ -9,7 +9,7 @@
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use swim_core::{Connection, Incarnation, Kind, MemberState, Seq, has_restarted};
+use swim_core::{Connection, Incarnation, Kind, MemberState, Seq};
 
 use crate::clock::earliest;
 use crate::env::Env;
@@ -40,6 +40,8 @@ const SETTLING: [Duration; 2] = [Duration::from_millis(200), Duration::from_secs
 const CHECKS: (usize, Duration) = (4, Duration::from_millis(250));
 /// First and longest pause after a failed attempt. Each is four times the one before.
 const PAUSES: [Duration; 2] = [Duration::from_millis(500), Duration::from_secs(1_800)];
+/// Longest pause for the next member, whose crash no other node would notice.
+const NEAREST_PAUSE: Duration = Duration::from_secs(30);
 /// Pause after an attempt for which this process lacked a descriptor.
 const SHORTAGE_PAUSE: Duration = Duration::from_secs(2);
 
@@ -96,7 +98,7 @@ impl Neighbour {
     }
 
     fn is_run_of(&self, member: &MemberInfo) -> bool {
-        self.address == member.address && !has_restarted(self.incarnation, member.incarnation)
+        self.address == member.address && !member.has_restarted_since(self.incarnation)
     }
 
     /// Returns when to ask for a watch. A suspect would hold up the others, so it is asked only
@@ -298,6 +300,9 @@ impl Watcher {
             self.step_by(now);
         } else if stream.purpose == Purpose::Check || is_refused {
             self.step_by(now + CHECKS.1);
+        }
+        if let Some(nearest) = self.neighbours.first_mut() {
+            nearest.watches.pause = nearest.watches.pause.min(NEAREST_PAUSE);
         }
         let Some(neighbour) = self.neighbours.iter_mut().find(|it| it.address == stream.to) else {
             return is_refused.then_some(Connection::Refused);

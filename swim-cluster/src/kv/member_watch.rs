@@ -9,7 +9,6 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use futures_core::Stream;
-use swim_core::has_restarted;
 use swim_kv::{Change, Snapshot};
 use swim_node::MemberInfo;
 use tokio::sync::watch;
@@ -43,7 +42,8 @@ pub enum MemberChangeKind {
     Changed,
     /// A new process has replaced it, and no departure was reported. The former keys are gone.
     Restarted,
-    /// It has left or died. The item has its last keys.
+    /// It has left or died. The item has the keys that had arrived by then. A write just before a
+    /// leave can arrive later, and only [`Kv::watch`](crate::kv::Kv::watch) reports it.
     Departed,
 }
 
@@ -148,7 +148,7 @@ impl Follower {
         let before = self.reported.remove(name);
         let Some(member) = listed.filter(|it| it.state.is_live()) else {
             let (former, former_keys) = before?;
-            let listed = listed.filter(|it| !has_restarted(former.incarnation, it.incarnation));
+            let listed = listed.filter(|it| !it.has_restarted_since(former.incarnation));
             let keys = listed.and(copy).unwrap_or(&former_keys).clone();
             let changes = keys.changes_since(&former_keys, &self.prefix);
             let member = listed.cloned().unwrap_or(former);
@@ -160,7 +160,7 @@ impl Follower {
         let changes = keys.changes_since(&former_keys.unwrap_or_default(), &self.prefix);
         let kind = match former {
             None => MemberChangeKind::Joined,
-            Some(former) if has_restarted(former.incarnation, member.incarnation) => {
+            Some(former) if member.has_restarted_since(former.incarnation) => {
                 MemberChangeKind::Restarted
             }
             Some(former) => {

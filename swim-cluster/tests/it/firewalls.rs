@@ -154,6 +154,19 @@ async fn rejecting_host_lives_until_it_really_crashes() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn watch_returns_soon_after_a_long_rejection() {
+    let mut cluster = Cluster::start(1).await;
+    cluster.set(3, Some(Rejects::Streams));
+    // The watch from before ends meanwhile.
+    sleep(3_700 * SECOND).await;
+    cluster.set(3, None);
+    sleep(31 * SECOND).await;
+    cluster.crash(3).await;
+    sleep(SECOND).await;
+    assert_eq!(cluster.deaths(), [("n3".to_owned(), 5)]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn pause_behind_rejected_streams_is_no_crash() {
     let mut cluster = Cluster::start(1).await;
     cluster.set(3, Some(Rejects::Streams));

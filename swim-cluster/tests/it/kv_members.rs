@@ -72,3 +72,16 @@ async fn slow_reader_gets_the_final_state() {
         assert_eq!(read(&mut watch).await, [merged, "n4 Departed []", "n3 Joined []"]);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn many_unread_changes_are_no_restart() {
+    let network = Network::new();
+    let (reader, writer) = (spawn(&network, 1).await, start(&network, 2, 1, "a").await);
+    let mut watch = reader.kv().watch_members("");
+    read(&mut watch).await;
+    for round in 0..2_100 {
+        writer.update_metadata("round", round.to_string()).await.unwrap();
+        sleep(Duration::from_millis(200)).await;
+    }
+    assert_eq!(read(&mut watch).await, ["n2 Changed []"]);
+}

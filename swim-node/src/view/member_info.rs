@@ -29,6 +29,9 @@ pub struct MemberInfo {
     pub last_update: SystemTime,
     #[cfg_attr(feature = "serde", serde(skip))]
     pub(super) presence: Presence,
+    /// The first incarnation that this node has seen of the member's present process.
+    #[cfg_attr(feature = "serde", serde(skip))]
+    first_incarnation: Incarnation,
 }
 
 /// Returns the metadata of a member, without the list of its extensions.
@@ -51,6 +54,7 @@ impl MemberInfo {
             address: (Ipv4Addr::LOCALHOST, 7946).into(),
             state: MemberState::Alive,
             incarnation: 0,
+            first_incarnation: 0,
             metadata: BTreeMap::new(),
             last_update: SystemTime::UNIX_EPOCH,
             presence: Presence::Fixed(Duration::from_secs(365 * 24 * 3_600)),
@@ -68,6 +72,13 @@ impl MemberInfo {
         self.metadata.get(key).is_some_and(|it| it == value)
     }
 
+    /// Returns true if the member has restarted since it had this incarnation. Many changes of one
+    /// process can raise the incarnation as much as a restart does.
+    #[doc(hidden)]
+    pub fn has_restarted_since(&self, incarnation: Incarnation) -> bool {
+        has_restarted(incarnation, self.first_incarnation)
+    }
+
     /// Converts a record that has just changed, at the system time `time`.
     pub(crate) fn new(member: &Member, clock: &NodeClock, time: SystemTime) -> Self {
         Self {
@@ -75,6 +86,7 @@ impl MemberInfo {
             address: member.address,
             state: member.state,
             incarnation: member.incarnation,
+            first_incarnation: member.incarnation,
             metadata: copy_metadata(member),
             last_update: time,
             presence: Presence::new(clock.moment(member.last_update)),
@@ -94,6 +106,7 @@ impl MemberInfo {
             address: place.address,
             state: MemberState::Dead,
             incarnation: 0,
+            first_incarnation: 0,
             metadata: BTreeMap::new(),
             last_update: died,
             presence: Presence::new(clock.moment(changed)),
@@ -104,6 +117,9 @@ impl MemberInfo {
     pub(super) fn follow(&mut self, member: &Member, time: SystemTime) {
         let has_restarted = has_restarted(self.incarnation, member.incarnation);
         self.presence.record_change(member.last_update, [self.state, member.state], has_restarted);
+        if has_restarted {
+            self.first_incarnation = member.incarnation;
+        }
         self.address = member.address;
         self.state = member.state;
         self.incarnation = member.incarnation;
