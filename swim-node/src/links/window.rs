@@ -5,13 +5,15 @@
 
 use std::time::Duration;
 
-const INITIAL: usize = 32 << 10;
-const MIN: usize = 16 << 10;
+const INITIAL: usize = 16 << 10;
+/// Half a second at 64 kbit/s. Probes share the queue of the path, and fail behind a longer one.
+const MIN: usize = 4 << 10;
 /// Half of what a QUIC connection may have in flight, so that its other streams pass.
 const MAX: usize = 512 << 10;
 /// Time that packets may spend in queues, beyond one further round trip.
 const QUEUE_DELAY: Duration = Duration::from_millis(300);
 const PACKETS_PER_WINDOW: usize = 8;
+const MIN_PACKET: usize = 1 << 10;
 const MAX_PACKET: usize = 32 << 10;
 
 #[derive(Debug)]
@@ -32,7 +34,8 @@ impl Default for Window {
 impl Window {
     /// Returns the bytes that the next packet may have, or `None` if the window is full.
     pub(super) fn room(&self) -> Option<usize> {
-        (self.in_flight < self.size).then(|| MAX_PACKET.min(self.size / PACKETS_PER_WINDOW))
+        (self.in_flight < self.size)
+            .then(|| (self.size / PACKETS_PER_WINDOW).clamp(MIN_PACKET, MAX_PACKET))
     }
 
     pub(super) fn record_sent(&mut self, len: usize) {
@@ -49,5 +52,28 @@ impl Window {
             self.size = MAX.min(self.size + len);
         }
         self.in_flight -= len;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::VecDeque;
+
+    use super::*;
+
+    #[test]
+    fn queue_of_a_slow_path_becomes_short() {
+        let time_of = |bytes: usize| Duration::from_secs_f64(bytes as f64 * 8.0 / 64_000.0);
+        let (mut window, mut queue) = (Window::default(), VecDeque::new());
+        window.record_ack(0, time_of(100));
+        for _ in 0..50 {
+            while let Some(len) = window.room() {
+                window.record_sent(len);
+                queue.push_back((len, time_of(window.in_flight)));
+            }
+            let (len, delay) = queue.pop_front().unwrap();
+            window.record_ack(len, delay);
+        }
+        assert!(queue.iter().all(|(_, delay)| *delay < Duration::from_millis(700)), "{queue:?}");
     }
 }

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use swim_core::{MemberId, MemberState};
 
 use super::frame::{self, Body, REQUEST_HEADER};
+use super::path_delay::PathDelay;
 use super::types::{RequestError, RequestId};
 use crate::event::Event;
 use crate::extension::{Context, Transfer};
@@ -41,6 +42,8 @@ struct Open {
     /// Its entry in `Client::timers`.
     due: Instant,
     sent: u32,
+    /// The first transmission. `None` after a confirmation, because the handler then takes the time.
+    measured_since: Option<Instant>,
     /// When the next repetition is due if the member confirms the last one.
     next_repetition: Instant,
     /// Whether it takes a place in the window of its member.
@@ -88,9 +91,13 @@ impl Open {
     }
 
     /// Counts a transmission. Returns the time of the next one, if no confirmation arrives.
-    fn record_sent(&mut self, now: Instant) -> Instant {
+    fn record_sent(&mut self, now: Instant, path_delay: Duration) -> Instant {
         let first = if self.is_costly { STREAM_RETRY } else { DATAGRAM_RETRY };
-        let retry = (first * 2_u32.pow(self.sent.min(8))).min(MAX_RETRY);
+        let mut retry = (first * 2_u32.pow(self.sent.min(8))).min(MAX_RETRY);
+        if self.sent == 0 {
+            self.measured_since = Some(now);
+            retry += path_delay.min(self.deadline.saturating_duration_since(now) / 4);
+        }
         let until_reserve = self.deadline.saturating_duration_since(now).saturating_sub(RESERVE);
         self.next_repetition = now + retry.min(until_reserve.max(QUICK_RETRY));
         self.sent += 1;
@@ -124,6 +131,8 @@ struct Peer {
     bytes: usize,
     /// Until when requests go by stream at once, because datagrams got no answer.
     prefers_stream_until: Option<Instant>,
+    delay: PathDelay,
+    last_result: Option<Instant>,
 }
 
 pub(super) struct Client {
@@ -171,6 +180,7 @@ impl Client {
             deadline,
             due: deadline,
             sent: 0,
+            measured_since: None,
             next_repetition: deadline,
             is_in_window: false,
             is_costly: false,
@@ -235,12 +245,15 @@ impl Client {
         } else {
             let is_unanswered = request.sent >= DATAGRAM_TRIES && request.confirmed_tries == 0;
             peer.prefers_stream_until.take_if(|until| *until <= now);
-            if is_unanswered {
+            // If other results arrive, the path is congested, and more copies would add to that.
+            if is_unanswered && peer.last_result.is_none_or(|at| now - at >= DATAGRAM_RETRY) {
                 peer.prefers_stream_until.get_or_insert(now + STREAM_PREFERENCE);
             }
-            let is_lossy = peer.prefers_stream_until.is_some() || cx.has_lossy_path(&request.to);
+            let is_lossy = is_unanswered
+                || peer.prefers_stream_until.is_some()
+                || cx.has_lossy_path(&request.to);
             request.send(cx, id, (len, is_large), is_lossy);
-            request.record_sent(now)
+            request.record_sent(now, peer.delay.get())
         };
         self.set_timer(cx, id, next);
         Some(true)
@@ -299,9 +312,20 @@ impl Client {
         self.open.iter().map(|(id, request)| (*id, &request.to))
     }
 
+    /// Learns the delay of a member's path from a result, before that ends its request.
+    pub(super) fn measure_result(&mut self, id: u64, from: &MemberId, now: Instant) {
+        let Some(peer) = self.peers.get_mut(from) else { return };
+        peer.last_result = Some(now);
+        let Some(request) = self.open.get(&id) else { return peer.delay.record_duplicate(id) };
+        if let Some(since) = request.measured_since {
+            peer.delay.record_result(id, now - since, request.sent > 1);
+        }
+    }
+
     /// Notes that the handler runs. A slow handler then delays no other request.
     pub(super) fn record_running(&mut self, cx: &mut Context<'_>, id: u64) {
         let Some(request) = self.open.get_mut(&id) else { return };
+        request.measured_since = None;
         // One lost confirmation must not cost a large payload.
         request.confirmed_tries = if request.is_costly { DATAGRAM_TRIES } else { 1 };
         // Outside of the window, it has been confirmed already or waits for its next repetition.

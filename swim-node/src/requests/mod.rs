@@ -5,6 +5,7 @@
 mod client;
 mod delivery;
 pub(crate) mod frame;
+mod path_delay;
 mod seen;
 mod server;
 pub(crate) mod types;
@@ -152,9 +153,14 @@ impl Extension for Requests {
                 let ids = ids.iter().take(MAX_AWAITED).map(|id| u64::from_be_bytes(*id));
                 self.server.handle_awaited(cx, from, ids);
             }
-            _ if !self.client.is_open_at(id, from) => {}
-            Body::Running => self.client.record_running(cx, id),
-            Body::Result(_) | Body::Failure(_) => self.end(cx, id, body),
+            Body::Running if self.client.is_open_at(id, from) => self.client.record_running(cx, id),
+            Body::Running => {}
+            Body::Result(_) | Body::Failure(_) => {
+                self.client.measure_result(id, from, cx.now());
+                if self.client.is_open_at(id, from) {
+                    self.end(cx, id, body);
+                }
+            }
         }
     }
 

@@ -1,0 +1,42 @@
+//! Learns how long results take on a long or congested path, so that repetitions do not flood it.
+//!
+//! A late result alone proves nothing, because a datagram may have been lost. A second result shows
+//! that the repetition was needless, like a duplicate in TCP (RFC 3708).
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+const MAX_DELAY: Duration = Duration::from_secs(2);
+/// Number of repeated requests whose second result counts.
+const REMEMBERED: usize = 64;
+
+#[derive(Default)]
+pub(super) struct PathDelay {
+    delay: Duration,
+    /// The IDs of the latest repeated requests, each with the time until its first result.
+    repeated: VecDeque<(u64, Duration)>,
+}
+
+impl PathDelay {
+    /// Returns the further time that the first repetition of a request waits.
+    pub(super) fn get(&self) -> Duration {
+        self.delay
+    }
+
+    /// Notes the first result of a request.
+    pub(super) fn record_result(&mut self, id: u64, took: Duration, was_repeated: bool) {
+        if was_repeated {
+            self.repeated.truncate(REMEMBERED - 1);
+            self.repeated.push_front((id, took));
+        } else if 2 * took < self.delay {
+            self.delay -= self.delay / 8;
+        }
+    }
+
+    /// Notes a further result.
+    pub(super) fn record_duplicate(&mut self, id: u64) {
+        if let Some((_, took)) = self.repeated.iter().find(|(repeated, _)| *repeated == id) {
+            self.delay = (2 * *took).clamp(self.delay, MAX_DELAY);
+        }
+    }
+}
