@@ -12,7 +12,7 @@ use swim_node::swim_core::MemberId;
 
 use crate::fetch::{DATAGRAM_BYTES, is_peer};
 use crate::frame::{Frame, Item, Request};
-use crate::send::Datagrams;
+use crate::send::{Datagrams, send};
 use crate::store::Store;
 
 /// Bytes from which the rest of an answer takes another stream.
@@ -28,6 +28,10 @@ const RELAY_CHECK: Duration = Duration::from_millis(1_500);
 /// may answer several members at a time.
 const SLOW_ANSWER: Duration = Duration::from_secs(8);
 const SLOW_FACTOR: u32 = 16;
+/// Time after which the progress of an answer shows the speed of its path.
+const RACE_TIME: Duration = Duration::from_millis(500);
+/// Time without progress after which an answer counts as stalled.
+const STALL_TIME: Duration = Duration::from_secs(1);
 
 /// The members that a peer has asked for, each with the history and the version that it has.
 type Asked = BTreeMap<Arc<str>, (u64, u64)>;
@@ -41,6 +45,9 @@ struct Sent {
     len: usize,
     /// When its progress is checked, if the peer can ask the owners instead.
     check: Option<Instant>,
+    started: Instant,
+    /// The acknowledged bytes, and when they last grew. Only a node that leaves follows them.
+    progress: (usize, Instant),
 }
 
 /// The answers that wait for a stream, or are under way on one.
@@ -51,6 +58,8 @@ pub(crate) struct Answers {
     /// The latest answers that were left to their owners.
     cancelled: VecDeque<(MemberId, Asked)>,
     next: Option<Instant>,
+    /// Whether this node leaves, and keeps its link for one slow answer.
+    pub(crate) has_favourite: bool,
 }
 
 fn answer<'a>(store: &'a Store, request: Request<'a>) -> Option<Item<'a>> {
@@ -101,9 +110,10 @@ impl Answers {
         self.sent.iter().filter_map(|sent| sent.check).chain(self.next).min()
     }
 
-    /// Cancels answers with the data of others if this node is their bottleneck. The peers then ask
-    /// the owners. `own_fetch` is the time in which this node gets such data.
-    pub(crate) fn cancel_slow(&mut self, now: Instant, own_fetch: Duration) {
+    /// Cancels answers with the data of others if this node is their bottleneck. The peers get the
+    /// bare heads, and then ask the owners. `own_fetch` is the time in which this node gets such data.
+    pub(crate) fn cancel_slow(&mut self, cx: &mut Context<'_>, store: &Store, own_fetch: Duration) {
+        let now = cx.now();
         self.sent.retain(|sent| sent.transfer.is_under_way());
         let limit = SLOW_ANSWER.max(SLOW_FACTOR * own_fetch);
         for sent in &mut self.sent {
@@ -112,6 +122,8 @@ impl Answers {
                 && (sent.transfer.acknowledged() as f64) < needed
             {
                 sent.transfer.cancel();
+                let heads = sent.answered.keys().filter_map(|it| Some(store.get(it)?.head(it)));
+                send(cx, &sent.to, &Frame::Items(None, heads.collect()).encode());
                 self.cancelled.truncate(MAX_ANSWERS - 1);
                 self.cancelled.push_front((sent.to.clone(), sent.answered.clone()));
             }
@@ -129,9 +141,31 @@ impl Answers {
             })
     }
 
+    /// Leaves a slow link to the answer with this node's data that is nearest to its end. Several
+    /// copies might all be incomplete when the node has left. Returns false if there is no such
+    /// answer.
+    fn favour_one_copy(&mut self, cx: &Context<'_>) -> bool {
+        let now = cx.now();
+        self.sent.retain(|sent| sent.transfer.is_under_way());
+        for sent in self.sent.iter_mut().filter(|it| it.transfer.acknowledged() > it.progress.0) {
+            sent.progress = (sent.transfer.acknowledged(), now);
+        }
+        let is_slow = |it: &Sent| now - it.started >= RACE_TIME;
+        let advances = |it: &Sent| it.progress.0 > 0 && now - it.progress.1 < STALL_TIME;
+        let own = self.sent.iter().filter(|it| it.answered.contains_key(cx.name().as_str()));
+        let candidates = own.filter(|it| is_slow(it) && advances(it));
+        let best = candidates.min_by_key(|it| it.len.saturating_sub(it.progress.0));
+        let Some(favourite) = best.map(|it| it.to.clone()) else { return false };
+        for sent in self.sent.extract_if(.., |it| is_slow(it) && it.to != favourite) {
+            sent.transfer.cancel();
+        }
+        true
+    }
+
     /// Sends one frame to each waiting peer for which a stream is free. The peers take turns.
     pub(crate) fn run(&mut self, cx: &mut Context<'_>, store: &Store) {
         let now = cx.now();
+        self.has_favourite = cx.is_closing() && self.favour_one_copy(cx);
         if self.next.is_none_or(|next| next > now) {
             return;
         }
@@ -140,7 +174,7 @@ impl Answers {
             if now - since >= ANSWER_WAIT || !is_peer(cx, &peer) {
                 continue;
             }
-            if !cx.has_free_stream(&peer) {
+            if self.has_favourite || !cx.has_free_stream(&peer) {
                 self.waiting.push_back((peer, asked, since));
                 continue;
             }
@@ -155,6 +189,8 @@ impl Answers {
                     transfer,
                     len: frame.len(),
                     check,
+                    started: now,
+                    progress: (0, now),
                 });
             }
             served.extend((!asked.is_empty()).then_some((peer, asked, now)));

@@ -150,6 +150,15 @@ impl Fetcher {
         }
     }
 
+    /// Asks the owner at once, because the member that was asked is too slow for the answer.
+    pub(crate) fn handle_decline(&mut self, member: &str, from: &MemberId, now: Instant) {
+        if let Some(want) = self.wants.get_mut(member)
+            && want.asked.take_if(|(asked, _)| asked == from).is_some()
+        {
+            (want.due, want.tries, self.next) = (now, LINK_TRIES, Some(now));
+        }
+    }
+
     /// Handles a change of a member, after which its version may be known or outdated.
     pub(crate) fn follow_member(&mut self, cx: &Context<'_>, store: &Store, member: &str) {
         let Some(want) = self.wants.get(member) else { return };

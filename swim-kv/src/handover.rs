@@ -123,8 +123,14 @@ impl Handover {
         Some(own)
     }
 
-    /// Sends the questions that are due.
-    pub(crate) fn run(&mut self, cx: &mut Context<'_>, store: &Store, tree: &Tree) {
+    /// Sends the questions that are due, unless they would take the link from the version itself.
+    pub(crate) fn run(
+        &mut self,
+        cx: &mut Context<'_>,
+        store: &Store,
+        tree: &Tree,
+        is_link_taken: bool,
+    ) {
         if !self.has_started() {
             return;
         }
@@ -142,6 +148,9 @@ impl Handover {
             return;
         }
         asking.next_round = Some(now + ROUND);
+        if is_link_taken {
+            return;
+        }
         asking.asked.retain(|member, _| is_open(member));
         // The children in the tree come first, because they fetch a large version anyway.
         let children = tree.neighbours().into_iter();

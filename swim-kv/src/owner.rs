@@ -18,6 +18,9 @@ const PAUSE: Duration = Duration::from_millis(50);
 const PAUSE_PER_BYTE: Duration = Duration::from_micros(2);
 /// Further pause for each byte of a signed map, because every member hashes all of it.
 const PAUSE_PER_SIGNED_BYTE: Duration = Duration::from_nanos(250);
+/// Time for each byte of a change that travels with its announcement, which makes 4 kB a second.
+/// Datagrams do not adapt to a slow link. So members fetch further changes, at their own pace.
+const PUSH_TIME_PER_BYTE: Duration = Duration::from_micros(250);
 /// Time after which all members know a new member, and accept its frames.
 const JOIN_TIME: Duration = Duration::from_secs(1);
 /// Time for which a signature is used. Its certificate may have been replaced since.
@@ -35,6 +38,7 @@ const MAX_OVERRIDDEN: u64 = 1 << 62;
 pub(crate) struct Owner {
     /// The stamp that was last sent down the tree.
     published: Stamp,
+    last_publication: Option<Instant>,
     next_allowed: Option<Instant>,
     next_publication: Option<Instant>,
     /// When the head is sent again, for members that did not know this node before.
@@ -161,7 +165,10 @@ impl Owner {
             let signed = if own.signature.is_empty() { 0 } else { own.snapshot.size() as u32 };
             let pause = PAUSE + PAUSE_PER_BYTE * changed + PAUSE_PER_SIGNED_BYTE * signed;
             (self.published, self.next_allowed) = (own.stamp, Some(now + pause));
-            duty.base = Some(base);
+            let last = self.last_publication.replace(now);
+            if last.is_none_or(|last| now - last >= PUSH_TIME_PER_BYTE * changed) {
+                duty.base = Some(base);
+            }
         }
         tree.add(name, duty, now);
     }

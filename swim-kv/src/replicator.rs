@@ -137,9 +137,9 @@ impl Replicator {
         broadcast.run(cx, store);
         fetcher.run(cx, store, &broadcast.tree);
         answers.run(cx, store);
-        answers.cancel_slow(cx.now(), fetcher.last_duration);
+        answers.cancel_slow(cx, store, fetcher.last_duration);
         repair.run(cx, store, &broadcast.tree);
-        handover.run(cx, store, &broadcast.tree);
+        handover.run(cx, store, &broadcast.tree, answers.has_favourite);
         is_news |= first_fetch.run(cx, &broadcast.tree, fetcher);
         let timeouts = [
             owner.next_timeout(),
@@ -248,6 +248,9 @@ impl Replicator {
             // A member that has died before this node's join stays unknown.
             Origin::FirstFetch if cx.member(member).is_some() => {
                 self.first_fetch.expect(member, stamp);
+            }
+            Origin::Items(_) if item.range_end.is_none() && item.body.is_none() => {
+                self.fetcher.handle_decline(member, from, cx.now());
             }
             Origin::Repair if age == Age::New => {
                 self.repair.handle_missed_version(cx);

@@ -46,8 +46,8 @@ pub(crate) struct Store {
     /// The last stamps of dropped copies, and their order. A reaped member may return, and another
     /// member may still have an older version of it.
     floors: (BTreeMap<Arc<str>, Stamp>, VecDeque<Arc<str>>),
-    /// Live members whose copy is old or missing because of a limit.
-    over_limit: BTreeSet<Arc<str>>,
+    /// Live members whose copy is old or missing because of a limit, with the size of their data.
+    over_limit: BTreeMap<Arc<str>, usize>,
     /// The sum of the hashes of all versions.
     hash: u64,
     pub(crate) copies: Copies,
@@ -122,13 +122,14 @@ impl Store {
         member: &str,
         size: usize,
     ) -> Result<Vec<Arc<str>>, WriteError> {
-        if size <= self.limits.member && size <= self.limits.total - self.stats.bytes {
+        let own = cx.name().as_str();
+        let needed = size + if member == own { self.missing_bytes_before(own, size) } else { 0 };
+        if size <= self.limits.member && needed <= self.limits.total - self.stats.bytes {
             return Ok(Vec::new());
         }
-        let own = cx.name().as_str();
         let rank = Rank { has_departed: has_departed(cx, member), size };
-        let others = self.stats.bytes - self.get(member).map_or(0, |it| it.snapshot.size());
-        let (mut total, mut dropped) = (others.saturating_add(size), Vec::new());
+        let others = self.stats.bytes - self.size_of(member);
+        let (mut total, mut dropped) = (others.saturating_add(needed), Vec::new());
         let error = if size > self.limits.member {
             WriteError::MemberLimit { size, limit: self.limits.member }
         } else {
@@ -154,13 +155,27 @@ impl Store {
         }
         self.stats.count(error);
         if member != own {
-            self.note_over_limit(member, &error);
+            self.note_over_limit(member, size, &error);
         }
         Err(error)
     }
 
-    fn note_over_limit(&mut self, member: &str, why: &dyn std::fmt::Display) {
-        if self.over_limit.insert(member.into()) {
+    /// Returns the bytes of smaller maps that this node lacks, if its own map grows to `size`. Other
+    /// members prefer those, and would refuse the own one.
+    fn missing_bytes_before(&self, own: &str, size: usize) -> usize {
+        if size <= self.size_of(own) {
+            return 0;
+        }
+        let smaller = self.over_limit.iter().filter(|(_, other)| **other < size);
+        smaller.map(|(name, other)| other.saturating_sub(self.size_of(name))).sum()
+    }
+
+    fn size_of(&self, member: &str) -> usize {
+        self.get(member).map_or(0, |it| it.snapshot.size())
+    }
+
+    fn note_over_limit(&mut self, member: &str, size: usize, why: &dyn std::fmt::Display) {
+        if self.over_limit.insert(member.into(), size).is_none() {
             let member = member.escape_debug();
             tracing::warn!(%member, "the copy of this member's keys is old or missing: {why}");
         }
@@ -170,7 +185,8 @@ impl Store {
     pub(crate) fn make_room(&mut self, dropped: Vec<Arc<str>>) {
         for member in dropped {
             if !self.departed.contains(&member) {
-                self.note_over_limit(&member, &"it is the largest, and all are above their limit");
+                let why = "it is the largest, and all are above their limit";
+                self.note_over_limit(&member, self.size_of(&member), &why);
             }
             self.remove(&member);
         }

@@ -152,6 +152,22 @@ pub(crate) async fn rolling_deployment() -> usize {
 }
 
 #[tokio::test(start_paused = true)]
+async fn largest_map_cannot_grow_beside_refused_ones() {
+    let (network, mut nodes) = (Network::new(), Vec::new());
+    for (number, len) in [(1, 6_000), (2, 5_000)] {
+        let builder = builder(&network, number).kv(Limits::default().in_all(10_000));
+        nodes.push(builder.initial_keys([("k", vec![0; len])]).spawn().await.unwrap());
+    }
+    sleep(5 * SECOND).await;
+    let refused = nodes[0].kv().set("k", [1; 7_000]).await;
+    assert!(matches!(refused, Err(KvError::Refused(WriteError::TotalLimit { .. }))), "{refused:?}");
+    nodes[1].kv().set("k", [1; 5_500]).await.unwrap();
+    nodes[0].kv().set("k", [1; 5_900]).await.unwrap();
+    nodes[0].kv().set("k", [1; 4_000]).await.unwrap();
+    until_value(&nodes, "n2", "k", Some(&[1; 5_500])).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn departed_members_displace_no_live_one() {
     assert_eq!(rolling_deployment().await, 4);
 }

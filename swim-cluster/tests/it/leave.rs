@@ -343,6 +343,21 @@ mod keys {
     }
 
     #[tokio::test(start_paused = true)]
+    async fn last_write_crosses_a_slow_link() {
+        for (members, pause) in [(4, Duration::ZERO), (8, Duration::ZERO), (8, SECOND)] {
+            let network = Network::new();
+            let (nodes, _) = faulty(&network, members, 0).await;
+            network.set_rate(addr(1), Some(1_000_000));
+            let (kv, keys) = (nodes[0].kv(), ["a", "b", "c", "d", "e"]);
+            kv.update(|batch| keys.iter().for_each(|key| batch.set(*key, [1; 60_000])))
+                .await
+                .unwrap();
+            leave_after(&nodes[0], pause).await;
+            assert_arrives(&nodes[0], &nodes[1..], &format!("{members} members")).await;
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
     async fn last_write_finds_the_one_running_member() {
         for running in 2..=8 {
             let network = Network::new();

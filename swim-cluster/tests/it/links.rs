@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use swim_cluster::{Node, NodeBuilder, Options, RequestError};
+use swim_cluster::{EventItem, EventKind, EventStream, Node, NodeBuilder, Options, RequestError};
 use swim_transport::{Faults, Faulty, MemoryTransport, Network};
-use tokio::task::JoinHandle;
+use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{Instant, sleep};
 
 use crate::support::{addr, over};
@@ -145,6 +145,48 @@ async fn large_request_passes_slow_path_once() {
     let (large, small) = tokio::join!(large, small);
     assert!(large.is_ok() && small < 4 * SECOND, "{small:?}");
     assert!(network.total_traffic().stream_bytes - before < 850_000);
+}
+
+fn count_deaths(events: &mut EventStream) -> usize {
+    let items = std::iter::from_fn(|| events.try_next());
+    items.filter(|it| matches!(it, EventItem::Event(it) if it.kind == EventKind::Died)).count()
+}
+
+#[tokio::test(start_paused = true)]
+async fn repetitions_do_not_flood_a_slow_path() {
+    for callers in [16, 64] {
+        let network = Network::new();
+        let (nodes, _) = cluster(&network, 3).await;
+        network.set_rate(addr(2), Some(1_000_000));
+        let (mut events, started, mut calls) = (nodes[2].events(), Instant::now(), JoinSet::new());
+        for node in std::iter::repeat_n(nodes[0].clone(), callers) {
+            calls.spawn(async move {
+                for _ in 0..2_560 / callers {
+                    echo(&node, 2, 1_000).await.unwrap().unwrap();
+                }
+            });
+        }
+        calls.join_all().await;
+        // The answers alone take 21 s.
+        assert!(started.elapsed() < 30 * SECOND, "{:?} with {callers}", started.elapsed());
+        assert_eq!(count_deaths(&mut events), 0);
+    }
+}
+
+#[cfg(feature = "kv")]
+#[tokio::test(start_paused = true)]
+async fn fast_writer_does_not_flood_a_slow_path() {
+    let network = Network::new();
+    let (nodes, _) = cluster(&network, 3).await;
+    network.set_rate(addr(1), Some(128_000));
+    let mut events = nodes[2].events();
+    for round in 0..600 {
+        nodes[0].kv().set("k", format!("{round:900}")).await.unwrap();
+        sleep(50 * MILLISECOND).await;
+    }
+    nodes[0].kv().set("last", "").await.unwrap();
+    assert_eq!((count_deaths(&mut events), network.total_traffic().lost_congested), (0, 0));
+    assert!(until_key(&nodes, "n1", "last").await < SECOND);
 }
 
 #[cfg(feature = "kv")]

@@ -16,7 +16,7 @@ use std::ops::Range;
 use plan::Plan;
 
 /// Seeds that have found faults.
-const FIXED_SEEDS: [u64; 8] = [10, 6, 26, 46, 70, 308, 374, 831];
+const FIXED_SEEDS: [u64; 9] = [10, 6, 26, 46, 70, 111, 308, 374, 831];
 
 /// Reads `SWIM_SEEDS`, which has seeds and ranges, as in `7,100..200`.
 fn selected_seeds() -> Option<Vec<Range<u64>>> {
