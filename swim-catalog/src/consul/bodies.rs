@@ -220,6 +220,8 @@ impl View {
             return row.maintenance(reason);
         }
         let id = &format!("service:{}", it.id);
-        CheckRow { id, name, status: status(it.status), output: reason, ..row }.json()
+        // Traefik reads the instances again only when one of these rows changes.
+        let notes = &it.location.to_string();
+        CheckRow { id, name, notes, status: status(it.status), output: reason, ..row }.json()
     }
 }

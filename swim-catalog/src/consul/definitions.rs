@@ -168,6 +168,7 @@ fn check(mut fields: Fields) -> Result<Check, Refusal> {
     fields.ignore(&["Method", "Header", "Body", "DisableRedirects", "TLSSkipVerify"]);
     fields.ignore(&["TLSServerName", "Interval", "Timeout", "SuccessBeforePassing"]);
     fields.ignore(&["FailuresBeforeWarning", "FailuresBeforeCritical", "OutputMaxSize", "Shell"]);
+    fields.ignore(&["GRPCUseTLS", "H2PingUseTLS"]);
     fields.finish("a check. It has checks by HTTP, TCP and TTL.")?;
     let kinds = [check.http.is_some(), check.tcp.is_some(), check.ttl.is_some()];
     if kinds.into_iter().filter(|is_set| *is_set).count() != 1 {

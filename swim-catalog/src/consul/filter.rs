@@ -52,15 +52,9 @@ impl Filter {
         self.0.is_some()
     }
 
-    /// Refuses a filter with a field that this row lacks, which would silently select nothing.
+    /// Refuses a filter that does not fit the fields of this row, and would silently select nothing.
     pub(super) fn check(&self, row: &Value) -> Result<(), Refusal> {
-        match self.0.as_ref().and_then(|it| it.unknown_selector(row)) {
-            Some(selector) => {
-                let selector = selector.join(".");
-                Err(Refusal::invalid(format!("the filter has the unknown field {selector:?}")))
-            }
-            None => Ok(()),
-        }
+        self.0.as_ref().map_or(Ok(()), |it| it.check(row)).map_err(Refusal::invalid)
     }
 
     pub(super) fn accepts(&self, row: &Value) -> bool {
@@ -90,13 +84,20 @@ impl Expression {
         }
     }
 
-    fn unknown_selector(&self, row: &Value) -> Option<&[String]> {
+    fn check(&self, row: &Value) -> Result<(), String> {
         match self {
-            Self::Or(parts) | Self::And(parts) => {
-                parts.iter().find_map(|it| it.unknown_selector(row))
+            Self::Or(parts) | Self::And(parts) => parts.iter().try_for_each(|it| it.check(row)),
+            Self::Not(inner) => inner.check(row),
+            Self::Match { selector, test, .. } => {
+                let field = selector.join(".");
+                if !has_field(row, selector) {
+                    Err(format!("the filter has the unknown field {field:?}"))
+                } else if has_match(row, selector, &|value| !test.fits(value)) {
+                    Err(format!("the filter's comparison does not fit the type of {field:?}"))
+                } else {
+                    Ok(())
+                }
             }
-            Self::Not(inner) => inner.unknown_selector(row),
-            Self::Match { selector, .. } => (!has_field(row, selector)).then_some(selector),
         }
     }
 }
@@ -122,6 +123,16 @@ fn has_field(value: &Value, selector: &[String]) -> bool {
 }
 
 impl Test {
+    fn fits(&self, value: &Value) -> bool {
+        match (self, value) {
+            (Self::Equals(text), Value::Number(_)) => text.parse::<f64>().is_ok(),
+            (Self::Equals(text), Value::Bool(_)) => text.parse::<bool>().is_ok(),
+            (Self::Equals(_), Value::Array(_) | Value::Object(_))
+            | (_, Value::Number(_) | Value::Bool(_)) => false,
+            _ => true,
+        }
+    }
+
     fn holds_for(&self, value: &Value) -> bool {
         match (self, value) {
             (Self::Equals(text), Value::String(it)) => it == text,
@@ -293,6 +304,9 @@ mod tests {
             ("(Service.ID == \"a", "cannot read"),
             ("Service.Name == web", "unknown field \"Service.Name\""),
             ("Service.Port == 80 or ServiceMeta.a == b", "unknown field \"ServiceMeta.a\""),
+            ("Service.Tags != v2", "type of \"Service.Tags\""),
+            ("Service.Port == http", "type of \"Service.Port\""),
+            ("8 in Service.Port", "type of \"Service.Port\""),
             (&"(".repeat(MAX_BYTES), "32 levels"),
             (&"x".repeat(MAX_BYTES + 1), "at most 4096"),
         ] {

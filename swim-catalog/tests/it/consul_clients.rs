@@ -287,3 +287,16 @@ fn hanging_disk_delays_no_read_or_report() {
     });
     fs::remove_dir_all(&directory).unwrap();
 }
+
+#[tokio::test(start_paused = true)]
+async fn new_port_changes_the_rows_of_health() {
+    let (_nodes, catalogs) = cluster(&Network::new(), 1).await;
+    let (client, mut rows) = (Client::new(&catalogs[0]), Vec::new());
+    for port in [80, 81] {
+        // A setting of another kind of check has no effect.
+        let check = json!({"TTL": "1h", "Status": "passing", "GRPCUseTLS": true});
+        client.put(REGISTER, json!({"Name": "shop", "Port": port, "Check": check})).await;
+        rows.push(client.column("health/state/any", "/Notes").await);
+    }
+    assert_ne!(rows[0], rows[1]);
+}
