@@ -8,20 +8,23 @@ use clap::{Command, FromArgMatches};
 
 /// Parses a command line. An empty variable counts as not set, and an invalid one is named.
 pub fn parse<C: FromArgMatches>(program: Command, line: &[OsString]) -> Result<C, clap::Error> {
-    let mut command = without_empty_variables(program);
+    let mut command = without_unused_variables(program, line);
     match command.try_get_matches_from_mut(line) {
         Ok(matches) => C::from_arg_matches(&matches).map_err(|error| error.format(&mut command)),
         Err(error) => Err(with_variable(error, &command, line)),
     }
 }
 
-fn without_empty_variables(command: Command) -> Command {
+/// Clap would check an overridden variable for a command, if the flag follows its subcommand.
+fn without_unused_variables(command: Command, line: &[OsString]) -> Command {
     let command = command.mut_args(|arg| {
         let value = arg.get_env().and_then(env::var_os);
-        let is_empty = value.is_some_and(|value| value.is_empty());
-        if is_empty { arg.env(None::<&'static str>) } else { arg }
+        let has_flag = |name| flag_value(line, &format!("--{name}")).is_some();
+        let is_unused =
+            value.is_some_and(|it| it.is_empty() || arg.get_long().is_some_and(has_flag));
+        if is_unused { arg.env(None::<&'static str>) } else { arg }
     });
-    command.mut_subcommands(without_empty_variables)
+    command.mut_subcommands(|it| without_unused_variables(it, line))
 }
 
 /// Names the variable in an error about its value. Clap names the flag.
@@ -42,7 +45,7 @@ fn with_variable(mut error: clap::Error, program: &Command, line: &[OsString]) -
 
 /// Returns the value of a flag in a command line. It is empty if the flag is the last word.
 pub fn flag_value<'a>(line: &'a [OsString], flag: &str) -> Option<&'a str> {
-    let mut words = line.iter().filter_map(|word| word.to_str());
+    let mut words = line.iter().filter_map(|word| word.to_str()).take_while(|word| *word != "--");
     while let Some(word) = words.next() {
         match word.strip_prefix(flag) {
             Some("") => return Some(words.next().unwrap_or_default()),

@@ -20,12 +20,21 @@ const SEARCHED_BYTES: u64 = 64 * 1024;
 
 /// Returns a warning if the script cannot run, or was written for Serf and does not get its input.
 pub fn warning(handler: &Handler) -> Option<String> {
+    inspect(&handler.command, handler.input != Input::Serf)
+}
+
+/// Returns a warning if the script of any other command cannot run.
+pub fn command_warning(command: &str) -> Option<String> {
+    inspect(command, false)
+}
+
+fn inspect(command: &str, lacks_serf_input: bool) -> Option<String> {
     // The command is not shown, because it may have a secret.
-    let path = match script(&handler.command) {
+    let path = match script(command) {
         Some(Err(why)) => return Some(why),
         found => found.and_then(Result::ok),
     };
-    let mut text = handler.command.clone().into_bytes();
+    let mut text = command.as_bytes().to_vec();
     if let Some((file, path)) = path.as_ref().and_then(|it| File::open(it).ok().zip(Some(it))) {
         let start = text.len();
         // An unreadable script gets no warning.
@@ -39,7 +48,7 @@ pub fn warning(handler: &Handler) -> Option<String> {
         }
     }
     let is_for_serf = text.windows(5).any(|word| word == b"SERF_") && !text.contains(&0);
-    (is_for_serf && handler.input != Input::Serf).then(|| {
+    (is_for_serf && lacks_serf_input).then(|| {
         let name = path.map_or("a command".to_owned(), |path| path.display().to_string());
         format!("{name} reads Serf's variables: add `serf` to its filter")
     })

@@ -221,7 +221,8 @@ fn api_error(admin: &Admin, error: KeysError) -> ApiError {
             ApiError::conflict(format!("this agent has no keyring{}", flags::hint(Some("seal"))))
         }
         KeysError::Unconfirmed { .. } if admin.has_flags() => {
-            ApiError::conflict(format!("{error}: use --force"))
+            let hint = "`swim force-leave NAME` removes a member that will not return";
+            ApiError::conflict(format!("{error}: {hint}").replace("(`force`", "(--force"))
         }
         _ => ApiError::conflict(error.to_string()),
     }

@@ -35,6 +35,8 @@ impl<'a> Document<'a> {
             let written = text[document.line_starts[line - 1]..].lines().next().unwrap_or_default();
             if let Some(char) = written.chars().find(|char| LOOKALIKES.contains(char)) {
                 why += &format!(" (replace U+{:04X} by a plain quote or space)", char as u32);
+            } else if written.contains('\u{feff}') {
+                why += " (remove the invisible byte-order mark U+FEFF)";
             } else if why.contains("escape") || why.contains("unicode") {
                 why += " (write a text with backslashes in single quotes)";
             } else if why == "duplicate key" {

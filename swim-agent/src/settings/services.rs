@@ -9,6 +9,8 @@ use std::path::Path;
 use serde_json::{Value, json};
 use swim_catalog::{Check, Service};
 use swim_cli::output::secrets;
+use swim_cluster::internal::home;
+use swim_handlers::script;
 
 use crate::settings::document::Entry;
 use crate::settings::kind::Syntax;
@@ -25,8 +27,11 @@ pub(crate) fn read(input: &Input<'_>, report: &mut Report) -> Vec<Service> {
         let (entries, errors_before) = (table.entries(report), report.error_count());
         let find = |key| entries.iter().find(|entry| entry.key == key);
         let pairs = find("metadata").map(|it| metadata::texts(it, input.table, names_file, report));
-        if let Some(checks) = find("checks") {
-            report_settings_in_headers(checks, input, report);
+        let checks = find("checks").and_then(Entry::elements).unwrap_or_default();
+        for check in checks.iter().filter(|it| it.value().is_table()) {
+            let entries = check.entries(report);
+            report_settings_in_headers(&entries, input, report);
+            warn_of_mistakes(&entries, report);
         }
         let validate = |it: Service| it.validate().map(|()| it).map_err(|error| error.to_string());
         match table.deserialize().and_then(validate) {
@@ -60,15 +65,30 @@ fn names_file(about: &About, value: &str) -> bool {
 }
 
 /// Reports settings below `[services.checks.headers]`, which would be sent and have no effect.
-fn report_settings_in_headers(checks: &Entry<'_>, input: &Input<'_>, report: &mut Report) {
-    for check in checks.elements().unwrap_or_default().iter().filter(|it| it.value().is_table()) {
-        let entries = check.entries(report);
-        let headers = entries.iter().find(|it| it.key == "headers" && it.has_header());
-        for header in headers.map(|it| it.entries(report)).unwrap_or_default() {
-            if let Some(hint) = hints::misplaced(header.key, input.table) {
-                let why = format!("{hint}, or write the headers in braces");
-                report.error(header.place().without_value(), why);
+fn report_settings_in_headers(check: &[Entry<'_>], input: &Input<'_>, report: &mut Report) {
+    let headers = check.iter().find(|it| it.key == "headers" && it.has_header());
+    for header in headers.map(|it| it.entries(report)).unwrap_or_default() {
+        if let Some(hint) = hints::misplaced(header.key, input.table) {
+            let why = format!("{hint}, or write the headers in braces");
+            report.error(header.place().without_value(), why);
+        }
+    }
+}
+
+/// Warns of the keys of a check that have no effect, or name a file that cannot be used yet.
+fn warn_of_mistakes(check: &[Entry<'_>], report: &mut Report) {
+    let is_ttl = check.iter().any(|entry| entry.key == "ttl");
+    for entry in check {
+        let warning = match (entry.key, entry.value().as_str()) {
+            ("interval" | "timeout", _) if is_ttl => Some("a TTL check ignores this".to_owned()),
+            ("command", Some(command)) => script::command_warning(command),
+            ("tls_ca_file", Some(path)) if !home::expand(path).is_ok_and(|it| it.is_file()) => {
+                Some("there is no such file".to_owned())
             }
+            _ => None,
+        };
+        if let Some(warning) = warning {
+            report.warn(entry.place().without_value(), warning);
         }
     }
 }

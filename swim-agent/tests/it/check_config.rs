@@ -469,3 +469,23 @@ fn completions_exist_for_every_shell() {
     let output = swim(&["completions", "bash"]).stdout(full).output().unwrap();
     assert_fails(&output, 1, "standard output");
 }
+
+#[cfg(unix)]
+#[test]
+fn likely_mistakes_in_checks_get_warnings() {
+    for (check, warning) in [
+        ("command = '/no/such/script'", "command: there is no file /no/such/script"),
+        ("http = 'https://localhost'\ntls_ca_file = '/no/such.pem'", "there is no such file"),
+        ("ttl = '1m'\ninterval = '1s'", "interval: a TTL check ignores this"),
+    ] {
+        let text = format!("[[services]]\nname = 'web'\n[[services.checks]]\n{check}\n");
+        let output = run(&["check-config", &file("check-mistakes.toml", &text)]);
+        assert!(output.status.success() && stderr(&output).contains(warning), "{output:?}");
+    }
+}
+
+#[test]
+fn byte_order_mark_between_fragments_is_named() {
+    let path = file("fragments.toml", "name = 'a'\n\u{feff}[metadata]\n");
+    assert_fails(&run(&["check-config", &path]), 2, "U+FEFF");
+}

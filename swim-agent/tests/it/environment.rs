@@ -120,3 +120,10 @@ fn tilde_is_the_home_directory() {
     assert_eq!(agent.json(&["info"])["sealing"], "require");
     assert!(home.join("data").is_dir());
 }
+
+#[test]
+fn flag_of_a_subcommand_overrides_an_invalid_variable() {
+    let address = format!("--http-addr=127.0.0.1:{}", free_port());
+    let output = run_with(&[("SWIM_HTTP_ADDR", "none")], &["members", "list", &address]);
+    assert_fails(&output, 3, "127.0.0.1");
+}

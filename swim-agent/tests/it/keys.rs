@@ -97,7 +97,11 @@ fn failed_member_blocks_rotation_and_rejoins_by_file() {
     assert_fails(&output, 1, &format!("key {id} is installed on only 2 of 3 members"));
     let said = format!("{id} installed [2/3]\nnot confirmed by c: dead\n");
     assert_eq!(stdout(&output), said);
-    assert_fails(&a.run(&["keys", "use", &id]), 1, "c (dead)");
+    assert_fails(
+        &a.run(&["keys", "use", &id]),
+        1,
+        "c (dead) (--force does it anyway): `swim force-leave",
+    );
     let said = a.ok(&["keys", "use", &id, "--force"]);
     assert_eq!(said, format!("{id} in use [2/3]\nnot confirmed by c: dead\n"));
     assert_fails(&b.run(&["keys", "remove", &old]), 1, "c (dead)");

@@ -3,7 +3,7 @@
 
 use serde_json::{Value, json};
 
-use crate::common::{Agent, Process, assert_fails, until};
+use crate::common::{Agent, Process, assert_fails, file, stderr, until};
 use crate::http::{read, stream};
 
 /// Returns the rows of `swim services`, with single spaces.
@@ -124,4 +124,15 @@ fn maintenance_of_a_host_covers_all_its_services() {
     b.ok(&["maintenance", "off"]);
     until_rows(&a, &["db db b 127.0.0.1:1 maintenance backup", "web web b 127.0.0.1:2 passing"]);
     assert_eq!(b.json(&["maintenance"]), json!({"on": false, "reason": ""}));
+}
+
+#[test]
+fn commands_show_what_the_next_one_needs() {
+    let (agent, id) = (Agent::start("a", &[]), "payment-gateway-service-production-eu-west-8080");
+    let header = format!("--check-header=@{}", file("bom-headers", "\u{feff}X-Key: 1\r\n"));
+    agent.ok(&["service", "add", "pay", "--id", id, "--check-http=http://127.0.0.1:1", &header]);
+    until("the whole ID is listed", || agent.ok(&["services"]).contains(id));
+    agent.ok(&["maintenance", "on"]);
+    let output = agent.run(&["service", "maintenance", id, "off"]);
+    assert!(stderr(&output).contains("`swim maintenance off`"), "{output:?}");
 }

@@ -1,9 +1,11 @@
 //! Parses addresses of the command line.
 
+use std::net::{IpAddr, SocketAddr};
+
 use swim_admin::address::{HTTP_PORT, HttpAddr, UNIX_PREFIX};
 use swim_cluster::swim_core::MemberId;
 
-/// Checks the address of an HTTP API: `HOST:PORT`, `http://HOST:PORT` or `unix:/PATH`.
+/// Checks the address of an HTTP API: `IP`, `HOST:PORT`, `http://HOST:PORT` or `unix:/PATH`.
 pub(crate) fn admin(text: &str) -> Result<String, String> {
     if text == "none" {
         return Err("the agent has no HTTP API (its http_addr is none)".to_owned());
@@ -15,6 +17,9 @@ pub(crate) fn admin(text: &str) -> Result<String, String> {
         return Err(
             "commands do not speak TLS: use the agent's own address, or a tunnel".to_owned()
         );
+    }
+    if let Ok(ip) = text.trim_matches(['[', ']']).parse::<IpAddr>() {
+        return Ok(SocketAddr::new(ip, HTTP_PORT).to_string());
     }
     let text = text.strip_prefix("http://").unwrap_or(text).trim_end_matches('/');
     let (host, port) = text.rsplit_once(':').unwrap_or_default();
@@ -40,7 +45,12 @@ mod tests {
 
     #[test]
     fn address_has_a_port_or_is_a_socket() {
-        for (text, expected) in [("http://node-1:80/", "node-1:80"), ("[::1]:80", "[::1]:80")] {
+        for (text, expected) in [
+            ("http://node-1:80/", "node-1:80"),
+            ("[::1]:80", "[::1]:80"),
+            ("10.0.0.1", "10.0.0.1:7373"),
+            ("[::1]", "[::1]:7373"),
+        ] {
             assert_eq!(admin(text).unwrap(), expected);
         }
         for wrong in

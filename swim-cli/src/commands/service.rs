@@ -5,9 +5,11 @@ use std::path::{self, PathBuf};
 use std::time::Duration;
 
 use clap::{ArgGroup, Subcommand};
+use swim_admin::routes::info::InfoBody;
 use swim_admin::routes::services::{IdBody, MaintenanceRequest, ReportRequest};
 use swim_catalog::{Check, Service, Status};
 use swim_cluster::internal::{duration, file, home};
+use swim_cluster::utf8_text;
 
 use crate::client::Client;
 use crate::commands::maintenance::{Switch, warn_if_not_stored};
@@ -192,7 +194,7 @@ fn headers(arguments: &[String]) -> Result<BTreeMap<String, String>, String> {
             Some(path) => {
                 let text = file::read(&home::expand(path)?, 1)
                     .map_err(|error| format!("{}: {error}", output::printable(path)))?;
-                let text = String::from_utf8(text).map_err(|_| "expected a file of text")?;
+                let text = utf8_text(&text).map_err(|error| error.to_string())?;
                 text.lines().filter(|line| !line.trim().is_empty()).map(str::to_owned).collect()
             }
             None => vec![argument.clone()],
@@ -234,5 +236,11 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
     let answer = answer?;
     answer.print(text)?;
     warn_if_not_stored(answer.parse::<IdBody>()?.not_stored);
+    if matches!(args.command, ServiceCommand::Maintenance { switch: Switch::Off, .. })
+        && let Ok(info) = client.get("/v1/info", &[]).and_then(|it| it.parse::<InfoBody>())
+        && info.maintenance.is_some()
+    {
+        output::failure::print_stderr("the host stays in maintenance until `swim maintenance off`");
+    }
     Ok(())
 }

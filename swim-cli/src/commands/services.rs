@@ -101,6 +101,6 @@ fn to_text(body: &ServicesBody) -> String {
 
 fn row(instance: InstanceText) -> [String; 7] {
     let InstanceText { service, id, member, address, status, tags, reason } = instance;
-    let (id, member) = (output::shortened(&id), output::shortened(&member));
-    [service, id, member, address, status, tags, shortened_reason(&reason)]
+    // Commands need the whole ID.
+    [service, id, output::shortened(&member), address, status, tags, shortened_reason(&reason)]
 }

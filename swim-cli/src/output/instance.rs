@@ -116,8 +116,10 @@ fn reason(InstanceBody { instance, checks, avoided }: &InstanceBody) -> String {
     // Only the agent that runs a check has its whole output.
     let has_failed = matches!(instance.status, Status::Critical | Status::Warning);
     match checks.iter().find(|check| has_failed && check.status == instance.status) {
-        Some(check) => format!("{}: {}", check.kind, check.output),
-        None => instance.reason.clone().unwrap_or_default(),
+        Some(check) if !check.output.is_empty() => {
+            format!("{}: {}", check.name.as_ref().unwrap_or(&check.kind), check.output)
+        }
+        _ => instance.reason.clone().unwrap_or_default(),
     }
 }
 
@@ -166,6 +168,13 @@ mod tests {
     fn avoided_instance_shows_its_reason() {
         let InstanceText { status, reason, .. } = text(json!({"avoided": "lossy"}));
         assert_eq!([status, reason], ["passing", "avoided: its host loses many packets"]);
+    }
+
+    #[test]
+    fn check_without_output_shows_the_published_reason() {
+        let checks = json!([{"kind": "ttl", "status": "warning", "output": ""}]);
+        let fields = json!({"status": "warning", "reason": "ttl: warning", "checks": checks});
+        assert_eq!(text(fields).reason, "ttl: warning");
     }
 
     #[test]

@@ -11,7 +11,12 @@ use crate::output::{self, printable};
 use crate::top::draw::theme::{Theme, bold};
 use crate::top::state::TopState;
 
-pub(super) fn header_lines(state: &TopState, theme: &Theme, now: Instant) -> Vec<Line<'static>> {
+pub(super) fn header_lines(
+    state: &TopState,
+    theme: &Theme,
+    width: usize,
+    now: Instant,
+) -> Vec<Line<'static>> {
     let mut lines = Vec::new();
     if let Some((since, why)) = &state.outage {
         // This replaces the headline: without an answer, the state of the cluster is unknown.
@@ -23,7 +28,7 @@ pub(super) fn header_lines(state: &TopState, theme: &Theme, now: Instant) -> Vec
     }
     let Some(info) = state.info() else { return lines };
     if state.outage.is_none() {
-        lines.push(headline(info, theme));
+        lines.extend(headlines(info, theme, width));
     }
     // `unreached` is more complete than the reason in `unready`.
     if let Some(why) = info.unreached.as_ref().or(info.unready.as_ref()) {
@@ -35,26 +40,31 @@ pub(super) fn header_lines(state: &TopState, theme: &Theme, now: Instant) -> Vec
     lines
 }
 
-/// Formats the problems of the cluster, or that it has none.
-fn headline(info: &InfoBody, theme: &Theme) -> Line<'static> {
+/// Formats the problems of the cluster, or that it has none. A problem that does not fit starts a
+/// new line.
+fn headlines(info: &InfoBody, theme: &Theme, width: usize) -> Vec<Line<'static>> {
     let problems = trouble::problems(info);
     if problems.is_empty() {
         let text = match info.members.alive {
             1 => "OK: this agent is the only live member".to_owned(),
             alive => format!("OK: all {alive} members alive"),
         };
-        return Line::styled(text, theme.style("alive").add_modifier(Modifier::BOLD));
+        return vec![Line::styled(text, theme.style("alive").add_modifier(Modifier::BOLD))];
     }
-    let mut spans = Vec::new();
+    let mut lines: Vec<Line<'_>> = Vec::new();
     for problem in problems {
         let style = match problem.severity {
             Severity::Failure => theme.error_style(),
             Severity::Warning => theme.style("suspect").add_modifier(Modifier::BOLD),
         };
-        let separator = if spans.is_empty() { "TROUBLE: " } else { ", " };
-        spans.push(Span::styled(format!("{separator}{}", problem.text), style));
+        let span = |separator| Span::styled(format!("{separator}{}", problem.text), style);
+        match lines.last_mut() {
+            Some(line) if line.width() + span(", ").width() <= width => line.push_span(span(", ")),
+            Some(_) => lines.push(span("         ").into()),
+            None => lines.push(span("TROUBLE: ").into()),
+        }
     }
-    Line::from(spans)
+    lines
 }
 
 /// Formats the number of members in each state, and the number of services.

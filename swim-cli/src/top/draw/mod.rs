@@ -35,7 +35,7 @@ pub(crate) fn draw_screen(
     theme: &Theme,
     now: Instant,
 ) {
-    let header = header_lines(state, theme, now);
+    let header = header_lines(state, theme, frame.area().width.into(), now);
     let events_height = match state.pane {
         Pane::Members if frame.area().height >= MIN_HEIGHT_FOR_EVENTS => EVENTS_HEIGHT,
         _ => 0,

@@ -309,3 +309,9 @@ fn ten_thousand_instances_scroll_filter_and_open() {
     // Esc returns to the services, clears the filter, returns to the members, and quits.
     assert_eq!([(); 4].map(|()| state.on_action(Action::Back)), [true, true, true, false]);
 }
+
+#[test]
+fn narrow_screen_shows_every_problem() {
+    let shown = screen(&mut four_members(), (30, 20));
+    assert_eq!(shown[..2], ["TROUBLE: 1 member dead", "         1 member suspect"]);
+}
