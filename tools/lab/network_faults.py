@@ -72,6 +72,13 @@ def rejecting(
     return firewall(host, [rules[it] for it in protocols])
 
 
+def tunnel(host: Host, port: int = 7946) -> AbstractContextManager[str]:
+    """Drops a port's packets above 1,280 bytes without notice. All hosts need it."""
+    # The kernel would otherwise pass many segments as one packet.
+    host.run("ip link set eth0 gso_max_segs 1")
+    return firewall(host, [f"th {it} {port} meta length > 1280 drop" for it in ("sport", "dport")])
+
+
 @contextlib.contextmanager
 def slow_link(host: Host, kbit: int) -> Iterator[None]:
     """Limits each direction, with a queue of 400 ms. A host can have one such limit at a time."""

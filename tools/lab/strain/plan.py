@@ -112,12 +112,15 @@ class Plan:
     instances: list[Instance] = field(default_factory=list)
     faults: list[Fault] = field(default_factory=list)
     commands: list[Command] = field(default_factory=list)
+    # Whether the network silently drops packets above the least MTU that swim needs.
+    has_tunnel: bool = False
 
     def __str__(self) -> str:
         return (
             f"{len(self.agents)} agents, {self.transport}, tolerate_pause {self.tolerate_pause} s, "
             f"{len(self.instances)} instances ({len(self.instances_of('web'))} of web), "
             f"{sum(self.key_bytes.values()) // 1000} kB of keys, {len(self.faults)} faults"
+            f"{', MTU 1,280' if self.has_tunnel else ''}"
         )
 
     def instances_of(self, service: str) -> list[Instance]:

@@ -6,6 +6,7 @@ and prints the whole history. Without FOLDER, its files are in memory and vanish
 
 from __future__ import annotations
 
+import contextlib
 import datetime
 import os
 import re
@@ -14,7 +15,7 @@ import sys
 import time
 from pathlib import Path
 
-from lab import LOOPBACK, Agent, Lab, Network, sandbox, seconds_until
+from lab import LOOPBACK, Agent, Lab, Network, network_faults, sandbox, seconds_until
 from lab.strain import applications, clients, commands, resolver, views
 from lab.strain.checker import recovery
 from lab.strain.checker.facts import SETTLE, SPREAD
@@ -165,7 +166,10 @@ def main() -> None:
     with Lab(program, kept[0] if kept else Path("/dev/shm")) as lab:
         run = Run(lab, plan, old_program)
         try:
-            run.run()
+            with contextlib.ExitStack() as tunnels:
+                for machine in run.machines if plan.has_tunnel else ():
+                    tunnels.enter_context(network_faults.tunnel(machine.host))
+                run.run()
         finally:
             print(run.history().dump(), end="", flush=True)
     # The threads of servers and blocking queries never end, and need no orderly shutdown.

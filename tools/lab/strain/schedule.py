@@ -40,7 +40,11 @@ def draw(seed: int, seconds: int, has_faults: bool = True) -> Plan:
     )
     faults = _faults(rng, plan)
     commands = _commands(rng, plan, faults)
-    return dataclasses.replace(plan, faults=faults if has_faults else [], commands=commands)
+    if not has_faults:
+        return dataclasses.replace(plan, commands=commands)
+    # The streams of 0.3.0 do not pass a tunnel.
+    has_tunnel = rng.random() < 0.25 and all(it.kind != "upgrade" for it in faults)
+    return dataclasses.replace(plan, faults=faults, commands=commands, has_tunnel=has_tunnel)
 
 
 def _size(rng: random.Random, least: int, most: int) -> int:
