@@ -166,9 +166,9 @@ pub use memory::stream::MemoryStream;
 pub use memory::{MemoryTransport, Network};
 #[doc(hidden)]
 pub use net::canonical;
-#[doc(hidden)]
-pub use net::explain_connect_error;
 pub use net::{NetStats, NetTransport};
+#[doc(hidden)]
+pub use net::{explain_connect_error, refuse_self_connection};
 pub use shortage::Shortage;
 #[doc(hidden)]
 pub use shortage::is_shortage;

@@ -5,7 +5,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use swim_cluster::swim_transport::explain_connect_error;
+use swim_cluster::swim_transport::{explain_connect_error, refuse_self_connection};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
@@ -16,7 +16,8 @@ const FIRST_TRY: Duration = Duration::from_millis(250);
 
 /// Connects to the first address that accepts. A silent one is tried again after the others.
 pub(super) async fn connect(addresses: &[SocketAddr]) -> Result<TcpStream, Failure> {
-    connect_by(addresses, TcpStream::connect).await
+    connect_by(addresses, |to| async move { refuse_self_connection(TcpStream::connect(to).await?) })
+        .await
 }
 
 async fn connect_by<S, F: Future<Output = io::Result<S>>>(
@@ -66,6 +67,16 @@ mod tests {
             }
         };
         timeout(Duration::from_secs(5), connect_by(&addresses, open)).await.unwrap()
+    }
+
+    #[tokio::test]
+    #[cfg(target_os = "linux")]
+    async fn connection_to_itself_is_refused() {
+        let socket = tokio::net::TcpSocket::new_v4().unwrap();
+        socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        let own = socket.local_addr().unwrap();
+        let error = refuse_self_connection(socket.connect(own).await.unwrap()).unwrap_err();
+        assert_eq!(error.kind(), io::ErrorKind::ConnectionRefused);
     }
 
     #[tokio::test(start_paused = true)]

@@ -4,7 +4,7 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use socket2::{Domain, Socket, Type};
+use socket2::{Domain, SockRef, Socket, Type};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 
 use super::dual_stack::{canonical, enable_dual_stack};
@@ -59,6 +59,7 @@ impl Tcp {
             .socket_towards(to)?
             .connect(to)
             .await
+            .and_then(refuse_self_connection)
             .map_err(|it| explain_connect_error(it, to))?;
         without_delay(&stream);
         counters.connected();
@@ -106,6 +107,17 @@ impl Tcp {
             }
         }
     }
+}
+
+/// Fails if a stream is connected to itself. That happens when nothing listens on a local port, and
+/// the system selects the same port as the source.
+pub fn refuse_self_connection(stream: TcpStream) -> io::Result<TcpStream> {
+    if matches!((stream.local_addr(), stream.peer_addr()), (Ok(from), Ok(to)) if from == to) {
+        // TIME_WAIT would keep the owner of the port from binding it.
+        let _ = SockRef::from(&stream).set_linger(Some(Duration::ZERO));
+        return Err(io::ErrorKind::ConnectionRefused.into());
+    }
+    Ok(stream)
 }
 
 /// Marks an error of `connect` that means that no port is free. The system has the same error for a
