@@ -35,12 +35,21 @@ struct Health {
     last_run: LastRun,
     /// The start of the time that counts for `remove_after`.
     critical_since: Instant,
+    /// The report from which a TTL check continues after a restart.
+    report: Option<Report>,
 }
 
 impl Health {
     fn new(verdict: Verdict, time_left: Duration, is_borrowed: bool) -> Self {
         let (now, last_run) = (Instant::now(), LastRun::default());
-        Self { verdict, deadline: now + time_left, is_borrowed, last_run, critical_since: now }
+        Self {
+            verdict,
+            deadline: now + time_left,
+            is_borrowed,
+            last_run,
+            critical_since: now,
+            report: None,
+        }
     }
 }
 
@@ -57,7 +66,8 @@ impl Monitor {
         // The initial status must not bring back a service that has stopped reporting.
         let initial = check.initial_status.filter(|_| report.is_none());
         verdict.status = initial.unwrap_or(verdict.status);
-        Self::with_health(check, Health::new(verdict, time_left, initial.is_some()))
+        let health = Health::new(verdict, time_left, initial.is_some());
+        Self::with_health(check, Health { report: report.cloned(), ..health })
     }
 
     fn with_health(check: &Check, health: Health) -> Arc<Self> {
@@ -156,20 +166,42 @@ impl Monitor {
 
     /// Lets the time for `remove_after` begin anew.
     pub(crate) fn postpone_removal(&self) {
-        lock(&self.health).critical_since = Instant::now();
+        let mut health = lock(&self.health);
+        health.critical_since = health.critical_since.max(Instant::now());
+    }
+
+    pub(crate) fn last_report(&self) -> Option<Report> {
+        lock(&self.health).report.clone()
+    }
+
+    /// Counts a report to a TTL check, and returns it with the status after the thresholds.
+    pub(crate) fn report(&self, status: Status, output: &str) -> Report {
+        self.record(status, output);
+        let mut health = lock(&self.health);
+        let report = Report::new(health.verdict.status, health.verdict.output.clone());
+        health.report.insert(report).clone()
     }
 
     /// Counts a result. For a TTL check, the time begins anew.
-    pub(crate) fn record(&self, status: Status, output: &str) {
+    fn record(&self, status: Status, output: &str) {
         let mut health = lock(&self.health);
         if health.verdict.status != Status::Critical {
             health.critical_since = Instant::now();
+        } else if status.is_healthy() {
+            // The service is recovering, so the time begins only when its next result is due.
+            let pause =
+                self.check.ttl.unwrap_or_else(|| self.check.interval() + self.check.timeout());
+            health.critical_since = Instant::now() + pause;
         }
         if std::mem::take(&mut health.is_borrowed) && !status.is_healthy() {
             health.verdict = Verdict::default();
         }
         health.deadline = Instant::now() + self.check.ttl.unwrap_or_default();
         let has_changed = health.verdict.record(&self.check, status, output);
+        if self.check.ttl.is_some() && health.report.is_none() && !status.is_healthy() {
+            // Otherwise a restart would give the check its initial status again.
+            health.report = Some(Report::new(status, health.verdict.output.clone()));
+        }
         let output = has_changed.then(|| health.verdict.output.clone());
         drop(health);
         if let (Some(output), Some((_, listener))) = (output, self.running.get()) {

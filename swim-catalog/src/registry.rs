@@ -18,7 +18,7 @@ use crate::publisher::{Publication, Publisher, Update};
 use crate::record::Reason;
 use crate::service::Service;
 use crate::status::Status;
-use crate::storage::Reports;
+use crate::storage::{Report, Reports};
 
 /// A new output without a new status is published only this often, because some outputs differ in
 /// each run.
@@ -138,7 +138,15 @@ impl Running {
         self.monitors.iter().enumerate().map(describe).collect()
     }
 
+    /// Returns the last report to each TTL check, by the key under which it is stored.
+    fn reports(&self) -> BTreeMap<String, Option<Report>> {
+        report_keys(&self.service).map(|(at, key)| (key, self.monitors[at].last_report())).collect()
+    }
+
     fn removal_time(&self) -> Option<Instant> {
+        if self.maintenance.is_some() {
+            return None;
+        }
         self.monitors.iter().filter_map(|monitor| monitor.removal_time()).min()
     }
 }
@@ -192,11 +200,7 @@ impl Registry {
             let (id, old) = (&wanted.id, running.remove(&wanted.id));
             // Planned again, because results may have arrived since the batch was made.
             let new = self.plan(wanted, old.as_ref());
-            for (_, key) in old.iter().flat_map(|old| report_keys(&old.service)) {
-                if !new.iter().flat_map(|new| report_keys(&new.service)).any(|it| it.1 == key) {
-                    self.reports.remove(&key);
-                }
-            }
+            self.store_reports(old.as_ref(), new.as_ref());
             if let Some(new) = new {
                 for monitor in &new.monitors {
                     // A program that restarts and registers again gets the whole time to recover.
@@ -207,6 +211,22 @@ impl Registry {
             }
         }
         Ok(())
+    }
+
+    /// Stores the reports of a service. An edit may have moved its checks to other keys.
+    fn store_reports(&self, old: Option<&Running>, new: Option<&Running>) {
+        let [old, new] = [old, new].map(|it| it.map(Running::reports).unwrap_or_default());
+        for (key, former) in old {
+            // A key that never had a report may have one in a file that is not read yet.
+            if new.get(&key).is_none_or(|report| report.is_none() && former.is_some()) {
+                self.reports.remove(&key);
+            }
+        }
+        for (key, report) in new {
+            if let Some(report) = report {
+                self.reports.record(&key, report);
+            }
+        }
     }
 
     fn planned_updates(&self, changes: &[Wanted]) -> Vec<Update> {
@@ -273,12 +293,23 @@ impl Registry {
     /// Starts or ends the maintenance of all present and future services.
     pub(crate) async fn set_host_maintenance(&self, reason: Option<String>) -> Result<(), KvError> {
         let mut publisher = self.publisher.lock().await;
+        if self.host_maintenance().is_some() {
+            lock(&self.running)
+                .values()
+                .flat_map(|it| &it.monitors)
+                .for_each(|it| it.postpone_removal());
+        }
         let former = std::mem::replace(&mut *lock(&self.host_maintenance), reason.clone());
         let updates = self.updates(None);
         if former == reason || updates.is_empty() {
             return Ok(());
         }
-        publisher.write(&updates).await.inspect_err(|_| *lock(&self.host_maintenance) = former)
+        let written = publisher.write(&updates).await;
+        if written.is_err() {
+            *lock(&self.host_maintenance) = former;
+        }
+        self.outdated.removals.notify_one();
+        written
     }
 
     /// Publishes each change of a status, and now and then the changed reasons. Never returns.
@@ -288,6 +319,10 @@ impl Registry {
             let _ = timeout_at(next_refresh, self.outdated.added.notified()).await;
             let mut publisher = self.publisher.lock().await;
             let mut ids = Some(std::mem::take(&mut *lock(&self.outdated.ids)));
+            // A TTL may have expired.
+            for id in ids.iter().flatten() {
+                self.store_reports(None, lock(&self.running).get(id));
+            }
             if Instant::now() >= next_refresh {
                 // A key that keeps its value causes no traffic.
                 (ids, next_refresh) = (None, Instant::now() + REASON_INTERVAL);
@@ -303,6 +338,9 @@ impl Registry {
 
     /// Returns true if a check of the service has been critical for its `remove_after`.
     pub(crate) fn is_due_for_removal(&self, id: &str) -> bool {
+        if self.host_maintenance().is_some() {
+            return false;
+        }
         let time = lock(&self.running).get(id).and_then(Running::removal_time);
         time.is_some_and(|time| time <= Instant::now())
     }
@@ -312,7 +350,7 @@ impl Registry {
         loop {
             let first = lock(&self.running).values().filter_map(Running::removal_time).min();
             let changed = self.outdated.removals.notified();
-            let Some(first) = first else {
+            let Some(first) = first.filter(|_| self.host_maintenance().is_none()) else {
                 changed.await;
                 continue;
             };
@@ -391,9 +429,7 @@ impl Registry {
     ) -> usize {
         let mut count = 0;
         for (at, key) in report_keys(&running.service).filter(|(at, _)| is_selected(*at)) {
-            running.monitors[at].record(status, output);
-            let verdict = running.monitors[at].verdict();
-            self.reports.record(&key, verdict.status, verdict.output);
+            self.reports.record(&key, running.monitors[at].report(status, output));
             count += 1;
         }
         count

@@ -34,9 +34,11 @@ const PAUSE_PER_BYTE: Duration = Duration::from_micros(10);
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// The longest TTL.
 const MAX_AGE: Duration = Duration::from_secs(86_400);
+/// Number of older reports that are kept. They show that a check must not get its initial status.
+const MAX_EXPIRED: usize = 8_192;
 
 /// The last report to a TTL check.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Report {
     /// Begins with the ID of the service.
     id: String,
@@ -49,6 +51,10 @@ pub(crate) struct Report {
 }
 
 impl Report {
+    pub(crate) fn new(status: Status, output: String) -> Self {
+        Self { id: String::new(), at: now(), status, output }
+    }
+
     pub(crate) fn age(&self) -> Duration {
         Duration::from_millis(now().saturating_sub(self.at))
     }
@@ -110,12 +116,15 @@ impl Reports {
         lock(&self.pending).latest.get(id).filter(|it| it.status != Status::Starting).cloned()
     }
 
-    pub(crate) fn record(&self, id: &str, status: Status, output: String) {
+    pub(crate) fn record(&self, id: &str, report: Report) {
         if self.log.is_none() {
             return;
         }
         let mut pending = lock(&self.pending);
-        let report = Report { id: id.to_owned(), at: now(), status, output };
+        let (status, report) = (report.status, Report { id: id.to_owned(), ..report });
+        if pending.latest.get(id) == Some(&report) {
+            return;
+        }
         let before = pending.latest.insert(id.to_owned(), report).map(|it| it.status);
         pending.unwritten.insert(id.to_owned());
         if before != Some(status) {
@@ -129,7 +138,7 @@ impl Reports {
 
     /// Removes the report of a check, so that a later one with its ID does not inherit it.
     pub(crate) fn remove(&self, id: &str) {
-        self.record(id, Status::Starting, String::new());
+        self.record(id, Report::new(Status::Starting, String::new()));
     }
 
     /// Reads the file. Reports that have arrived since the start override it.
@@ -250,7 +259,7 @@ fn lines(values: &[impl Serialize]) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// Returns the reports that may still be valid. A damaged line costs only itself.
+/// Returns the last report of each check. A damaged line costs only itself.
 fn read(path: &Path, own: &Header) -> io::Result<BTreeMap<String, Report>> {
     let (bytes, mut reports) = (file::read(path, MAX_MEBIBYTES)?, BTreeMap::new());
     for line in bytes.split(|byte| *byte == b'\n') {
@@ -263,6 +272,11 @@ fn read(path: &Path, own: &Header) -> io::Result<BTreeMap<String, Report>> {
             return Err(io::Error::other("an older release has run since, and stored no reports"));
         }
     }
-    reports.retain(|_, report| report.age() < MAX_AGE);
+    let expired = reports.values().filter(|it| it.age() >= MAX_AGE);
+    let mut expired = Vec::from_iter(expired.map(|it| (it.age(), it.id.clone())));
+    expired.sort_unstable();
+    for (_, id) in expired.iter().skip(MAX_EXPIRED) {
+        reports.remove(id);
+    }
     Ok(reports)
 }

@@ -46,3 +46,30 @@ async fn configured_service_returns_with_a_reload() {
     catalog.configure(vec![web()]).await.unwrap();
     assert!(exists_after(&catalog, 1).await);
 }
+
+#[tokio::test(start_paused = true)]
+async fn recovering_service_is_not_removed() {
+    let (catalog, mut web) = (alone().await, web());
+    web.checks[0].successes = Some(5);
+    catalog.register(web).await.unwrap();
+    assert!(exists_after(&catalog, 65).await);
+    catalog.report("web", Ok(String::new())).unwrap();
+    assert!(exists_after(&catalog, 69).await);
+    assert!(!exists_after(&catalog, 2).await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn maintenance_suspends_the_removal() {
+    for is_of_host in [false, true] {
+        let catalog = alone().await;
+        catalog.register(web()).await.unwrap();
+        for (is_on, seconds) in [(true, 200), (false, 59)] {
+            match is_of_host {
+                true => catalog.set_host_maintenance(is_on.then_some("")).await.unwrap(),
+                false => catalog.set_maintenance("web", is_on).await.unwrap(),
+            }
+            assert!(exists_after(&catalog, seconds).await);
+        }
+        assert!(!exists_after(&catalog, 2).await);
+    }
+}

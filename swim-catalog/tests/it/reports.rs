@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use serde_json::json;
-use swim_catalog::{Catalog, Check, Service};
+use swim_catalog::{Catalog, Check, Service, Status};
 use tokio::time::sleep;
 
 use crate::storage::{directory, shown, start};
@@ -98,4 +98,44 @@ async fn frequent_renewals_are_merged() {
         sleep(SECOND / 1_000).await;
     }
     assert!(fs::metadata(directory.join("reports.jsonl")).unwrap().len() < 100_000);
+}
+
+#[tokio::test(start_paused = true)]
+async fn stored_report_follows_its_edited_check() {
+    let [a, b] = [60, 90].map(|seconds| Check::ttl(seconds * SECOND));
+    let mut named = b.clone();
+    named.id = Some("b".to_owned());
+    let web = |checks: &[&Check]| {
+        let mut web = Service::new("web", 1);
+        web.checks.extend(checks.iter().copied().cloned());
+        vec![web]
+    };
+    for (edited, outputs) in [(&[&a, &named][..], "ab"), (&[&b, &a], "ba"), (&[&b], "b")] {
+        let directory = directory(&format!("edited-{outputs}"));
+        let first = start(&directory).await;
+        first.configure(web(&[&a, &b])).await.unwrap();
+        first.report_to_check("service:web:1", Status::Critical, "a").unwrap();
+        first.report_to_check("service:web:2", Status::Passing, "b").unwrap();
+        first.configure(web(edited)).await.unwrap();
+        first.save().await.unwrap();
+        drop(first);
+        let next = start(&directory).await;
+        next.configure(web(edited)).await.unwrap();
+        assert_eq!(String::from_iter(next.checks("web").into_iter().map(|it| it.output)), outputs);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn initial_status_revives_no_expired_check() {
+    let (directory, mut workers) = (directory("initial"), vec![worker("old"), worker("silent")]);
+    workers.iter_mut().for_each(|it| it.checks[0].initial_status = Some(Status::Passing));
+    let old = json!({"id": "old", "at": 1, "status": "passing"});
+    fs::write(directory.join("reports.jsonl"), old.to_string()).unwrap();
+    for expected in [[false, true], [false, false]] {
+        let catalog = start(&directory).await;
+        catalog.configure(workers.clone()).await.unwrap();
+        assert_eq!(["old", "silent"].map(|id| catalog.checks(id)[0].status.is_healthy()), expected);
+        sleep(61 * SECOND).await;
+        catalog.save().await.unwrap();
+    }
 }

@@ -25,6 +25,16 @@ const OVERDUE_TIME: Duration = Duration::from_millis(250);
 const MAX_TIMER_DELAY: Duration = Duration::from_millis(250);
 const NO_SLOT: &str = "too many checks run at once for the limit of open files";
 
+impl Check {
+    pub(crate) fn interval(&self) -> Duration {
+        self.interval.unwrap_or(DEFAULT_INTERVAL)
+    }
+
+    pub(crate) fn timeout(&self) -> Duration {
+        self.timeout.unwrap_or(self.interval().min(DEFAULT_TIMEOUT))
+    }
+}
+
 /// The work of a check.
 pub(super) trait Run {
     /// Does the part of a run that needs no descriptor of the slots.
@@ -78,7 +88,7 @@ impl<R: Run> Schedule<R> {
 
     /// Waits for the next result.
     pub(super) async fn next(&mut self, check: &Check) -> Outcome {
-        let interval = check.interval.unwrap_or(DEFAULT_INTERVAL);
+        let interval = check.interval();
         loop {
             // A timer would wait for its next tick.
             if self.next_start > Instant::now() {
@@ -117,7 +127,7 @@ impl<R: Run> Schedule<R> {
         interval: Duration,
         due: Instant,
     ) -> Result<String, Failure> {
-        let limit = check.timeout.unwrap_or(interval.min(DEFAULT_TIMEOUT));
+        let limit = check.timeout();
         let mut started = Instant::now();
         let result = match timeout(limit, self.runs.prepare(check)).await {
             Err(_) => Err(self.timeout_failure(limit, started.elapsed())),
