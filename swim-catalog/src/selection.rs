@@ -84,6 +84,12 @@ impl Selection {
         family: None,
     };
 
+    /// Selects the healthy instances with this tag, or all of them if it is empty.
+    pub(crate) fn tagged(tag: &str) -> Self {
+        let tags = if tag.is_empty() { Vec::new() } else { vec![tag.to_owned()] };
+        Self { tags, ..Self::HEALTHY }
+    }
+
     pub(crate) fn selects(&self, listing: &Listing) -> bool {
         (listing.is_healthy() || !self.only_healthy)
             && (listing.status != Status::Warning || !self.without_warnings)
@@ -134,10 +140,21 @@ impl Candidates {
         selection: &Selection,
         report: impl FnMut(&Listing, Impairment),
     ) -> Vec<&Listing> {
-        let mut found: Vec<_> = self.listed.iter().filter(|it| selection.selects(it)).collect();
+        self.choose_among(selection, |_| true, report)
+    }
+
+    /// Like [`choose_and_report`](Self::choose_and_report), with a further condition of the client.
+    pub(crate) fn choose_among(
+        &self,
+        selection: &Selection,
+        mut is_usable: impl FnMut(&Listing) -> bool,
+        report: impl FnMut(&Listing, Impairment),
+    ) -> Vec<&Listing> {
+        let mut selects = |it: &&Listing| selection.selects(it) && is_usable(it);
+        let mut found: Vec<_> = self.listed.iter().filter(&mut selects).collect();
         // The healthy instances that remain may all lack a tag, or have the other family.
         if !found.iter().any(|it| it.is_healthy()) {
-            found.extend(self.reserve.iter().filter(|it| selection.selects(it)));
+            found.extend(self.reserve.iter().filter(selects));
         }
         if selection.only_healthy {
             self.prefer_zone(&mut found);

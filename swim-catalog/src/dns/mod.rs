@@ -15,6 +15,7 @@ mod instances;
 mod names;
 mod rate_limit;
 mod reply;
+mod resolver;
 mod responder;
 mod server;
 mod socket;

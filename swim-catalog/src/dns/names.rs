@@ -49,7 +49,7 @@ impl fmt::Display for Domain {
 }
 
 /// The meaning of a name in the zone. All texts are in lower case.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Subject {
     Apex,
     NameServer,

@@ -22,6 +22,8 @@ const OPCODE: u8 = 0x78;
 const AUTHORITATIVE: u8 = 0x04;
 const TRUNCATED: u8 = 0x02;
 const RECURSION_DESIRED: u8 = 0x01;
+/// A flag in the fourth byte.
+const CHECKING_DISABLED: u8 = 0x10;
 
 /// The size of questions that we offer to receive.
 const MAX_QUESTION: u16 = 1_232;
@@ -51,6 +53,8 @@ pub(super) struct Reply {
     limit: usize,
     /// The data of the OPT record, if the client has sent one.
     options: Option<&'static [u8]>,
+    /// The DO bit of the question, which the reply repeats (RFC 3225).
+    pub(super) is_dnssec_ok: bool,
 }
 
 impl Reply {
@@ -58,9 +62,10 @@ impl Reply {
     pub(super) fn new(to: &[u8; HEADER], limit: usize, options: Option<&'static [u8]>) -> Self {
         let mut bytes = Vec::with_capacity(512);
         bytes.extend([to[0], to[1], RESPONSE | to[2] & (OPCODE | RECURSION_DESIRED)]);
+        bytes.push(to[3] & CHECKING_DISABLED);
         bytes.resize(HEADER, 0);
         let limit = limit - options.map_or(0, |options| 1 + RECORD + options.len());
-        Self { bytes, limit, options }
+        Self { bytes, limit, options, is_dnssec_ok: false }
     }
 
     /// Repeats the question. Returns the place at which its name ends.
@@ -121,10 +126,11 @@ impl Reply {
     }
 
     pub(super) fn finish(mut self, code: ResponseCode) -> Vec<u8> {
-        self.bytes[3] = code.low();
+        self.bytes[3] |= code.low();
         if let Some(options) = self.options {
             // RFC 6891, section 6.1.3.
-            let fields = [RecordType::OPT.into(), MAX_QUESTION, u16::from(code.high()) << 8, 0];
+            let flags = u16::from(self.is_dnssec_ok) << 15;
+            let fields = [RecordType::OPT.into(), MAX_QUESTION, u16::from(code.high()) << 8, flags];
             self.write(Section::Additional, &[0], fields, options);
         }
         self.bytes

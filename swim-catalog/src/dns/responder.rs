@@ -1,19 +1,21 @@
 //! Answers one DNS message, without I/O.
 
+use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hash as _};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use hickory_proto::op::{Message, OpCode, ResponseCode};
-use hickory_proto::rr::{DNSClass, Name, RecordType};
+use hickory_proto::rr::{DNSClass, RecordType};
 use rand::{RngExt as _, SeedableRng as _};
 use rand_pcg::Pcg64;
 
 use super::hosts::{Awaited, Hosts};
-use super::instances::{Records, Resolved};
+use super::instances::Records;
 use super::names::{Domain, NAME_SERVER, Subject, is_below};
 use super::reply::{HEADER, QUESTION, RESPONSE, Reply, Section, address_type, pointer};
+use super::resolver::Resolver;
 use crate::catalog::Catalog;
 use crate::checks::Lookups;
 use crate::listing::Listing;
@@ -107,6 +109,7 @@ impl Responder {
         let is_stale = self.catalog.index().is_stale;
         let options = if is_stale && !origin.is_over_rate { STALE } else { &[] };
         let mut reply = Reply::new(header, limit, request.edns.as_ref().map(|_| options));
+        reply.is_dnssec_ok = request.edns.as_ref().is_some_and(|it| it.flags().dnssec_ok);
         let [query] = &request.queries[..] else {
             return Some(reply.finish(ResponseCode::FormErr));
         };
@@ -126,8 +129,15 @@ impl Responder {
                     domain: &self.domain,
                     apex: pointer(name_end - self.domain.encoded_len()),
                     random: &mut self.random,
-                    hosts: &self.hosts,
-                    awaited: &mut self.awaited,
+                    resolver: Resolver {
+                        catalog: &self.catalog,
+                        domain: &self.domain,
+                        hosts: &self.hosts,
+                        awaited: &mut self.awaited,
+                        is_client_local: origin.other_host.is_none(),
+                        chain: vec![subject.clone()],
+                        known: HashMap::new(),
+                    },
                 };
                 answer.fill(subject)
             }
@@ -148,8 +158,7 @@ struct Answer<'a> {
     /// Points to the domain in the question.
     apex: [u8; 2],
     random: &'a mut Pcg64,
-    hosts: &'a Hosts,
-    awaited: &'a mut Awaited,
+    resolver: Resolver<'a>,
 }
 
 impl Answer<'_> {
@@ -237,8 +246,7 @@ impl Answer<'_> {
 
     /// Returns whether the name or one below it exists.
     fn add_service(&mut self, name: &str, tag: &str) -> bool {
-        let tags = if tag.is_empty() { Vec::new() } else { vec![tag.to_owned()] };
-        let selection = Selection { tags, ..Selection::HEALTHY };
+        let selection = Selection::tagged(tag);
         let candidates = self.catalog.index().candidates(name);
         if !candidates.iter().any(|it| selection.selects(it)) {
             // HAProxy takes an empty answer for a fault of the server, and keeps its last one. So
@@ -265,7 +273,7 @@ impl Answer<'_> {
         let is_complete = match self.kind {
             RecordType::SRV => {
                 selection.needs_port = true;
-                let found = self.resolve(candidates.choose(&selection));
+                let found = self.resolver.choose_targets(candidates, &selection);
                 Records { client, random: self.random }.add_targets(self.reply, &found, self.domain)
             }
             _ => self.add_instance_addresses(candidates, selection, &client),
@@ -282,19 +290,19 @@ impl Answer<'_> {
         mut selection: Selection,
         client: &DefaultHasher,
     ) -> bool {
-        let (mut is_complete, mut has_host_names) = (true, false);
+        let mut is_complete = true;
         for (kind, family) in [(RecordType::A, Family::V4), (RecordType::AAAA, Family::V6)] {
             if self.is_for(kind) {
                 selection.family = Some(family);
-                let found = self.resolve(candidates.choose(&selection));
-                has_host_names |= found.iter().any(|it| it.host.is_some());
+                let found = self.resolver.choose(candidates, &selection);
                 let mut records = Records { client: client.clone(), random: self.random };
                 is_complete &= records.add_addresses(self.reply, &found, family);
             }
         }
-        if has_host_names && !self.reply.has_answers() {
+        let kinds = [RecordType::A, RecordType::AAAA, RecordType::CNAME];
+        if kinds.into_iter().any(|kind| self.is_for(kind)) && !self.reply.has_answers() {
             selection.family = None;
-            let found = self.resolve(candidates.choose(&selection));
+            let found = self.resolver.choose_targets(candidates, &selection);
             // A name with a CNAME record has no addresses of its own, in either family.
             if found.iter().all(|it| it.addresses().is_empty()) {
                 let records = Records { client: client.clone(), random: self.random };
@@ -302,26 +310,5 @@ impl Answer<'_> {
             }
         }
         is_complete
-    }
-
-    fn resolve<'l>(&mut self, found: Vec<&'l Listing>) -> Vec<Resolved<'l>> {
-        let resolve = |listing: &'l Listing| {
-            let name = listing.ip.is_none().then(|| listing.info().location.host());
-            Resolved { listing, host: name.map(|name| self.resolve_host(name)) }
-        };
-        found.into_iter().map(resolve).collect()
-    }
-
-    /// Returns a host name in lower case, with its known addresses.
-    fn resolve_host(&mut self, mut name: String) -> (String, Vec<IpAddr>) {
-        name.make_ascii_lowercase();
-        let subject = |name| self.domain.subject(&name, self.catalog.node().cluster());
-        let mut addresses = match Name::from_ascii(&name).ok().and_then(subject) {
-            Some(Subject::Member(it)) => Vec::from_iter(self.catalog.index().address_of(&it)),
-            _ => self.hosts.addresses(&name, self.awaited),
-        };
-        // Many hosts list their own name with a loopback address.
-        addresses.retain(|ip| !ip.is_loopback() || self.origin.other_host.is_none());
-        (name, addresses)
     }
 }

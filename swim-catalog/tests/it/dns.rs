@@ -285,3 +285,54 @@ async fn answer_comes_from_the_asked_address() {
         assert_eq!(sorted(&Message::from_vec(&bytes[..len]).unwrap().additionals), ip);
     }
 }
+
+fn at(name: &str, host: &str) -> Service {
+    serde_json::from_value(serde_json::json!({"name": name, "address": host, "port": 80})).unwrap()
+}
+
+#[tokio::test(start_paused = true)]
+async fn host_names_of_the_zone_resolve_without_lookups() {
+    let (catalog, mut services) = (alone().await, vec![instance(7)]);
+    for (name, target) in [("alias", "web"), ("own", "own"), ("a", "b"), ("b", "a"), ("c", "no")] {
+        services.push(at(name, &format!("{target}.service.consul")));
+    }
+    catalog.configure(services).await.unwrap();
+    sleep(SECOND).await;
+    for (name, kind, expected) in [
+        ("alias", RecordType::A, "10.1.0.7"),
+        ("alias", RecordType::CNAME, ""),
+        ("own", RecordType::A, "10.0.0.1"),
+        ("a", RecordType::A, "10.0.0.1"),
+        ("c", RecordType::CNAME, "no.service.consul."),
+    ] {
+        let answer = ask(&mut responder(&catalog), &format!("{name}.service.consul."), kind);
+        assert_eq!(sorted(&answer.answers), expected, "{name}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn own_zone_without_an_address_is_not_preferred() {
+    let (nodes, catalogs) = cluster(&Network::new(), 2).await;
+    nodes[0].update_metadata("zone", "a").await.unwrap();
+    let mut policy = swim_catalog::Policy::default();
+    policy.prefer_zone = true;
+    catalogs[0].set_policy(policy).await;
+    for host in ["fd000000000000000000000000000001.addr.consul", "gone.node.consul"] {
+        catalogs[0].register(at("web", host)).await.unwrap();
+        sleep(SECOND).await;
+        assert_eq!(records(&catalogs[0], RecordType::A), "10.0.0.2");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn dnssec_flags_are_echoed() {
+    let mut responder = responder(&alone().await);
+    for is_set in [false, true] {
+        let (mut question, mut edns) = (question("consul.", RecordType::SOA), Edns::new());
+        edns.set_dnssec_ok(is_set);
+        (question.edns, question.metadata.checking_disabled) = (Some(edns), is_set);
+        let bytes = responder.answer(&question.to_vec().unwrap(), Carrier::Datagram).unwrap();
+        let Message { metadata, edns, .. } = Message::from_vec(&bytes).unwrap();
+        assert_eq!([metadata.checking_disabled, edns.unwrap().flags().dnssec_ok], [is_set; 2]);
+    }
+}

@@ -1,0 +1,115 @@
+//! Finds the addresses of instances for one answer.
+//!
+//! A host name in the zone is resolved from the index. The system's resolver would ask this server,
+//! which would then keep its own old answers.
+
+use std::collections::HashMap;
+use std::net::IpAddr;
+
+use hickory_proto::rr::Name;
+
+use super::hosts::{Awaited, Hosts};
+use super::instances::Resolved;
+use super::names::{Domain, Subject};
+use crate::catalog::Catalog;
+use crate::listing::Listing;
+use crate::selection::{Candidates, Family, Selection};
+
+/// Length limit of a chain of services that name each other.
+const MAX_DEPTH: usize = 4;
+
+pub(super) struct Resolver<'a> {
+    pub(super) catalog: &'a Catalog,
+    pub(super) domain: &'a Domain,
+    pub(super) hosts: &'a Hosts,
+    pub(super) awaited: &'a mut Awaited,
+    pub(super) is_client_local: bool,
+    /// The names that are being resolved, beginning with that of the question.
+    pub(super) chain: Vec<Subject>,
+    /// Each host name is resolved once, which limits the work for an answer.
+    pub(super) known: HashMap<String, Vec<IpAddr>>,
+}
+
+impl Resolver<'_> {
+    /// Chooses among the instances that have an address of the selected family.
+    pub(super) fn choose<'l>(
+        &mut self,
+        candidates: &'l Candidates,
+        selection: &Selection,
+    ) -> Vec<Resolved<'l>> {
+        let fits = |ip: &IpAddr| selection.family.is_none_or(|it| it == Family::of(*ip));
+        let has_address = |it: &Listing| self.resolve(it).addresses().iter().any(fits);
+        let found = candidates.choose_among(selection, has_address, |_, _| {});
+        self.resolve_all(found)
+    }
+
+    /// Chooses among all instances, because a client may resolve more names than this host. If that
+    /// gives no address, the instances with one are preferred.
+    pub(super) fn choose_targets<'l>(
+        &mut self,
+        candidates: &'l Candidates,
+        selection: &Selection,
+    ) -> Vec<Resolved<'l>> {
+        let found = self.resolve_all(candidates.choose(selection));
+        if found.iter().any(|it| !it.addresses().is_empty()) {
+            return found;
+        }
+        let others = self.choose(candidates, selection);
+        if others.is_empty() { found } else { others }
+    }
+
+    fn resolve_all<'l>(&mut self, found: Vec<&'l Listing>) -> Vec<Resolved<'l>> {
+        found.into_iter().map(|it| self.resolve(it)).collect()
+    }
+
+    fn resolve<'l>(&mut self, listing: &'l Listing) -> Resolved<'l> {
+        if listing.ip.is_some() {
+            return Resolved { listing, host: None };
+        }
+        let name = listing.info().location.host().to_ascii_lowercase();
+        let subject = |name| self.domain.subject(&name, self.catalog.node().cluster());
+        let subject = Name::from_ascii(&name).ok().and_then(subject);
+        let mut addresses = if subject.as_ref().is_some_and(|it| self.chain.contains(it)) {
+            vec![listing.host.address]
+        } else {
+            self.addresses(&name, subject)
+        };
+        // Many hosts list their own name with a loopback address.
+        addresses.retain(|ip| !ip.is_loopback() || self.is_client_local);
+        Resolved { listing, host: Some((name, addresses)) }
+    }
+
+    fn addresses(&mut self, host: &str, subject: Option<Subject>) -> Vec<IpAddr> {
+        if let Some(addresses) = self.known.get(host) {
+            return addresses.clone();
+        }
+        let addresses = match subject {
+            None => self.hosts.addresses(host, self.awaited),
+            Some(Subject::Member(it)) => Vec::from_iter(self.catalog.index().address_of(&it)),
+            Some(Subject::Address(ip)) => vec![ip],
+            Some(Subject::Service { name, tag }) if self.chain.len() < MAX_DEPTH => {
+                self.service_addresses(name, tag)
+            }
+            Some(_) => return Vec::new(),
+        };
+        self.known.insert(host.to_owned(), addresses.clone());
+        addresses
+    }
+
+    fn service_addresses(&mut self, name: String, tag: String) -> Vec<IpAddr> {
+        let candidates = self.catalog.index().candidates(&name);
+        let (mut selection, mut addresses) = (Selection::tagged(&tag), Vec::new());
+        self.chain.push(Subject::Service { name, tag });
+        for family in [Family::V4, Family::V6] {
+            selection.family = Some(family);
+            let found = self.choose(&candidates, &selection);
+            addresses.extend(
+                found.iter().flat_map(Resolved::addresses).filter(|ip| Family::of(**ip) == family),
+            );
+        }
+        self.chain.pop();
+        addresses.sort_unstable();
+        addresses.dedup();
+        addresses
+    }
+}
