@@ -237,10 +237,10 @@ fn flags_of_an_http_check_shape_its_request() {
     let mut request = [0; 1_000];
     let len = stream.read(&mut request).unwrap();
     let request = String::from_utf8_lossy(&request[..len]);
-    assert!(request.starts_with("PUT / ") && request.contains("x-token: s3cr3t\r\n"), "{request}");
+    assert!(request.starts_with("PUT / ") && request.contains("X-Token: s3cr3t\r\n"), "{request}");
     write!(stream, "HTTP/1.0 500 X\r\n\r\n{request}").unwrap();
     drop(stream);
-    until("the failure is logged", || agent.process.stderr().contains("host: shop"));
+    until("the failure is logged", || agent.process.stderr().contains("Host: shop"));
     let shown = agent.get("/v1/services").to_string() + &agent.process.stderr();
     assert!(!shown.contains("s3cr3t"), "{shown}");
 }

@@ -126,7 +126,11 @@ fn read_file(path: &Path) -> Read {
         return Err(Failure::Failed("this is no regular file".to_owned()));
     }
     let text = file::read(&path, MAX_FILE_MEBIBYTES).map_err(|error| Failure::of(&error))?;
-    match CertificateDer::pem_slice_iter(&text).collect::<Result<Vec<_>, _>>() {
+    // A byte order mark or the end of a joined file may precede a certificate in its line.
+    let text = String::from_utf8_lossy(&text)
+        .replace('\u{feff}', "")
+        .replace("----------BEGIN", "-----\n-----BEGIN");
+    match CertificateDer::pem_slice_iter(text.as_bytes()).collect::<Result<Vec<_>, _>>() {
         Ok(certificates) if !certificates.is_empty() => Ok(Arc::new(Trusted::new(certificates))),
         _ => Err(Failure::Failed("expected certificates in PEM format".to_owned())),
     }

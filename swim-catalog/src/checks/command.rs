@@ -1,12 +1,17 @@
 //! Checks that run a command: with `/bin/sh`, or on Windows with `cmd.exe`.
 
 use std::process::Stdio;
+use std::time::Duration;
 
 use swim_cluster::internal::shell;
 use tokio::io::{AsyncRead, AsyncReadExt as _, copy, sink};
+use tokio::time::timeout;
 
 use super::MAX_OUTPUT;
 use super::failure::Failure;
+
+/// Time limit for the output of a command that has ended. A detached process keeps the pipes open.
+const REST_TIME: Duration = Duration::from_millis(50);
 
 pub(super) async fn run(text: &str) -> Result<String, Failure> {
     // One pipe keeps the order of the output.
@@ -16,15 +21,23 @@ pub(super) async fn run(text: &str) -> Result<String, Failure> {
     // systemd accepts notifications from the agent alone, and logs all others.
     command.env_remove("NOTIFY_SOCKET");
     let (mut child, group) = shell::spawn(command).map_err(|error| Failure::of(&error))?;
-    let (stdout, stderr) = (read(child.stdout.take()), read(child.stderr.take()));
-    let wait = async {
-        let status = child.wait().await;
-        // Background processes would keep the pipes open, and pile up.
-        drop(group);
-        status
+    let (stdout, stderr) = (child.stdout.take(), child.stderr.take());
+    let (mut output, mut errors) = (Vec::new(), Vec::new());
+    let status = {
+        let mut pipes = std::pin::pin!(async {
+            tokio::join!(read(stdout, &mut output), read(stderr, &mut errors))
+        });
+        tokio::select! {
+            _ = &mut pipes => child.wait().await,
+            status = child.wait() => {
+                // Background processes would keep the pipes open, and pile up.
+                drop(group);
+                let _ = timeout(REST_TIME, pipes).await;
+                status
+            }
+        }
     };
-    let (status, stdout, stderr) = tokio::join!(wait, stdout, stderr);
-    let output = stdout + &stderr;
+    let output = String::from_utf8_lossy(&[output, errors].concat()).into_owned();
     match status {
         Ok(status) if status.success() => Ok(output),
         Ok(status) => Err(Failure::Failed(format!("{status} {output}"))),
@@ -32,13 +45,11 @@ pub(super) async fn run(text: &str) -> Result<String, Failure> {
     }
 }
 
-/// Reads a pipe to its end, and returns the start of its text.
-async fn read(pipe: Option<impl AsyncRead + Unpin>) -> String {
-    let mut output = Vec::new();
+/// Reads a pipe to its end, and keeps the start of its text.
+async fn read(pipe: Option<impl AsyncRead + Unpin>, output: &mut Vec<u8>) {
     if let Some(mut pipe) = pipe {
         // The exit code decides, whatever happens to the output.
-        let _ = (&mut pipe).take(MAX_OUTPUT as u64).read_to_end(&mut output).await;
+        let _ = (&mut pipe).take(MAX_OUTPUT as u64).read_to_end(output).await;
         let _ = copy(&mut pipe, &mut sink()).await;
     }
-    String::from_utf8_lossy(&output).into_owned()
 }

@@ -20,6 +20,8 @@ use tokio::time::timeout;
 use super::request::Request;
 use super::{Check, MAX_OUTPUT, Outcome};
 
+/// Headers that a response may have.
+const MAX_HEADERS: usize = 1_000;
 /// Bytes of a body that are read.
 const MAX_BODY: usize = 1 << 20;
 /// Bytes of a body that are kept. Secrets are removed before the text is cut, so this is longer
@@ -58,7 +60,7 @@ impl Response {
         }
         let mut body = String::from_utf8_lossy(&self.body).into_owned();
         for secret in secrets(check) {
-            body = body.replace(secret, "***");
+            body = body.replace(&secret, "***");
         }
         let line = body.split_whitespace().collect::<Vec<_>>().join(" ");
         Err(if line.is_empty() { status } else { format!("{status}: {line}") })
@@ -80,7 +82,7 @@ impl Response {
 }
 
 /// Returns the parts of the request that may be secrets, the longest first.
-fn secrets(check: &Check) -> Vec<&str> {
+fn secrets(check: &Check) -> Vec<String> {
     fn value(pair: &str) -> &str {
         pair.split_once('=').map_or(pair, |(_, value)| value)
     }
@@ -101,8 +103,23 @@ fn secrets(check: &Check) -> Vec<&str> {
     secrets.extend(segments.filter(|it| it.len() >= MIN_PATH_SECRET));
     let words = check.body.iter().flat_map(|body| body.split(['"', '&', '=', ' ', '\n']));
     secrets.extend(words.chain(check.body.as_deref()).filter(|it| it.len() >= MIN_QUERY_SECRET));
+    // A number in JSON has no quotes.
+    let numbers =
+        check.body.iter().flat_map(|body| body.split(|it: char| !it.is_ascii_digit() && it != '.'));
+    secrets.extend(numbers.filter(|it| it.len() >= MIN_QUERY_SECRET));
+    // Servers differ in whether a plus sign stands for a space.
+    let forms = |it: &str| [it.to_owned(), decode(it), decode(&it.replace('+', "%2B"))];
+    let mut secrets: Vec<_> = secrets.into_iter().flat_map(forms).collect();
+    secrets.retain(|secret| secret.len() >= MIN_SECRET);
     secrets.sort_by_key(|secret| Reverse(secret.len()));
+    secrets.dedup();
     secrets
+}
+
+/// Decodes a text as one value of a query.
+fn decode(text: &str) -> String {
+    let pair = format!("={}", text.replace('&', "%26"));
+    url::form_urlencoded::parse(pair.as_bytes()).map(|(_, value)| value).collect()
 }
 
 /// Fills `response`, which keeps what has arrived if this is dropped.
@@ -113,7 +130,13 @@ pub(super) async fn exchange(
 ) -> Result<(), String> {
     let message = request.message().map_err(|error| error.to_string())?;
     let stream = WriteFirst { stream, has_written: false, reader: None };
-    let handshake = hyper::client::conn::http1::handshake(TokioIo::new(stream));
+    let handshake = hyper::client::conn::http1::Builder::new()
+        .title_case_headers(true)
+        .allow_obsolete_multiline_headers_in_responses(true)
+        .allow_spaces_after_header_name_in_responses(true)
+        .ignore_invalid_headers_in_responses(true)
+        .max_headers(MAX_HEADERS)
+        .handshake(TokioIo::new(stream));
     let (mut sender, connection) = handshake.await.map_err(|error| error.to_string())?;
     let receive = async move {
         let (head, body) = sender.send_request(message).await?.into_parts();

@@ -54,9 +54,12 @@ pub(super) struct Request {
 impl Request {
     /// Returns the first request of a check. The errors show no values, which may be secrets.
     pub(super) fn of(check: &Check, url: &str) -> Result<Self, String> {
-        let target = Target::parse(url).ok_or(
-            "an HTTP check needs a URL such as http://127.0.0.1:8080/health, without a user",
-        )?;
+        let why = if url.contains([' ', '"', '<', '>', '`']) {
+            "the URL of a check must percent-encode spaces, quotes, < and >, as in %20"
+        } else {
+            "an HTTP check needs a URL such as http://127.0.0.1:8080/health, without a user"
+        };
+        let target = Target::parse(url).ok_or(why)?;
         let method = check.method.as_deref().map_or(Some(Method::GET), parse_method);
         let method = method.ok_or("expected a method in capital letters, such as HEAD or POST")?;
         let bytes: usize = check.headers.iter().map(|(name, value)| name.len() + value.len()).sum();

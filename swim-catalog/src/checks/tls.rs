@@ -10,12 +10,13 @@ use tokio_rustls::rustls::client::danger::{
 };
 use tokio_rustls::rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
 use tokio_rustls::rustls::crypto::{
-    WebPkiSupportedAlgorithms, ring, verify_tls12_signature, verify_tls13_signature_with_raw_key,
+    WebPkiSupportedAlgorithms, ring, verify_tls13_signature_with_raw_key,
 };
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use tokio_rustls::rustls::server::ParsedCertificate;
 use tokio_rustls::rustls::{
-    CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme,
+    CertificateError, ClientConfig, DigitallySignedStruct, Error, PeerMisbehaved, RootCertStore,
+    SignatureScheme,
 };
 use x509_parser::parse_x509_certificate;
 
@@ -140,9 +141,24 @@ impl ServerCertVerifier for Verifier {
         der: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        match self.trusted {
-            Some(_) => verify_tls12_signature(message, der, signature, &self.algorithms),
-            None => Ok(HandshakeSignatureValid::assertion()),
+        if self.trusted.is_none() {
+            return Ok(HandshakeSignatureValid::assertion());
+        }
+        // rustls refuses a certificate of version 1, and takes no raw key for TLS 1.2.
+        let (_, fields) = parse_x509_certificate(der).map_err(|_| CertificateError::BadEncoding)?;
+        let key = fields.public_key().raw.into();
+        let key = webpki::RawPublicKeyEntity::try_from(&key)
+            .map_err(|_| CertificateError::BadEncoding)?;
+        let offered = self.algorithms.mapping.iter().find(|it| it.0 == signature.scheme);
+        let (_, algorithms) =
+            offered.ok_or(PeerMisbehaved::SignedHandshakeWithUnadvertisedSigScheme)?;
+        // In TLS 1.2, a scheme does not name the curve.
+        match algorithms
+            .iter()
+            .any(|it| key.verify_signature(*it, message, signature.signature()).is_ok())
+        {
+            true => Ok(HandshakeSignatureValid::assertion()),
+            false => Err(CertificateError::BadSignature.into()),
         }
     }
 
@@ -162,6 +178,25 @@ impl ServerCertVerifier for Verifier {
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.algorithms.supported_schemes()
+        let mut schemes = self.algorithms.supported_schemes();
+        if self.trusted.is_none() {
+            // ring cannot verify these. The numbers are `rsa_pss_pss_*` of RFC 8446.
+            schemes.extend([SignatureScheme::ECDSA_NISTP521_SHA512, SignatureScheme::ED448]);
+            schemes.extend([0x0809, 0x080a, 0x080b].map(SignatureScheme::from));
+        }
+        schemes
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unverified_server_may_have_any_key() {
+        let algorithms = WebPkiSupportedAlgorithms { all: &[], mapping: &[] };
+        let schemes = |trusted| Verifier { trusted, algorithms }.supported_verify_schemes();
+        assert!(schemes(None).contains(&SignatureScheme::ECDSA_NISTP521_SHA512));
+        assert!(schemes(Some(Arc::default())).is_empty());
     }
 }

@@ -17,7 +17,8 @@ use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
 use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
-use tokio_rustls::rustls::{ServerConfig, crypto};
+use tokio_rustls::rustls::version::{TLS12, TLS13};
+use tokio_rustls::rustls::{DEFAULT_VERSIONS, ServerConfig, SupportedProtocolVersion, crypto};
 
 use crate::support::{SECOND, alone, until};
 
@@ -115,7 +116,7 @@ async fn http_check_lets_the_server_finish() {
     let (url, mut requests) = scripted(move |_| parts.to_vec()).await;
     assert_eq!(result(Check::http(url)).await, (true, "HTTP 200 OK".to_owned()));
     let request = timeout(30 * SECOND, requests.recv()).await.unwrap().unwrap();
-    assert!(request.starts_with("GET / ") && request.contains("accept: */*\r\n"), "{request}");
+    assert!(request.starts_with("GET / ") && request.contains("Accept: */*\r\n"), "{request}");
 }
 
 #[tokio::test]
@@ -167,7 +168,7 @@ async fn request_has_the_method_and_the_headers() {
     check.headers.insert("Host".to_owned(), "shop".to_owned());
     assert!(result(check).await.0);
     let request = requests.recv().await.unwrap();
-    for part in ["POST / ", "authorization: Bearer s3cr3t", "host: shop", "content-length: 0"] {
+    for part in ["POST / ", "Authorization: Bearer s3cr3t", "Host: shop", "Content-Length: 0"] {
         assert!(request.contains(part) && !request.contains("localhost"), "{request}");
     }
 }
@@ -179,7 +180,7 @@ async fn request_has_its_body() {
     (check.method, check.body) = (Some("POST".to_owned()), Some("ping".to_owned()));
     assert!(result(check).await.0);
     let request = timeout(30 * SECOND, requests.recv()).await.unwrap().unwrap();
-    assert!(request.contains("content-length: 4\r\n") && request.ends_with("ping"), "{request}");
+    assert!(request.contains("Content-Length: 4\r\n") && request.ends_with("ping"), "{request}");
 }
 
 #[tokio::test]
@@ -240,6 +241,7 @@ async fn redirects_are_followed_only_on_request() {
 fn invalid_requests_are_refused_without_their_secrets() {
     for (keys, why) in [
         (r#""tcp": "a:1", "method": "GET""#, "only an HTTP check"),
+        (r#""http": "http://a/?s3cr3t b""#, "%20"),
         (r#""http": "http://a", "method": "get""#, "capital letters"),
         (r#""http": "http://a", "method": """#, "capital letters"),
         (r#""http": "http://a", "headers": {"a s3cr3t": ""}"#, "name of a header"),
@@ -272,11 +274,19 @@ async fn https_check(certificate: &Certificate, key: &KeyPair) -> Check {
 }
 
 async fn https_check_of(chain: Vec<CertificateDer<'static>>, key: Vec<u8>) -> Check {
+    https_check_with(chain, key, DEFAULT_VERSIONS).await
+}
+
+async fn https_check_with(
+    chain: Vec<CertificateDer<'static>>,
+    key: Vec<u8>,
+    versions: &[&'static SupportedProtocolVersion],
+) -> Check {
     #[allow(deprecated, reason = "only for its lack of post-quantum algorithms")]
     let provider = Arc::new(crypto::ring::default_provider());
     let key = provider.key_provider.load_private_key(PrivatePkcs8KeyDer::from(key).into()).unwrap();
     let builder = ServerConfig::builder_with_provider(provider);
-    let builder = builder.with_safe_default_protocol_versions().unwrap().with_no_client_auth();
+    let builder = builder.with_protocol_versions(versions).unwrap().with_no_client_auth();
     let config =
         builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(CertifiedKey::new(chain, key))));
     let port = server(Some(Arc::new(config).into())).await;
@@ -332,11 +342,13 @@ JxPjNNHpL//vqf/YWsWCQi0fh3GqXZ24q8Txxde4wkYh7Xh4BBYK
 ";
     let file = temporary_file("version-1");
     fs::write(&file, CERTIFICATE).unwrap();
-    for (byte, passes) in [(7, true), (8, false)] {
+    for (byte, version, passes) in
+        [(7, &TLS12, true), (8, &TLS12, false), (7, &TLS13, true), (8, &TLS13, false)]
+    {
         let key =
             [&b"\x30\x2e\x02\x01\0\x30\x05\x06\x03\x2b\x65\x70\x04\x22\x04\x20"[..], &[byte; 32]];
         let chain = vec![CertificateDer::from_pem_slice(CERTIFICATE.as_bytes()).unwrap()];
-        let mut check = https_check_of(chain, key.concat()).await;
+        let mut check = https_check_with(chain, key.concat(), &[version]).await;
         check.tls_ca_file = Some(file.clone());
         let (passed, output) = result(check).await;
         assert_eq!(passed, passes, "{output}");
@@ -418,4 +430,44 @@ async fn command_check_follows_the_exit_code() {
         check.command = Some(command.to_owned());
         assert_eq!(result(check).await, (passes, said.to_owned()));
     }
+}
+
+#[tokio::test]
+#[cfg(target_os = "linux")]
+async fn detached_process_does_not_delay_a_command_check() {
+    let mut check = Check::default();
+    // The loop ends when its pipe closes.
+    let detached = "setsid sh -c 'while echo; do sleep 0.1; done'";
+    check.command = Some(format!("{detached} & sleep 0.2; echo fine"));
+    assert_eq!(result(check).await, (true, "fine".to_owned()));
+}
+
+#[tokio::test]
+async fn unusual_headers_do_not_fail_a_check() {
+    for headers in ["A: b\r\n c\r\n", "A : b\r\n", "A B: c\r\n", &"A: b\r\n".repeat(200)] {
+        let response = format!("HTTP/1.1 204 X\r\n{headers}\r\n");
+        let (url, _) = scripted(move |_| vec![response.clone()]).await;
+        assert_eq!(result(Check::http(url)).await.1, "HTTP 204 No Content");
+    }
+}
+
+#[tokio::test]
+async fn failure_hides_decoded_values_and_numbers() {
+    let body = "s3cr3t+key= s3cr3t key= 1234567890";
+    let (url, _) = scripted(move |_| vec![head(403, body.len()) + body]).await;
+    let mut check = Check::http(format!("{url}/?key=s3cr3t+key%3D"));
+    check.body = Some(r#"{"pin":1234567890}"#.to_owned());
+    assert_eq!(result(check).await.1, "HTTP 403 Forbidden: *** *** ***");
+}
+
+#[tokio::test]
+async fn authorities_may_be_joined_files_with_boms() {
+    let made = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
+    let (mut check, pem) = (https_check(&made.cert, &made.signing_key).await, made.cert.pem());
+    let file = check.tls_ca_file.insert(temporary_file("joined")).clone();
+    for part in [format!("\u{feff}{pem}"), pem.trim().to_owned()] {
+        fs::write(&file, part.repeat(2)).unwrap();
+        assert_eq!(result(check.clone()).await.1, "HTTP 200 OK");
+    }
+    fs::remove_file(file).unwrap();
 }
