@@ -198,7 +198,8 @@ impl Service {
 
     /// Sets the IP address, or else the host name. [`validate`](Self::validate) checks it.
     pub fn set_address(&mut self, address: &str) {
-        self.address = address.parse().ok();
+        let in_brackets = address.strip_prefix('[').and_then(|it| it.strip_suffix(']'));
+        self.address = in_brackets.unwrap_or(address).parse().ok();
         self.host_name = self.address.is_none().then(|| address.to_owned());
     }
 

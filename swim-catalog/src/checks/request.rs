@@ -72,6 +72,10 @@ impl Request {
         for (name, value) in &check.headers {
             let name = HeaderName::try_from(name)
                 .map_err(|_| "the name of a header has letters, digits and hyphens")?;
+            // Each request has this one anyway.
+            if name == CONNECTION && value.eq_ignore_ascii_case("close") {
+                continue;
+            }
             if [CONNECTION, CONTENT_LENGTH, TRANSFER_ENCODING, UPGRADE].contains(&name) {
                 return Err(format!("a check cannot set the header {name}"));
             }

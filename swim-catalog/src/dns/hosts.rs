@@ -18,7 +18,7 @@ use crate::checks::{Lookup, Lookups};
 /// Least time between two lookups of a name.
 const REFRESH_TIME: Duration = Duration::from_secs(5);
 /// If the last lookup of a name is older, a question waits for the next one.
-const FRESH_TIME: Duration = Duration::from_secs(60);
+const FRESH_TIME: Duration = Duration::from_secs(15);
 /// The longest such wait. Clients repeat a question after a second.
 const MAX_WAIT: Duration = Duration::from_millis(500);
 /// Time for which a name keeps its addresses while lookups fail, and is remembered while unused.
@@ -133,6 +133,7 @@ mod tests {
         index.wait_for(|it| it.is_synced && it.list.len() == instances.len()).await.unwrap();
         let lookups = Lookups::with_resolver(|host| match host {
             "one.example" => Ok(vec![([10, 1, 0, 1], 0).into()]),
+            "debian.example" => Ok(vec![([127, 0, 1, 1], 0).into()]),
             "two.example" => Ok(vec![([10, 2, 0, 1], 0).into(), "[fd00::2]:0".parse().unwrap()]),
             _ => {
                 let _silence = (host == "silent.example").then(|| lock(&SILENCE));
@@ -167,13 +168,16 @@ mod tests {
     async fn host_names_resolve() {
         let web = [("web", "One.Example"), ("web", "two.example"), ("web", "10.3.0.1")];
         let others = [("db", "one.example"), ("own", "a.node.swim"), ("far", "far.example.")];
-        let socket = client(&[web, others].concat()).await;
+        let forms = [("debian", "debian.example"), ("six", "[fd00::6]")];
+        let socket = client(&[&web[..], &others, &forms].concat()).await;
         for (service, kind, expected) in [
             ("web", RecordType::A, "A 10.1.0.1, A 10.2.0.1, A 10.3.0.1"),
             ("web", RecordType::AAAA, "AAAA fd00::2"),
             ("db", RecordType::AAAA, ""),
             ("db", RecordType::SRV, "A 10.1.0.1, SRV 1 1 80 one.example."),
             ("own", RecordType::A, "A 10.0.0.1"),
+            ("debian", RecordType::A, "A 10.0.0.1"),
+            ("six", RecordType::AAAA, "AAAA fd00::6"),
             ("far", RecordType::A, "CNAME far.example."),
             ("far", RecordType::SRV, "SRV 1 1 80 far.example."),
         ] {

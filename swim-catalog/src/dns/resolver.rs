@@ -4,7 +4,7 @@
 //! which would then keep its own old answers.
 
 use std::collections::HashMap;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
 
 use hickory_proto::rr::Name;
 
@@ -17,6 +17,8 @@ use crate::selection::{Candidates, Family, Selection};
 
 /// Length limit of a chain of services that name each other.
 const MAX_DEPTH: usize = 4;
+/// The address with which Debian and Ubuntu list the host's own name in `/etc/hosts`.
+const OWN_NAME: Ipv4Addr = Ipv4Addr::new(127, 0, 1, 1);
 
 pub(super) struct Resolver<'a> {
     pub(super) catalog: &'a Catalog,
@@ -74,7 +76,9 @@ impl Resolver<'_> {
         } else {
             self.addresses(&name, subject)
         };
-        // Many hosts list their own name with a loopback address.
+        for ip in addresses.iter_mut().filter(|ip| **ip == OWN_NAME) {
+            *ip = self.catalog.node().members().local().address.ip();
+        }
         addresses.retain(|ip| !ip.is_loopback() || self.is_client_local);
         Resolved { listing, host: Some((name, addresses)) }
     }

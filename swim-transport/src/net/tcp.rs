@@ -76,7 +76,7 @@ impl Tcp {
         let socket = if to.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
         // The limit holds for both directions. Some systems refuse it, and then use their own.
         #[cfg(unix)]
-        let _ = socket2::SockRef::from(&socket).set_tcp_mss(MAX_SEGMENT);
+        let _ = SockRef::from(&socket).set_tcp_mss(MAX_SEGMENT);
         let mut from = canonical(self.local_addr()?);
         let alike =
             from.is_ipv4() == to.is_ipv4() && from.ip().is_loopback() == to.ip().is_loopback();
@@ -154,7 +154,7 @@ mod tests {
         let (tcp, counters) = (Tcp::bind(([127, 0, 0, 1], 0).into()).unwrap(), Counters::default());
         let opened = tcp.connect(tcp.local_addr().unwrap(), &counters).await.unwrap();
         for stream in [opened, tcp.accept(&counters).await.unwrap().0] {
-            assert!(socket2::SockRef::from(&stream).tcp_mss().unwrap() <= 1_220);
+            assert!(SockRef::from(&stream).tcp_mss().unwrap() <= 1_220);
         }
     }
 
