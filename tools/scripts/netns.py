@@ -6,12 +6,17 @@
                            [--binary target/debug/swim]
 
 The hosts use bridges, veth and nftables, all within one outer namespace of this script. One cluster
-runs through all cases. After each case, all eight views must be equal, no live member may be dead,
-and no agent may have more threads, descriptors or memory than before.
+runs through all cases. After each case, all eight views must be equal, and no live member may be
+dead. All cases together take 20 minutes.
+
+A case fails if the agents do not agree within two minutes, or after a panic or a forbidden
+suspicion. It also fails if an agent keeps more than 4 tasks, 2 threads, 4 file descriptors or 4 MiB
+above what it had before. On an overloaded machine, which `swim_late_wakeups_total` shows, false
+deaths are reported but fail no case.
 
 The script prints one table, and fails if a case fails. `docs/results.md` describes the
-cases, and `faults.py` contains them. Needs Linux, iproute2, nftables and Python 3.11, but no
-packages.
+cases, and `faults.py` contains them. Needs Linux, iproute2, nftables, libfaketime, Python 3.11
+without packages, and either root or user namespaces.
 """
 import argparse
 import os

@@ -1,4 +1,14 @@
 //! Contenders: the implementations that an experiment can run with.
+//!
+//! | name | protocol |
+//! |---|---|
+//! | `swim2002` | The SWIM paper: one relay, no streams, no gossip rounds, and suspicions of 3 ln n periods. |
+//! | `lifeguard-baseline` | The "SWIM" of the Lifeguard paper: memberlist's gossip, TCP pings and full exchanges, with alpha 5. |
+//! | `lha-probe`, `lha-suspicion`, `buddy`, `lifeguard` | That baseline with one of Lifeguard's additions, or with all. `lifeguard-a2b4` sets alpha and beta. |
+//! | `memberlist` | memberlist as of 2026: alpha 4, two confirmations, late nacks, and a ping timeout without local health. |
+//!
+//! Alpha and beta are the factors of the suspicion timeout in the Lifeguard paper. A suspicion
+//! lasts at least alpha times log10 n periods, and at most beta times as long.
 
 use std::time::Duration;
 

@@ -1,6 +1,10 @@
 //! Tests keys, requests and services under random faults, on virtual time.
 //!
 //! A seed gives a `Plan`. Running it gives a `History`, and the checks read only that.
+//!
+//! A plan has two to ten nodes, sizes up to the documented limits, and faults that overlap: slow
+//! links, delay, loss, blocked UDP, cuts, frozen processes, crashes, leaves and restarts. Each
+//! fault meets a write and requests to all members. Every fourth seed has only one kind of fault.
 #![cfg(test)]
 
 mod checks;

@@ -23,6 +23,12 @@
 //!
 //! The checker is an example, because it depends on the simulator, which is not published:
 //! `cargo package` accepts such a dependency only for tests and examples.
+//!
+//! In the output, `broken` must be 0, and `exhausted` shows whether the search was complete.
+//! `never reached` marks a search that proves little.
+//!
+//! The checker also finds a flaw in the SWIM paper: after one lost refutation and a crash, two of
+//! three members can disagree for ever. Reconnects and anti-entropy prevent that.
 #![forbid(unsafe_code)]
 
 mod cluster;

@@ -1,5 +1,7 @@
 //! Scenarios, one file for each question. A file has the defaults, the experiment with one cluster,
 //! and the report about its runs. Tests run the experiments directly.
+//!
+//! To add a measurement, copy a file such as `crash.rs`, and add its scenario to `ALL`.
 
 mod ablation;
 mod agreement;

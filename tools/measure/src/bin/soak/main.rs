@@ -16,6 +16,21 @@
 //! After the churn, all views must become equal. After the last agent has stopped, nothing may
 //! remain of them. A seed decides all actions, but not their exact times.
 //! `report.rs` has the measurements and the limits that fail a run.
+//!
+//! The archive of events and the history of incidents must fill in the first quarter. That takes
+//! 33,000 events and about 2,000 starts, so a shorter or starved run can fail without a leak. The
+//! last versions of the keys of reaped members still add up after that: about 130 bytes for each of
+//! up to 65,536 names.
+//!
+//! Virtual time runs three hours in a few minutes. It also suits `--quic` and a heap profiler:
+//!
+//! ```sh
+//! cargo run --release -p swim-measure --bin soak -- --virtual-time --agents 12 --staying 9 \
+//!   --life 10 --retention 30 --seconds 12000 --events 0.6 --seed 2
+//! ```
+//!
+//! On an overloaded machine, the test reports false deaths without failing. It detects the overload
+//! by `swim_late_wakeups_total`.
 #![forbid(unsafe_code)]
 
 mod arguments;
