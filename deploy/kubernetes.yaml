@@ -73,7 +73,7 @@ spec:
         prometheus.io/port: "7373"
         prometheus.io/path: /metrics
     spec:
-      # On SIGTERM the agent leaves the cluster, in less than a second. No preStop hook is needed.
+      # On SIGTERM the agent leaves the cluster, within 5 s. No preStop hook is needed.
       terminationGracePeriodSeconds: 15
       automountServiceAccountToken: false
       enableServiceLinks: false

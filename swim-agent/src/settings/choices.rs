@@ -12,7 +12,7 @@ pub(crate) enum Profile {
     Local,
     /// Members in one data centre.
     Lan,
-    /// Members on several continents.
+    /// Round trips of half a second to one second.
     Wan,
 }
 

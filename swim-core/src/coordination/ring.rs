@@ -42,7 +42,7 @@ impl RingMember {
 ///
 /// **No guarantee** that two nodes have equal members. After a change, a key can have two owners
 /// for seconds, and during a partition one on each side. A node that gets a request for a key of
-/// another owner should forward or answer it, not reject it.
+/// another owner should forward or answer it, or decline it so that the sender tries again.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Ring {
     /// Members that get keys, sorted by zone and name, each with the hash of its name.
