@@ -31,7 +31,7 @@ pub struct MemberInfo {
     pub(super) presence: Presence,
     /// The first incarnation that this node has seen of the member's present process.
     #[cfg_attr(feature = "serde", serde(skip))]
-    first_incarnation: Incarnation,
+    pub(super) first_incarnation: Incarnation,
 }
 
 /// Returns the metadata of a member, without the list of its extensions.
