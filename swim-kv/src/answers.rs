@@ -12,6 +12,8 @@ use swim_node::swim_core::MemberId;
 
 use crate::fetch::{DATAGRAM_BYTES, is_peer};
 use crate::frame::{Frame, Item, Request};
+use crate::handover::Handover;
+use crate::replica::Stamp;
 use crate::send::{Datagrams, send};
 use crate::store::Store;
 
@@ -45,7 +47,10 @@ struct Sent {
     len: usize,
     /// When its progress is checked, if the peer can ask the owners instead.
     check: Option<Instant>,
-    started: Instant,
+    /// The version of this node's own data in it.
+    own: Option<Stamp>,
+    /// Since when it competes for the link of a node that leaves.
+    race_start: Option<Instant>,
     /// The acknowledged bytes, and when they last grew. Only a node that leaves follows them.
     progress: (usize, Instant),
 }
@@ -144,16 +149,20 @@ impl Answers {
     /// Leaves a slow link to the answer with this node's data that is nearest to its end. Several
     /// copies might all be incomplete when the node has left. Returns false if there is no such
     /// answer.
-    fn favour_one_copy(&mut self, cx: &Context<'_>) -> bool {
+    fn favour_one_copy(&mut self, cx: &Context<'_>, store: &Store, handover: &Handover) -> bool {
         let now = cx.now();
         self.sent.retain(|sent| sent.transfer.is_under_way());
-        for sent in self.sent.iter_mut().filter(|it| it.transfer.acknowledged() > it.progress.0) {
-            sent.progress = (sent.transfer.acknowledged(), now);
+        for sent in &mut self.sent {
+            sent.race_start.get_or_insert(now);
+            if sent.transfer.acknowledged() > sent.progress.0 {
+                sent.progress = (sent.transfer.acknowledged(), now);
+            }
         }
-        let is_slow = |it: &Sent| now - it.started >= RACE_TIME;
+        let Some(own) = store.get(cx.name().as_str()) else { return false };
+        let is_useful = |it: &Sent| it.own == Some(own.stamp) && !handover.is_leaving(&it.to);
+        let is_slow = |it: &Sent| it.race_start.is_some_and(|start| now - start >= RACE_TIME);
         let advances = |it: &Sent| it.progress.0 > 0 && now - it.progress.1 < STALL_TIME;
-        let own = self.sent.iter().filter(|it| it.answered.contains_key(cx.name().as_str()));
-        let candidates = own.filter(|it| is_slow(it) && advances(it));
+        let candidates = self.sent.iter().filter(|it| is_useful(it) && is_slow(it) && advances(it));
         let best = candidates.min_by_key(|it| it.len.saturating_sub(it.progress.0));
         let Some(favourite) = best.map(|it| it.to.clone()) else { return false };
         for sent in self.sent.extract_if(.., |it| is_slow(it) && it.to != favourite) {
@@ -163,9 +172,9 @@ impl Answers {
     }
 
     /// Sends one frame to each waiting peer for which a stream is free. The peers take turns.
-    pub(crate) fn run(&mut self, cx: &mut Context<'_>, store: &Store) {
+    pub(crate) fn run(&mut self, cx: &mut Context<'_>, store: &Store, handover: &Handover) {
         let now = cx.now();
-        self.has_favourite = cx.is_closing() && self.favour_one_copy(cx);
+        self.has_favourite = cx.is_closing() && self.favour_one_copy(cx, store, handover);
         if self.next.is_none_or(|next| next > now) {
             return;
         }
@@ -183,13 +192,17 @@ impl Answers {
             if let Ok(transfer) = cx.start_transfer(&peer, &frame) {
                 let check =
                     self.can_leave_to_owners(cx, &peer, &answered).then(|| now + RELAY_CHECK);
+                let name = cx.name().as_str();
+                let own =
+                    store.get(name).filter(|_| answered.contains_key(name)).map(|it| it.stamp);
                 self.sent.push(Sent {
                     to: peer.clone(),
                     answered,
                     transfer,
                     len: frame.len(),
                     check,
-                    started: now,
+                    own,
+                    race_start: None,
                     progress: (0, now),
                 });
             }

@@ -90,6 +90,8 @@ impl Want {
 #[derive(Debug, Default)]
 pub(crate) struct Fetcher {
     wants: BTreeMap<Arc<str>, Want>,
+    /// Live members of which all fetches have failed, and since when their version is missing.
+    stuck: BTreeMap<Arc<str>, Instant>,
     /// The time that the last fetch of a long map has taken.
     pub(crate) last_duration: Duration,
     next: Option<Instant>,
@@ -134,6 +136,7 @@ impl Fetcher {
         if let Some(want) = self.wants.get(member).filter(|want| want.is_long()) {
             self.last_duration = now - want.since;
         }
+        self.stuck.remove(member);
         match self.wants.get_mut(member) {
             Some(want) if want.stamp > stamp => {
                 (want.since, want.due, want.tries, self.next) = (now, now, 0, Some(now));
@@ -161,6 +164,7 @@ impl Fetcher {
 
     /// Handles a change of a member, after which its version may be known or outdated.
     pub(crate) fn follow_member(&mut self, cx: &Context<'_>, store: &Store, member: &str) {
+        self.stuck.remove(member);
         let Some(want) = self.wants.get(member) else { return };
         match store.age(cx, member, want.stamp) {
             Age::Old => self.give_up(member),
@@ -170,11 +174,14 @@ impl Fetcher {
 
     pub(crate) fn give_up(&mut self, member: &str) {
         self.wants.remove(member);
+        self.stuck.remove(member);
     }
 
     /// Returns the missing versions of known members, and since when each is missing.
     pub(crate) fn open(&self) -> impl Iterator<Item = Instant> {
-        self.wants.values().filter(|want| want.tries > 0).map(|want| want.since)
+        let asked =
+            self.wants.iter().filter(|(it, want)| want.tries > 0 && !self.stuck.contains_key(*it));
+        asked.map(|(_, want)| want.since).chain(self.stuck.values().copied())
     }
 
     pub(crate) fn is_wanted(&self, member: &str) -> bool {
@@ -203,7 +210,11 @@ impl Fetcher {
                     Age::New => {
                         let is_arriving =
                             || want.asked.as_ref().is_some_and(|(it, _)| cx.is_receiving_from(it));
-                        want.tries < MAX_TRIES || want.is_long() && is_arriving()
+                        let goes_on = want.tries < MAX_TRIES || want.is_long() && is_arriving();
+                        if !goes_on && is_peer(cx, &MemberId::from(&**member)) {
+                            note_stuck(&mut self.stuck, member, want.since);
+                        }
+                        goes_on
                     }
                 }
         });
@@ -217,6 +228,15 @@ impl Fetcher {
         }
         self.next = self.wants.values().map(|want| want.due).min();
     }
+}
+
+/// Only the first member is logged, because a fault of this node's own network affects all.
+fn note_stuck(stuck: &mut BTreeMap<Arc<str>, Instant>, member: &Arc<str>, since: Instant) {
+    if stuck.is_empty() {
+        let member = member.escape_debug();
+        tracing::warn!(%member, "the keys of this member do not arrive: is TCP to this host blocked?");
+    }
+    stuck.entry(Arc::clone(member)).or_insert(since);
 }
 
 fn fetch(

@@ -24,6 +24,8 @@ const FURTHER_COPIES_WAIT: Duration = Duration::from_millis(500);
 /// Number of buckets in a question. No comparison has as many, so it shows that the sender leaves.
 const BUCKETS: usize = MAX_BUCKETS + 1;
 const ROUND: Duration = Duration::from_millis(50);
+/// The same while a slow link carries the version itself.
+const SLOW_ROUND: Duration = Duration::from_millis(250);
 /// Number of rounds after which one more member is asked, if all are silent and if some are not.
 /// Each further member takes a share of a slow link.
 const ROUNDS_PER_MEMBER: usize = 4;
@@ -64,6 +66,10 @@ impl Handover {
         self.asking.is_some()
     }
 
+    pub(crate) fn is_leaving(&self, member: &MemberId) -> bool {
+        self.leaving.contains(member)
+    }
+
     /// Returns true if enough members have this node's present version, or if no other can get it.
     pub(crate) fn is_done(&self, cx: &Context<'_>, store: &Store) -> bool {
         let first_copy = self.asking.as_ref().and_then(|it| it.first_copy);
@@ -95,11 +101,23 @@ impl Handover {
         }
     }
 
-    /// Notes the sender of these heads as leaving, if they are a question.
-    pub(crate) fn handle_heads(&mut self, from: &MemberId, heads: &Heads<'_>) {
-        if heads.wanted.len() == BUCKETS {
-            self.leaving.insert(from.clone());
+    /// Notes the sender of these heads as leaving, if they are a question. Returns false if this node
+    /// must not confirm the version, because it leaves too. It then replies with an empty question.
+    pub(crate) fn handle_heads(
+        &mut self,
+        cx: &mut Context<'_>,
+        from: &MemberId,
+        heads: &Heads<'_>,
+    ) -> bool {
+        if heads.wanted.len() != BUCKETS {
+            return true;
         }
+        self.leaving.insert(from.clone());
+        if self.has_started() && !heads.items.is_empty() {
+            let empty = Heads { wanted: &[0; BUCKETS], ..Heads::default() };
+            send(cx, from, &Frame::Heads(empty).encode());
+        }
+        !self.has_started()
     }
 
     /// Forgets a member that is gone, or has restarted without its copies.
@@ -123,7 +141,7 @@ impl Handover {
         Some(own)
     }
 
-    /// Sends the questions that are due, unless they would take the link from the version itself.
+    /// Sends the questions that are due.
     pub(crate) fn run(
         &mut self,
         cx: &mut Context<'_>,
@@ -147,10 +165,7 @@ impl Handover {
         if asking.next_round.is_some_and(|due| now < due) {
             return;
         }
-        asking.next_round = Some(now + ROUND);
-        if is_link_taken {
-            return;
-        }
+        asking.next_round = Some(now + if is_link_taken { SLOW_ROUND } else { ROUND });
         asking.asked.retain(|member, _| is_open(member));
         // The children in the tree come first, because they fetch a large version anyway.
         let children = tree.neighbours().into_iter();

@@ -136,7 +136,7 @@ impl Replicator {
         }
         broadcast.run(cx, store);
         fetcher.run(cx, store, &broadcast.tree);
-        answers.run(cx, store);
+        answers.run(cx, store, handover);
         answers.cancel_slow(cx, store, fetcher.last_duration);
         repair.run(cx, store, &broadcast.tree);
         handover.run(cx, store, &broadcast.tree, answers.has_favourite);
@@ -348,8 +348,9 @@ impl Extension for Replicator {
                 }
             }
             Some(Frame::Heads(heads)) => {
-                self.handover.handle_heads(from, &heads);
-                self.repair.handle_heads(cx, &self.store, from, &heads);
+                if self.handover.handle_heads(cx, from, &heads) {
+                    self.repair.handle_heads(cx, &self.store, from, &heads);
+                }
                 let origin = if heads.is_all { Origin::FirstFetch } else { Origin::Repair };
                 self.handle_items(cx, (from, origin), &heads.items);
                 if heads.is_all {

@@ -263,3 +263,20 @@ async fn eviction_of_a_watch_is_announced_by_a_byte() {
     watches[0].read_to_end(&mut rest).await.unwrap();
     assert_eq!(rest, [0]);
 }
+
+#[cfg(feature = "kv")]
+#[tokio::test(start_paused = true)]
+async fn lag_of_keys_grows_while_streams_are_rejected() {
+    let cluster = Cluster::start(1).await;
+    // The links of the start close meanwhile.
+    sleep(30 * SECOND).await;
+    cluster.set(3, Some(Rejects::Streams));
+    let [writer, reader] = [1, 3].map(|number| cluster.nodes[&number].0.kv());
+    writer.set("k", [1; 2_000]).await.unwrap();
+    sleep(100 * SECOND).await;
+    let stats = reader.stats().await.unwrap();
+    assert!(stats.members_behind == 1 && stats.lag > 90 * SECOND, "{stats:?}");
+    cluster.set(3, None);
+    sleep(30 * SECOND).await;
+    assert_eq!(reader.stats().await.unwrap().members_behind, 0);
+}

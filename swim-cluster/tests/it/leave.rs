@@ -358,6 +358,20 @@ mod keys {
     }
 
     #[tokio::test(start_paused = true)]
+    async fn slow_reader_does_not_block_the_last_write() {
+        let network = Network::new();
+        let (nodes, _) = faulty(&network, 3, 0).await;
+        // Its acknowledgements are so late that a large map takes many seconds.
+        network.set_delay(addr(3), 9 * SECOND / 10);
+        let (kv, value) = (nodes[0].kv(), [1; 60_000]);
+        kv.update(|batch| (0..15).for_each(|key| batch.set(key.to_string(), value))).await.unwrap();
+        sleep(3 * SECOND).await;
+        write_last(&nodes[0], 5_000).await;
+        assert!(leave(&nodes[0]).await < 3 * SECOND);
+        assert_eq!(nodes[1].kv().of("n1"), kv.of("n1"));
+    }
+
+    #[tokio::test(start_paused = true)]
     async fn last_write_finds_the_one_running_member() {
         for running in 2..=8 {
             let network = Network::new();
@@ -394,6 +408,21 @@ mod keys {
             for writer in &nodes[staying..] {
                 assert_arrives(writer, &nodes[..staying], "together").await;
             }
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn leaving_members_without_keys_are_no_holders() {
+        for staying in 1..8 {
+            let network = Network::new();
+            let (nodes, _) = faulty(&network, 8, 0).await;
+            (1..=8).for_each(|number| network.set_delay(addr(number), SECOND / 500));
+            for node in (1..8).filter(|it| *it != staying).map(|it| nodes[it].clone()) {
+                tokio::spawn(async move { leave(&node).await });
+            }
+            write_last(&nodes[0], 1).await;
+            leave(&nodes[0]).await;
+            assert_arrives(&nodes[0], &nodes[staying..=staying], "without keys").await;
         }
     }
 
