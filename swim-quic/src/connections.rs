@@ -21,6 +21,9 @@ pub(crate) const RETENTION: Duration = Duration::from_secs(10);
 /// connection. A peer that has restarted, or whose NAT port has changed, does not answer on the old
 /// one.
 const SILENCE: (Duration, Duration) = (Duration::from_millis(150), Duration::from_secs(2));
+/// Time for which only the upper limit applies after a silent connection has answered. The path
+/// was only congested, and further handshakes would keep it so.
+const DELAY_MEMORY: Duration = Duration::from_secs(30);
 /// Time without another handshake after a peer has rejected this node's certificate.
 const REFUSAL_PAUSE: Duration = Duration::from_millis(500);
 /// Datagrams to one address that wait for a handshake.
@@ -62,6 +65,8 @@ struct Established {
     received: u64,
     /// When something was first sent after them.
     unanswered_since: Option<Instant>,
+    /// Whether that silence has started a handshake.
+    is_silent: bool,
 }
 
 /// The connections with one address.
@@ -76,6 +81,8 @@ struct Peer {
     /// When and why the peer rejected this node.
     refusal: Option<(Instant, Arc<Failure>)>,
     attempt: Option<Attempt>,
+    /// When a silent connection has last answered.
+    last_delay: Option<Instant>,
 }
 
 /// The way to an address: a connection, a handshake, or both.
@@ -111,19 +118,32 @@ impl Established {
             last_used: now,
             received,
             unanswered_since: None,
+            is_silent: false,
         }
     }
 
-    /// Notes that the connection is used. Returns false if the peer did not answer for too long.
-    fn touch(&mut self, now: Instant) -> bool {
+    /// Returns true if a packet has arrived since the connection was found silent.
+    fn note_answers(&mut self) -> bool {
         let received = self.connection.stats().udp_rx.datagrams;
-        if received != self.received {
-            self.received = received;
-            self.unanswered_since = None;
+        if std::mem::replace(&mut self.received, received) == received {
+            return false;
+        }
+        self.unanswered_since = None;
+        std::mem::take(&mut self.is_silent)
+    }
+
+    /// Notes that the connection is used. Returns false if the peer did not answer for too long.
+    fn touch(&mut self, now: Instant, last_delay: &mut Option<Instant>) -> bool {
+        if self.note_answers() {
+            *last_delay = Some(now);
         }
         self.last_used = now;
-        let limit = (4 * self.connection.rtt()).clamp(SILENCE.0, SILENCE.1);
-        now - *self.unanswered_since.get_or_insert(now) < limit
+        let limit = match last_delay.is_some_and(|at| now - at < DELAY_MEMORY) {
+            true => SILENCE.1,
+            false => (4 * self.connection.rtt()).clamp(SILENCE.0, SILENCE.1),
+        };
+        self.is_silent = now - *self.unanswered_since.get_or_insert(now) >= limit;
+        !self.is_silent
     }
 }
 
@@ -185,7 +205,7 @@ impl Connections {
             && established.connection.close_reason().is_none()
         {
             connection = Some(established.connection.clone());
-            if established.touch(now) && !established.is_retired {
+            if established.touch(now, &mut peer.last_delay) && !established.is_retired {
                 return Ok(Route { connection, handshake: None });
             }
         } else if let Some((at, failure)) = &peer.refusal
@@ -332,6 +352,9 @@ impl Connections {
         }
         peer.certificate = Some((Arc::clone(certificate), None));
         peer.refusal = None;
+        if peer.newest.as_mut().is_some_and(Established::note_answers) {
+            peer.last_delay = Some(now);
+        }
         let previous = peer.newest.replace(Established::new(connection, now));
         let replaced = std::mem::replace(&mut peer.older, previous);
         if let Some(attempt) = &peer.attempt {

@@ -5,9 +5,9 @@
 
 use std::time::Duration;
 
-const INITIAL: usize = 16 << 10;
-/// Half a second at 64 kbit/s. Probes share the queue of the path, and fail behind a longer one.
-const MIN: usize = 4 << 10;
+const INITIAL: usize = 8 << 10;
+/// A quarter of a second at 64 kbit/s. Probes share the path, and fail behind a longer queue.
+const MIN: usize = 2 << 10;
 /// Half of what a QUIC connection may have in flight, so that its other streams pass.
 const MAX: usize = 512 << 10;
 /// Time that packets may spend in queues, beyond one further round trip.

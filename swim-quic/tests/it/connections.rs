@@ -270,6 +270,27 @@ async fn repeated_connections_are_bounded() {
 
 /// The path loses every other datagram in each direction.
 #[tokio::test(start_paused = true)]
+async fn congested_path_gets_no_further_handshakes() {
+    let (network, authority) = (Network::new().with_mtu(PATH_MTU), Authority::new());
+    let a = quic(&network, 1, authority.identity("a"));
+    let b = quic(&network, 2, authority.identity("b"));
+    deliver(&a, &b).await.expect("a connection");
+    let mut bytes = 0;
+    for _ in 0..3 {
+        for (delay, pings) in [(0, 60), (500, 3)] {
+            network.set_delay(addr(1), Duration::from_millis(delay));
+            let before = network.total_traffic().sent_bytes;
+            for _ in 0..pings {
+                a.send_to(addr(2), b"ping").expect("a datagram may be lost");
+                sleep(Duration::from_millis(100)).await;
+            }
+            bytes = network.total_traffic().sent_bytes - before;
+        }
+    }
+    assert!(bytes < 1_200, "{bytes} bytes are as much as the first packet of a handshake");
+}
+
+#[tokio::test(start_paused = true)]
 async fn lossy_path_is_no_lost_connection() {
     let (network, authority) = (Network::new().with_mtu(PATH_MTU), Authority::new());
     let make = |number, name| {
