@@ -293,6 +293,10 @@ impl Catalog {
         self.0.sources.registry.own_services(Some(id)).pop()
     }
 
+    pub(crate) fn restart_ttls(&self, service: &Service) {
+        self.0.sources.registry.restart_ttls(service.id(), &service.checks);
+    }
+
     /// Returns the checks of a service of this member.
     pub fn checks(&self, id: &str) -> Vec<CheckState> {
         self.0.sources.registry.checks(id)

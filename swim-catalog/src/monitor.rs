@@ -164,6 +164,11 @@ impl Monitor {
         (health.verdict.status == Status::Critical).then(|| health.critical_since + time)
     }
 
+    /// Gives the service a whole TTL for its next report. The status stays.
+    pub(crate) fn restart_ttl(&self) {
+        lock(&self.health).deadline = Instant::now() + self.check.ttl.unwrap_or_default();
+    }
+
     /// Lets the time for `remove_after` begin anew.
     pub(crate) fn postpone_removal(&self) {
         let mut health = lock(&self.health);

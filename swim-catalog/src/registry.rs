@@ -383,6 +383,13 @@ impl Registry {
         }
     }
 
+    /// Gives these checks of a service a whole TTL for their next report.
+    pub(crate) fn restart_ttls(&self, id: &str, checks: &[Check]) {
+        let running = lock(&self.running);
+        let monitors = running.get(id).into_iter().flat_map(|it| &it.monitors);
+        monitors.filter(|it| checks.contains(&it.check)).for_each(|it| it.restart_ttl());
+    }
+
     /// Passes a report to all TTL checks of a service.
     pub(crate) fn report(
         &self,

@@ -30,6 +30,8 @@ pub(super) async fn register(State(api): State<Api>, uri: Uri, body: Bytes) -> D
     let mut service = definitions::service(Fields::parse(&body)?)?;
     let editing = api.editing.lock().await;
     if let Some(old) = api.catalog.own_service(service.id()) {
+        // An application that has restarted sends its first report only after a while.
+        api.catalog.restart_ttls(&service);
         let mut kept = with_check_ids(&old).checks;
         if parameters.replaces_checks {
             kept.retain(|old| service.checks.iter().any(|new| new.id == old.id));

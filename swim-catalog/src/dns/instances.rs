@@ -8,6 +8,7 @@ use std::collections::HashSet;
 use std::hash::{DefaultHasher, Hash, Hasher as _};
 use std::net::IpAddr;
 use std::num::NonZeroU16;
+use std::rc::Rc;
 
 use hickory_proto::rr::RecordType;
 use rand::seq::SliceRandom as _;
@@ -33,7 +34,7 @@ pub(super) struct Records<'a> {
 pub(super) struct Resolved<'a> {
     pub(super) listing: &'a Listing,
     /// Its host name if it has one, and the known addresses of that.
-    pub(super) host: Option<(String, Vec<IpAddr>)>,
+    pub(super) host: Option<(String, Rc<[IpAddr]>)>,
 }
 
 impl Resolved<'_> {

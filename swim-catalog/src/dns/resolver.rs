@@ -3,8 +3,9 @@
 //! A host name in the zone is resolved from the index. The system's resolver would ask this server,
 //! which would then keep its own old answers.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::net::{IpAddr, Ipv4Addr};
+use std::rc::Rc;
 
 use hickory_proto::rr::Name;
 
@@ -29,7 +30,7 @@ pub(super) struct Resolver<'a> {
     /// The names that are being resolved, beginning with that of the question.
     pub(super) chain: Vec<Subject>,
     /// Each host name is resolved once, which limits the work for an answer.
-    pub(super) known: HashMap<String, Vec<IpAddr>>,
+    pub(super) known: HashMap<String, Rc<[IpAddr]>>,
 }
 
 impl Resolver<'_> {
@@ -71,32 +72,41 @@ impl Resolver<'_> {
         let name = listing.info().location.host().to_ascii_lowercase();
         let subject = |name| self.domain.subject(&name, self.catalog.node().cluster());
         let subject = Name::from_ascii(&name).ok().and_then(subject);
-        let mut addresses = if subject.as_ref().is_some_and(|it| self.chain.contains(it)) {
-            vec![listing.host.address]
+        let addresses = if subject.as_ref().is_some_and(|it| self.chain.contains(it)) {
+            self.usable(vec![listing.host.address])
         } else {
             self.addresses(&name, subject)
         };
-        for ip in addresses.iter_mut().filter(|ip| **ip == OWN_NAME) {
-            *ip = self.catalog.node().members().local().address.ip();
-        }
-        addresses.retain(|ip| !ip.is_loopback() || self.is_client_local);
         Resolved { listing, host: Some((name, addresses)) }
     }
 
-    fn addresses(&mut self, host: &str, subject: Option<Subject>) -> Vec<IpAddr> {
+    fn usable(&self, addresses: Vec<IpAddr>) -> Rc<[IpAddr]> {
+        addresses.into_iter().filter(|ip| !ip.is_loopback() || self.is_client_local).collect()
+    }
+
+    fn look_up(&mut self, host: &str) -> Vec<IpAddr> {
+        let mut addresses = self.hosts.addresses(host, self.awaited);
+        for ip in addresses.iter_mut().filter(|ip| **ip == OWN_NAME) {
+            *ip = self.catalog.node().members().local().address.ip();
+        }
+        addresses
+    }
+
+    fn addresses(&mut self, host: &str, subject: Option<Subject>) -> Rc<[IpAddr]> {
         if let Some(addresses) = self.known.get(host) {
-            return addresses.clone();
+            return Rc::clone(addresses);
         }
         let addresses = match subject {
-            None => self.hosts.addresses(host, self.awaited),
+            None => self.look_up(host),
             Some(Subject::Member(it)) => Vec::from_iter(self.catalog.index().address_of(&it)),
             Some(Subject::Address(ip)) => vec![ip],
             Some(Subject::Service { name, tag }) if self.chain.len() < MAX_DEPTH => {
                 self.service_addresses(name, tag)
             }
-            Some(_) => return Vec::new(),
+            Some(_) => return Rc::default(),
         };
-        self.known.insert(host.to_owned(), addresses.clone());
+        let addresses = self.usable(addresses);
+        self.known.insert(host.to_owned(), Rc::clone(&addresses));
         addresses
     }
 
@@ -106,7 +116,9 @@ impl Resolver<'_> {
         self.chain.push(Subject::Service { name, tag });
         for family in [Family::V4, Family::V6] {
             selection.family = Some(family);
-            let found = self.choose(&candidates, &selection);
+            let (mut found, mut seen) = (self.choose(&candidates, &selection), HashSet::new());
+            // The instances with one host name share one list.
+            found.retain(|it| seen.insert(it.addresses().as_ptr()));
             addresses.extend(
                 found.iter().flat_map(Resolved::addresses).filter(|ip| Family::of(**ip) == family),
             );

@@ -300,3 +300,15 @@ async fn new_port_changes_the_rows_of_health() {
     }
     assert_ne!(rows[0], rows[1]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn repeated_registration_restarts_the_ttl() {
+    let (_nodes, catalogs) = cluster(&Network::new(), 1).await;
+    let client = Client::new(&catalogs[0]);
+    for (seconds, passing) in [(20, 1), (20, 1), (31, 0)] {
+        let check = json!({"TTL": "30s", "Status": "passing"});
+        client.put(REGISTER, json!({"Name": "shop", "Check": check})).await;
+        sleep(seconds * SECOND).await;
+        assert_eq!(client.column("health/service/shop?passing", "/Node").await.len(), passing);
+    }
+}
