@@ -413,16 +413,18 @@ mod keys {
 
     #[tokio::test(start_paused = true)]
     async fn leaving_members_without_keys_are_no_holders() {
-        for staying in 1..8 {
-            let network = Network::new();
-            let (nodes, _) = faulty(&network, 8, 0).await;
+        for seed in 0..7 {
+            let (network, writer) = (Network::new(), 1 + seed % 7);
+            let (nodes, _) = faulty(&network, 8, seed as u64).await;
             (1..=8).for_each(|number| network.set_delay(addr(number), SECOND / 500));
-            for node in (1..8).filter(|it| *it != staying).map(|it| nodes[it].clone()) {
+            nodes[writer].kv().set("k", "first").await.unwrap();
+            sleep(3 * SECOND).await;
+            for node in (1..8).filter(|it| *it != writer).map(|it| nodes[it].clone()) {
                 tokio::spawn(async move { leave(&node).await });
             }
-            write_last(&nodes[0], 1).await;
-            leave(&nodes[0]).await;
-            assert_arrives(&nodes[0], &nodes[staying..=staying], "without keys").await;
+            nodes[writer].kv().set("k", "last").await.unwrap();
+            leave(&nodes[writer]).await;
+            assert_arrives(&nodes[writer], &nodes[..1], &format!("seed {seed}")).await;
         }
     }
 
