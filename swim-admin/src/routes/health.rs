@@ -7,9 +7,9 @@ use axum::extract::State;
 use axum::http::HeaderMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use swim_cluster::Unanswered;
 use swim_cluster::diagnostics::{Info, UnreachedReason};
 use swim_cluster::swim_transport::CertificateProblem;
-use swim_cluster::{MemberState, Unanswered};
 use tokio::time;
 
 use crate::openapi::Operation;
@@ -128,7 +128,7 @@ pub(crate) async fn info(admin: &Admin) -> Result<Info, ApiError> {
 /// An agent that has lost contact with its cluster stays ready. It still serves its member list,
 /// and removing it from a load balancer would not bring the other members back.
 fn reason(info: &Info, seeds: &str) -> Option<String> {
-    if info.state == MemberState::Left {
+    if info.leaving {
         return Some("the agent is leaving".to_owned());
     }
     if let Some(why) = rejected_certificate(info) {

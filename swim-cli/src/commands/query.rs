@@ -164,7 +164,7 @@ fn to_text(line: &QueryLine) -> Option<String> {
 fn reason_text(reason: &str) -> Cow<'_, str> {
     match reason {
         "none" => "no handler, or no output of the handler".into(),
-        "busy" => "too many queries are waiting".into(),
+        "busy" => "too many queries are waiting, or the member is leaving".into(),
         "failed" => "its handler failed".into(),
         other => output::printable(other),
     }

@@ -37,8 +37,10 @@ pub struct Info {
     /// The last time that the process was short of file descriptors, threads, ports or memory. The
     /// node goes on with what it has, and recovers by itself.
     pub last_shortage: Option<LastShortage>,
-    /// State of the node itself: Alive, or Left once it is leaving.
+    /// State of the node itself: Alive, or Left once it has sent its leave message.
     pub state: MemberState,
+    /// Whether a leave has begun. The node may still finish its work.
+    pub leaving: bool,
     /// Incarnation of the node itself.
     pub incarnation: Incarnation,
     /// Changes made to the node's metadata at run time.
@@ -131,6 +133,7 @@ impl Info {
             disk_hang: None,
             last_shortage: context.shortages.last(),
             state: protocol.local_member().state,
+            leaving: status.leaving,
             incarnation: protocol.local_member().incarnation,
             overlay: status.overlay,
             local_health: protocol.local_health(),

@@ -13,6 +13,8 @@ use crate::overlay::Overlay;
 pub struct Status {
     /// Changes made to the node's metadata at run time.
     pub overlay: Overlay,
+    /// Whether a leave has begun. The node may still finish its work.
+    pub leaving: bool,
     /// Number of members in each state.
     pub counts: StateCounts,
     /// Counters of packets. Those of sockets, tasks and the disk are left to the caller.
