@@ -51,10 +51,9 @@ pub(super) async fn run(
         Some(query) => handler.timeout.min(query.time_left()),
         None => handler.timeout,
     };
-    let command = handler.command.escape_debug();
+    let name = script::name(&handler.command);
     let executed = async {
         let (mut child, group) = started?;
-        let name = script::name(&handler.command);
         let stderr = Stderr::new(child.stderr.take(), name, trigger.kind(), quota);
         let waited = wait((child, group), handler, trigger, terminate);
         // The block drops `waited` at the timeout, which kills the command before the last reads.
@@ -69,7 +68,7 @@ pub(super) async fn run(
                 // The shortage has its own line in the log.
                 return trigger.decline(Decline::Busy);
             }
-            warn!(event = trigger.kind(), "event handler {command}: {error}");
+            warn!(event = trigger.kind(), "event handler {name}: {error}");
             trigger.decline(Decline::Failed);
             return;
         }
@@ -83,10 +82,10 @@ pub(super) async fn run(
         Ok(()) => {}
         Err(RespondError::Refused(error)) => {
             let query_name = query.event().name.escape_debug();
-            warn!(query = %query_name, "event handler {command}: {error}");
+            warn!(query = %query_name, "event handler {name}: {error}");
             trigger.decline(Decline::Failed);
         }
-        Err(error) => debug!("event handler {command}: its answer was not sent: {error}"),
+        Err(error) => debug!("event handler {name}: its answer was not sent: {error}"),
     }
 }
 

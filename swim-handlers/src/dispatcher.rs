@@ -17,6 +17,7 @@ use crate::filter::{Handler, Input};
 use crate::missed::MissedEvents;
 use crate::queue::{Queue, max_commands};
 use crate::restart::KnownMembers;
+use crate::script;
 use crate::stderr::{MAX_BACKGROUND, Quota};
 use crate::trigger::{ServiceChange, Subscription, Trigger};
 
@@ -40,6 +41,15 @@ struct Runner {
     services: Option<mpsc::Receiver<ServiceChange>>,
 }
 
+/// A removed runner whose ordered command still runs. Any newer runner may be a changed form of it,
+/// and so waits for that command.
+struct Removed {
+    id: u64,
+    /// Runners with a higher ID were added at the removal or later.
+    last_old: u64,
+    input: Input,
+}
+
 /// The inputs of the dispatcher.
 pub(super) struct Sources {
     pub(super) events: EventStream,
@@ -53,6 +63,7 @@ pub(super) struct Dispatcher {
     /// Events that arrived faster than this task reads them.
     missed: MissedEvents,
     runners: Vec<Runner>,
+    removed: Vec<Removed>,
     known: KnownMembers,
     /// The keys as they were last sent to the runners.
     keys: Copies,
@@ -91,6 +102,7 @@ impl Dispatcher {
             surroundings,
             missed,
             runners,
+            removed: Vec::new(),
             known,
             keys,
             subscriptions,
@@ -192,13 +204,18 @@ impl Dispatcher {
         }
     }
 
-    /// Replaces the list of handlers. Handlers that are in both lists keep their queues.
+    /// Replaces the list of handlers. A handler keeps its queue if at most its timeout changes.
     fn replace(&mut self, handlers: Vec<Handler>) {
         let mut previous = std::mem::take(&mut self.runners);
         let (mut added, last_old) = (0, self.last_number);
         for handler in handlers {
-            let runner = match previous.iter().position(|runner| *runner.handler == handler) {
-                Some(index) => previous.swap_remove(index),
+            let is_same = |runner: &Runner| {
+                let mut old = Handler::clone(&runner.handler);
+                old.timeout = handler.timeout;
+                old == handler
+            };
+            let runner = match previous.iter().position(is_same) {
+                Some(index) => Runner { handler: Arc::new(handler), ..previous.remove(index) },
                 None => {
                     added += 1;
                     self.last_number += 1;
@@ -214,12 +231,15 @@ impl Dispatcher {
         if added + previous.len() > 0 {
             info!("event handlers: {added} added, {} removed", previous.len());
         }
-        for Runner { handler, mut queue, missed, .. } in previous {
+        for Runner { id, handler, mut queue, missed, .. } in previous {
             missed.add(queue.drop_all());
-            let command = handler.command.escape_debug();
+            if !handler.is_parallel && queue.turn().is_some() {
+                self.removed.push(Removed { id, last_old, input: handler.input });
+            }
+            let name = script::name(&handler.command);
             match missed.count() {
-                0 => info!("event handler {command}: removed"),
-                missed => warn!("event handler {command}: removed, it missed {missed} events"),
+                0 => info!("event handler {name}: removed"),
+                missed => warn!("event handler {name}: removed, it missed {missed} events"),
             }
         }
     }
@@ -229,6 +249,10 @@ impl Dispatcher {
         if let Trigger::Member(change) = &trigger
             && !self.runners.is_empty()
         {
+            if let Some(mut leave) = change.as_skipped_leave() {
+                leave.metadata = self.known.metadata(&leave.body.name);
+                self.dispatch(Trigger::Member(Box::new(leave)));
+            }
             self.known.add(change);
             for_serf = change.as_serf_events();
         }
@@ -255,8 +279,8 @@ impl Dispatcher {
         {
             if handler.matches(&trigger) && !queue.push(self.last_number, &trigger) {
                 if let Some(missed) = missed.add(1) {
-                    let command = handler.command.escape_debug();
-                    warn!("event handler {command}: too slow, it missed {missed} events so far");
+                    let name = script::name(&handler.command);
+                    warn!("event handler {name}: too slow, it missed {missed} events so far");
                 }
                 trigger.decline(Decline::Busy);
             }
@@ -271,7 +295,10 @@ impl Dispatcher {
         let turn = shared.filter_map(|runner| Some((runner.queue.turn()?, runner.id))).min();
         let max = max_commands(self.surroundings.descriptors, self.runners.len());
         for Runner { id, handler, queue, quota, .. } in &mut self.runners {
-            let has_turn = !is_shared(handler) || turn.is_some_and(|(_, first)| first == *id);
+            let is_first = !is_shared(handler) || turn.is_some_and(|(_, first)| first == *id);
+            let is_ahead =
+                |it: &Removed| *id > it.last_old || is_shared(handler) && it.input == Input::Serf;
+            let has_turn = is_first && !self.removed.iter().any(is_ahead);
             let max_member_events = if handler.is_parallel { max } else { 1 };
             let mut next = || {
                 let event = has_turn.then(|| queue.start_member_event(max_member_events));
@@ -291,7 +318,7 @@ impl Dispatcher {
     }
 
     fn finish(&mut self, ended: Option<(u64, bool)>) {
-        // The handler may have been removed.
+        self.removed.retain(|it| ended != Some((it.id, true)));
         if let Some((id, is_member_event)) = ended
             && let Some(runner) = self.runners.iter_mut().find(|runner| runner.id == id)
         {
@@ -333,10 +360,10 @@ impl Dispatcher {
         for (Runner { handler, queue, missed, .. }, dropped) in self.runners.iter().zip(dropped) {
             missed.add(dropped);
             if dropped > 0 || queue.running() > 0 {
-                let command = handler.command.escape_debug();
+                let name = script::name(&handler.command);
                 let (running, missed) = (queue.running(), missed.count());
                 warn!(
-                    "event handler {command}: stopped with the agent, which killed {running} \
+                    "event handler {name}: stopped with the agent, which killed {running} \
                      commands; it missed {missed} events"
                 );
             }

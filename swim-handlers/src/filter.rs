@@ -7,7 +7,7 @@ use crate::trigger::Trigger;
 /// Time limit of a command until the settings give it theirs.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A command and the events that trigger it. A reload keeps handlers that are equal.
+/// A command and the events that trigger it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Handler {
     filters: Vec<EventFilter>,

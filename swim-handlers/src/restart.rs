@@ -77,6 +77,11 @@ impl KnownMembers {
         self.has_changed.store(true, Relaxed);
     }
 
+    /// Returns the metadata in the last event of a member.
+    pub(super) fn metadata(&self, name: &str) -> BTreeMap<String, String> {
+        self.members.get(name).map(|member| member.metadata.clone()).unwrap_or_default()
+    }
+
     /// Forgets the members that went, because no member event waits or runs any more.
     pub(super) fn settle(&mut self) {
         for name in std::mem::take(&mut self.gone) {

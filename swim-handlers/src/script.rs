@@ -65,7 +65,10 @@ fn program(command: &str) -> Option<(&str, bool)> {
         word.chars().all(|char| char.is_alphanumeric() || "/._-+~".contains(char))
             && !word.starts_with('-')
     };
-    let mut words = command.split_whitespace().skip_while(|word| word.contains('='));
+    // After one of these characters, the next word may still belong to the value.
+    let is_variable =
+        |word: &&str| word.contains('=') && !word.contains(['"', '\'', '`', '\\', '(', '{']);
+    let mut words = command.split_whitespace().skip_while(is_variable);
     let program = words.next().filter(is_plain)?;
     match INTERPRETERS.contains(&program.rsplit('/').next()?) {
         true => Some((words.next().filter(is_plain)?, false)),

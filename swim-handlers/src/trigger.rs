@@ -61,6 +61,19 @@ impl MemberChange {
         matches!(self.body.state.as_deref(), Some("alive" | "suspect"))
     }
 
+    /// Returns the reap of a live member as a leave. `force-leave --prune` skips that state, but
+    /// scripts rely on a leave or a failure after each join.
+    pub(super) fn as_skipped_leave(&self) -> Option<Self> {
+        let was_live = matches!(self.body.old_state.as_deref(), Some("alive" | "suspect"));
+        if self.kind != "member-reap" || !was_live {
+            return None;
+        }
+        let mut leave = Self { kind: "member-leave", ..self.clone() };
+        leave.body.kind = EventKind::Left.as_str();
+        leave.body.state = Some(MemberState::Left.to_string());
+        Some(leave)
+    }
+
     /// Returns a change of the address as a failure and a join. Serf's members never move, so its
     /// scripts expect these.
     pub(super) fn as_serf_events(&self) -> Option<[Trigger; 2]> {

@@ -96,7 +96,7 @@ fn removed_handler_finishes_running_and_drops_waiting_events() {
     assert_eq!((lines("begun"), dropped()), (8, 4.into()));
     let log = agent.process.stderr();
     let named = log.lines().find(|line| line.contains("removed, it missed 4 events"));
-    assert!(named.is_some_and(|line| line.contains("echo begun")), "{log}");
+    assert!(named.is_some_and(|line| line.contains("handler echo:")), "{log}");
 }
 
 #[test]
@@ -173,4 +173,44 @@ fn invalid_handler_in_file_prevents_the_start() {
         2,
         "wrong-handler.toml:2: event_handlers[0].filter = \"usr\": unknown filter \"usr\"",
     );
+}
+
+#[test]
+fn changed_handler_waits_for_its_running_command() {
+    // A new timeout keeps the queue. Any other change starts with all keys again.
+    for change in ["filter = 'kv:k,query'\ntimeout = '9m'", "filter = 'kv:k2,query'"] {
+        let ((log, to), (go, to_go)) = (fresh("file-order"), fresh("file-order-go"));
+        let wait = shell_until(&format!("test -e {to_go}"));
+        let command = format!(
+            "[ $SWIM_EVENT = kv ] || exec sleep 0.2; echo begin >> {to}; {wait}; echo end >> {to}"
+        );
+        let write = |rest| {
+            file("order.toml", &format!("[[event_handlers]]\ncommand = '{command}'\n{rest}"))
+        };
+        let agent = Agent::start("a", &["--config", &write("filter = 'kv:k,query'")]);
+        agent.ok(&["kv", "set", "k1", "v"]);
+        until("the first command runs", || read(&log) == "begin\n");
+        write(change);
+        hangup(&agent);
+        agent.ok(&["kv", "set", "k2", "v"]);
+        // A command that did not wait would begin before this one ends.
+        agent.ok(&["query", "q"]);
+        fs::write(go, "").unwrap();
+        until("both have ended", || read(&log).lines().count() >= 4);
+        assert_eq!(read(&log), "begin\nend\nbegin\nend\n", "{change}");
+    }
+}
+
+#[test]
+fn log_has_no_secret_of_a_command() {
+    let commands = ["T=s3cret false s3cret", "T=\"a s3cret b\" false", "T=$(: s3cret b) false"];
+    let tables = commands.map(|it| format!("[[event_handlers]]\ncommand = '{it}'\n"));
+    let agent = Agent::start("a", &["--config", &file("secret-commands.toml", &tables.concat())]);
+    let count = |text| agent.process.stderr().matches(text).count();
+    agent.ok(&["event", "e"]);
+    until("all have failed", || count("ended with") == 3);
+    file("secret-commands.toml", "");
+    hangup(&agent);
+    until("all are removed", || count(": removed") == 3);
+    assert_eq!(count("s3cret"), 0, "{}", agent.process.stderr());
 }

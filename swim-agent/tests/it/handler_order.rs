@@ -10,7 +10,9 @@ use std::time::{Duration, Instant};
 use rustix::process::{Pid, Signal, test_kill_process};
 use swim_agent::state;
 
-use crate::common::{Agent, Process, directory, free_port, shell_until, swim, until};
+use crate::common::{
+    Agent, Process, directory, free_port, long_suspicions, shell_until, swim, until,
+};
 
 fn read(path: &Path) -> String {
     fs::read_to_string(path).unwrap_or_default()
@@ -175,4 +177,32 @@ fn commands_keep_endpoint_and_log_during_a_stop() {
     assert!(read(&place.join("members")).contains(&agent.gossip.to_string()));
     fs::write(place.join("ended"), "").unwrap();
     until("the background process has survived its write", || place.join("done").exists());
+}
+
+#[test]
+fn pruned_live_member_leaves_before_its_reap() {
+    let place = directory("handler-pruned");
+    let logger = handler("*", &place, "echo $SWIM_EVENT $(cut -f1,3,4) >> log");
+    let [flag, config] = long_suspicions();
+    let agent = Agent::start("a", &[&logger, flag, config]);
+    let frozen = Agent::start("b", &[&format!("--join={}", agent.gossip), "--meta=role=web"]);
+    let log = || read(&place.join("log"));
+    until("it has joined", || log().contains("member-join"));
+    frozen.process.signal(Signal::STOP);
+    agent.until_states("a:alive b:suspect");
+    agent.ok(&["force-leave", "--prune", "b"]);
+    until("it is reaped", || log().contains("member-reap"));
+    assert!(log().contains("member-leave b left role=web\nmember-reap b"), "{}", log());
+}
+
+#[test]
+fn agent_is_unready_during_its_last_answer() {
+    let place = directory("handler-unready");
+    let refuses = shell_until("swim reload 2>&1 | grep -q leaving");
+    let command = format!("swim leave > /dev/null & {refuses}; swim ready 2>&1; true");
+    let agent = Agent::start("a", &[&handler("query", &place, &command)]);
+    let other = Agent::join("b", &agent);
+    other.until_states("a:alive b:alive");
+    let answers = other.ok(&["query", "q", "--timeout=30s"]);
+    assert!(answers.contains("the agent is leaving"), "{answers}");
 }

@@ -203,7 +203,7 @@ fn stuck_handler_blocks_nothing_and_drops_are_counted() {
     }
     let counters = || agent.json(&["info"])["counters"].clone();
     until("drops are counted", || counters()["handler_events_dropped"].as_u64() > Some(700));
-    let named = "event handler sleep 600: too slow, it missed ";
+    let named = "event handler sleep: too slow, it missed ";
     until("the handler is named", || agent.process.stderr().contains(named));
     until_fast(&client, &agent, "a stuck handler");
     other.process.kill();
@@ -295,7 +295,7 @@ fn stopping_agent_kills_its_handlers() {
 fn stopped_handler_is_named_with_missed_events() {
     let (begun, to) = fresh("handler-stopped");
     let (received, to_received) = fresh("handler-stopped-received");
-    let slow = format!("user=echo >> {to}; sleep 600");
+    let slow = format!("user=printf '\\n' >> {to}; sleep 600");
     let fast = format!("user=echo >> {to_received}");
     let handlers = ["--event-handler", &slow, "--event-handler", &fast];
     let limit = ["--event-handler-timeout", "1h"];
@@ -311,7 +311,7 @@ fn stopped_handler_is_named_with_missed_events() {
     assert!(agent.process.wait().success());
     let log = agent.process.stderr();
     let stopped = log.lines().filter(|line| line.contains("stopped with the agent"));
-    let stopped: Vec<&str> = stopped.filter(|line| line.contains("sleep 600")).collect();
+    let stopped: Vec<&str> = stopped.filter(|line| line.contains("handler printf:")).collect();
     assert_eq!(stopped.len(), 1, "{log}");
     assert!(stopped[0].contains("killed 8 commands; it missed 2 events"), "{log}");
 }
