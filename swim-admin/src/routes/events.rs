@@ -6,9 +6,9 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::SystemTime;
 
 use axum::extract::State;
-use axum::http::{HeaderMap, HeaderValue};
+use axum::http::{HeaderMap, HeaderValue, header};
 use axum::response::{Response, sse};
-use futures_util::stream;
+use futures_util::{StreamExt as _, stream};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -164,7 +164,11 @@ pub(crate) async fn events(
     if last_id.is_none() {
         reader.limit_backlog(backlog as u64);
     }
-    Ok(event_stream(stream::unfold(reader, next_event)))
+    // An EventSource resumes only once it has an ID. Simpler clients may expect data in each frame.
+    let is_event_source = headers.get(header::ACCEPT).is_some_and(|it| it == "text/event-stream");
+    let needs_id = is_event_source && last_id.is_none();
+    let start = needs_id.then(|| sse::Event::default().id(reader.id()));
+    Ok(event_stream(stream::iter(start).chain(stream::unfold(reader, next_event))))
 }
 
 /// Returns the next positions in both buffers, from an event ID of a stream with services.
@@ -244,10 +248,12 @@ impl EventReader {
         }
     }
 
-    /// Returns the ID of the event that was read last.
+    /// Returns the ID with which a client resumes at the next event.
     fn id(&self) -> String {
         match &self.services {
             Some(services) => format!("{:x}-{}-{}", self.run, self.position, services.position),
+            // An ID without a number resumes at position 0.
+            None if self.position == 0 => format!("{:x}-start", self.run),
             None => format!("{:x}-{}", self.run, self.position - 1),
         }
     }

@@ -406,6 +406,19 @@ fn event_stream_starts_with_backlog_and_resumes() {
 }
 
 #[test]
+fn event_source_resumes_before_its_first_event() {
+    let a = Agent::start("a", &[]);
+    for (name, query) in [("e0", ""), ("e1", ""), ("e2", "?services=true")] {
+        let path = format!("/v1/events{query}");
+        let reader = stream(&a, &path, &[("accept", "text/event-stream")]).unwrap();
+        a.ok(&["event", name]);
+        let (id, data) = read(reader, 1).remove(0);
+        assert_eq!(data, Value::Null);
+        assert_eq!(names(&read(stream(&a, &path, &[("last-event-id", &id)]).unwrap(), 1)), [name]);
+    }
+}
+
+#[test]
 fn missed_events_are_reported_and_counted() {
     let a = Agent::start("a", &[]);
     let send_event = || assert_eq!(ask(&a, "POST", "/v1/event", &[JSON], r#"{"name":"e"}"#).0, 200);
