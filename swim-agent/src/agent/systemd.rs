@@ -2,7 +2,7 @@
 //!
 //! Without the variable `NOTIFY_SOCKET`, and on other systems than Linux, nothing is sent.
 
-use std::path::Path;
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use std::{env, fs};
 
@@ -10,15 +10,24 @@ use swim_cli::output::printable;
 use swim_cluster::Node;
 use tokio::time;
 
+/// The parts of the line that `systemctl status` shows. Each notification replaces the whole line.
+struct Status {
+    membership: &'static str,
+    last_reload: Option<String>,
+}
+
+static STATUS: Mutex<Status> =
+    Mutex::new(Status { membership: "joining the cluster", last_reload: None });
+
 /// Reports the start, and then feeds the watchdog as long as the protocol task responds.
 ///
 /// The start does not wait for the join. systemd would otherwise kill an agent whose seeds are
 /// down, and the boot of its host would wait for them.
 pub(crate) async fn supervise(node: Node) {
-    notify("READY=1\nSTATUS=joining the cluster");
+    send_status("READY=1\n", |_| {});
     let report_join = async {
         if node.joined().await.is_ok() {
-            set_status("joined the cluster");
+            send_status("", |status| status.membership = "joined the cluster");
         }
     };
     let feed_watchdog = async {
@@ -34,20 +43,21 @@ pub(crate) async fn supervise(node: Node) {
 /// Reports the result of a reload: the settings that need a restart, or why it was rejected.
 ///
 /// systemd has no notification for a rejected reload. So the unit's `ExecReload` waits for a line
-/// in the file `reload` of its `RuntimeDirectory`, and fails unless that line is `ok`.
+/// in the file `reload` of its first `RuntimeDirectory`, and fails unless that line is `ok`.
 pub(crate) fn report_reload(result: Result<&[String], &String>) {
-    let status = match result {
+    let text = match result {
         Ok([]) => "reloaded the configuration".to_owned(),
         Ok(keys) => {
             format!("reloaded the configuration; these changes need a restart: {}", keys.join(", "))
         }
         Err(why) => format!("rejected the new configuration: {why}"),
     };
-    set_status(&status);
+    send_status("", |status| status.last_reload = Some(text));
     if env::var_os("NOTIFY_SOCKET").is_some()
-        && let Some(directory) = env::var_os("RUNTIME_DIRECTORY")
+        && let Some(directories) = env::var_os("RUNTIME_DIRECTORY")
+        && let Some(directory) = env::split_paths(&directories).next()
     {
-        let path = Path::new(&directory).join("reload");
+        let path = directory.join("reload");
         // The directory is in memory, so this does not block.
         if let Err(error) = fs::write(&path, if result.is_ok() { "ok\n" } else { "rejected\n" }) {
             tracing::warn!("cannot write the result of the reload to {path:?}: {error}");
@@ -55,9 +65,12 @@ pub(crate) fn report_reload(result: Result<&[String], &String>) {
     }
 }
 
-/// Sets the line that `systemctl status` shows.
-fn set_status(text: &str) {
-    notify(&format!("STATUS={}", printable(text)));
+/// Changes the status, and sends it after the other `lines` of a notification.
+fn send_status(lines: &str, change: impl FnOnce(&mut Status)) {
+    let mut status = STATUS.lock().unwrap_or_else(PoisonError::into_inner);
+    change(&mut status);
+    let reload = status.last_reload.as_ref().map(|text| format!("; {}", printable(text)));
+    notify(&format!("{lines}STATUS={}{}", status.membership, reload.unwrap_or_default()));
 }
 
 /// Reports that the agent has begun to stop.

@@ -16,7 +16,7 @@ fn supervised(name: &str, args: &[&str]) -> (Agent, UnixDatagram) {
     socket.set_nonblocking(true).unwrap();
     let mut command = swim(&["agent", "--bind=127.0.0.1:0", "--http-addr=127.0.0.1:0"]);
     command.args(["--name", name]).args(args).env("NOTIFY_SOCKET", &path);
-    command.env("RUNTIME_DIRECTORY", directory(name));
+    command.env("RUNTIME_DIRECTORY", format!("{}:/second", directory(name).display()));
     command.env("WATCHDOG_USEC", "3000000").env_remove("WATCHDOG_PID");
     (Agent::of(name, command), socket)
 }
@@ -50,14 +50,14 @@ fn result_of_a_reload_is_reported() {
     expect(&socket, "STATUS=joined");
     file("notify.toml", "\"bad\\nREADY=1\" = 1\n");
     agent.process.signal(Signal::HUP);
-    let status = expect(&socket, "STATUS=rejected");
+    let status = expect(&socket, "; rejected");
     assert!(status.contains("notify.toml") && status.lines().count() == 1, "{status}");
     let result = concat!(env!("CARGO_TARGET_TMPDIR"), "/notify-reload/reload");
     let result_is = |line| fs::read_to_string(result).is_ok_and(|text| text == line);
     until("the unit can read the rejection", || result_is("rejected\n"));
     file("notify.toml", "max_members = 9\n");
     agent.process.signal(Signal::HUP);
-    assert!(expect(&socket, "STATUS=reloaded").contains("need a restart: max_members"));
+    assert!(expect(&socket, "; reloaded").contains("need a restart: max_members"));
     until("the unit can read the success", || result_is("ok\n"));
 }
 
@@ -76,4 +76,16 @@ fn watchdog_is_fed_without_file_descriptors() {
         while socket.recv(&mut [0; 4096]).is_ok() {}
         expect(&socket, "WATCHDOG=1");
     });
+}
+
+#[test]
+fn status_shows_both_join_and_reload() {
+    let seed = format!("127.0.0.1:{}", free_port());
+    let (agent, socket) =
+        supervised("notify-both", &["--join", &seed, "--config", &file("notify-both.toml", "")]);
+    expect(&socket, "READY=1");
+    agent.process.signal(Signal::HUP);
+    assert!(expect(&socket, "reloaded").contains("STATUS=joining"));
+    let _seed = Agent::start("seed", &["--bind", &seed]);
+    assert!(expect(&socket, "STATUS=joined").contains("reloaded"));
 }
