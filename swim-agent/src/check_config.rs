@@ -17,7 +17,8 @@ use crate::settings::{self, Flags, Problem, Rejected, Scope, Severity};
 pub(crate) struct Args {
     /// Configuration file of `swim agent`.
     #[arg(value_name = "FILE.toml", value_hint = ValueHint::FilePath)]
-    file: OsString,
+    #[arg(required_unless_present = "config")]
+    file: Option<OsString>,
     /// Output format.
     #[arg(long, value_enum, default_value_t = Format::Table)]
     format: Format,
@@ -42,6 +43,7 @@ struct CheckReport<'a> {
 
 /// Checks a file and prints its errors.
 pub(crate) fn run(Args { file, format, mut flags }: Args) -> Result<(), Failure> {
+    let file = file.or_else(|| flags.get("config").cloned()).unwrap_or_default();
     flags.set("config", &file);
     let file = file.to_string_lossy();
     let (errors, lines, warnings) = match settings::load(&flags.with_environment(), Scope::Start) {

@@ -35,6 +35,11 @@ impl Flags {
         self
     }
 
+    /// Returns the text of a flag that takes one value.
+    pub(crate) fn get(&self, key: &str) -> Option<&OsString> {
+        Some(&self.0.get(key)?.last()?.text)
+    }
+
     /// Sets a flag that takes one value.
     pub(crate) fn set(&mut self, key: &'static str, text: impl Into<OsString>) {
         self.0.insert(key, vec![given(&format!("--{}", key.replace('_', "-")), text.into())]);

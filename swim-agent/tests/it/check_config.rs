@@ -489,3 +489,12 @@ fn byte_order_mark_between_fragments_is_named() {
     let path = file("fragments.toml", "name = 'a'\n\u{feff}[metadata]\n");
     assert_fails(&run(&["check-config", &path]), 2, "U+FEFF");
 }
+
+#[test]
+fn config_flag_names_the_file_too() {
+    for text in ["", WRONG] {
+        let path = file("by-flag.toml", text);
+        assert_eq!(run(&["check-config", "--config", &path]), run(&["check-config", &path]));
+    }
+    assert_eq!(run(&["check-config"]).status.code(), Some(2));
+}

@@ -70,7 +70,7 @@ const TIPS: &[(&str, &str, &str)] = &[
     ("swim services", "-name -id -port", "`swim services NAME` lists a service, and `swim service` changes one"),
     ("swim tls", "ca", "use `swim tls init`"),
     ("swim tls", "cert", "use `swim tls issue NAME`"),
-    ("swim check-config", "-config -config-file", "give FILE without a flag"),
+    ("swim check-config", "-config-file", "give FILE without a flag"),
     ("swim", "-rpc-addr", "use --http-addr ADDR"),
     ("swim", "-rpc-auth -token", "use --token-file FILE"),
     ("swim", "-replay -wan", NO_SETTING),
