@@ -18,8 +18,9 @@ use swim_admin::{Admin, EndpointSettings, LeaveRequest};
 use swim_cli::output::failure::{Failure, cannot};
 use swim_cli::output::{log_line, printable};
 use swim_cli::signals::{Hangups, Signals};
+use swim_cluster::swim_core::ConfigError;
 use swim_cluster::swim_transport::blocking;
-use swim_cluster::{Node, SpawnError};
+use swim_cluster::{Node, SpawnError, state};
 use swim_handlers::{Handlers, Surroundings};
 use tokio::sync::mpsc;
 use tokio::{runtime, time};
@@ -225,8 +226,25 @@ async fn start(
         (Err(SpawnError::OtherName { name, .. }), Some(tls)) => {
             Err(Failure::Usage(tls.name_error(&name)))
         }
+        (Err(error @ SpawnError::Config(ConfigError::Metadata { .. })), _) => {
+            let hint = stored_metadata_hint(settings).unwrap_or_default();
+            Err(Failure::Usage(format!("{error}{hint}")))
+        }
         (Err(error), _) => Err(spawn_failure(error)),
     }
+}
+
+/// Names the keys of `swim meta set`, which a reader of the configuration does not see.
+fn stored_metadata_hint(settings: &Settings) -> Option<String> {
+    let directory = settings.data_dir.as_deref()?;
+    let stored = state::read(directory).ok()?;
+    let (keys, _) = stored.overlay.keys();
+    (!keys.is_empty()).then(|| {
+        format!(
+            " (the data directory {directory:?} adds the keys {keys:?}: start with the former \
+             configuration, and remove some with `swim meta rm`)"
+        )
+    })
 }
 
 /// Distinguishes invalid settings from a host or network that is not ready.

@@ -341,3 +341,13 @@ fn full_disk_while_running_is_logged_and_survived() {
     let metadata = &again.members()["a"]["metadata"];
     assert_eq!((text(&metadata["before"]), text(&metadata["during"])), ("1".to_owned(), during));
 }
+
+#[test]
+fn stored_metadata_without_room_is_named() {
+    let (data, value) = (path(&empty_dir("no-room"), "a"), "x".repeat(300));
+    Agent::start("a", &["--data-dir", &data]).ok(&["meta", "set", &format!("old={value}")]);
+    let mut start = swim(&["agent", "--bind=127.0.0.1:0", "--http-addr=none", "--data-dir", &data]);
+    let output = start.arg(format!("--meta=new={value}")).output().unwrap();
+    assert_eq!(output.status.code(), Some(2));
+    assert!(stderr(&output).contains(r#"adds the keys ["old"]"#), "{}", stderr(&output));
+}

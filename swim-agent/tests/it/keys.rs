@@ -141,6 +141,7 @@ fn invalid_keyring_file_is_rejected_without_leaking_keys() {
         ("empty", "", 0o600, "it contains no key"),
         ("half", &half, 0o600, "line 1: a key ends with 32 bytes in base64"),
         ("word", "\u{1b}[2Jpassword\n", 0o600, "line 1: a key begins with"),
+        ("serf", "[\"AAAA\"]\n", 0o600, "swim keygen"),
         ("huge", &many, 0o600, "the keyring is larger than 65536 bytes"),
         ("twice", &secret.repeat(2), 0o600, "occurs twice"),
     ] {

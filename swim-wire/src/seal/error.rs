@@ -10,7 +10,7 @@ pub(super) const MAX_KEYS: usize = 8;
 #[non_exhaustive]
 pub enum KeyError {
     /// The text before the colon is not an algorithm, or there is no colon.
-    #[error("a key begins with `aes-256-gcm:` or `chacha20-poly1305:`")]
+    #[error("a key begins with `aes-256-gcm:` or `chacha20-poly1305:`; `swim keygen` makes one")]
     Algorithm,
     /// The text after the colon is not 32 bytes in base64.
     #[error("a key ends with 32 bytes in base64")]
