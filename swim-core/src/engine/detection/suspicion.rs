@@ -18,6 +18,8 @@ use crate::time::Time;
 /// Number of failed probes of a suspect for which a late ack still counts. TCP repeats the opening
 /// of a connection after one and three seconds.
 const OWN_PROBES: usize = 3;
+/// Number of probe intervals by which an outage of this node can delay a verdict.
+const EXCUSED_INTERVALS: u32 = 5;
 
 /// A suspicion is bound to one incarnation of its member. A newer incarnation ends it.
 #[derive(Debug, Clone)]
@@ -43,7 +45,7 @@ pub(crate) struct Suspicion {
     /// Start of the tolerated pause: this node's first unanswered ping, or the arrival of the
     /// gossiped suspicion.
     pub(crate) silent_since: Time,
-    /// True if the pause has started again because this node may have been cut off.
+    /// True if the pause was extended because this node may have been cut off.
     pub(crate) was_excused: bool,
     /// End of this node's last failed probe, or the start of the suspicion.
     pub(crate) last_failure: Time,
@@ -409,16 +411,17 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         }
     }
 
-    /// Starts the tolerated pause of all suspects again, because this node may have been cut off
+    /// Extends the tolerated pause of all suspects, because this node may have been cut off
     /// together with some relays. Each suspect is excused only once, so that lasting trouble does
     /// not prevent a verdict.
     pub(crate) fn excuse_suspects(&mut self, now: Time) {
         if self.cx.config.tolerate_pause.is_zero() {
             return;
         }
+        let excused = self.cx.config.probe_interval * EXCUSED_INTERVALS;
         for suspicion in self.detection.suspicions.suspects.values_mut() {
             if !std::mem::replace(&mut suspicion.was_excused, true) {
-                suspicion.silent_since = now;
+                suspicion.silent_since = now.min(suspicion.silent_since + excused);
                 suspicion.own_probe_failed = false;
             }
         }

@@ -7,7 +7,7 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use super::UserEvents;
+use super::{History, UserEvents};
 use crate::engine::Engine;
 use crate::engine::message::MemberIdx;
 use crate::engine::output::{Output, Profile};
@@ -115,6 +115,14 @@ impl<B: Body> UserEvents<B> {
         entry.missing = 0;
         let notice = entry.notice.clone()?;
         self.order.advance_frontier(stamp, &notice.after);
+        if let History::Begins { clock, .. } = self.history {
+            // A skipped predecessor from before the join must not follow its successor.
+            for before in notice.after.iter().filter(|before| before.ltime <= clock) {
+                if self.archive.get(*before).is_none() {
+                    self.archive.close(before.ltime);
+                }
+            }
+        }
         Some(notice)
     }
 

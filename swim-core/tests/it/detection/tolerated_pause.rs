@@ -114,3 +114,18 @@ fn outage_of_accusers_does_not_count() {
         }
     }
 }
+
+#[test]
+fn own_accusation_extends_a_long_pause_little() {
+    let pause = Duration::from_secs(60);
+    let mut lone = Lone::settled_by(8, Options::lan(), |it| it.tolerate_pause(pause));
+    lone.silence(1);
+    lone.nacks(2..=8);
+    lone.run_to_ping_of(1);
+    lone.run(50.0);
+    accusation(0, &[2]).into_iter().for_each(|message| lone.receive(2, message));
+    lone.run(14.0);
+    assert_eq!(lone.state(1), Some(MemberState::Suspect));
+    lone.run(3.0);
+    assert_eq!(lone.state(1), Some(MemberState::Dead));
+}

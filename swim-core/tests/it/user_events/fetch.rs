@@ -245,6 +245,11 @@ fn joined_node_ignores_earlier_events() {
     lone.run(1.0);
     assert!(requested_events(&lone, 0).is_empty());
     assert_eq!(lone.protocol.stats().notices_disordered, 0);
+    // The skipped event would now come after its successor. Another one may still arrive.
+    for (ltime, delivered) in [(40, 1), (45, 2)] {
+        receive_events(&mut lone, 1, vec![after(ltime, 1)]);
+        assert_eq!(lone.protocol.stats().notices_heard, delivered);
+    }
 }
 
 #[test]
