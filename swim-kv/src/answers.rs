@@ -3,7 +3,7 @@
 //! Short answers go by datagram, so they never wait behind a stream. A long answer is sent once:
 //! repeated fetches are ignored while it is under way.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -65,6 +65,8 @@ pub(crate) struct Answers {
     next: Option<Instant>,
     /// Whether this node leaves, and keeps its link for one slow answer.
     pub(crate) has_favourite: bool,
+    /// The peers that wait for the end of that answer. Any other may have a faster path.
+    outraced: BTreeSet<MemberId>,
 }
 
 fn answer<'a>(store: &'a Store, request: Request<'a>) -> Option<Item<'a>> {
@@ -167,6 +169,7 @@ impl Answers {
         let Some(favourite) = best.map(|it| it.to.clone()) else { return false };
         for sent in self.sent.extract_if(.., |it| is_slow(it) && it.to != favourite) {
             sent.transfer.cancel();
+            self.outraced.insert(sent.to);
         }
         true
     }
@@ -183,7 +186,7 @@ impl Answers {
             if now - since >= ANSWER_WAIT || !is_peer(cx, &peer) {
                 continue;
             }
-            if self.has_favourite || !cx.has_free_stream(&peer) {
+            if self.has_favourite && self.outraced.contains(&peer) || !cx.has_free_stream(&peer) {
                 self.waiting.push_back((peer, asked, since));
                 continue;
             }

@@ -88,9 +88,10 @@ impl Owner {
         self.next_publication = Some(self.next_allowed.map_or(now, |allowed| allowed.max(now)));
     }
 
-    /// Ends the pause before the next version is published.
+    /// Publishes the next version without a pause, and with its change if that is small.
     pub(crate) fn end_pause(&mut self, now: Instant) {
         self.next_publication = self.next_publication.map(|_| now);
+        self.last_publication = None;
     }
 
     pub(crate) fn handle_first_peer(&mut self, now: Instant) {

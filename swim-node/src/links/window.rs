@@ -12,6 +12,8 @@ const MIN: usize = 2 << 10;
 const MAX: usize = 512 << 10;
 /// Time that packets may spend in queues, beyond one further round trip.
 const QUEUE_DELAY: Duration = Duration::from_millis(300);
+/// About the number of acknowledgements in which the shortest delay follows a longer path.
+const DRIFT_ACKS: u32 = 64;
 const PACKETS_PER_WINDOW: usize = 8;
 const MIN_PACKET: usize = 1 << 10;
 const MAX_PACKET: usize = 32 << 10;
@@ -47,6 +49,10 @@ impl Window {
     pub(super) fn record_ack(&mut self, len: usize, delay: Duration) {
         self.shortest_delay = self.shortest_delay.min(delay);
         if delay > 2 * self.shortest_delay + QUEUE_DELAY {
+            if self.size == MIN {
+                // The delay is not of this link's making, so the path has probably become longer.
+                self.shortest_delay += (delay - self.shortest_delay) / DRIFT_ACKS;
+            }
             self.size = self.size.saturating_sub(len / 2).max(MIN);
         } else if self.size < 2 * self.peak {
             self.size = MAX.min(self.size + len);
@@ -60,6 +66,18 @@ mod tests {
     use std::collections::VecDeque;
 
     use super::*;
+
+    #[test]
+    fn window_recovers_on_a_longer_path() {
+        let mut window = Window::default();
+        window.record_ack(0, Duration::from_millis(20));
+        for _ in 0..20 {
+            let packets = window.size / MIN_PACKET;
+            window.record_sent(packets * MIN_PACKET);
+            (0..packets).for_each(|_| window.record_ack(MIN_PACKET, Duration::from_millis(400)));
+        }
+        assert_eq!(window.size, MAX);
+    }
 
     #[test]
     fn queue_of_a_slow_path_becomes_short() {
