@@ -14,6 +14,7 @@ use tokio::sync::{oneshot, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout, timeout_at};
 
+use crate::checks::Check;
 use crate::error::CatalogError;
 use crate::follower;
 use crate::index::Index;
@@ -293,8 +294,8 @@ impl Catalog {
         self.0.sources.registry.own_services(Some(id)).pop()
     }
 
-    pub(crate) fn restart_ttls(&self, service: &Service) {
-        self.0.sources.registry.restart_ttls(service.id(), &service.checks);
+    pub(crate) fn restart_ttls(&self, id: &str, checks: &[Check]) {
+        self.0.sources.registry.restart_ttls(id, checks);
     }
 
     /// Returns the checks of a service of this member.

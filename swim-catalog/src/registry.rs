@@ -387,7 +387,8 @@ impl Registry {
     pub(crate) fn restart_ttls(&self, id: &str, checks: &[Check]) {
         let running = lock(&self.running);
         let monitors = running.get(id).into_iter().flat_map(|it| &it.monitors);
-        monitors.filter(|it| checks.contains(&it.check)).for_each(|it| it.restart_ttl());
+        let is_named = |old: &Check| checks.iter().any(|new| new.id == old.id);
+        monitors.filter(|it| is_named(&it.check)).for_each(|it| it.restart_ttl());
     }
 
     /// Passes a report to all TTL checks of a service.

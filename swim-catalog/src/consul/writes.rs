@@ -31,7 +31,7 @@ pub(super) async fn register(State(api): State<Api>, uri: Uri, body: Bytes) -> D
     let editing = api.editing.lock().await;
     if let Some(old) = api.catalog.own_service(service.id()) {
         // An application that has restarted sends its first report only after a while.
-        api.catalog.restart_ttls(&service);
+        api.catalog.restart_ttls(service.id(), &service.checks);
         let mut kept = with_check_ids(&old).checks;
         if parameters.replaces_checks {
             kept.retain(|old| service.checks.iter().any(|new| new.id == old.id));
@@ -62,7 +62,9 @@ pub(super) async fn register_check(State(api): State<Api>, uri: Uri, body: Bytes
     let editing = api.editing.lock().await;
     let unknown = || lost(format!("ServiceID {id:?} does not exist"));
     let mut service = with_check_ids(&api.catalog.own_service(&id).ok_or_else(unknown)?);
-    service.checks = merged(service.checks, vec![check]);
+    let checks = vec![check];
+    api.catalog.restart_ttls(&id, &checks);
+    service.checks = merged(service.checks, checks);
     store(&api, service, editing).await
 }
 

@@ -166,6 +166,8 @@ impl Answer<'_> {
         if self.origin.is_over_rate {
             // With some of the records, a load balancer would drop the servers of the others.
             self.reply.set_truncated();
+            // glibc would otherwise take the empty answer for a failure, and not try TCP.
+            self.reply.set_authoritative();
             return ResponseCode::NoError;
         }
         // An empty answer would make a load balancer drop all of its servers.

@@ -215,6 +215,7 @@ mod tests {
         let bytes = ask("::ffff:10.0.0.2");
         let answer = Message::from_vec(&bytes).unwrap();
         assert!(answer.metadata.truncation && bytes.len() <= QUESTION.len());
+        assert!(answer.metadata.authoritative);
         assert!(ask("10.0.0.3").len() > 4_000);
         for own in ["127.0.0.1", "10.0.0.1"] {
             assert!((0..300).all(|_| ask(own).len() > 4_000));

@@ -305,9 +305,15 @@ async fn new_port_changes_the_rows_of_health() {
 async fn repeated_registration_restarts_the_ttl() {
     let (_nodes, catalogs) = cluster(&Network::new(), 1).await;
     let client = Client::new(&catalogs[0]);
-    for (seconds, passing) in [(20, 1), (20, 1), (31, 0)] {
-        let check = json!({"TTL": "30s", "Status": "passing"});
-        client.put(REGISTER, json!({"Name": "shop", "Check": check})).await;
+    let service = json!({"Name": "shop", "Check": {"TTL": "30s", "Status": "passing"}});
+    let check = json!({"ID": "service:shop", "Name": "edited", "ServiceID": "shop", "TTL": "30s"});
+    for (path, body, seconds, passing) in [
+        (REGISTER, &service, 20, 1),
+        (REGISTER, &service, 20, 1),
+        ("agent/check/register", &check, 20, 1),
+        (REGISTER, &service, 31, 0),
+    ] {
+        client.put(path, body.clone()).await;
         sleep(seconds * SECOND).await;
         assert_eq!(client.column("health/service/shop?passing", "/Node").await.len(), passing);
     }
