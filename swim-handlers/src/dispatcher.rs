@@ -42,7 +42,7 @@ struct Runner {
 }
 
 /// A removed runner whose ordered command still runs. Any newer runner may be a changed form of it,
-/// and so waits for that command.
+/// and so waits for that command. Serf's ordered scripts wait only for other scripts for Serf.
 struct Removed {
     id: u64,
     /// Runners with a higher ID were added at the removal or later.
@@ -296,8 +296,10 @@ impl Dispatcher {
         let max = max_commands(self.surroundings.descriptors, self.runners.len());
         for Runner { id, handler, queue, quota, .. } in &mut self.runners {
             let is_first = !is_shared(handler) || turn.is_some_and(|(_, first)| first == *id);
-            let is_ahead =
-                |it: &Removed| *id > it.last_old || is_shared(handler) && it.input == Input::Serf;
+            // A shared runner that waits holds the turn, and so delays all of Serf's scripts.
+            let is_ahead = |it: &Removed| {
+                if is_shared(handler) { it.input == Input::Serf } else { *id > it.last_old }
+            };
             let has_turn = is_first && !self.removed.iter().any(is_ahead);
             let max_member_events = if handler.is_parallel { max } else { 1 };
             let mut next = || {

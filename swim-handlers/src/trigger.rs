@@ -88,6 +88,10 @@ impl Trigger {
     /// Returns `None` for events that trigger no handlers.
     pub(super) fn of_member(event: MemberEvent, members: &Members) -> Option<Self> {
         let (kind, address) = (filter_name(event.kind)?, event.address);
+        // The own leave races with the stop of the handlers, so they would get it only sometimes.
+        if event.kind == EventKind::Left && event.name == members.local().name {
+            return None;
+        }
         let metadata = members.get(&event.name).map(|it| it.metadata.clone()).unwrap_or_default();
         let body = event.into();
         Some(Self::Member(Box::new(MemberChange { kind, address, metadata, body })))

@@ -214,3 +214,27 @@ fn log_has_no_secret_of_a_command() {
     until("all are removed", || count(": removed") == 3);
     assert_eq!(count("s3cret"), 0, "{}", agent.process.stderr());
 }
+
+#[test]
+fn removed_plain_handler_delays_no_serf_script() {
+    let ((log, to), (go, to_go)) = (fresh("file-serf"), fresh("file-serf-go"));
+    let write = |filter: &str, command: &str| {
+        let text = format!("[[event_handlers]]\nfilter = '{filter}'\ncommand = '{command}'\n");
+        file("serf-turn.toml", &text)
+    };
+    let wait = shell_until(&format!("test -e {to_go}"));
+    let config = write("member-join", &format!("echo plain >> {to}; {wait}; echo end >> {to}"));
+    let kept = format!("serf,member-leave=echo kept >> {to}");
+    let agent = Agent::start("a", &["--config", &config, "--event-handler", &kept]);
+    let _b = Agent::join("b", &agent);
+    until("the plain command runs", || read(&log) == "plain\n");
+    write("serf,member-join", &format!("echo new >> {to}"));
+    hangup(&agent);
+    let c = Agent::join("c", &agent);
+    agent.until_states("a:alive b:alive c:alive");
+    c.ok(&["leave"]);
+    until("the kept script runs", || read(&log).contains("kept"));
+    assert_eq!(read(&log), "plain\nnew\nkept\n");
+    assert!(!agent.process.stderr().contains("killed"), "{}", agent.process.stderr());
+    fs::write(go, "").unwrap();
+}

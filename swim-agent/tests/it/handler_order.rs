@@ -206,3 +206,17 @@ fn agent_is_unready_during_its_last_answer() {
     let answers = other.ok(&["query", "q", "--timeout=30s"]);
     assert!(answers.contains("the agent is leaving"), "{answers}");
 }
+
+#[test]
+fn own_leave_runs_no_handler() {
+    let place = directory("handler-own-leave");
+    let [plain, serf] =
+        ["member-leave", "serf,member-leave"].map(|it| handler(it, &place, "touch ran"));
+    // The event races with the stop of the handlers.
+    for _ in 0..12 {
+        let mut agent = Agent::start("a", &[&plain, &serf]);
+        agent.ok(&["leave"]);
+        agent.process.wait();
+        assert!(!place.join("ran").exists());
+    }
+}
