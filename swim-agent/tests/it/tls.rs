@@ -6,7 +6,7 @@ use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::{Path, PathBuf};
 use std::process::Output;
 
-use rcgen::{BasicConstraints, CertificateParams, IsCa, KeyPair, date_time_ymd};
+use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, KeyPair, date_time_ymd};
 use rustls_pki_types::pem::PemObject as _;
 use rustls_pki_types::{CertificateDer, UnixTime};
 use webpki::{EndEntityCert, KeyUsage, anchor_from_trusted_cert};
@@ -181,6 +181,7 @@ fn unusable_authority_is_named_in_one_line() {
     let held = fs::read(&key).unwrap();
     fs::write(&key, "secret\n").unwrap();
     assert_fails(&tls(&dir, &issue), 1, "ca.key: expected a private key in PEM format");
+    assert_fails(&tls(&dir, &issue), 1, "openssl pkey");
     fs::copy(dir.join("db.key"), &key).unwrap();
     assert_fails(&tls(&dir, &issue), 1, "ca.key: this is not the key of");
     fs::copy(dir.join("db.pem"), &ca).unwrap();
@@ -215,5 +216,18 @@ fn invalid_tls_arguments_are_usage_errors() {
         assert_fails(&tls(&dir, args), 2, culprit);
     }
     assert_fails(&tls(&dir.join("none"), &["init"]), 1, "ca.key: No such file");
+    assert_eq!(files(&dir).len(), 2);
+}
+
+#[test]
+fn authority_with_repeated_attribute_is_refused() {
+    let (dir, key) = (authority("repeated"), KeyPair::generate().unwrap());
+    let mut params = CertificateParams::default();
+    params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+    params.distinguished_name.push(DnType::OrganizationalUnitName, "a");
+    params.distinguished_name.push(DnType::CustomDnType(vec![2, 5, 4, 11]), "b");
+    fs::write(dir.join("ca.pem"), params.self_signed(&key).unwrap().pem()).unwrap();
+    fs::write(dir.join("ca.key"), key.serialize_pem()).unwrap();
+    assert_fails(&tls(&dir, &["issue", "node-1"]), 1, "repeats an attribute");
     assert_eq!(files(&dir).len(), 2);
 }

@@ -48,6 +48,8 @@ pub(super) fn create(key: &KeyPair, expiry: SystemTime) -> Result<String, Failur
 /// Certificate authority with its private key.
 pub(super) struct Authority {
     issuer: Issuer<'static, KeyPair>,
+    /// The name of the authority, in DER.
+    subject: Vec<u8>,
     /// When the certificate of the authority expires.
     pub(super) expiry: SystemTime,
 }
@@ -74,7 +76,8 @@ impl Authority {
             return Err(file_error(&key_path, why));
         }
         let issuer = Issuer::from_ca_cert_der(&certificate.der.as_slice().into(), key);
-        Ok(Self { issuer: issuer.map_err(failed)?, expiry: certificate.expiry })
+        let Certificate { subject, expiry, .. } = certificate;
+        Ok(Self { issuer: issuer.map_err(failed)?, subject, expiry })
     }
 
     /// Issues a certificate for the public key of a member, and returns it with its serial number.
@@ -91,13 +94,23 @@ impl Authority {
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.extended_key_usages =
             vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
-        Ok((params.signed_by(key, &self.issuer).map_err(failed)?.pem(), serial))
+        let pem = params.signed_by(key, &self.issuer).map_err(failed)?.pem();
+        // `rcgen` rebuilds the issuer's name, and keeps only one value of each attribute.
+        if Certificate::parse(pem.as_bytes()).is_some_and(|it| it.issuer != self.subject) {
+            return Err(failed(
+                "cannot copy the name of the authority, probably because it repeats an attribute \
+                 such as DC or OU: issue the certificate with another tool, such as openssl",
+            ));
+        }
+        Ok((pem, serial))
     }
 }
 
 /// The fields of a certificate that this program reads.
 struct Certificate {
     der: Vec<u8>,
+    subject: Vec<u8>,
+    issuer: Vec<u8>,
     /// The public key with its algorithm, in DER.
     public_key: Vec<u8>,
     expiry: SystemTime,
@@ -119,6 +132,8 @@ impl Certificate {
         let names = certificate.subject_alternative_name().ok()?;
         let names = names.iter().flat_map(|names| &names.value.general_names);
         Some(Self {
+            subject: certificate.subject().as_raw().to_vec(),
+            issuer: certificate.issuer().as_raw().to_vec(),
             public_key: certificate.public_key().raw.to_vec(),
             expiry: certificate.validity().not_after.to_datetime().into(),
             is_authority: certificate.is_ca(),
@@ -148,7 +163,9 @@ pub(super) fn read_public_key(
 fn read_key(path: &Path) -> Result<KeyPair, String> {
     let text = read_private(path, MAX_KEY).map_err(|error| error.to_string())?;
     let text = utf8_text(&text).map_err(|error| error.to_string())?;
-    KeyPair::from_pem(text).map_err(|_| "expected a private key in PEM format (PKCS #8)".to_owned())
+    KeyPair::from_pem(text).map_err(|_| {
+        "expected a private key in PEM format (PKCS #8): convert it with `openssl pkey`".to_owned()
+    })
 }
 
 /// Returns what both kinds of certificates have in common.
