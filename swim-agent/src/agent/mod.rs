@@ -39,6 +39,10 @@ const LEAVE_TIMEOUT: Duration = Duration::from_secs(7);
 #[cfg(feature = "catalog")]
 const STOP_TIMEOUT: Duration = Duration::from_millis(8_700);
 
+/// Time at the start of a stop in which signals are ignored. `timeout` sends its signal twice: to
+/// the process and to its group.
+const REPEAT_TIME: Duration = Duration::from_millis(100);
+
 /// Number of requests to reload that may wait.
 const WAITING_RELOADS: usize = 8;
 
@@ -191,7 +195,7 @@ async fn serve(
     };
     let stopped = tokio::select! {
         stopped = stop => stopped,
-        signal = signals.next() => match has_left.get() {
+        signal = second_signal(async || signals.next().await) => match has_left.get() {
             true => Ok(()),
             false => Err(Failure::Failed(format!("{signal} again: stopped before the leave message was sent"))),
         },
@@ -292,6 +296,17 @@ async fn wait_for_stop(
     }
 }
 
+/// Waits for a signal that cuts the stop short.
+async fn second_signal(mut next: impl AsyncFnMut() -> &'static str) -> &'static str {
+    let start = time::Instant::now();
+    loop {
+        let signal = next().await;
+        if start.elapsed() >= REPEAT_TIME {
+            return signal;
+        }
+    }
+}
+
 /// Leaves the cluster, and answers the requests to do so.
 async fn leave_cluster(
     handle: &Node,
@@ -353,5 +368,16 @@ mod tests {
         }
         let never = SpawnError::Advertise { address: bound, why: "nobody can send to it" };
         assert!(matches!(spawn_failure(never), Failure::Usage(_)));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn immediately_repeated_signal_is_ignored() {
+        let mut signals = [(1, "repeated"), (200, "second")].into_iter();
+        let next = async || {
+            let (pause, name) = signals.next().unwrap();
+            time::sleep(Duration::from_millis(pause)).await;
+            name
+        };
+        assert_eq!(second_signal(next).await, "second");
     }
 }

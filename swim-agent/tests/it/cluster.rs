@@ -168,6 +168,8 @@ fn second_signal_stops_the_agent_at_once() {
     agents[2].process.signal(Signal::STOP);
     agents[0].process.signal(Signal::TERM);
     until("leaving has begun", || agents[0].process.stderr().contains("SIGTERM"));
+    // An immediate repetition is ignored.
+    std::thread::sleep(std::time::Duration::from_millis(150));
     agents[0].process.signal(Signal::TERM);
     let code = agents[0].process.wait().code();
     // On a busy machine leaving may be complete before the second signal is handled.

@@ -137,6 +137,8 @@ fn second_signal_stops_agent_and_removes_socket() {
     peer.process.signal(Signal::STOP);
     agent.signal(Signal::TERM);
     until("it is leaving", || agent.stderr().contains("leaving the cluster"));
+    // An immediate repetition is ignored.
+    std::thread::sleep(std::time::Duration::from_millis(150));
     agent.signal(Signal::TERM);
     let code = agent.wait().code();
     peer.process.signal(Signal::CONT);
