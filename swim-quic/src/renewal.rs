@@ -124,7 +124,11 @@ impl<F: IdentityFiles> Certificates<F> {
     }
 }
 
-fn replace(transport: &QuicTransport, identity: Identity) {
+fn replace(transport: &QuicTransport, mut identity: Identity) {
+    if let Some((kept, why)) = transport.identity().instead_of(&identity) {
+        tracing::error!("the certificate stays as it is, because the new one is rejected: {why}");
+        identity = kept;
+    }
     if transport.identity() != identity {
         let left = length(identity.time_left());
         transport.set_identity(identity);
@@ -187,5 +191,25 @@ mod tests {
             sleep(Duration::from_secs(60)).await;
             assert_eq!(transport.identity(), *expected);
         }
+    }
+
+    #[tokio::test]
+    async fn revoked_certificate_replaces_no_working_one() {
+        let key = KeyPair::generate().unwrap();
+        let pems = [0x1001_u64, 0x1002].map(|serial| {
+            let mut params = CertificateParams::new(["a".to_owned()]).unwrap();
+            params.serial_number = Some(serial.into());
+            params.self_signed(&key).unwrap().pem().into_bytes()
+        });
+        let (trusted, key) = (pems[0].clone(), key.serialize_pem());
+        let [old, new] =
+            pems.map(|pem| Identity::from_pem(&trusted, &pem, key.as_bytes()).unwrap());
+        let address = SocketAddr::from(([127, 0, 0, 1], 0));
+        let transport = QuicTransport::bind(address, old.clone(), Mode::Require).await.unwrap();
+        replace(&transport, new.clone().revoke(["0x1002"]));
+        assert_eq!(transport.identity(), old.revoke(["0x1002"]));
+        let both_revoked = new.revoke(["a"]);
+        replace(&transport, both_revoked.clone());
+        assert_eq!(transport.identity(), both_revoked);
     }
 }

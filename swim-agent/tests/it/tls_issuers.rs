@@ -81,7 +81,7 @@ fn errors_name_file_subject_and_cause() {
         ("@ -addext certificatePolicies=critical,1.2.3", "unknown critical extension 2.5.29.32"),
         ("@ $CA", "\"CN=a\" is that of an authority"),
         ("@ -pkeyopt ec_paramgen_curve:P-521", "a.key: the key of \"CN=a\" has the curve P-521"),
-        ("issue a ca -newkey rsa:1024 $SAN", "RSA with 2,048 to 4,096 bits"),
+        ("issue a ca -newkey rsa:1024 $SAN", "RSA with 2,048, 3,072 or 4,096 bits"),
         ("@; openssl pkey -in a.key -aes256 -passout pass:x -out b; mv b a.key", "is encrypted"),
         ("@; openssl ec -in a.key -aes256 -passout pass:x -out b; mv b a.key", "is encrypted"),
         ("@; openssl x509 -in a.pem -outform der -out b; mv b a.pem", "a.pem: the file is DER"),

@@ -14,7 +14,7 @@ use super::pem::Block;
 use super::trust::{MAX_CHAIN, Usage};
 use crate::error::{IdentityError, length, problem};
 
-const SUPPORTED_KEYS: &str = "P-256, P-384, Ed25519, or RSA with 2,048 to 4,096 bits";
+const SUPPORTED_KEYS: &str = "P-256, P-384, Ed25519, or RSA with 2,048, 3,072 or 4,096 bits";
 
 /// Kinds of keys that are not supported, by their object identifiers in DER.
 const KEYS: [(&[u8], &str); 6] = [
@@ -52,7 +52,13 @@ pub(super) fn of_key(block: &Block, subject: &str) -> String {
     let kind = match unsupported_key(&block.der) {
         _ if block.label.starts_with("OPENSSH") => "the format of OpenSSH",
         Some(kind) => kind,
-        None => "a size, curve or algorithm",
+        None => {
+            // `ring` needs the public point, which is optional in the file.
+            return format!(
+                "the key of {subject} has a size, curve or algorithm that is not supported: use \
+                 {SUPPORTED_KEYS}; if it is P-256 or P-384, rewrite it with `openssl ec`"
+            );
+        }
     };
     format!("the key of {subject} has {kind} that is not supported: use {SUPPORTED_KEYS}")
 }

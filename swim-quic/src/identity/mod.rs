@@ -133,6 +133,18 @@ impl Identity {
         self
     }
 
+    /// Returns this certificate under the rules of `new`, if they accept it but reject that of
+    /// `new`. The text is the reason of the rejection.
+    pub(crate) fn instead_of(&self, new: &Self) -> Option<(Self, String)> {
+        let Some(CertificateProblem::Rejected(why)) = new.problem() else { return None };
+        new.trust.rules.find_path(&self.certified.cert, Usage::Client, unix_time()).ok()?;
+        let Self { trust, file_warnings, .. } = new.clone();
+        let kept = Self { trust, file_warnings, ..self.clone() }
+            .with_rules(|rules| rules.names.own.clone_from(&self.own.full_names));
+        let is_rejected = matches!(kept.problem(), Some(CertificateProblem::Rejected(_)));
+        (!is_rejected && kept.names() == self.names()).then_some((kept, why))
+    }
+
     /// Sets which names of a certificate are names of members. Give all members the same rule.
     #[must_use]
     pub fn with_name_rule(self, rule: NameRule) -> Self {
