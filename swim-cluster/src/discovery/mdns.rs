@@ -104,8 +104,9 @@ impl Segment {
         let (host, port) = (format!("swim-{label}.local."), self.own.port());
         let text = [(NAME, name.to_owned()), (ADDRESS, self.own.to_string())];
         let service = ServiceInfo::new(SERVICE, label, &host, ip, port, &text[..]);
+        // Only services with automatic addresses are announced on a link that comes up later.
         service
-            .and_then(|service| daemon.0.register(service))
+            .and_then(|service| daemon.0.register(service.enable_addr_auto()))
             .map_err(|error| format!("it cannot be announced by mDNS: {error}"))?;
         Ok(Announcement(daemon))
     }
@@ -162,7 +163,14 @@ fn is_on_network(interface: &Interface, ip: IpAddr) -> bool {
 /// address is checked.
 fn address(service: &ResolvedService, name: &str, own: SocketAddr) -> Option<SocketAddr> {
     let text = |key| service.get_property_val_str(key);
-    let address = text(ADDRESS)?.parse::<SocketAddr>().ok()?;
+    let mut address = text(ADDRESS)?.parse::<SocketAddr>().ok()?;
+    // The announced scope is the index of an interface of the other host.
+    if let (SocketAddr::V6(address), SocketAddr::V6(own)) = (&mut address, own)
+        && address.ip().is_unicast_link_local()
+        && own.scope_id() != 0
+    {
+        address.set_scope_id(own.scope_id());
+    }
     (text(NAME) == Some(name) && address.port() > 0 && is_member_address(address.ip(), own.ip()))
         .then_some(address)
 }
@@ -243,5 +251,13 @@ mod tests {
                 (None, Some(addr(announced)))
             );
         }
+    }
+
+    #[test]
+    fn link_local_address_gets_the_own_scope() {
+        let (text, own) = ([(NAME, "lab"), (ADDRESS, "[fe80::2%50]:1")], addr("[fe80::1%3]:1"));
+        let service = ServiceInfo::new(SERVICE, "x", "x.local.", "fe80::2", 1, &text[..]).unwrap();
+        let found = address(&service.as_resolved_service(), "lab", own);
+        assert_eq!(found, Some(addr("[fe80::2%3]:1")));
     }
 }
