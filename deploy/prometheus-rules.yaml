@@ -196,7 +196,8 @@ groups:
           runbook: >-
             UDP works, but TCP port 7946 does not. In `swim members --format json`, `paths.stream`
             has the reason for each member as `why`. Open the port. Without TCP, new agents cannot
-            join, and different member lists stay different for longer.
+            join, and different member lists stay different for longer. If no member has a reason,
+            remove seeds that no longer exist from `join`.
 
       - alert: SwimNameConflict
         expr: increase(swim_conflicts_total[5m]) > 0

@@ -41,6 +41,9 @@ pub fn seed(text: &str) -> Result<String, String> {
             let completed = with_port(text, DEFAULT_PORT);
             completed.parse::<Seed>().map(|_| completed).map_err(|_| match text.contains("::") {
                 true => format!("{why}; write an IPv6 address in brackets"),
+                false if text.contains(',') => {
+                    format!("{why}; give each seed separately, such as by repeating --join")
+                }
                 false => why,
             })
         }

@@ -498,3 +498,9 @@ fn config_flag_names_the_file_too() {
     }
     assert_eq!(run(&["check-config"]).status.code(), Some(2));
 }
+
+#[test]
+fn seeds_with_commas_get_a_hint() {
+    let errors = stderr(&run(&["check-config", &file("commas.toml", ""), "--join", "a,b"]));
+    assert!(errors.contains("repeating --join"), "{errors}");
+}

@@ -126,3 +126,10 @@ fn flood_displaces_no_line_of_the_agent() {
     agent.process.wait();
     assert!(agent.process.stderr().contains("exit status: 3"));
 }
+
+#[test]
+fn answer_is_printed_without_final_line_feed() {
+    let agent = Agent::start("a", &["--event-handler", "query=echo a; echo b"]);
+    assert!(agent.ok(&["query", "q"]).contains("): a\\nb\n"));
+    assert!(agent.ok(&["query", "q", "--format", "json"]).contains(r#""a\nb\n""#));
+}

@@ -127,7 +127,11 @@ fn to_text(line: &QueryLine) -> Option<String> {
             format!("ack       {}  ({after_ms} ms)", output::printable(from))
         }
         QueryLine::Answer { from, after_ms, payload } => {
-            let payload = event::payload_text(payload);
+            // Most commands end their output with a line feed.
+            let payload = match payload.payload.as_deref().and_then(|it| it.strip_suffix('\n')) {
+                Some(text) => output::printable(text).into_owned(),
+                None => event::payload_text(payload),
+            };
             format!("answer    {}  ({after_ms} ms): {payload}", output::printable(from))
         }
         QueryLine::Declined { from, after_ms, reason } => {

@@ -52,9 +52,9 @@ use crate::wake_up::WakeUp;
 use crate::watcher::Watcher;
 
 /// Reason of a request that brought no answer.
-const UNANSWERED: &str = "the peer closed the connection without an answer: it is overloaded, or a \
-    proxy without an agent behind it; otherwise check that the cluster name and the encryption \
-    keys are equal, and that the peer accepts this agent";
+const UNANSWERED: &str = "the peer closed the connection without an answer: it is overloaded, a \
+    proxy without an agent behind it, or another program, such as Serf; otherwise check that the \
+    cluster name and the encryption keys are equal, and that the peer accepts this agent";
 /// The answer to a request that cannot be read. It reveals nothing, but shows that an agent is
 /// there and not a proxy. A stream cannot carry an empty packet.
 const UNREADABLE_ANSWER: &[u8] = &[0];
