@@ -6,7 +6,7 @@
 use std::fmt;
 use std::future::Future;
 use std::io::{self, IoSliceMut};
-use std::net::{Ipv6Addr, SocketAddr};
+use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll};
@@ -26,7 +26,9 @@ const ERROR_PAUSE: Duration = Duration::from_millis(100);
 /// A datagram that is no QUIC packet, or an error of the inner transport.
 pub(crate) type Plain = io::Result<(SocketAddr, Bytes)>;
 
-type Receive = Pin<Box<dyn Future<Output = (io::Result<SocketAddr>, BytesMut)> + Send>>;
+/// The source of a datagram and its local IP. Peers ignore an answer from another IP.
+type Addresses = (SocketAddr, Option<IpAddr>);
+type Receive = Pin<Box<dyn Future<Output = (io::Result<Addresses>, BytesMut)> + Send>>;
 
 /// The datagrams of `T` as a socket.
 pub(crate) struct Socket<T> {
@@ -46,7 +48,7 @@ fn receive<T: Transport>(inner: &Arc<T>, mut buf: BytesMut, pause: Duration) -> 
         if !pause.is_zero() {
             tokio::time::sleep(pause).await;
         }
-        (inner.recv_from(&mut buf).await, buf)
+        (inner.recv_with_destination(&mut buf).await, buf)
     })
 }
 
@@ -84,7 +86,8 @@ impl<T: Transport> AsyncUdpSocket for Socket<T> {
     fn try_send(&self, transmit: &Transmit<'_>) -> io::Result<()> {
         let inner = self.open().as_ref().map(|open| Arc::clone(&open.inner));
         if let Some(inner) = inner
-            && let Err(error) = inner.send_to(canonical(transmit.destination), transmit.contents)
+            && let Err(error) =
+                inner.send_from(transmit.src_ip, canonical(transmit.destination), transmit.contents)
         {
             tracing::debug!(%error, "cannot send a QUIC packet");
         }
@@ -110,7 +113,7 @@ impl<T: Transport> AsyncUdpSocket for Socket<T> {
             let pause = if from.is_err() { ERROR_PAUSE } else { Duration::ZERO };
             let is_quic = packet.first().is_some_and(|first| first & QUIC_BIT != 0);
             match from {
-                Ok(from) if is_quic => {
+                Ok((from, dst_ip)) if is_quic => {
                     // A packet above the limit of the endpoint is not from one of its peers.
                     if let Some(buf) = bufs[count].get_mut(..packet.len()) {
                         buf.copy_from_slice(&packet);
@@ -118,12 +121,13 @@ impl<T: Transport> AsyncUdpSocket for Socket<T> {
                             addr: mapped(from),
                             len: packet.len(),
                             stride: packet.len(),
+                            dst_ip,
                             ..RecvMeta::default()
                         };
                         count += 1;
                     }
                 }
-                Ok(from) => {
+                Ok((from, _)) => {
                     let _ = self.plain.try_send(Ok((from, Bytes::copy_from_slice(&packet))));
                 }
                 Err(error) => {

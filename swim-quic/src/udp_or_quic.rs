@@ -2,7 +2,7 @@
 //! part of the public API.
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::SystemTime;
 
@@ -47,6 +47,17 @@ impl Transport for UdpOrQuic {
 
     fn send_to(&self, to: SocketAddr, datagram: &[u8]) -> io::Result<()> {
         forward!(self, transport => transport.send_to(to, datagram))
+    }
+
+    fn send_from(&self, from: Option<IpAddr>, to: SocketAddr, datagram: &[u8]) -> io::Result<()> {
+        forward!(self, transport => transport.send_from(from, to, datagram))
+    }
+
+    async fn recv_with_destination(
+        &self,
+        buf: &mut BytesMut,
+    ) -> io::Result<(SocketAddr, Option<IpAddr>)> {
+        forward!(self, transport => transport.recv_with_destination(buf).await)
     }
 
     async fn recv_from(&self, buf: &mut BytesMut) -> io::Result<SocketAddr> {

@@ -140,6 +140,9 @@
 //! # Features
 //!
 //! `conformance` (off by default) adds the module `conformance`. It changes nothing else.
+//!
+//! `pktinfo` (off by default) lets a [`NetTransport`] on a wildcard address report
+//! [destinations](Transport::recv_with_destination), on Linux. `swim-quic` turns it on.
 //! `contract` is the former name of both.
 
 #![forbid(unsafe_code)]

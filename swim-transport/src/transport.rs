@@ -2,7 +2,7 @@
 
 use std::future::Future;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::SystemTime;
 
@@ -70,6 +70,34 @@ pub trait Transport: Send + Sync + 'static {
     /// Only if the transport itself is broken. Errors that report a lost datagram are counted and
     /// not returned.
     fn recv_from(&self, buf: &mut BytesMut) -> impl Future<Output = io::Result<SocketAddr>> + Send;
+
+    /// Like [`recv_from`](Self::recv_from), but also returns the local IP at which the datagram
+    /// arrived, if this transport has several. QUIC must answer from that IP.
+    ///
+    /// The default returns no IP.
+    ///
+    /// # Errors
+    ///
+    /// Those of `recv_from`.
+    fn recv_with_destination(
+        &self,
+        buf: &mut BytesMut,
+    ) -> impl Future<Output = io::Result<(SocketAddr, Option<IpAddr>)>> + Send {
+        async { Ok((self.recv_from(buf).await?, None)) }
+    }
+
+    /// Like [`send_to`](Self::send_to), but prefers a source that
+    /// [`recv_with_destination`](Self::recv_with_destination) has returned.
+    ///
+    /// The default ignores the source.
+    ///
+    /// # Errors
+    ///
+    /// Those of `send_to`.
+    fn send_from(&self, from: Option<IpAddr>, to: SocketAddr, datagram: &[u8]) -> io::Result<()> {
+        let _ = from;
+        self.send_to(to, datagram)
+    }
 
     /// Opens a stream to `to`. The opener must write first.
     ///
@@ -281,6 +309,17 @@ impl<T: Transport> Transport for Arc<T> {
 
     fn recv_from(&self, buf: &mut BytesMut) -> impl Future<Output = io::Result<SocketAddr>> + Send {
         (**self).recv_from(buf)
+    }
+
+    fn recv_with_destination(
+        &self,
+        buf: &mut BytesMut,
+    ) -> impl Future<Output = io::Result<(SocketAddr, Option<IpAddr>)>> + Send {
+        (**self).recv_with_destination(buf)
+    }
+
+    fn send_from(&self, from: Option<IpAddr>, to: SocketAddr, datagram: &[u8]) -> io::Result<()> {
+        (**self).send_from(from, to, datagram)
     }
 
     fn connect(&self, to: SocketAddr) -> impl Future<Output = io::Result<Self::Stream>> + Send {

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
@@ -46,6 +46,7 @@ struct Waiting {
 
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Datagram {
+    from: Option<IpAddr>,
     to: SocketAddr,
     bytes: Bytes,
 }
@@ -67,6 +68,7 @@ impl DelayQueue {
     pub(super) fn push<T: Transport>(
         &self,
         delay: Duration,
+        from: Option<IpAddr>,
         to: SocketAddr,
         datagram: &[u8],
         transport: &Arc<T>,
@@ -81,7 +83,7 @@ impl DelayQueue {
         let is_next = waiting.heap.peek().is_none_or(|Reverse((next, _, _))| due < *next);
         let number = waiting.arrivals;
         waiting.arrivals += 1;
-        let datagram = Datagram { to, bytes: Bytes::copy_from_slice(datagram) };
+        let datagram = Datagram { from, to, bytes: Bytes::copy_from_slice(datagram) };
         waiting.heap.push(Reverse((due, number, datagram)));
         drop(waiting);
         if is_next {
@@ -157,7 +159,7 @@ async fn run<T: Transport>(held: Arc<Held>, transport: Weak<T>, faults: Faults) 
             if !faults.admit_delayed(datagram.to) {
                 continue;
             }
-            if let Err(error) = transport.send_to(datagram.to, &datagram.bytes) {
+            if let Err(error) = transport.send_from(datagram.from, datagram.to, &datagram.bytes) {
                 // The next send without delay returns the error.
                 tracing::debug!(%error, "cannot send a delayed datagram: the transport is broken");
             }

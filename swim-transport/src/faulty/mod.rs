@@ -31,7 +31,7 @@ mod dice;
 pub(crate) mod faults;
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::SystemTime;
 
@@ -105,12 +105,16 @@ impl<T: Transport> Transport for Faulty<T> {
     /// Fails like the inner transport, and also if a datagram must be delayed outside of a Tokio
     /// runtime.
     fn send_to(&self, to: SocketAddr, datagram: &[u8]) -> io::Result<()> {
+        self.send_from(None, to, datagram)
+    }
+
+    fn send_from(&self, from: Option<IpAddr>, to: SocketAddr, datagram: &[u8]) -> io::Result<()> {
         Oversize::check(datagram.len(), self.max_datagram())?;
         for delay in self.faults.draw_delays(to).into_iter().flatten() {
             if delay.is_zero() {
                 self.faults.count_passed();
-                self.inner.send_to(to, datagram)?;
-            } else if !self.delayed.push(delay, to, datagram, &self.inner, &self.faults)? {
+                self.inner.send_from(from, to, datagram)?;
+            } else if !self.delayed.push(delay, from, to, datagram, &self.inner, &self.faults)? {
                 self.faults.count_overflowed();
             }
         }
@@ -122,6 +126,18 @@ impl<T: Transport> Transport for Faulty<T> {
             let from = self.inner.recv_from(buf).await?;
             if self.faults.admit_datagram(from) {
                 return Ok(from);
+            }
+        }
+    }
+
+    async fn recv_with_destination(
+        &self,
+        buf: &mut BytesMut,
+    ) -> io::Result<(SocketAddr, Option<IpAddr>)> {
+        loop {
+            let (from, destination) = self.inner.recv_with_destination(buf).await?;
+            if self.faults.admit_datagram(from) {
+                return Ok((from, destination));
             }
         }
     }

@@ -5,9 +5,11 @@ pub(crate) mod socket_errors;
 pub(crate) mod stats;
 mod tcp;
 mod udp;
+#[cfg(all(feature = "pktinfo", target_os = "linux"))]
+mod wildcard;
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use bytes::BytesMut;
 use tokio::net::TcpStream;
@@ -151,12 +153,23 @@ impl Transport for NetTransport {
     }
 
     fn send_to(&self, to: SocketAddr, datagram: &[u8]) -> io::Result<()> {
+        self.send_from(None, to, datagram)
+    }
+
+    fn send_from(&self, from: Option<IpAddr>, to: SocketAddr, datagram: &[u8]) -> io::Result<()> {
         Oversize::check(datagram.len(), udp::MAX_DATAGRAM)?;
-        self.udp.send_to(to, datagram, &self.counters)
+        self.udp.send(from, to, datagram, &self.counters)
     }
 
     async fn recv_from(&self, buf: &mut BytesMut) -> io::Result<SocketAddr> {
-        self.udp.recv_from(buf, &self.counters).await
+        Ok(self.udp.receive(buf, false, &self.counters).await?.0)
+    }
+
+    async fn recv_with_destination(
+        &self,
+        buf: &mut BytesMut,
+    ) -> io::Result<(SocketAddr, Option<IpAddr>)> {
+        self.udp.receive(buf, true, &self.counters).await
     }
 
     async fn connect(&self, to: SocketAddr) -> io::Result<TcpStream> {

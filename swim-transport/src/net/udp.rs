@@ -1,7 +1,7 @@
 //! The UDP half of a [`NetTransport`](crate::NetTransport).
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use bytes::BytesMut;
@@ -11,6 +11,8 @@ use tokio::net::UdpSocket;
 use super::dual_stack::{canonical, enable_dual_stack};
 use super::socket_errors::{self, Loss};
 use super::stats::Counters;
+#[cfg(all(feature = "pktinfo", target_os = "linux"))]
+use super::wildcard::Wildcard;
 
 /// Maximum payload for both IP versions: 65,535 less 20 bytes of IPv4 header and 8 bytes of UDP
 /// header. IPv6 allows 20 bytes more, but then the limit would depend on the destination.
@@ -38,6 +40,8 @@ const RECEIVE_PAUSE: Duration = Duration::from_millis(10);
 pub(crate) struct Udp {
     socket: UdpSocket,
     reach: Reach,
+    #[cfg(all(feature = "pktinfo", target_os = "linux"))]
+    wildcard: Option<Wildcard>,
 }
 
 /// The IP versions that the socket can send to.
@@ -61,9 +65,23 @@ impl Reach {
     }
 }
 
+#[cfg_attr(
+    not(all(feature = "pktinfo", target_os = "linux")),
+    allow(unused_variables, reason = "only pktinfo knows local addresses")
+)]
 impl Udp {
     pub(crate) fn bind(addr: SocketAddr) -> io::Result<Self> {
-        let socket = Socket::new(Domain::for_address(addr), Type::DGRAM, None)?;
+        let family = Domain::for_address(addr);
+        #[cfg(all(feature = "pktinfo", target_os = "linux"))]
+        if addr.ip().is_unspecified()
+            && let Some((wildcard, socket)) = Wildcard::open(family)
+        {
+            return Ok(Self { wildcard: Some(wildcard), ..Self::bind_socket(socket, addr)? });
+        }
+        Self::bind_socket(Socket::new(family, Type::DGRAM, None)?, addr)
+    }
+
+    fn bind_socket(socket: Socket, addr: SocketAddr) -> io::Result<Self> {
         socket.set_nonblocking(true)?;
         let reach = match (addr, enable_dual_stack(&socket, addr)) {
             (SocketAddr::V4(_), _) => Reach::V4,
@@ -78,16 +96,22 @@ impl Udp {
             let _ = socket.set_send_buffer_size(SEND_BUFFER);
         }
         socket.bind(&addr.into())?;
-        Ok(Self { socket: UdpSocket::from_std(socket.into())?, reach })
+        Ok(Self {
+            socket: UdpSocket::from_std(socket.into())?,
+            reach,
+            #[cfg(all(feature = "pktinfo", target_os = "linux"))]
+            wildcard: None,
+        })
     }
 
     pub(crate) fn local_addr(&self) -> io::Result<SocketAddr> {
         self.socket.local_addr()
     }
 
-    /// Sends with one system call, without waiting. Returns an error only if the socket is broken.
-    pub(crate) fn send_to(
+    /// Sends without waiting. Returns an error only if the socket is broken.
+    pub(crate) fn send(
         &self,
+        from: Option<IpAddr>,
         to: SocketAddr,
         datagram: &[u8],
         counters: &Counters,
@@ -96,6 +120,14 @@ impl Udp {
             counters.lost(Loss::Unreachable);
             return Ok(());
         };
+        // The host may have lost that address. The system then chooses the source.
+        #[cfg(all(feature = "pktinfo", target_os = "linux"))]
+        if let (Some(wildcard), Some(from)) = (&self.wildcard, from)
+            && wildcard.send(&self.socket, from, written, datagram).is_ok()
+        {
+            counters.sent(datagram.len());
+            return Ok(());
+        }
         // Tokio's `try_send_to` does not send until the reactor has seen the socket writable, so
         // the first datagrams of every node would be lost.
         match SockRef::from(&self.socket).send_to(datagram, &SockAddr::from(written)) {
@@ -112,19 +144,32 @@ impl Udp {
         Ok(())
     }
 
-    pub(crate) async fn recv_from(
+    async fn receive_once(
         &self,
         buf: &mut BytesMut,
+        with_destination: bool,
+    ) -> io::Result<(SocketAddr, Option<IpAddr>)> {
+        #[cfg(all(feature = "pktinfo", target_os = "linux"))]
+        if with_destination && let Some(wildcard) = &self.wildcard {
+            return wildcard.receive(&self.socket, buf).await;
+        }
+        Ok((self.socket.recv_buf_from(buf).await?.1, None))
+    }
+
+    pub(crate) async fn receive(
+        &self,
+        buf: &mut BytesMut,
+        with_destination: bool,
         counters: &Counters,
-    ) -> io::Result<SocketAddr> {
+    ) -> io::Result<(SocketAddr, Option<IpAddr>)> {
         let mut streak = 0;
         loop {
             buf.clear();
             buf.reserve(RECEIVE_ROOM);
-            let error = match self.socket.recv_buf_from(buf).await {
-                Ok((len, from)) => {
-                    counters.received(len);
-                    return Ok(canonical(from));
+            let error = match self.receive_once(buf, with_destination).await {
+                Ok((from, destination)) => {
+                    counters.received(buf.len());
+                    return Ok((canonical(from), destination));
                 }
                 Err(error) => error,
             };
