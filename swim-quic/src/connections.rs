@@ -108,6 +108,11 @@ pub(crate) struct Connections {
     max: usize,
 }
 
+/// Returns the time in which a peer answers on a path that is not congested.
+pub(crate) fn answer_time(connection: &Connection) -> Duration {
+    (4 * connection.rtt()).clamp(SILENCE.0, SILENCE.1)
+}
+
 impl Established {
     fn new(connection: &Connection, now: Instant) -> Self {
         let received = connection.stats().udp_rx.datagrams;
@@ -140,7 +145,7 @@ impl Established {
         self.last_used = now;
         let limit = match last_delay.is_some_and(|at| now - at < DELAY_MEMORY) {
             true => SILENCE.1,
-            false => (4 * self.connection.rtt()).clamp(SILENCE.0, SILENCE.1),
+            false => answer_time(&self.connection),
         };
         self.is_silent = now - *self.unanswered_since.get_or_insert(now) >= limit;
         !self.is_silent
@@ -368,6 +373,19 @@ impl Connections {
             let _ = connection.send_datagram(datagram);
         }
         replaced.map(|replaced| replaced.connection)
+    }
+
+    /// Closes the connection that `successor` has replaced, if it is still silent. Its streams then
+    /// fail, and their users try again without waiting for a timeout.
+    pub(crate) fn close_silent_predecessor(&mut self, successor: &Connection, from: SocketAddr) {
+        if let Some(Peer { newest: Some(newest), older: Some(older), .. }) =
+            self.peers.get_mut(&from)
+            && newest.connection.stable_id() == successor.stable_id()
+            && older.is_silent
+            && !older.note_answers()
+        {
+            older.connection.close(0_u32.into(), b"only a newer connection answers");
+        }
     }
 
     /// Notes that a connection has ended, and why if the peer rejected this node.

@@ -17,7 +17,7 @@ use tokio::sync::mpsc;
 use tokio::task::{AbortHandle, yield_now};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::connections::{Connections, Progress, RETENTION, Route};
+use crate::connections::{Connections, Progress, RETENTION, Route, answer_time};
 use crate::drivers::Drivers;
 use crate::error::Failure;
 use crate::handshakes::{Decision, Handshakes};
@@ -413,7 +413,10 @@ impl Shared {
             connection.close(0_u32.into(), b"the certificate is no longer accepted");
         }
         let expiry = sleep(certificate.time_left());
-        tokio::pin!(expiry);
+        // The path works, so the previous connection answers within this time unless it is lost.
+        let grace = sleep(answer_time(&connection));
+        let mut is_new = true;
+        tokio::pin!(expiry, grace);
         // A stream for which the queue has no room.
         let mut held: Option<Accepted> = None;
         let end = loop {
@@ -438,6 +441,10 @@ impl Shared {
                     if let (Ok(room), Some(stream)) = (room, held.take()) {
                         room.send(stream);
                     }
+                }
+                () = &mut grace, if is_new => {
+                    is_new = false;
+                    self.connections().close_silent_predecessor(&connection, from);
                 }
                 () = &mut expiry => connection.close(0_u32.into(), b"the certificate has expired"),
             }

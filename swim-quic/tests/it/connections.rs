@@ -389,6 +389,40 @@ async fn peer_behind_nat_is_heard_from_its_new_address() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn streams_fail_once_lost_connection_is_replaced() {
+    let (network, authority) = (Network::new().with_mtu(PATH_MTU), Authority::new());
+    let addresses = [1, 9].map(|number| network.bind(addr(number)).expect("a free address"));
+    let nat = Arc::new(Nat { addresses, has_changed: AtomicBool::new(false) });
+    let a = QuicTransport::over(Arc::clone(&nat), authority.identity("a"), Mode::Require);
+    let _b = quic(&network, 2, authority.identity("b"));
+    let mut stream = a.connect(addr(2)).await.expect("a connection");
+    sleep(SOON).await;
+    nat.has_changed.store(true, Relaxed);
+    stream.write_u8(1).await.expect("room in the window");
+    for _ in 0..2 {
+        a.send_to(addr(2), b"ping").expect("a datagram may be lost");
+        sleep(Duration::from_millis(200)).await;
+    }
+    let read = timeout(Duration::from_millis(500), stream.read_u8()).await;
+    read.expect("no wait for a timeout").expect_err("a lost connection");
+}
+
+/// With real sockets. By its routes, the system would answer from 127.0.0.1.
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn wildcard_answers_from_the_contacted_address() {
+    let authority = Authority::new();
+    let bind = |ip: [u8; 4], name| {
+        QuicTransport::bind(SocketAddr::from((ip, 0)), authority.identity(name), Mode::Require)
+    };
+    let a = bind([127, 0, 0, 1], "a").await.expect("a free port");
+    let b = bind([0; 4], "b").await.expect("a free port");
+    for host in [2, 3] {
+        a.connect(([127, 0, 0, host], b.local_addr().port()).into()).await.expect("a connection");
+    }
+}
+
 /// By the clock of one host, the certificate of the other one has expired.
 #[tokio::test(start_paused = true)]
 async fn wrong_clock_is_named_on_both_sides() {
