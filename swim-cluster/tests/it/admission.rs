@@ -445,3 +445,13 @@ async fn unreachable_advertised_address_is_logged_once_a_minute() {
     let lines: Vec<String> = silent();
     assert!(lines.len() == 2 && lines[1].contains("q2"), "{lines:?}");
 }
+
+#[test]
+fn own_move_is_logged_as_no_conflict() {
+    Log::start();
+    let now = std::time::Instant::now();
+    let config = swim_node::Config::new("n1", addr(1), std::time::SystemTime::now());
+    swim_node::NodeCore::new(config, now).unwrap().set_address(now, addr(2));
+    let lines = Log::lines();
+    assert!(!lines.iter().any(|line| line.contains("another agent")), "{lines:?}");
+}

@@ -26,11 +26,12 @@ impl MemberLog {
     pub(crate) fn log_event(
         &mut self,
         event: &ProtocolEvent,
+        is_own: bool,
         counters: &mut Counters,
         now: Instant,
     ) {
         if self.take_line(counters, now) {
-            log(event);
+            log(event, is_own);
         }
     }
 
@@ -49,7 +50,7 @@ impl MemberLog {
     }
 }
 
-fn log(event: &ProtocolEvent) {
+fn log(event: &ProtocolEvent, is_own: bool) {
     let ProtocolEvent { address, incarnation, .. } = event;
     // Other members choose their names, so control characters are escaped.
     let member = event.member.as_str().escape_debug();
@@ -82,7 +83,7 @@ fn log(event: &ProtocolEvent) {
                 "{by} reported this agent as suspect or dead; this agent refutes it"
             );
         }
-        (EventKind::Updated, Some(other)) if was_live => {
+        (EventKind::Updated, Some(other)) if was_live && !is_own => {
             log!(
                 WARN,
                 %member, %address, %other, incarnation, by,

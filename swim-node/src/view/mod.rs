@@ -234,9 +234,10 @@ impl View {
 
     /// Logs and remembers an event of a member. [`publish`](Self::publish) completes it.
     pub(crate) fn handle_event(&mut self, env: &mut Env, event: ProtocolEvent) {
-        self.log.log_event(&event, &mut env.counters, env.now);
+        let is_own = event.member.as_str() == env.own_name();
+        self.log.log_event(&event, is_own, &mut env.counters, env.now);
         self.update_failed(env, &event);
-        if event.member.as_str() != env.own_name() {
+        if !is_own {
             self.outliers.handle_event(&event, self.members.is_isolated(), env.now);
         }
         self.left.handle_event(&event, env.clock.system_time());
