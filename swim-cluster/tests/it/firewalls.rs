@@ -14,7 +14,7 @@ use swim_wire::encode_frame_header;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::sleep;
 
-use crate::support::{addr, alive, builder};
+use crate::support::{addr, alive, builder, over};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -279,4 +279,61 @@ async fn lag_of_keys_grows_while_streams_are_rejected() {
     cluster.set(3, None);
     sleep(30 * SECOND).await;
     assert_eq!(reader.stats().await.unwrap().members_behind, 0);
+}
+
+/// A host that advertises its first address, and sends from its second.
+struct TwoAddresses(MemoryTransport, MemoryTransport);
+
+impl Transport for TwoAddresses {
+    type Stream = MemoryStream;
+
+    fn local_addr(&self) -> SocketAddr {
+        self.0.local_addr()
+    }
+
+    fn max_datagram(&self) -> usize {
+        self.0.max_datagram()
+    }
+
+    fn reports_crashes(&self) -> bool {
+        true
+    }
+
+    fn send_to(&self, to: SocketAddr, datagram: &[u8]) -> io::Result<()> {
+        self.1.send_to(to, datagram)
+    }
+
+    async fn recv_from(&self, buf: &mut BytesMut) -> io::Result<SocketAddr> {
+        let mut other = BytesMut::new();
+        tokio::select! {
+            from = self.0.recv_from(buf) => from,
+            from = self.1.recv_from(&mut other) => from.inspect(|_| *buf = other),
+        }
+    }
+
+    async fn connect(&self, to: SocketAddr) -> io::Result<MemoryStream> {
+        self.1.connect(to).await
+    }
+
+    async fn accept(&self) -> io::Result<(MemoryStream, SocketAddr)> {
+        self.0.accept().await
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn member_watches_from_its_second_address() {
+    let mut cluster = Cluster::start(1).await;
+    let bind = |number| cluster.network.bind(addr(number)).unwrap();
+    let watcher = over(TwoAddresses(bind(7), bind(17)), 7)
+        .options(Options { seed: Some(1), ..Options::lan() })
+        .tolerate_pause(120 * SECOND);
+    let _watcher = watcher.spawn().await.unwrap();
+    sleep(15 * SECOND).await;
+    // The previous watcher of the first member.
+    cluster.crash(6).await;
+    sleep(60 * SECOND).await;
+    cluster.deaths();
+    cluster.crash(1).await;
+    sleep(2 * SECOND).await;
+    assert_eq!(cluster.deaths(), [("n1".to_owned(), 4)]);
 }

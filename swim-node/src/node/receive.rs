@@ -144,10 +144,11 @@ impl NodeCore {
                     watcher.handle_acceptance(packet.from, seq, env.now);
                 }
             }
-            Kind::Ping(Seq::Watch, _)
+            Kind::Ping(Seq::Watch, name)
                 if packet.via == Via::Request
                     && watcher.is_some()
-                    && env.is_member_stream(packet.from) =>
+                    && (env.is_member_stream(packet.from)
+                        || guard.member_of(env, packet, name).is_some()) =>
             {
                 watcher.iter_mut().for_each(|watcher| watcher.record_grant(env.now));
                 packet.is_watch = true;
