@@ -25,11 +25,13 @@ pub(super) struct Window {
     /// The most bytes that were in flight. A window that is not used does not grow.
     peak: usize,
     shortest_delay: Duration,
+    /// Bytes in flight that were sent with a window above the minimum.
+    surplus: usize,
 }
 
 impl Default for Window {
     fn default() -> Self {
-        Self { size: INITIAL, in_flight: 0, peak: 0, shortest_delay: Duration::MAX }
+        Self { size: INITIAL, in_flight: 0, peak: 0, shortest_delay: Duration::MAX, surplus: 0 }
     }
 }
 
@@ -43,13 +45,16 @@ impl Window {
     pub(super) fn record_sent(&mut self, len: usize) {
         self.in_flight += len;
         self.peak = self.peak.max(self.in_flight);
+        if self.size > MIN {
+            self.surplus = self.in_flight;
+        }
     }
 
     /// Doubles the window in each round trip that uses it, and halves it in each slow one.
     pub(super) fn record_ack(&mut self, len: usize, delay: Duration) {
         self.shortest_delay = self.shortest_delay.min(delay);
         if delay > 2 * self.shortest_delay + QUEUE_DELAY {
-            if self.size == MIN {
+            if self.surplus == 0 {
                 // The delay is not of this link's making, so the path has probably become longer.
                 self.shortest_delay += (delay - self.shortest_delay) / DRIFT_ACKS;
             }
@@ -58,6 +63,7 @@ impl Window {
             self.size = MAX.min(self.size + len);
         }
         self.in_flight -= len;
+        self.surplus = self.surplus.saturating_sub(len);
     }
 }
 
