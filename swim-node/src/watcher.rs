@@ -193,6 +193,11 @@ impl Watcher {
         let mut former = std::mem::take(&mut self.neighbours);
         former.extend(self.former.drain(..).filter(|it| it.has_answered));
         for member in members.live_after_local().take(NEIGHBOURS) {
+            // A crashed member shares its address with its successor until the verdict. Streams
+            // name only the address, so a second neighbour there would be asked without end.
+            if self.neighbours.iter().any(|it| it.address == member.address) {
+                continue;
+            }
             let mut neighbour = match former.iter().position(|it| it.is_run_of(member)) {
                 Some(at) => former.remove(at),
                 None => {
