@@ -5,18 +5,19 @@
 //! three kinds.
 
 mod expected_members;
+mod failure_text;
 pub(crate) mod lookup;
 pub(crate) mod own_address;
 mod pending_calls;
 pub(crate) mod reachability;
 pub(crate) mod referral;
+mod referred;
 mod rejoin;
 mod seed_addresses;
 mod seeds;
 pub(crate) mod view_check;
 
 use std::collections::BTreeSet;
-use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::time::Instant;
 
@@ -37,11 +38,12 @@ use crate::outbox::Outbox;
 use crate::stored::Standing;
 use crate::transport::{FailureKind, StreamFailure};
 use expected_members::ExpectedMembers;
+use failure_text::explain_failure;
 use lookup::Lookup;
 use own_address::{OwnAddress, without_scope};
 use pending_calls::PendingCalls;
 use reachability::ReachabilityQuestion;
-use referral::{Referral, Referrals, Referrer};
+use referral::{Referrals, Referrer};
 use rejoin::Rejoin;
 use seeds::SeedJoin;
 
@@ -191,52 +193,6 @@ impl Joiner {
         if env.is_single_node && !self.has_answer && self.referrals.is_empty() {
             outbox.send(to, Kind::Ack(Seq::Referable, env.own_name()).write());
         }
-    }
-
-    /// Asks the member to which a seed has referred this node.
-    pub(crate) fn handle_referral(&mut self, env: &Env, outbox: &mut Outbox, referral: Referral) {
-        let Referral { seed, member, .. } = referral;
-        if self.awaits_answer_of(&seed) && self.referrals.follow(env, outbox, referral) {
-            log!(DEBUG, "{seed} is busy, and refers this agent to {member}");
-            // The outbox drops a request to other networks, and the deadline then ends the wait.
-            if env.allowed.has(&member) {
-                self.extend_request(env, outbox, member);
-            }
-        }
-    }
-
-    /// Asks the seed for the list that its referral has not brought.
-    fn return_to_seed(&mut self, env: &mut Env, referral: Option<Referral>) {
-        if let Some(Referral { seed, .. }) = referral.filter(|_| !env.is_leaving) {
-            self.send_requests(env, Some(seed));
-        }
-    }
-
-    /// Returns whether a request was referred to this node, which has not received the list yet.
-    pub(crate) fn is_referred_early(&self, request: &Messages<'_>) -> bool {
-        !self.has_answer && referral::has_mark(request, Seq::Referred)
-    }
-
-    /// Lets the list of a member count as the answer of the seed that has referred this node to it.
-    /// Returns false if it cannot stand for that answer.
-    pub(crate) fn attribute_answer(
-        &mut self,
-        env: &mut Env,
-        packet: &mut Packet,
-        messages: &Messages<'_>,
-    ) -> bool {
-        if !messages.iter().any(|message| matches!(message, MessageRef::Sync { .. })) {
-            return true;
-        }
-        let Some(referral) = self.referrals.finish(packet.source) else { return true };
-        self.open_requests.remove(&packet.source);
-        if !referral.accepts(messages) {
-            self.return_to_seed(env, Some(referral));
-            return false;
-        }
-        packet.from = referral.seed;
-        self.open_requests.insert(referral.seed);
-        true
     }
 
     /// Starts the join of a caller. A node that `is_leaving` refuses it.
@@ -493,43 +449,6 @@ impl Joiner {
         self.rejoin.leave();
         self.calls.leave();
     }
-}
-
-/// Explains the failure at a link-local address without its interface, an invalid argument. A node
-/// that is bound to a link-local address needs no interface.
-fn explain_failure(to: SocketAddr, why: &NoAnswer) -> NoAnswer {
-    match to {
-        SocketAddr::V6(to)
-            if to.ip().is_unicast_link_local() && why.kind == Some(ErrorKind::InvalidInput) =>
-        {
-            format!("its interface is missing: [{}%INTERFACE]:{}", to.ip(), to.port()).into()
-        }
-        _ => why.clone(),
-    }
-}
-
-/// Describes why addresses have not answered. Each reason is written once.
-fn describe_failures(addresses: &[SocketAddr], why: impl Fn(SocketAddr) -> NoAnswer) -> NoAnswer {
-    let mut reasons: Vec<(String, Vec<SocketAddr>)> = Vec::new();
-    let mut kinds = Vec::new();
-    for &address in addresses {
-        let NoAnswer { why, kind } = why(address);
-        kinds.push(kind);
-        match reasons.iter_mut().find(|(known, _)| *known == why) {
-            Some((_, failed)) => failed.push(address),
-            None => reasons.push((why, vec![address])),
-        }
-    }
-    let describe = |(why, failed): (String, Vec<SocketAddr>)| match failed.as_slice() {
-        [] => why,
-        [only] => format!("{only}: {why}"),
-        [one, other] => format!("{one} and {other}: {why}"),
-        [first, others @ ..] => format!("{first} and {} others: {why}", others.len()),
-    };
-    let why = reasons.into_iter().map(describe).collect::<Vec<_>>().join(", ");
-    let first = kinds.first().copied().flatten();
-    let has_one_kind = kinds.iter().all(|kind| *kind == first);
-    NoAnswer { why, kind: if has_one_kind { first } else { None } }
 }
 
 /// Returns whether a live member is known at `address`, on any interface.

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use crate::error::{JoinError, Joined, NoAnswer, Unanswered};
 use crate::event::{Event, JoinId};
-use crate::join::describe_failures;
+use crate::join::failure_text::describe_failures;
 use crate::join::lookup::Lookup;
 use crate::join::own_address::OwnAddress;
 use crate::random::Random;

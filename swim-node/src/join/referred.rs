@@ -1,0 +1,58 @@
+//! The steps of a join that a busy seed has [referred](super::referral) to another member.
+
+use swim_core::{MessageRef, Seq};
+use swim_wire::Messages;
+
+use super::Joiner;
+use super::referral::{self, Referral};
+use crate::env::Env;
+use crate::guard::packet::Packet;
+use crate::outbox::Outbox;
+
+impl Joiner {
+    /// Asks the member to which a seed has referred this node.
+    pub(crate) fn handle_referral(&mut self, env: &Env, outbox: &mut Outbox, referral: Referral) {
+        let Referral { seed, member, .. } = referral;
+        if self.awaits_answer_of(&seed) && self.referrals.follow(env, outbox, referral) {
+            log!(DEBUG, "{seed} is busy, and refers this agent to {member}");
+            // The outbox drops a request to other networks, and the deadline then ends the wait.
+            if env.allowed.has(&member) {
+                self.extend_request(env, outbox, member);
+            }
+        }
+    }
+
+    /// Asks the seed for the list that its referral has not brought.
+    pub(super) fn return_to_seed(&mut self, env: &mut Env, referral: Option<Referral>) {
+        if let Some(Referral { seed, .. }) = referral.filter(|_| !env.is_leaving) {
+            self.send_requests(env, Some(seed));
+        }
+    }
+
+    /// Returns whether a request was referred to this node, which has not received the list yet.
+    pub(crate) fn is_referred_early(&self, request: &Messages<'_>) -> bool {
+        !self.has_answer && referral::has_mark(request, Seq::Referred)
+    }
+
+    /// Lets the list of a member count as the answer of the seed that has referred this node to it.
+    /// Returns false if it cannot stand for that answer.
+    pub(crate) fn attribute_answer(
+        &mut self,
+        env: &mut Env,
+        packet: &mut Packet,
+        messages: &Messages<'_>,
+    ) -> bool {
+        if !messages.iter().any(|message| matches!(message, MessageRef::Sync { .. })) {
+            return true;
+        }
+        let Some(referral) = self.referrals.finish(packet.source) else { return true };
+        self.open_requests.remove(&packet.source);
+        if !referral.accepts(messages) {
+            self.return_to_seed(env, Some(referral));
+            return false;
+        }
+        packet.from = referral.seed;
+        self.open_requests.insert(referral.seed);
+        true
+    }
+}
