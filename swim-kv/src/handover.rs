@@ -57,6 +57,11 @@ struct Asking {
     first_copy: Option<Instant>,
 }
 
+/// Returns true if these heads are the question of a member that leaves.
+fn is_question(heads: &Heads<'_>) -> bool {
+    heads.wanted.len() == BUCKETS
+}
+
 impl Handover {
     pub(crate) fn start(&mut self) {
         self.asking = Some(Asking::default());
@@ -101,23 +106,27 @@ impl Handover {
         }
     }
 
-    /// Notes the sender of these heads as leaving, if they are a question. Returns false if this node
-    /// must not confirm the version, because it leaves too. It then replies with an empty question.
+    /// Notes the sender of these heads as leaving, if they are a question. If this node leaves too,
+    /// it replies with an empty question.
     pub(crate) fn handle_heads(
         &mut self,
         cx: &mut Context<'_>,
         from: &MemberId,
         heads: &Heads<'_>,
-    ) -> bool {
-        if heads.wanted.len() != BUCKETS {
-            return true;
+    ) {
+        if !is_question(heads) {
+            return;
         }
         self.leaving.insert(from.clone());
         if self.has_started() && !heads.items.is_empty() {
             let empty = Heads { wanted: &[0; BUCKETS], ..Heads::default() };
             send(cx, from, &Frame::Heads(empty).encode());
         }
-        !self.has_started()
+    }
+
+    /// Returns false if an answer would confirm a copy that leaves with this node.
+    pub(crate) fn can_answer(&self, heads: &Heads<'_>) -> bool {
+        !is_question(heads) || !self.has_started()
     }
 
     /// Forgets a member that is gone, or has restarted without its copies.

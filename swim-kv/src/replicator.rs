@@ -348,7 +348,8 @@ impl Extension for Replicator {
                 }
             }
             Some(Frame::Heads(heads)) => {
-                if self.handover.handle_heads(cx, from, &heads) {
+                self.handover.handle_heads(cx, from, &heads);
+                if self.handover.can_answer(&heads) {
                     self.repair.handle_heads(cx, &self.store, from, &heads);
                 }
                 let origin = if heads.is_all { Origin::FirstFetch } else { Origin::Repair };
