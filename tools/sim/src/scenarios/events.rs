@@ -80,11 +80,12 @@ struct Delivery {
 #[derive(Debug, Default)]
 struct DeliveryLog {
     others: u32,
-    deliveries: HashMap<Stamp, Delivery>,
+    /// By the ID alone, because an event that has to wait gets a later Lamport time.
+    deliveries: HashMap<u64, Delivery>,
     /// Latest event that each node received from each other node. The events of one node have an
     /// order.
     latest: HashMap<(MemberIdx, MemberIdx), Stamp>,
-    origins: HashMap<Stamp, MemberIdx>,
+    origins: HashMap<u64, MemberIdx>,
     complete: usize,
     disorder: u64,
     suspicions: u64,
@@ -93,10 +94,10 @@ struct DeliveryLog {
 
 impl DeliveryLog {
     fn record(&mut self, now: Time, at: MemberIdx, stamp: Stamp) {
-        let Some(&origin) = self.origins.get(&stamp) else { return };
+        let Some(&origin) = self.origins.get(&stamp.id) else { return };
         let before = self.latest.insert((at, origin), stamp);
         self.disorder += u64::from(before.is_some_and(|before| before >= stamp));
-        let Some(delivery) = self.deliveries.get_mut(&stamp) else { return };
+        let Some(delivery) = self.deliveries.get_mut(&stamp.id) else { return };
         delivery.receivers += 1;
         let seconds = now.since(delivery.at).as_secs_f64();
         if delivery.receivers == self.others.div_ceil(2) {
@@ -174,11 +175,11 @@ impl Events {
         let origin = MemberIdx(world.rng().below(self.nodes.into()) as u32);
         let at = world.now();
         let Some(stamp) = world.send_event(origin, self.bytes) else { return false };
-        world.observer.origins.insert(stamp, origin);
+        world.observer.origins.insert(stamp.id, origin);
         world
             .observer
             .deliveries
-            .insert(stamp, Delivery { at, receivers: 0, half: None, all: None });
+            .insert(stamp.id, Delivery { at, receivers: 0, half: None, all: None });
         true
     }
 }
