@@ -109,7 +109,7 @@ pub(crate) struct Connections {
 }
 
 /// Returns the time in which a peer answers on a path that is not congested.
-pub(crate) fn answer_time(connection: &Connection) -> Duration {
+fn answer_time(connection: &Connection) -> Duration {
     (4 * connection.rtt()).clamp(SILENCE.0, SILENCE.1)
 }
 
@@ -373,6 +373,13 @@ impl Connections {
             let _ = connection.send_datagram(datagram);
         }
         replaced.map(|replaced| replaced.connection)
+    }
+
+    /// Returns the time in which the connection before `successor` answers, unless it is lost. Its
+    /// pauses between retransmissions double, so the next one can be as long as its silence so far.
+    pub(crate) fn predecessor_timeout(&self, successor: &Connection, from: SocketAddr) -> Duration {
+        let since = self.peers.get(&from).and_then(|peer| peer.older.as_ref()?.unanswered_since);
+        answer_time(successor) + since.map_or(Duration::ZERO, |since| since.elapsed())
     }
 
     /// Closes the connection that `successor` has replaced, if it is still silent. Its streams then

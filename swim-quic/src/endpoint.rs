@@ -17,7 +17,7 @@ use tokio::sync::mpsc;
 use tokio::task::{AbortHandle, yield_now};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::connections::{Connections, Progress, RETENTION, Route, answer_time};
+use crate::connections::{Connections, Progress, RETENTION, Route};
 use crate::drivers::Drivers;
 use crate::error::Failure;
 use crate::handshakes::{Decision, Handshakes};
@@ -413,8 +413,7 @@ impl Shared {
             connection.close(0_u32.into(), b"the certificate is no longer accepted");
         }
         let expiry = sleep(certificate.time_left());
-        // The path works, so the previous connection answers within this time unless it is lost.
-        let grace = sleep(answer_time(&connection));
+        let grace = sleep(self.connections().predecessor_timeout(&connection, from));
         let mut is_new = true;
         tokio::pin!(expiry, grace);
         // A stream for which the queue has no room.

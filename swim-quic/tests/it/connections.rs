@@ -408,6 +408,27 @@ async fn streams_fail_once_lost_connection_is_replaced() {
     read.expect("no wait for a timeout").expect_err("a lost connection");
 }
 
+#[tokio::test(start_paused = true)]
+async fn stream_survives_a_short_outage() {
+    for tenths in 3..30 {
+        let (network, authority) = (Network::new().with_mtu(PATH_MTU), Authority::new());
+        let a = quic(&network, 1, authority.identity("a"));
+        let b = quic(&network, 2, authority.identity("b"));
+        let mut stream = a.connect(addr(2)).await.expect("a connection");
+        sleep(SOON).await;
+        network.cut(addr(1), addr(2));
+        stream.write_all(&[1; 30_000]).await.expect("room in the window");
+        for _ in 0..tenths {
+            a.send_to(addr(2), b"ping").expect("a datagram may be lost");
+            sleep(Duration::from_millis(100)).await;
+        }
+        network.heal_all();
+        let accepted = timeout(3 * SOON, b.accept()).await;
+        let (mut accepted, _) = accepted.unwrap_or_else(|_| panic!("{tenths}")).expect("a stream");
+        accepted.read_exact(&mut [0; 30_000]).await.expect("all bytes");
+    }
+}
+
 /// With real sockets. By its routes, the system would answer from 127.0.0.1.
 #[cfg(target_os = "linux")]
 #[tokio::test]
