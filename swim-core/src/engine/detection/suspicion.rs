@@ -18,7 +18,7 @@ use crate::time::Time;
 /// Number of failed probes of a suspect for which a late ack still counts. TCP repeats the opening
 /// of a connection after one and three seconds.
 const OWN_PROBES: usize = 3;
-/// Number of probe intervals by which an outage of this node can delay a verdict.
+/// Number of probe intervals by which an accusation of this node alone can delay a verdict.
 const EXCUSED_INTERVALS: u32 = 5;
 
 /// A suspicion is bound to one incarnation of its member. A newer incarnation ends it.
@@ -418,10 +418,12 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         if self.cx.config.tolerate_pause.is_zero() {
             return;
         }
-        let excused = self.cx.config.probe_interval * EXCUSED_INTERVALS;
+        let interval = self.cx.config.probe_interval;
+        let was_cut_off = self.detection.contacts.suggests_mass_failure(now, interval);
         for suspicion in self.detection.suspicions.suspects.values_mut() {
             if !std::mem::replace(&mut suspicion.was_excused, true) {
-                suspicion.silent_since = now.min(suspicion.silent_since + excused);
+                let extended = now.min(suspicion.silent_since + interval * EXCUSED_INTERVALS);
+                suspicion.silent_since = if was_cut_off { now } else { extended };
                 suspicion.own_probe_failed = false;
             }
         }

@@ -129,3 +129,17 @@ fn own_accusation_extends_a_long_pause_little() {
     lone.run(3.0);
     assert_eq!(lone.state(1), Some(MemberState::Dead));
 }
+
+#[test]
+fn long_outage_of_accusers_does_not_count() {
+    let pause = Duration::from_secs(60);
+    let mut lone = Lone::settled_by(8, Options::lan(), |it| it.tolerate_pause(pause));
+    (1..=4).for_each(|member| lone.silence(member));
+    lone.nacks(5..=8);
+    lone.run(55.0);
+    accusation(0, &[2]).into_iter().for_each(|message| lone.receive(2, message));
+    lone.run(55.0);
+    assert_eq!(lone.state(1), Some(MemberState::Suspect));
+    lone.run(20.0);
+    assert_eq!(lone.state(1), Some(MemberState::Dead));
+}
