@@ -61,7 +61,7 @@ pub(crate) type RequestHandlers = HandlerQueues<IncomingRequest, MAX_CALLS>;
 /// Passes outcomes to the driver.
 pub(crate) trait Reporter: Clone + Send + Sync + 'static {
     fn report(&self, outcome: Outcome) -> impl Future<Output = ()> + Send;
-    /// Drops the outcome if the driver is busy.
+    /// Does not wait for a busy driver.
     fn try_report(&self, outcome: Outcome);
 }
 

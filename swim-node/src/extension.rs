@@ -86,17 +86,21 @@ pub struct ExtensionId {
     has_window: bool,
 }
 
+/// FNV-1a, which is the same in every release.
+pub(crate) const fn hash_name(name: &str) -> u32 {
+    let (mut hash, mut index) = (0x811c_9dc5_u32, 0);
+    while index < name.len() {
+        hash = (hash ^ name.as_bytes()[index] as u32).wrapping_mul(0x0100_0193);
+        index += 1;
+    }
+    hash
+}
+
 impl ExtensionId {
     /// Creates the ID for a name, such as `acme.counter.v1`. Change the name when older versions of
     /// the extension cannot read its frames. Names that begin with `swim.` belong to this project.
     pub const fn new(name: &'static str) -> Self {
-        // FNV-1a, which is the same in every release.
-        let (mut number, mut index) = (0x811c_9dc5_u32, 0);
-        while index < name.len() {
-            number = (number ^ name.as_bytes()[index] as u32).wrapping_mul(0x0100_0193);
-            index += 1;
-        }
-        Self { name, number, has_window: false }
+        Self { name, number: hash_name(name), has_window: false }
     }
 
     pub(crate) const fn with_window(self) -> Self {

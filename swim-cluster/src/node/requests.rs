@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use swim_core::Decline;
 use swim_node::RequestError;
+use tokio::runtime::Handle;
 use tokio::sync::mpsc::WeakSender;
+use tokio::sync::mpsc::error::TrySendError;
 use tokio::task::JoinHandle;
 
 use crate::driver::Command;
@@ -61,7 +63,8 @@ impl Node {
     }
 
     /// Answers the requests of this name with the results of `handler`. Up to 256 calls run side by
-    /// side, and as many requests wait. A call is dropped when its request times out.
+    /// side, and as many requests wait. A call is dropped when the timeout of its request has
+    /// passed, counted from the moment at which this node has read the request.
     ///
     /// ```
     /// # use std::{collections::HashMap, sync::Arc};
@@ -125,7 +128,7 @@ impl Node {
     }
 }
 
-// An error means that the node has stopped, or for `try_report` that the member gets a timeout.
+// An error means that the node has stopped.
 impl Reporter for WeakSender<Command> {
     async fn report(&self, outcome: Outcome) {
         if let Some(commands) = self.upgrade() {
@@ -134,8 +137,12 @@ impl Reporter for WeakSender<Command> {
     }
 
     fn try_report(&self, outcome: Outcome) {
-        if let Some(commands) = self.upgrade() {
-            let _ = commands.try_send(Command::Outcome(outcome));
+        if let Some(commands) = self.upgrade()
+            && let Err(TrySendError::Full(outcome)) = commands.try_send(Command::Outcome(outcome))
+            && let Ok(runtime) = Handle::try_current()
+        {
+            // An aborted handler ends hundreds of requests at once.
+            drop(runtime.spawn(async move { commands.send(outcome).await }));
         }
     }
 }

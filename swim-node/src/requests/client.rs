@@ -5,11 +5,12 @@ use std::time::{Duration, Instant};
 
 use swim_core::{MemberId, MemberState};
 
-use super::frame::{self, Body, REQUEST_HEADER};
+use super::frame::{self, Body, RECEIVER_HEADER, REQUEST_HEADER};
 use super::path_delay::PathDelay;
 use super::types::{RequestError, RequestId};
 use crate::event::Event;
 use crate::extension::{Context, Transfer};
+use crate::links::packet::CLASSES;
 
 /// Limits of the open requests, and of their payloads in bytes. Those to one member may take only as
 /// much as stays free (Choudhury and Hahne, "Dynamic queue length thresholds", 1998). So one member
@@ -57,6 +58,12 @@ struct Open {
 }
 
 impl Open {
+    /// Returns the length of its frame, and whether that needs a stream.
+    fn size(&self, cx: &Context<'_>) -> (usize, bool) {
+        let len = REQUEST_HEADER + self.name.len() + self.payload.len();
+        (len, RECEIVER_HEADER + len > cx.max_datagram_frame())
+    }
+
     /// Sends the request, or asks for its result. After an error, the next repetition tries again.
     fn send(
         &mut self,
@@ -70,7 +77,9 @@ impl Open {
         let encode =
             |by_stream| frame::encode(id, Body::Request { by_stream, timeout, name, payload });
         let ask = |by_stream| frame::encode(id, Body::Repetition { by_stream });
-        if !is_large {
+        if !is_large && cx.has_link(to) {
+            let _ = cx.send(to, &frame::with_receiver(to.as_str(), &encode(false)));
+        } else if !is_large {
             let _ = cx.send(to, &encode(false));
         } else if sent > 0 {
             let _ = cx.send(to, &ask(false));
@@ -116,8 +125,9 @@ impl Open {
 /// The requests to one member.
 #[derive(Default)]
 struct Lane {
-    /// Requests that wait for a place in the window, or for a stream. Ended ones are skipped.
-    waiting: VecDeque<u64>,
+    /// Requests that wait for a place in the window, or for a stream. Ended ones are skipped. The
+    /// first queue needs no stream, and the others are the size classes of a link.
+    waiting: [VecDeque<u64>; 1 + CLASSES.len()],
     in_window: usize,
 }
 
@@ -187,11 +197,15 @@ impl Client {
             transfer: None,
             confirmed_tries: 0,
         };
+        let queue = match request.size(cx) {
+            (_, false) => 0,
+            (len, true) => 1 + CLASSES.partition_point(|largest| *largest < len),
+        };
         self.open.insert(id, request);
         self.timers.insert((deadline, id));
         cx.wake_at(deadline);
         if to != cx.name() {
-            self.lanes.entry(to.clone()).or_default().waiting.push_back(id);
+            self.lanes.entry(to.clone()).or_default().waiting[queue].push_back(id);
         }
         Ok(id)
     }
@@ -209,22 +223,24 @@ impl Client {
     pub(super) fn send_waiting(&mut self, cx: &mut Context<'_>, to: &MemberId) {
         let Some(mut lane) = self.lanes.remove(to) else { return };
         // Small requests pass those that wait for a stream.
-        let mut unsent = Vec::new();
-        while lane.in_window < WINDOW
-            && let Some(id) = lane.waiting.pop_front()
-        {
-            match self.send(cx, id) {
-                Some(true) => lane.in_window += 1,
-                Some(false) => unsent.push(id),
-                None => {}
+        let mut is_blocked = lane.waiting.each_ref().map(|_| false);
+        while lane.in_window < WINDOW {
+            let open = lane.waiting.iter().enumerate().filter(|(queue, _)| !is_blocked[*queue]);
+            let oldest = open.filter_map(|(queue, ids)| Some((*ids.front()?, queue))).min();
+            let Some((id, queue)) = oldest else { break };
+            let sent = self.send(cx, id);
+            if sent == Some(false) {
+                is_blocked[queue] = true;
+            } else {
+                lane.waiting[queue].pop_front();
+                lane.in_window += usize::from(sent.is_some());
             }
         }
-        if !unsent.is_empty() {
+        if is_blocked.contains(&true) {
             self.blocked.insert(to.clone());
             cx.wake_at(cx.now());
         }
-        unsent.into_iter().rev().for_each(|id| lane.waiting.push_front(id));
-        if lane.in_window > 0 || !lane.waiting.is_empty() {
+        if lane.in_window > 0 || lane.waiting.iter().any(|ids| !ids.is_empty()) {
             self.lanes.insert(to.clone(), lane);
         }
     }
@@ -233,8 +249,7 @@ impl Client {
     fn send(&mut self, cx: &mut Context<'_>, id: u64) -> Option<bool> {
         let request = self.open.get_mut(&id)?;
         let (peer, now) = (self.peers.get_mut(&request.to)?, cx.now());
-        let len = REQUEST_HEADER + request.name.len() + request.payload.len();
-        let is_large = len > cx.max_datagram_frame();
+        let (len, is_large) = request.size(cx);
         if is_large && request.sent == 0 && !cx.has_room(&request.to, len) {
             return Some(false);
         }
@@ -356,7 +371,7 @@ impl Client {
                 self.end(cx, id, Some(Err(RequestError::TimedOut)));
             } else if let Some(to) = self.leave_window(id) {
                 self.set_timer(cx, id, deadline);
-                self.lanes.entry(to.clone()).or_default().waiting.push_back(id);
+                self.lanes.entry(to.clone()).or_default().waiting[0].push_back(id);
                 self.blocked.insert(to);
             }
         }

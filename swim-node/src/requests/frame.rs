@@ -10,15 +10,22 @@
 //! | 7 asks for the result again, in place of the request | the byte 1 if it is to come by stream |
 //! | 8 the sender leaves, and asks for kind 9; the ID is 0 | |
 //! | 9 the oldest requests whose results the sender awaits; the ID is 0 | their IDs |
+//!
+//! A request by datagram follows the byte 10 and the hash of its receiver's name (4), because another
+//! member may have taken the address. Members of 0.3.0 get it without these.
 
 use std::time::Duration;
 
 use swim_core::Decline;
 
 use super::types::MAX_FAILURE_MESSAGE;
+use crate::extension::hash_name;
 
 /// Bytes of a request beside its name and its payload.
 pub(super) const REQUEST_HEADER: usize = 14;
+/// Bytes that name the receiver, and the first of them.
+pub(super) const RECEIVER_HEADER: usize = 5;
+const RECEIVER: u8 = 10;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Body<'a> {
@@ -61,6 +68,18 @@ pub(super) fn encode(id: u64, body: Body<'_>) -> Vec<u8> {
         Body::Failure(message) => head(6, &[message.as_bytes()]),
         Body::Leaving => head(8, &[]),
         Body::Awaited(ids) => head(9, &[ids.as_flattened()]),
+    }
+}
+
+pub(super) fn with_receiver(member: &str, frame: &[u8]) -> Vec<u8> {
+    [&[RECEIVER][..], &hash_name(member).to_be_bytes(), frame].concat()
+}
+
+/// Returns a frame without its receiver, or `None` if that is another member.
+pub(super) fn without_receiver<'a>(own_name: &str, frame: &'a [u8]) -> Option<&'a [u8]> {
+    match frame {
+        [RECEIVER, rest @ ..] => rest.strip_prefix(&hash_name(own_name).to_be_bytes()),
+        _ => Some(frame),
     }
 }
 

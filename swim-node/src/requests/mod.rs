@@ -135,7 +135,8 @@ impl Extension for Requests {
     }
 
     fn on_frame(&mut self, cx: &mut Context<'_>, from: &MemberId, frame: &[u8]) {
-        let Some((id, body)) = frame::decode(frame) else { return };
+        let frame = frame::without_receiver(cx.name().as_str(), frame);
+        let Some((id, body)) = frame.and_then(frame::decode) else { return };
         match body {
             Body::Request { payload, .. } | Body::Result(Ok(payload))
                 if payload.len() > MAX_REQUEST_PAYLOAD => {}
