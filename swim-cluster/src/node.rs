@@ -271,6 +271,8 @@ impl Node {
     /// - Running handlers give their answers, and the node's own open requests get theirs.
     /// - The last write of keys reaches up to three members, which pass it on. Further writes fail
     ///   once no handler runs, and at the latest after about two thirds of the time limit.
+    /// - The user events that it has sent reach another member. Further events and queries fail
+    ///   from the same moment as writes.
     /// - Extensions end their [unfinished work](Extension::has_unfinished_work).
     /// - A join gets a second for its answer, and so do frames on links for their way.
     ///

@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use swim_cluster::extension::{Context, Extension, ExtensionId};
 use swim_cluster::swim_core::MemberId;
-use swim_cluster::{Decline, MemberState, Node, Options, Query, Reply, RequestError};
+use swim_cluster::{Decline, EventItem, MemberState, Node, Options, Query, Reply, RequestError};
 use swim_transport::{Faults, Faulty, Network};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::support::{addr, alive, builder, cluster, over, state};
 
@@ -239,6 +239,50 @@ async fn released_handler_can_exit_after_its_leave() {
         assert_eq!(exits.recv().await, Some(()));
         state(&nodes[2], "n1", MemberState::Left).await;
         assert!(start.elapsed() < QUICK);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn accepted_events_arrive() {
+    for (count, len, delay, rate) in
+        [(1_000, 500, 2, None), (1, 5_000, 150, None), (1, 60_000, 20, Some(1_000_000))]
+    {
+        let network = Network::new();
+        let (nodes, _) = faulty(&network, 4, 0).await;
+        (1..=4).for_each(|number| network.set_delay(addr(number), Duration::from_millis(delay)));
+        network.set_rate(addr(1), rate);
+        let mut events = nodes[1].events();
+        let all = tokio::spawn(async move {
+            for _ in 0..count {
+                while !matches!(events.next().await.unwrap(), EventItem::User(_)) {}
+            }
+        });
+        for _ in 0..count {
+            nodes[0].send_event("e", vec![0; len]).await.unwrap();
+        }
+        assert!(leave(&nodes[0]).await < 4 * SECOND, "{len} bytes");
+        assert!(matches!(timeout(30 * SECOND, all).await, Ok(Ok(()))), "{len} bytes");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn steady_events_do_not_prolong_a_leave() {
+    let network = Network::new();
+    let nodes = cluster(&network, 3).await;
+    network.set_delay(addr(1), Duration::from_millis(20));
+    let (sender, mut events) = (nodes[0].clone(), nodes[1].events());
+    let accepted = tokio::spawn(async move {
+        let mut count = 0;
+        while sender.send_event("e", "").await.is_ok() {
+            count += 1;
+            sleep(Duration::from_millis(2)).await;
+        }
+        count
+    });
+    sleep(SECOND / 10).await;
+    assert!(leave(&nodes[0]).await < SECOND);
+    for _ in 0..accepted.await.unwrap() {
+        while !matches!(timeout(SECOND, events.next()).await.unwrap(), Some(EventItem::User(_))) {}
     }
 }
 

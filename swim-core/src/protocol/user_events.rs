@@ -188,6 +188,12 @@ impl GossipProtocol {
         self.engine.notice_clock()
     }
 
+    /// Returns true if an event of this node may not have reached any other member yet.
+    #[doc(hidden)]
+    pub fn has_unspread_events(&self) -> bool {
+        self.engine.has_unspread_events(self.clock.to_time(self.clock.now()))
+    }
+
     /// Returns how many events and queries wait to be gossiped.
     pub fn events_waiting(&self) -> usize {
         self.engine.notices_waiting()

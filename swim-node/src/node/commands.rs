@@ -159,8 +159,8 @@ impl NodeCore {
         name: String,
         payload: Vec<u8>,
     ) -> Result<(), EventError> {
-        self.input(now, |Self { env, joiner, leave, .. }| {
-            if leave.is_sent() {
+        self.input(now, |Self { env, joiner, .. }| {
+            if env.is_closing {
                 return Err(EventError::Left);
             }
             joiner.delay_events(env, joiner.is_joining(env));
@@ -175,6 +175,9 @@ impl NodeCore {
     /// Those of [`send_event`](Self::send_event), or too many filters or open queries.
     pub fn start_query(&mut self, now: Instant, query: UserQuery) -> Result<u64, EventError> {
         self.input(now, |node| {
+            if node.env.is_closing {
+                return Err(EventError::Left);
+            }
             let (id, actions) = node.env.protocol.start_query(query)?;
             node.env.actions.extend(actions);
             Ok(id)

@@ -464,6 +464,7 @@ impl NodeCore {
             || extensions.with((env, outbox, view.members()), has_running) == Some(true);
         env.is_closing |= !has_handlers;
         let has_work = has_handlers
+            || env.protocol.has_unspread_events()
             || queries::has_answer_on_stream(env, outbox)
             || extensions.has_unfinished_work((env, outbox, view.members()));
         leave.send_when_finished(env, joiner, has_work);

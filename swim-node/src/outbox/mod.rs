@@ -434,6 +434,9 @@ impl Outbox {
             return self.datagrams.push_back(Datagram { to, packet, is_urgent, room });
         }
         let purpose = self.open.purpose();
+        if self.open.has_fetch && purpose == Purpose::Transfer {
+            return self.streams.send_fetch(to, packet, self.clock.now());
+        }
         let is_sent = self.streams.send(to, packet, purpose, self.clock.now());
         if !is_sent && purpose == Purpose::Request {
             self.unsent_requests.push(to);

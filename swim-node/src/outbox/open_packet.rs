@@ -20,6 +20,7 @@ pub(crate) struct OpenPacket {
     pub(crate) has_user_events: bool,
     pub(crate) has_request: bool,
     pub(crate) has_probe: bool,
+    pub(crate) has_fetch: bool,
     /// Whether the packet is sent even if that needs a new connection.
     pub(crate) is_urgent: bool,
     /// Start of the last message, if that is a `Gossip`.
@@ -37,7 +38,8 @@ impl OpenPacket {
             Delivery::Probe => self.has_probe = true,
             Delivery::Events => self.has_user_events = true,
             Delivery::Request => self.has_request = true,
-            Delivery::Datagram | Delivery::Updates | Delivery::Stream => {}
+            Delivery::Stream => self.has_fetch |= matches!(message, MessageRef::Fetch { .. }),
+            Delivery::Datagram | Delivery::Updates => {}
         }
     }
 

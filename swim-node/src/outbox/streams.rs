@@ -137,6 +137,8 @@ pub(crate) struct OutboundStreams {
     open: BTreeMap<StreamId, OpenStream>,
     /// The transfers of the open streams with frames.
     frames: BTreeMap<StreamId, Tracker>,
+    /// The packets of the open streams that fetch user events.
+    fetches: BTreeMap<StreamId, BytesMut>,
     /// Number of open streams in each set of slots.
     used: [usize; 6],
     next_id: u64,
@@ -175,6 +177,20 @@ impl OutboundStreams {
         }
         self.withheld += 1;
         false
+    }
+
+    /// Sends a request for user events, unless the same one awaits its answer. The protocol repeats
+    /// it soon, and on a slow path each copy of the answer would delay the first one.
+    pub(super) fn send_fetch(&mut self, to: SocketAddr, packet: BytesMut, now: Instant) {
+        let is_awaited = |id| self.open.get(id).is_some_and(|it| it.to == to && it.answers == 0);
+        if self.fetches.iter().any(|(id, sent)| is_awaited(id) && *sent == packet) {
+            return;
+        }
+        let id = self.next_id();
+        self.send(to, packet.clone(), Purpose::Transfer, now);
+        if self.open.contains_key(&id) {
+            self.fetches.insert(id, packet);
+        }
     }
 
     /// Sends a packet with a frame, after [`has_frame_slot`](Self::has_frame_slot).
@@ -266,6 +282,7 @@ impl OutboundStreams {
     pub(crate) fn end(&mut self, id: StreamId, now: Instant) -> Option<OpenStream> {
         let stream = self.open.remove(&id)?;
         self.frames.remove(&id);
+        self.fetches.remove(&id);
         self.used[stream.purpose.slots().0] -= 1;
         debug_assert_eq!(self.used.iter().sum::<usize>(), self.open.len());
         self.send_waiting(now);

@@ -12,6 +12,7 @@ use crate::event_envelope::{Body, Notice, Said, Stamp};
 use crate::member::MemberState;
 use crate::stats::Stats;
 use crate::time::Time;
+use crate::wire_size;
 
 impl<B: Body> UserEvents<B> {
     /// Removes old events until there is room for one of `len` bytes. Returns events to deliver
@@ -177,6 +178,7 @@ impl<P: Profile> Engine<P> {
         }
         if self.user_events.archive.get(stamp).is_some() {
             self.cx.stats.notices_known += 1;
+            self.user_events.unspread.remove(stamp);
             self.handle_duplicate(stamp);
         } else if self.user_events.archive.is_past(stamp, self.user_events.clock) {
             self.cx.stats.notices_old += 1;
@@ -233,6 +235,10 @@ impl<P: Profile> Engine<P> {
     ) {
         let stamp = notice.stamp;
         self.trim_archive(now, self.room_for(notice.body_len()), out);
+        if own && self.cx.table.others() > 0 {
+            let is_long = wire_size::notice(&notice) > self.max_gossiped_len();
+            self.user_events.unspread.add(now, stamp, is_long);
+        }
         self.user_events.archive.insert(now, notice);
         self.queue_event(now, stamp, own, out);
     }

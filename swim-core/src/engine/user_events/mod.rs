@@ -15,6 +15,7 @@ mod join_buffer;
 pub(crate) mod query;
 mod repair;
 mod send_limit;
+mod unspread;
 
 use std::time::Duration;
 
@@ -24,6 +25,7 @@ use causal_order::CausalOrder;
 use fetch::MissingEvents;
 use gossip::EventQueue;
 use join_buffer::JoinBuffer;
+use unspread::Unspread;
 
 use super::membership::incarnation_limit::IncarnationLimit;
 use crate::config::MAX_EVENT;
@@ -52,6 +54,7 @@ pub(crate) struct UserEvents<B> {
     /// Time at which this node's long events are back within their rate.
     paced_until: Time,
     backlog: Backlog<B>,
+    unspread: Unspread,
     /// Offers of events by stream that may still be sent in this period.
     offers: u32,
     /// Pings that still carry a hash of recent events.
@@ -90,6 +93,7 @@ impl<B: Body> UserEvents<B> {
             missing: MissingEvents::default(),
             paced_until: Time::ZERO,
             backlog: Backlog::new(),
+            unspread: Unspread::default(),
             offers: OFFERS_PER_PERIOD,
             checks: 0,
             answers: ANSWERS_PER_PERIOD,
@@ -122,6 +126,7 @@ impl<B: Body> UserEvents<B> {
     pub(crate) fn start_period(&mut self, now: Time, is_joining: bool, has_others: bool) {
         self.answers = ANSWERS_PER_PERIOD;
         self.offers = OFFERS_PER_PERIOD;
+        self.unspread.expire(now, &self.archive);
         match self.history {
             History::AwaitsClock if !is_joining && has_others => {
                 // Members whose clock is zero do not send it.

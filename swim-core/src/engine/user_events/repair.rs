@@ -260,6 +260,7 @@ impl<P: Profile> Engine<P> {
         }
         let Some(from) = source.member else { return };
         for stamp in theirs {
+            self.user_events.unspread.remove(stamp);
             let in_range = above < stamp.ltime && stamp.ltime <= upto;
             if in_range && self.user_events.archive.get(stamp).is_none() {
                 self.fetch_now(now, stamp, from, out);
