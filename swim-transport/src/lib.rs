@@ -140,10 +140,10 @@
 //! # Features
 //!
 //! `conformance` (off by default) adds the module `conformance`. It changes nothing else.
+//! `contract` is the former name of both.
 //!
 //! `pktinfo` (off by default) lets a [`NetTransport`] on a wildcard address report
 //! [destinations](Transport::recv_with_destination), on Linux. `swim-quic` turns it on.
-//! `contract` is the former name of both.
 
 #![forbid(unsafe_code)]
 

@@ -33,7 +33,7 @@ pub struct MetadataRequest {
 pub struct MetadataBody {
     /// The new metadata of the agent.
     pub metadata: BTreeMap<String, String>,
-    /// Why the change is lost when the agent restarts, if the data directory cannot be written.
+    /// Why the data directory lacks the change so far. A restart would lose it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub not_stored: Option<String>,
     /// Removed keys that the configuration has, with the event that brings them back: `restart` or
