@@ -24,11 +24,12 @@ pub trait IdentityFiles: Clone + Send + 'static {
     /// Returns true if the TCP port is to be open although the mode does not need it.
     fn has_watch_port(&self) -> bool;
 
-    /// Returns the identity that the files had when the settings were read.
+    /// Returns the identity from the last reading of the files.
     fn identity(&self) -> &Identity;
 
-    /// Reads the files for the member with this name. An error names the file.
-    fn read_again(&self, name: &str) -> Result<Identity, String>;
+    /// Reads the files for the member with this name. An error names a file that cannot be used.
+    /// The identity has the changes of the other files even then.
+    fn read_again(&mut self, name: &str) -> Result<(), String>;
 }
 
 /// The QUIC transport of the running node, if it has one, and the settings for it.
@@ -71,62 +72,64 @@ impl<F: IdentityFiles> Certificates<F> {
         Ok(UdpOrQuic::Quic(transport))
     }
 
-    /// Applies settings that were read again. Returns false if their mode needs a restart.
-    pub fn apply(&self, tls: F) -> bool {
-        let mut has_mode = true;
+    /// Applies settings that were read again. Returns false if their mode needs a restart, and an
+    /// error if their certificate is refused. The other settings apply in both cases.
+    pub fn apply(&self, tls: F) -> (bool, Result<(), String>) {
+        let (mut has_mode, mut replaced) = (true, Ok(()));
         if let Some(transport) = self.with_state(|state| state.transport.upgrade()) {
             if transport.mode() != tls.mode() {
                 has_mode = transport.set_mode(tls.mode());
                 tracing::info!("TLS mode is {}", transport.mode());
             }
-            replace(&transport, tls.identity().clone());
+            replaced = replace(&transport, tls.identity().clone());
         }
         self.with_state(|state| state.reloaded = Some(tls));
-        has_mode
+        (has_mode, replaced)
     }
 
     /// Reads the files regularly, until the node with this name stops.
     pub async fn renew(self, name: String, start: Option<F>) {
         let Some(mut tls) = start else { return };
-        let (mut last_error, mut warnings) = (String::new(), tls.identity().warnings().len());
+        let (mut last_errors, mut warnings) = (Vec::new(), tls.identity().warnings().len());
         loop {
             sleep(PERIOD).await;
             if let Some(reloaded) = self.with_state(|state| state.reloaded.take()) {
                 tls = reloaded;
             }
-            let (settings, name) = (tls.clone(), name.clone());
+            let (mut settings, name) = (tls.clone(), name.clone());
             // A disk that hangs must not stop the agent.
             let read =
-                blocking::spawn(&Handle::current(), move || settings.read_again(&name)).await;
+                blocking::spawn(&Handle::current(), move || (settings.read_again(&name), settings))
+                    .await;
             let (transport, is_outdated) =
                 self.with_state(|state| (state.transport.upgrade(), state.reloaded.is_some()));
-            let (Ok(read), Some(transport)) = (read, transport) else { return };
+            let (Ok((read, settings)), Some(transport)) = (read, transport) else { return };
             if is_outdated {
                 continue;
             }
-            match read {
-                Ok(identity) => {
-                    last_error.clear();
-                    // The age in a warning changes, so their number decides.
-                    let current = identity.warnings();
-                    if std::mem::replace(&mut warnings, current.len()) < current.len() {
-                        current.iter().for_each(|warning| tracing::warn!("{warning}"));
-                    }
-                    replace(&transport, identity);
-                }
-                Err(why) if why != last_error => {
-                    tracing::error!("the certificate stays as it is, and so do revocations: {why}");
-                    last_error = why;
-                }
-                Err(_) => {}
+            tls = settings;
+            // The age in a warning changes, so their number decides.
+            let current = tls.identity().warnings();
+            if std::mem::replace(&mut warnings, current.len()) < current.len() {
+                current.iter().for_each(|warning| tracing::warn!("{warning}"));
             }
+            let read = read.map_err(|why| format!("the last valid contents stay in use: {why}"));
+            let replaced = replace(&transport, tls.identity().clone());
+            let errors: Vec<_> = [read, replaced].into_iter().filter_map(Result::err).collect();
+            for error in errors.iter().filter(|error| !last_errors.contains(*error)) {
+                tracing::error!("{error}");
+            }
+            last_errors = errors;
         }
     }
 }
 
-fn replace(transport: &QuicTransport, mut identity: Identity) {
+/// Gives the transport a new identity. An error means that it has got only the rules.
+fn replace(transport: &QuicTransport, mut identity: Identity) -> Result<(), String> {
+    let mut result = Ok(());
     if let Some((kept, why)) = transport.identity().instead_of(&identity) {
-        tracing::error!("the certificate stays as it is, because the new one is rejected: {why}");
+        result =
+            Err(format!("the certificate stays as it is, because the new one is rejected: {why}"));
         identity = kept;
     }
     if transport.identity() != identity {
@@ -134,6 +137,7 @@ fn replace(transport: &QuicTransport, mut identity: Identity) {
         transport.set_identity(identity);
         tracing::info!("certificate files have changed; the certificate expires in {left}");
     }
+    result
 }
 
 #[cfg(test)]
@@ -145,8 +149,8 @@ mod tests {
     /// Files whose contents a test can replace.
     #[derive(Debug, Clone)]
     struct Files {
-        first: Identity,
-        current: Arc<Mutex<Result<Identity, String>>>,
+        last: Identity,
+        current: Arc<Mutex<(Identity, Result<(), String>)>>,
     }
 
     impl IdentityFiles for Files {
@@ -159,11 +163,13 @@ mod tests {
         }
 
         fn identity(&self) -> &Identity {
-            &self.first
+            &self.last
         }
 
-        fn read_again(&self, _: &str) -> Result<Identity, String> {
-            self.current.lock().unwrap().clone()
+        fn read_again(&mut self, _: &str) -> Result<(), String> {
+            let (identity, result) = self.current.lock().unwrap().clone();
+            self.last = identity;
+            result
         }
     }
 
@@ -177,19 +183,19 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn renewed_files_are_used_within_a_minute() {
-        let (first, second) = (identity(), identity());
-        let current = Arc::new(Mutex::new(Ok(first.clone())));
-        let files = Files { first: first.clone(), current: Arc::clone(&current) };
+        let first = identity();
+        let current = Arc::new(Mutex::new((first.clone(), Ok(()))));
+        let files = Files { last: first.clone(), current: Arc::clone(&current) };
         let certificates = Certificates::default();
         let bound = certificates.bind(([127, 0, 0, 1], 0).into(), Some(files.clone())).await;
         let Ok(UdpOrQuic::Quic(transport)) = &bound else { panic!("{bound:?}") };
         tokio::spawn(certificates.renew("a".to_owned(), Some(files)));
-        for (contents, expected) in
-            [(Ok(&first), &first), (Err("damaged".to_owned()), &first), (Ok(&second), &second)]
+        for (expected, result) in
+            [(first, Ok(())), (identity(), Err("one is damaged".to_owned())), (identity(), Ok(()))]
         {
-            *current.lock().unwrap() = contents.cloned();
+            *current.lock().unwrap() = (expected.clone(), result);
             sleep(Duration::from_secs(60)).await;
-            assert_eq!(transport.identity(), *expected);
+            assert_eq!(transport.identity(), expected);
         }
     }
 
@@ -206,10 +212,10 @@ mod tests {
             pems.map(|pem| Identity::from_pem(&trusted, &pem, key.as_bytes()).unwrap());
         let address = SocketAddr::from(([127, 0, 0, 1], 0));
         let transport = QuicTransport::bind(address, old.clone(), Mode::Require).await.unwrap();
-        replace(&transport, new.clone().revoke(["0x1002"]));
+        replace(&transport, new.clone().revoke(["0x1002"])).unwrap_err();
         assert_eq!(transport.identity(), old.revoke(["0x1002"]));
         let both_revoked = new.revoke(["a"]);
-        replace(&transport, both_revoked.clone());
+        replace(&transport, both_revoked.clone()).unwrap();
         assert_eq!(transport.identity(), both_revoked);
     }
 }

@@ -27,6 +27,9 @@ pub struct ReloadBody {
     pub needs_restart: Vec<String>,
     /// Parts of the configuration that are valid, but probably mistakes.
     pub warnings: Vec<String>,
+    /// Why the agent keeps its old certificate, although it has applied everything else.
+    #[serde(default)]
+    pub refused: Option<String>,
 }
 
 pub(crate) fn describe() -> Operation {

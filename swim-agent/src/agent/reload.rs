@@ -90,10 +90,12 @@ impl Reload {
             tls.check_name(self.targets.node.name())?;
         }
         self.configure_node(&settings).await?;
-        // Nothing below can fail.
+        // Nothing below rejects the reload.
         let mut applied = settings.changes_to_apply(&self.applied);
         let mut needs_restart = settings.changes_for_restart(&self.start);
-        if tls.is_some_and(|tls| !self.targets.certificates.apply(tls)) {
+        let (has_mode, replaced) =
+            tls.map_or((true, Ok(())), |tls| self.targets.certificates.apply(tls));
+        if !has_mode {
             applied.retain(|key| key != "tls_mode");
             needs_restart.push("tls_mode".to_owned());
         }
@@ -105,7 +107,7 @@ impl Reload {
         self.targets.handlers.send_replace(settings.handlers());
         self.targets.log.set_level(settings.log_level);
         self.applied = settings;
-        Ok(ReloadBody { file, applied, needs_restart, warnings })
+        Ok(ReloadBody { file, applied, needs_restart, warnings, refused: replaced.err() })
     }
 
     /// Reads the settings on another thread, because a disk that hangs must not stop the agent.
@@ -171,7 +173,11 @@ impl Reload {
     }
 }
 
-fn log_success(cause: &str, ReloadBody { file, applied, needs_restart, warnings }: &ReloadBody) {
+fn log_success(cause: &str, body: &ReloadBody) {
+    let ReloadBody { file, applied, needs_restart, warnings, refused } = body;
+    if let Some(why) = refused {
+        error!("{}", printable(why));
+    }
     for warning in warnings {
         warn!("{}", printable(warning));
     }

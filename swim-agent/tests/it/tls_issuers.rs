@@ -55,6 +55,13 @@ fn check(dir: &Path, more: &[&str]) -> Output {
     swim(&[&["tls", "check"][..], &FILES, more].concat()).current_dir(dir).output().unwrap()
 }
 
+fn start(dir: &Path) -> Agent {
+    let files = FILES
+        .map(|it| if it.contains('.') { dir.join(it).display().to_string() } else { it.into() });
+    let flags: Vec<_> = files.iter().map(String::as_str).chain(["--transport=quic"]).collect();
+    Agent::start("a", &flags)
+}
+
 fn get(agent: &Agent, path: &str) -> (u16, String) {
     let request = ureq::get(format!("http://{}{path}", agent.http)).config();
     let mut answer = request.http_status_as_error(false).proxy(None).build().call().unwrap();
@@ -117,10 +124,7 @@ fn check_describes_a_chain_of_rsa_keys() {
 fn revoked_agent_is_unhealthy_and_says_why() {
     let Some(dir) = authority("revoked") else { return };
     shell(&dir, "issue a ca $P256 $SAN");
-    let files = FILES
-        .map(|it| if it.contains('.') { dir.join(it).display().to_string() } else { it.into() });
-    let flags: Vec<_> = files.iter().map(String::as_str).chain(["--transport=quic"]).collect();
-    let agent = Agent::start("a", &flags);
+    let agent = start(&dir);
     assert!(agent.ok(&["info"]).contains("expires in 364d"));
     shell(&dir, "revoke a");
     agent.process.signal(rustix::process::Signal::HUP);
@@ -144,4 +148,16 @@ fn expired_certificate_is_no_invalid_configuration() {
     assert_fails(&run(&["tls", "check", "--config"]), 1, "\"CN=a\" expired");
     let output = run(&["check-config"]);
     assert!(output.status.success() && stderr(&output).contains("expired"));
+}
+
+#[test]
+fn reload_reports_a_refused_certificate() {
+    let Some(dir) = authority("refused") else { return };
+    shell(&dir, "issue a ca $P256 $SAN");
+    let agent = start(&dir);
+    shell(&dir, "issue b ca $P256 $SAN; revoke b; mv b.key a.key; mv b.pem a.pem");
+    let output = agent.run(&["reload"]);
+    assert_eq!(output.status.code(), Some(1));
+    assert!(stderr(&output).contains("\"CN=b\" is revoked"), "{}", stderr(&output));
+    assert_eq!(get(&agent, "/healthz").0, 200);
 }

@@ -24,10 +24,11 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
         other => other,
     })?;
     response.print(to_text)?;
-    for warning in response.parse::<ReloadBody>()?.warnings {
+    let body = response.parse::<ReloadBody>()?;
+    for warning in body.warnings {
         print_stderr(&format!("warning: {}", printable(&warning)));
     }
-    Ok(())
+    body.refused.map_or(Ok(()), |why| Err(Failure::Failed(printable(&why).into_owned())))
 }
 
 fn to_text(body: &ReloadBody) -> String {

@@ -41,7 +41,7 @@ impl Certificates {
         NetTransport::bind(address)
     }
 
-    pub(crate) fn apply(&self, tls: Tls) -> bool {
+    pub(crate) fn apply(&self, tls: Tls) -> (bool, Result<(), String>) {
         match tls {}
     }
 

@@ -1,7 +1,8 @@
 //! The identity in the files that the settings for QUIC name.
 
-use std::fmt::Display;
+use std::fmt::{self, Debug, Display};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use swim_cluster::internal::file;
 use swim_cluster::keys::read_private;
@@ -23,7 +24,8 @@ pub(crate) struct Tls {
     sources: Sources,
     mode: Mode,
     has_watch_port: bool,
-    /// The identity in the files when the settings were read.
+    /// The last contents that were valid together. `identity` is made from them.
+    contents: Contents,
     identity: Identity,
 }
 
@@ -39,11 +41,60 @@ struct Sources {
     revoked: Vec<String>,
 }
 
+/// The results of reading the files.
+#[derive(Clone)]
+struct Contents {
+    ca: Result<Bytes, Flaw>,
+    cert: Result<Bytes, Flaw>,
+    key: Result<Bytes, Flaw>,
+    crl: Option<Result<Bytes, Flaw>>,
+}
+
+/// Shares the buffer that a file was read into. That of the key is erased when it is dropped.
+type Bytes = Arc<dyn AsRef<[u8]> + Send + Sync>;
+
+impl Contents {
+    /// Returns each mix of these contents with `old` ones, beginning with the fewest old parts. An
+    /// error does not show which file is wrong: it may be the certificate or its authority.
+    fn mixes(&self, old: &Self) -> [Self; 6] {
+        let new = self;
+        let mix = |ca: &Self, own: &Self, crl: &Self| Self {
+            ca: ca.ca.clone(),
+            cert: own.cert.clone(),
+            key: own.key.clone(),
+            crl: crl.crl.clone(),
+        };
+        [
+            mix(new, new, old),
+            mix(new, old, new),
+            mix(old, new, new),
+            mix(new, old, old),
+            mix(old, new, old),
+            mix(old, old, new),
+        ]
+    }
+}
+
+impl Debug for Contents {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Contents").finish_non_exhaustive()
+    }
+}
+
 /// An error in the files or lists, and the key of their setting.
+#[derive(Debug, Clone)]
 struct Flaw {
     key: &'static str,
     why: String,
     severity: Severity,
+}
+
+fn invalid(key: &'static str, why: String) -> Flaw {
+    Flaw { key, why, severity: Severity::Invalid }
+}
+
+fn failed(key: &'static str, path: &Path, why: &dyn Display) -> Flaw {
+    invalid(key, format!("{}: {why}", path.display()))
 }
 
 impl Tls {
@@ -72,11 +123,12 @@ impl Tls {
             TlsMode::Send => Mode::Send,
             TlsMode::Require => Mode::Require,
         };
-        let identity = sources.read(settings.name.as_deref()).map_err(|flaw| {
+        let contents = sources.read();
+        let identity = sources.identity(&contents, settings.name.as_deref()).map_err(|flaw| {
             report.add(flaw.severity, report.place(flaw.key).without_value(), flaw.why);
         });
         let has_watch_port = settings.crash_evidence;
-        let tls = Self { identity: identity.ok()?, sources, mode, has_watch_port };
+        let tls = Self { identity: identity.ok()?, sources, mode, has_watch_port, contents };
         for warning in tls.identity.warnings() {
             report.warn(Default::default(), warning);
         }
@@ -107,23 +159,46 @@ impl IdentityFiles for Tls {
         &self.identity
     }
 
-    fn read_again(&self, name: &str) -> Result<Identity, String> {
-        self.sources.read(Some(name)).map_err(|Flaw { key, why, .. }| format!("{key}: {why}"))
+    fn read_again(&mut self, name: &str) -> Result<(), String> {
+        let new = self.sources.read();
+        let mixes = new.mixes(&self.contents);
+        let mut first_flaw = None;
+        for contents in [new].into_iter().chain(mixes) {
+            match self.sources.identity(&contents, Some(name)) {
+                Ok(identity) => {
+                    (self.identity, self.contents) = (identity, contents);
+                    break;
+                }
+                Err(flaw) => first_flaw = first_flaw.or(Some(flaw)),
+            }
+        }
+        first_flaw.map_or(Ok(()), |Flaw { key, why, .. }| Err(format!("{key}: {why}")))
     }
 }
 
 impl Sources {
-    fn read(&self, name: Option<&str>) -> Result<Identity, Flaw> {
-        let invalid = |key, why| Flaw { key, why, severity: Severity::Invalid };
-        let failed = |key, path: &Path, why: &dyn Display| {
-            invalid(key, format!("{}: {why}", path.display()))
+    fn read(&self) -> Contents {
+        let read = |key, path: &Path| -> Result<Bytes, Flaw> {
+            Ok(Arc::new(file::read(path, MAX_MEBIBYTES).map_err(|it| failed(key, path, &it))?))
         };
-        let read = |key, path| file::read(path, MAX_MEBIBYTES).map_err(|it| failed(key, path, &it));
-        let (authorities, certificate) = (read("tls_ca", &self.ca)?, read("tls_cert", &self.cert)?);
-        let lists = self.crl.as_deref().map(|path| read("tls_crl", path)).transpose()?;
-        let key =
-            read_private(&self.key, MAX_KEY).map_err(|it| failed("tls_key", &self.key, &it))?;
-        let identity = Identity::from_files(&authorities, &certificate, &key, lists.as_deref())
+        Contents {
+            ca: read("tls_ca", &self.ca),
+            cert: read("tls_cert", &self.cert),
+            key: match read_private(&self.key, MAX_KEY) {
+                Ok(key) => Ok(Arc::new(key)),
+                Err(why) => Err(failed("tls_key", &self.key, &why)),
+            },
+            crl: self.crl.as_deref().map(|path| read("tls_crl", path)),
+        }
+    }
+
+    fn identity(&self, contents: &Contents, name: Option<&str>) -> Result<Identity, Flaw> {
+        fn bytes(read: &Result<Bytes, Flaw>) -> Result<&[u8], Flaw> {
+            read.as_deref().map(AsRef::as_ref).map_err(Flaw::clone)
+        }
+        let (authorities, certificate) = (bytes(&contents.ca)?, bytes(&contents.cert)?);
+        let lists = contents.crl.as_ref().map(bytes).transpose()?;
+        let identity = Identity::from_files(authorities, certificate, bytes(&contents.key)?, lists)
             .and_then(|identity| identity.with_name_rule(self.names).allow(&self.allowed))
             .and_then(|identity| identity.try_revoke(&self.revoked));
         let identity = identity.map_err(|error| {
@@ -159,3 +234,6 @@ impl Sources {
         )
     }
 }
+
+#[cfg(all(test, unix))]
+mod tests;
