@@ -6,13 +6,14 @@ use std::net::{IpAddr, SocketAddr};
 use std::pin::pin;
 use std::time::Duration;
 
-use hickory_resolver::config::{ConnectionConfig, NameServerConfig, ResolveHosts, ResolverOpts};
+use hickory_resolver::config::{
+    ConnectionConfig, NameServerConfig, ResolveHosts, ResolverConfig, ResolverOpts,
+};
 use hickory_resolver::net::NetError;
 use hickory_resolver::net::runtime::TokioRuntimeProvider;
 use hickory_resolver::proto::op::Query;
 use hickory_resolver::proto::rr::rdata::SRV;
 use hickory_resolver::proto::rr::{Name, RData, RecordType};
-use hickory_resolver::system_conf::read_system_conf;
 use hickory_resolver::{Hosts, Resolver, TokioResolver};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout, timeout_at};
@@ -30,7 +31,7 @@ const LISTED_HOST_TIMEOUT: Duration = Duration::from_secs(1);
 /// seconds for its seeds.
 const OTHER_TARGETS_TIMEOUT: Duration = Duration::from_secs(1);
 /// Most priorities of a service, and most targets of each that are looked up. An answer can list
-/// thousands of targets.
+/// thousands of targets. Further priorities count as the last one.
 const MAX_PRIORITIES: usize = 3;
 const MAX_TARGETS: usize = 16;
 
@@ -60,8 +61,15 @@ pub(crate) async fn service(
             targets.entry(target.priority).or_default().push(target);
         }
     }
+    while targets.len() > MAX_PRIORITIES
+        && let Some((_, mut merged)) = targets.pop_last()
+        && let Some((priority, better)) = targets.pop_last()
+    {
+        merged.extend(better);
+        targets.insert(priority, merged);
+    }
     let mut lookups = JoinSet::new();
-    for (priority, targets) in targets.into_iter().take(MAX_PRIORITIES) {
+    for (priority, targets) in targets {
         for (place, target) in by_weight(targets).into_iter().take(MAX_TARGETS).enumerate() {
             let (resolver, name, port) = (resolver.clone(), target.target.clone(), target.port);
             lookups.spawn(async move {
@@ -182,6 +190,27 @@ fn resolver(server: Option<SocketAddr>) -> Result<TokioResolver, String> {
     builder.build().map_err(describe)
 }
 
+#[cfg(not(target_os = "linux"))]
+fn read_system_conf() -> Result<(ResolverConfig, ResolverOpts), impl std::fmt::Display> {
+    hickory_resolver::system_conf::read_system_conf()
+}
+
+#[cfg(target_os = "linux")]
+fn read_system_conf() -> Result<(ResolverConfig, ResolverOpts), NetError> {
+    match std::fs::read("/etc/resolv.conf") {
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => parse_conf(b""),
+        read => parse_conf(&read?),
+    }
+}
+
+/// Without a `nameserver` line, resolv.conf(5) means the local server. The library rejects that.
+#[cfg(target_os = "linux")]
+fn parse_conf(text: &[u8]) -> Result<(ResolverConfig, ResolverOpts), NetError> {
+    use hickory_resolver::system_conf::parse_resolv_conf;
+    parse_resolv_conf(text)
+        .or_else(|_| parse_resolv_conf([text, b"\nnameserver 127.0.0.1"].concat()))
+}
+
 /// Describes an error in one line. Its text can have parts of an answer.
 fn describe(error: NetError) -> String {
     if error.is_nx_domain() {
@@ -208,5 +237,18 @@ mod tests {
         let mut counts = BTreeMap::from([(0, 0), (10, 0), (90, 0)]);
         (0..1000).for_each(|_| *counts.entry(first()).or_default() += 1);
         assert!(counts[&0] < 20 && counts[&10] > 20 && counts[&90] > 700, "{counts:?}");
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn name_server_defaults_to_the_local_host() {
+        for (text, server) in
+            [("search a.test", "127.0.0.1"), ("search a.test\nnameserver ::1", "::1")]
+        {
+            let (config, _) = parse_conf(text.as_bytes()).unwrap();
+            let servers: Vec<_> = config.name_servers.iter().map(|it| it.ip.to_string()).collect();
+            assert_eq!(servers, [server]);
+            assert_eq!(config.search().len(), 1);
+        }
     }
 }

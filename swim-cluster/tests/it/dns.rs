@@ -104,6 +104,18 @@ async fn lower_srv_priority_is_only_a_fallback() {
 }
 
 #[tokio::test]
+async fn last_of_many_srv_priorities_is_tried() {
+    let dns = Dns::start();
+    let seed = agent("a", &dns).spawn().await.unwrap();
+    dns.hosts("node.test.", ips(&["127.0.0.1"]));
+    let port = seed.local_addr().port();
+    let gone = (1..5).map(|priority| (priority, "gone.test.", port));
+    dns.services("swim.test.", gone.chain([(5, "node.test.", port)]).collect());
+    let other = agent("b", &dns).spawn().await.unwrap();
+    assert_eq!(other.join(vec!["srv:swim.test".to_owned()]).await.unwrap(), 1);
+}
+
+#[tokio::test]
 async fn isolated_agent_finds_moved_seed_soon() {
     if !has_loopback_hosts() {
         return;
