@@ -128,6 +128,25 @@ tests:
       - {expr: 'ALERTS{alertstate=~"pending|firing"}', eval_time: 7m, exp_samples: []}
       - {expr: 'ALERTS{alertstate=~"pending|firing"}', eval_time: 13m, exp_samples: []}
 
+  - name: retired seeds are no failure of TCP, and hide none
+    interval: 15s
+    input_series:
+      - {series: 'swim_streams_opened_total{job="swim", instance="a"}', values: '0+0x60'}
+      - {series: 'swim_streams_failed_total{job="swim", instance="a"}', values: '0+2x60'}
+      - {series: 'swim_streams_failed_no_member_total{job="swim", instance="a"}', values: '0+2x60'}
+      - {series: 'swim_reconnect_attempts_total{job="swim", instance="a"}', values: '0+0.5x60'}
+      - {series: 'swim_deaths_total{job="swim", instance="a"}', values: '0+0x60'}
+      - {series: 'swim_streams_opened_total{job="swim", instance="no-tcp"}', values: '0+0x60'}
+      - {series: 'swim_streams_failed_total{job="swim", instance="no-tcp"}', values: '0+3x60'}
+      - {series: 'swim_streams_failed_no_member_total{job="swim", instance="no-tcp"}', values: '0+2x60'}
+      - {series: 'swim_reconnect_attempts_total{job="swim", instance="no-tcp"}', values: '0+0.5x60'}
+      - {series: 'swim_deaths_total{job="swim", instance="no-tcp"}', values: '0+0x60'}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS)
+        eval_time: 13m
+        exp_samples:
+          - {labels: '{alertname="SwimStreamsFailing", instance="no-tcp"}', value: 1}
+
   - name: two halves of equal size are a split cluster
     interval: 15s
     input_series:

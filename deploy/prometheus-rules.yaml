@@ -183,12 +183,15 @@ groups:
 
       # Connections to crashed members fail too: up to ten until a member is dead, and two for each
       # attempt to reconnect. `swim_streams_opened_total` does not include refused connections.
+      # The last clause excuses retired seeds. Agents before 0.4.0 do not have its counter.
       - alert: SwimStreamsFailing
         expr: >-
           increase(swim_streams_failed_total[10m]) > 5
           and increase(swim_streams_failed_total[10m]) > 0.5 * increase(swim_streams_opened_total[10m])
           unless increase(swim_streams_failed_total[10m]) <= 5 + 10 * increase(swim_deaths_total[10m])
           + 2 * (increase(swim_reconnect_attempts_total[10m]) or increase(swim_healing_attempts_total[10m]))
+          unless increase(swim_streams_failed_total[10m]) <= 5 + 10 * increase(swim_deaths_total[10m])
+          + increase(swim_streams_failed_no_member_total[10m])
         for: 5m
         labels: {severity: warning}
         annotations:

@@ -281,3 +281,14 @@ async fn name_conflict_is_reported_for_any_metadata_size() {
         check_name_conflict(bytes).await;
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn streams_to_retired_seed_are_counted_apart() {
+    let network = Network::new();
+    let _first = spawn(&network, 1).await;
+    let second = spawn(&network, 2).await;
+    second.join(vec![addr(9).to_string()]).await.unwrap_err();
+    let counters = second.info().await.unwrap().counters;
+    assert!(counters.streams_failed > 0);
+    assert_eq!(counters.streams_failed_no_member, counters.streams_failed);
+}

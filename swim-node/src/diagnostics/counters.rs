@@ -42,6 +42,8 @@ counters! {
     stream_bytes_received,
     /// Streams that failed: refused, too slow, or closed without the expected answer.
     streams_failed,
+    /// Failed streams to addresses without a live member, such as seeds that no longer exist.
+    streams_failed_no_member,
     /// Messages for streams that were dropped because too many streams were open.
     streams_withheld,
     /// Packets of other clusters, rejected.
