@@ -220,9 +220,10 @@ fn api_error(admin: &Admin, error: KeysError) -> ApiError {
         KeysError::NoKeyring if admin.has_flags() => {
             ApiError::conflict(format!("this agent has no keyring{}", flags::hint(Some("seal"))))
         }
-        KeysError::Unconfirmed { .. } if admin.has_flags() => {
+        KeysError::Unconfirmed { step, id, who } if admin.has_flags() => {
+            let error = KeysError::describe_unconfirmed(step, id, &who, "--force");
             let hint = "`swim force-leave NAME` removes a member that will not return";
-            ApiError::conflict(format!("{error}: {hint}").replace("(`force`", "(--force"))
+            ApiError::conflict(format!("{error}: {hint}"))
         }
         _ => ApiError::conflict(error.to_string()),
     }

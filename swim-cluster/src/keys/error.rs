@@ -21,7 +21,7 @@ pub enum KeysError {
     )]
     Plain,
     /// Members have not confirmed that they are ready for this step, which could lock them out.
-    #[error("{step} key {id} could cut off {} (`force` does it anyway)", unconfirmed(.who))]
+    #[error("{}", Self::describe_unconfirmed(.step, *id, .who, "`force`"))]
     Unconfirmed {
         /// `using` or `removing`.
         step: &'static str,
@@ -69,6 +69,14 @@ pub enum KeysError {
     /// The node has stopped.
     #[error(transparent)]
     Stopped(#[from] Stopped),
+}
+
+impl KeysError {
+    /// Returns the text of [`Self::Unconfirmed`] with the caller's name for the option `force`.
+    #[doc(hidden)]
+    pub fn describe_unconfirmed(step: &str, id: KeyId, who: &[String], force: &str) -> String {
+        format!("{step} key {id} could cut off {} ({force} does it anyway)", unconfirmed(who))
+    }
 }
 
 /// Largest number of names in the message.
