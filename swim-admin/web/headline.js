@@ -5,6 +5,9 @@ import { byId, el, patch, printable, setAttribute } from './dom.js';
 import * as format from './format.js';
 import { shortened } from './table.js';
 
+/** Lag from which keys count as stuck. */
+const STUCK_LAG_MS = 30_000;
+
 /**
  * Lists the problems, failures first. Each has a `severity` and a `text`, and may have a `note`
  * that explains it and a `link` to its panel.
@@ -37,6 +40,9 @@ function findProblems(info, counts) {
   if (missing?.count > 0) {
     const note = `not seen since this agent restarted: ${firstNames(missing.names, missing.count)}`;
     warning(`${format.count(missing.count, 'member')} missing`, { note });
+  }
+  if (info.kv_lag_ms >= STUCK_LAG_MS) {
+    warning('keys or services of a member do not arrive', { note: 'is TCP to this host blocked?' });
   }
   if (typeof info.maintenance === 'string') {
     warning('this host is in maintenance', { note: info.maintenance || null });

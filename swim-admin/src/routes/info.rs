@@ -151,6 +151,10 @@ pub struct InfoBody {
     /// data directory. swim force-leave removes one.
     #[serde(default)]
     pub members_missing: MissingBody,
+    /// Longest time for which the agent has been waiting for the latest keys and services of a
+    /// member. If it keeps growing, TCP to this host may be blocked.
+    #[serde(default)]
+    pub kv_lag_ms: u64,
     /// Services, their instances on live members, those with a failing check, and the services
     /// whose last member has died. null without a catalog.
     #[cfg(feature = "catalog")]
@@ -272,6 +276,10 @@ pub(crate) async fn info(
 ) -> Result<Json<InfoBody>, ApiError> {
     let info = admin.node.info().await?;
     let accusations = history::bodies(admin.node.accusations(MAX_ACCUSATIONS).await?);
+    #[cfg(feature = "kv")]
+    let kv_lag_ms = admin.node.kv().stats().await.map_or(0, |stats| millis(stats.lag));
+    #[cfg(not(feature = "kv"))]
+    let kv_lag_ms = 0;
     let counters = metrics::counters(&admin, &info);
     let glossary = explain.then(|| glossary(&counters));
     let members = info.counts;
@@ -349,6 +357,7 @@ pub(crate) async fn info(
         services: admin.catalog.as_ref().map(swim_catalog::Catalog::summary),
         #[cfg(feature = "catalog")]
         maintenance: admin.catalog.as_ref().and_then(swim_catalog::Catalog::host_maintenance),
+        kv_lag_ms,
         glossary,
         accusations,
         name: info.name,

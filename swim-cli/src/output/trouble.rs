@@ -6,6 +6,9 @@ use swim_admin::routes::info::InfoBody;
 
 use crate::output::{self, count};
 
+/// Lag from which keys count as stuck. A large fetch on a slow link may take 20 s.
+const STUCK_LAG_MS: u64 = 30_000;
+
 /// How serious a problem is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Severity {
@@ -55,6 +58,9 @@ pub(crate) fn problems(info: &InfoBody) -> Vec<Problem> {
     }
     if info.members_missing.count > 0 {
         problems.push(warning(format!("{} missing", count(info.members_missing.count, "member"))));
+    }
+    if info.kv_lag_ms >= STUCK_LAG_MS {
+        problems.push(warning("keys or services of a member do not arrive".to_owned()));
     }
     #[cfg(feature = "catalog")]
     if info.maintenance.is_some() {
@@ -136,5 +142,15 @@ mod tests {
         (summary.failing, summary.storage_problems) = (0, 2);
         let info = InfoBody { services: Some(summary), ..cluster(0, 0, 0) };
         assert_problems(&info, &[(Failure, "2 problems with stored services")]);
+    }
+
+    #[test]
+    fn keys_that_do_not_arrive_warn() {
+        let lagging = |kv_lag_ms| InfoBody { kv_lag_ms, ..cluster(0, 0, 0) };
+        assert_problems(&lagging(2_000), &[]);
+        assert_problems(
+            &lagging(70_000),
+            &[(Warning, "keys or services of a member do not arrive")],
+        );
     }
 }
