@@ -115,9 +115,9 @@ impl Contacts {
         }
     }
 
-    /// Returns true if a member and a relay have recently failed together.
-    pub(crate) fn suggests_mass_failure(&self, now: Time, interval: Duration) -> bool {
-        is_within(self.silent_relays[0], now, interval * MASS_FAILURE_INTERVALS)
+    /// Returns true if a member and a relay have failed together since shortly before `time`.
+    pub(crate) fn suggests_mass_failure(&self, time: Time, interval: Duration) -> bool {
+        is_within(self.silent_relays[0], time, interval * MASS_FAILURE_INTERVALS)
     }
 
     /// Returns true if so many relays were silent that few random ones will not find a working

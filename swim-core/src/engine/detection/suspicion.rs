@@ -419,9 +419,11 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
             return;
         }
         let interval = self.cx.config.probe_interval;
-        let was_cut_off = self.detection.contacts.suggests_mass_failure(now, interval);
         for suspicion in self.detection.suspicions.suspects.values_mut() {
             if !std::mem::replace(&mut suspicion.was_excused, true) {
+                // Suspects are no relays, so relays are silent only at the start of a long cut.
+                let was_cut_off =
+                    self.detection.contacts.suggests_mass_failure(suspicion.silent_since, interval);
                 let extended = now.min(suspicion.silent_since + interval * EXCUSED_INTERVALS);
                 suspicion.silent_since = if was_cut_off { now } else { extended };
                 suspicion.own_probe_failed = false;
