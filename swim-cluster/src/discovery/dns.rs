@@ -61,16 +61,15 @@ pub(crate) async fn service(
             targets.entry(target.priority).or_default().push(target);
         }
     }
-    while targets.len() > MAX_PRIORITIES
-        && let Some((_, mut merged)) = targets.pop_last()
-        && let Some((priority, better)) = targets.pop_last()
-    {
-        merged.extend(better);
-        targets.insert(priority, merged);
+    let mut groups = vec![Vec::new(); MAX_PRIORITIES];
+    for (rank, targets) in targets.into_values().enumerate() {
+        groups[rank.min(MAX_PRIORITIES - 1)].extend(by_weight(targets).into_iter().enumerate());
     }
     let mut lookups = JoinSet::new();
-    for (priority, targets) in targets {
-        for (place, target) in by_weight(targets).into_iter().take(MAX_TARGETS).enumerate() {
+    for (priority, mut targets) in groups.into_iter().enumerate() {
+        // Weights count only within a priority, so those of the last group take turns.
+        targets.sort_by_key(|(place, _)| *place);
+        for (place, (_, target)) in targets.into_iter().take(MAX_TARGETS).enumerate() {
             let (resolver, name, port) = (resolver.clone(), target.target.clone(), target.port);
             lookups.spawn(async move {
                 let ips = host_ips(&resolver, &name).await;
@@ -78,7 +77,7 @@ pub(crate) async fn service(
             });
         }
     }
-    let (mut addresses, mut failed) = (BTreeMap::<u16, BTreeMap<_, _>>::new(), None);
+    let (mut addresses, mut failed) = (BTreeMap::<usize, BTreeMap<_, _>>::new(), None);
     let mut until = Instant::now() + LOOKUP_TIMEOUT;
     while let Ok(Some(lookup)) = timeout_at(until, lookups.join_next()).await {
         // A lookup that panicked has no result.
