@@ -24,6 +24,8 @@ const SILENCE: (Duration, Duration) = (Duration::from_millis(150), Duration::fro
 /// Time for which only the upper limit applies after a silent connection has answered. The path
 /// was only congested, and further handshakes would keep it so.
 const DELAY_MEMORY: Duration = Duration::from_secs(30);
+/// Silence after which new streams are faster than the retransmissions of an old connection.
+const LONG_OUTAGE: Duration = Duration::from_secs(5);
 /// Time without another handshake after a peer has rejected this node's certificate.
 const REFUSAL_PAUSE: Duration = Duration::from_millis(500);
 /// Datagrams to one address that wait for a handshake.
@@ -379,7 +381,8 @@ impl Connections {
     /// pauses between retransmissions double, so the next one can be as long as its silence so far.
     pub(crate) fn predecessor_timeout(&self, successor: &Connection, from: SocketAddr) -> Duration {
         let since = self.peers.get(&from).and_then(|peer| peer.older.as_ref()?.unanswered_since);
-        answer_time(successor) + since.map_or(Duration::ZERO, |since| since.elapsed())
+        answer_time(successor)
+            + since.map_or(Duration::ZERO, |since| since.elapsed().min(LONG_OUTAGE))
     }
 
     /// Closes the connection that `successor` has replaced, if it is still silent. Its streams then
