@@ -62,10 +62,6 @@ impl Leave {
         matches!(self.step, Step::Finishing { .. })
     }
 
-    pub(crate) fn is_sent(&self) -> bool {
-        !matches!(self.step, Step::NotAsked | Step::Finishing { .. })
-    }
-
     pub(crate) fn is_confirmed(&self) -> bool {
         matches!(self.step, Step::Confirmed(_) | Step::Stopped)
     }

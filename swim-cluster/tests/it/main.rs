@@ -62,6 +62,7 @@ mod sockets;
 mod state;
 mod streams;
 mod streams_only;
+mod successors;
 mod support;
 mod transport_identity;
 mod unknown_peers;

@@ -299,19 +299,6 @@ async fn lost_answer_of_slow_handler_comes_by_stream() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn successor_at_the_address_runs_no_request() {
-    let network = Network::new();
-    let nodes = cluster(&network, 3).await;
-    sleep(5 * SECOND).await;
-    nodes[2].abort().await;
-    let successor = builder(&network, 3).name("other").spawn().await.unwrap();
-    let calls = echo(&successor, Duration::ZERO);
-    successor.joined().await.unwrap();
-    let result = nodes[0].request("n3", "echo", "").await;
-    assert_eq!((result, calls.load(Relaxed)), (Err(RequestError::Gone(MemberState::Dead)), 0));
-}
-
-#[tokio::test(start_paused = true)]
 async fn aborted_handler_ends_all_of_its_requests() {
     let nodes = cluster(&Network::new(), 2).await;
     let handler = nodes[0].on_request("echo", |_| pending());

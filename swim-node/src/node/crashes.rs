@@ -18,9 +18,7 @@ impl NodeCore {
         self.input(now, |node| {
             let Some(&mut stream) = node.outbox.streams.get_mut(id) else { return false };
             let Self { env, watcher, .. } = node;
-            let is_member = env.protocol.member_at(&stream.to).is_some_and(|member| {
-                names.iter().any(|proved| env.transport.matches_name(proved, member.id.as_str()))
-            });
+            let is_member = env.proved_member_at(names, &stream.to).is_some();
             if let Some(watcher) = watcher.as_mut().filter(|_| is_member) {
                 let is_watch = stream.purpose == Purpose::Watch;
                 let seq = if is_watch { Seq::LongGrant } else { Seq::StreamCheck };

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use swim_core::{MemberId, MemberState};
 
-use super::frame::{self, Body, RECEIVER_HEADER, REQUEST_HEADER};
+use super::frame::{self, Body, NAMES_HEADER, REQUEST_HEADER};
 use super::path_delay::PathDelay;
 use super::types::{RequestError, RequestId};
 use crate::event::Event;
@@ -61,7 +61,7 @@ impl Open {
     /// Returns the length of its frame, and whether that needs a stream.
     fn size(&self, cx: &Context<'_>) -> (usize, bool) {
         let len = REQUEST_HEADER + self.name.len() + self.payload.len();
-        (len, RECEIVER_HEADER + len > cx.max_datagram_frame())
+        (len, NAMES_HEADER + len > cx.max_datagram_frame())
     }
 
     /// Sends the request, or asks for its result. After an error, the next repetition tries again.
@@ -78,7 +78,7 @@ impl Open {
             |by_stream| frame::encode(id, Body::Request { by_stream, timeout, name, payload });
         let ask = |by_stream| frame::encode(id, Body::Repetition { by_stream });
         if !is_large && cx.has_link(to) {
-            let _ = cx.send(to, &frame::with_receiver(to.as_str(), &encode(false)));
+            let _ = cx.send(to, &frame::with_names(cx.name(), to, &encode(false)));
         } else if !is_large {
             let _ = cx.send(to, &encode(false));
         } else if sent > 0 {

@@ -11,21 +11,22 @@
 //! | 8 the sender leaves, and asks for kind 9; the ID is 0 | |
 //! | 9 the oldest requests whose results the sender awaits; the ID is 0 | their IDs |
 //!
-//! A request by datagram follows the byte 10 and the hash of its receiver's name (4), because another
-//! member may have taken the address. Members of 0.3.0 get it without these.
+//! A request by datagram follows the byte 10 and a hash of the names of its sender and its receiver
+//! (4), because another member may have taken either address. Between members without links, such as
+//! those of 0.3.0, it has neither.
 
 use std::time::Duration;
 
-use swim_core::Decline;
+use swim_core::{Decline, MemberId};
 
 use super::types::MAX_FAILURE_MESSAGE;
 use crate::extension::hash_name;
 
 /// Bytes of a request beside its name and its payload.
 pub(super) const REQUEST_HEADER: usize = 14;
-/// Bytes that name the receiver, and the first of them.
-pub(super) const RECEIVER_HEADER: usize = 5;
-const RECEIVER: u8 = 10;
+/// Bytes that name the two members, and the first of them.
+pub(super) const NAMES_HEADER: usize = 5;
+const NAMES: u8 = 10;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Body<'a> {
@@ -71,14 +72,22 @@ pub(super) fn encode(id: u64, body: Body<'_>) -> Vec<u8> {
     }
 }
 
-pub(super) fn with_receiver(member: &str, frame: &[u8]) -> Vec<u8> {
-    [&[RECEIVER][..], &hash_name(member).to_be_bytes(), frame].concat()
+fn hash_names(from: &MemberId, to: &MemberId) -> [u8; 4] {
+    (hash_name(from.as_str()).rotate_left(16) ^ hash_name(to.as_str())).to_be_bytes()
 }
 
-/// Returns a frame without its receiver, or `None` if that is another member.
-pub(super) fn without_receiver<'a>(own_name: &str, frame: &'a [u8]) -> Option<&'a [u8]> {
+pub(super) fn with_names(from: &MemberId, to: &MemberId, frame: &[u8]) -> Vec<u8> {
+    [&[NAMES][..], &hash_names(from, to), frame].concat()
+}
+
+/// Returns a frame without its names, or `None` if they are those of other members.
+pub(super) fn without_names<'a>(
+    from: &MemberId,
+    to: &MemberId,
+    frame: &'a [u8],
+) -> Option<&'a [u8]> {
     match frame {
-        [RECEIVER, rest @ ..] => rest.strip_prefix(&hash_name(own_name).to_be_bytes()),
+        [NAMES, rest @ ..] => rest.strip_prefix(&hash_names(from, to)),
         _ => Some(frame),
     }
 }

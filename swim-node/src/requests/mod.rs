@@ -135,7 +135,7 @@ impl Extension for Requests {
     }
 
     fn on_frame(&mut self, cx: &mut Context<'_>, from: &MemberId, frame: &[u8]) {
-        let frame = frame::without_receiver(cx.name().as_str(), frame);
+        let frame = frame::without_names(from, cx.name(), frame);
         let Some((id, body)) = frame.and_then(frame::decode) else { return };
         match body {
             Body::Request { payload, .. } | Body::Result(Ok(payload))

@@ -178,7 +178,9 @@ impl<P: Profile> Engine<P> {
         }
         if self.user_events.archive.get(stamp).is_some() {
             self.cx.stats.notices_known += 1;
-            self.user_events.unspread.remove(stamp);
+            if self.cx.table.is_live(from) {
+                self.user_events.unspread.remove(stamp);
+            }
             self.handle_duplicate(stamp);
         } else if self.user_events.archive.is_past(stamp, self.user_events.clock) {
             self.cx.stats.notices_old += 1;
