@@ -226,6 +226,15 @@ impl<B: Body> UserEvents<B> {
 }
 
 impl<P: Profile> Engine<P> {
+    /// Returns the retransmit limit of events. Below ten members, that of updates often misses one
+    /// while others fail, and the repair is too late for a query. So the limit is doubled while few
+    /// events wait. Among many, the next event reveals the gap.
+    fn event_retransmit_weight(&self) -> u32 {
+        let (weight, others) = (self.cx.retransmit_weight(), self.cx.table.others());
+        let can_miss = others > self.cx.config.fanout && self.cx.table.n() < 10;
+        if can_miss && self.user_events.queue.len() <= FEW { 2 * weight } else { weight }
+    }
+
     /// Gossips an event that was just archived, unless this is a single-node cluster.
     pub(super) fn queue_event<O: Output<P>>(
         &mut self,
@@ -242,7 +251,7 @@ impl<P: Profile> Engine<P> {
             // Each round reaches `fanout` different members. In a small cluster, one round reaches
             // all members.
             let rounds =
-                (self.cx.retransmit_weight() / SENT).div_ceil(self.cx.config.fanout as u32);
+                (self.event_retransmit_weight() / SENT).div_ceil(self.cx.config.fanout as u32);
             self.user_events.queue.early_rounds = rounds;
         }
         self.arm_spread(now, out);
@@ -251,14 +260,14 @@ impl<P: Profile> Engine<P> {
     /// Handles an event that this node has already received; see `count_repetition`.
     pub(super) fn handle_duplicate(&mut self, stamp: Stamp) {
         if self.cx.config.mechanisms.feedback {
-            let limit = self.cx.retransmit_weight();
+            let limit = self.event_retransmit_weight();
             self.user_events.count_duplicate(stamp, self.detection.receive_clock.messages(), limit);
         }
     }
 
     /// Sends the next events that fit into `room` bytes. Returns false if there were none.
     fn send_batch<O: Output<P>>(&mut self, to: Dest<P::Address>, room: usize, out: &mut O) -> bool {
-        let limit = self.cx.retransmit_weight();
+        let limit = self.event_retransmit_weight();
         let max_len = self.max_gossiped_len();
         let batch = self.user_events.next_batch(room, max_len, limit);
         if batch.is_empty() {

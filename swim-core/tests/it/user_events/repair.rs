@@ -30,6 +30,18 @@ fn missed_event_is_repaired_without_new_events() {
 }
 
 #[test]
+fn event_soon_reaches_all_while_others_fail() {
+    for seed in 0..60 {
+        let mut cluster = Cluster::converged(seed, 8, Options::default());
+        cluster.split(&[&[0, 1, 2, 3, 4], &[5, 6, 7]]);
+        cluster.run(0.5 + (seed % 20) as f64 / 7.0);
+        cluster.send(0, "event", b"");
+        cluster.run(1.0);
+        assert!((0..5).all(|member| cluster.received_by(member) == ["event"]), "seed {seed}");
+    }
+}
+
+#[test]
 fn joined_node_receives_only_later_events() {
     for seed in 0..5 {
         let mut cluster = Cluster::converged(seed, 8, Options::default());
