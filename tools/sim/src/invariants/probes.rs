@@ -14,7 +14,7 @@ use crate::world::Arrival;
 pub(super) struct Probe {
     /// Sequence numbers of its pings: direct, through relays, and by stream.
     seqs: Vec<u64>,
-    /// Highest of them that was in a datagram to the member.
+    /// The first of them, or the highest that was in a datagram to the member.
     latest: u64,
     /// Time at which relays were first asked, or a stream was tried.
     pub(super) indirect_since: Option<Time>,
@@ -67,8 +67,9 @@ impl Probes {
         for sent in &io.sent {
             for (of, seq, direct) in pings(sent).filter(|(of, ..)| !self.relayed.contains(of)) {
                 if !direct {
-                    // The direct ping was sent before, or is not visible.
-                    let probe = open.entry(of).or_default();
+                    // The first ping was sent before, or this is a probe that begins by stream.
+                    let probe =
+                        open.entry(of).or_insert_with(|| Probe { latest: seq, ..Probe::default() });
                     probe.seqs.push(seq);
                     probe.indirect_since.get_or_insert(now);
                 } else if let Some(probe) =
