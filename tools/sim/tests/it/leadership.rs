@@ -35,7 +35,9 @@ fn successor_leads_within_a_second_of_the_verdict() {
         assert!(run.after_verdict.iter().all(|&time| time < 1.0), "{context}");
         let without = run.without.iter().sum::<f64>() / run.without.len() as f64;
         assert!(without < 3.0, "{context}");
-        assert!(run.with_two.iter().all(|&time| time < 4.0), "{context}");
+        // A partition that ends just at a verdict leaves two leaders for up to `stable_for`.
+        assert!(run.with_two.iter().all(|&time| time < 10.0), "{context}");
+        assert!(run.with_two.iter().sum::<f64>() < run.with_two.len() as f64, "{context}");
     }
 }
 
