@@ -32,8 +32,9 @@ def _after_losses(facts: Facts, observer: str, member: str) -> Spans:
         blocked |= facts.under(member, "pause", "little cpu")
     else:
         blocked &= under("blocked tcp", "rejects tcp")
-    # An agent probes one member a second, and only while both run.
-    clearing = SETTLE + CLEAN_PROBES * len(facts.plan.agents)
+    # An agent probes one member a second once it has settled, and only while both run. The first
+    # answer after an outage is no clean probe: it shows that the pings before it were lost.
+    clearing = SETTLE + (1 + CLEAN_PROBES) * len(facts.plan.agents)
     spans = (under(*LOSING) | blocked).extended(clearing)
     for start, end in facts.hindered[observer] | facts.hindered[member]:
         if spans.overlaps(start, start):
