@@ -406,24 +406,27 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
 
     /// Handles the return of an accused member. After silent relays, that looks like a healed cut.
     pub(crate) fn handle_return(&mut self, now: Time) {
-        if self.detection.contacts.suggests_mass_failure(now, self.cx.config.probe_interval) {
-            self.excuse_suspects(now);
-        }
+        self.excuse_suspects(now, false);
     }
 
-    /// Extends the tolerated pause of all suspects, because this node may have been cut off
+    /// Handles an accusation of this node, which may have been cut off.
+    pub(crate) fn handle_own_accusation(&mut self, now: Time) {
+        self.excuse_suspects(now, true);
+    }
+
+    /// Extends the tolerated pause of suspects, because this node may have been cut off
     /// together with some relays. Each suspect is excused only once, so that lasting trouble does
     /// not prevent a verdict.
-    pub(crate) fn excuse_suspects(&mut self, now: Time) {
+    fn excuse_suspects(&mut self, now: Time, is_accused: bool) {
         if self.cx.config.tolerate_pause.is_zero() {
             return;
         }
         let interval = self.cx.config.probe_interval;
         for suspicion in self.detection.suspicions.suspects.values_mut() {
-            if !std::mem::replace(&mut suspicion.was_excused, true) {
-                // Suspects are no relays, so relays are silent only at the start of a long cut.
-                let was_cut_off =
-                    self.detection.contacts.suggests_mass_failure(suspicion.silent_since, interval);
+            // Suspects are no relays, so relays are silent only at the start of a long cut.
+            let was_cut_off =
+                self.detection.contacts.suggests_mass_failure(suspicion.silent_since, interval);
+            if (was_cut_off || is_accused) && !std::mem::replace(&mut suspicion.was_excused, true) {
                 let extended = now.min(suspicion.silent_since + interval * EXCUSED_INTERVALS);
                 suspicion.silent_since = if was_cut_off { now } else { extended };
                 suspicion.own_probe_failed = false;

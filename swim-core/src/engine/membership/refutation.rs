@@ -45,7 +45,7 @@ impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
             self.detection.local_health.worsen(1);
         }
         if rumor.state != MemberState::Left {
-            self.suspector().excuse_suspects(now);
+            self.suspector().handle_own_accusation(now);
         }
         let forced_leave = force_leave::reason(rumor.removed());
         let reason = forced_leave.unwrap_or(Reason::Refutation);

@@ -143,3 +143,18 @@ fn long_outage_of_accusers_does_not_count() {
     lone.run(20.0);
     assert_eq!(lone.state(1), Some(MemberState::Dead));
 }
+
+#[test]
+fn return_of_one_suspect_ends_a_long_outage() {
+    let pause = Duration::from_secs(60);
+    let mut lone = Lone::settled_by(8, Options::lan(), |it| it.tolerate_pause(pause));
+    (1..=4).for_each(|member| lone.silence(member));
+    lone.nacks(5..=8);
+    lone.run(50.0);
+    lone.answers([2], 1);
+    lone.run_until(|lone| lone.state(2) == Some(MemberState::Alive));
+    lone.run(55.0);
+    assert_eq!(lone.state(1), Some(MemberState::Suspect));
+    lone.run(20.0);
+    assert_eq!(lone.state(1), Some(MemberState::Dead));
+}
