@@ -67,8 +67,10 @@ pub(crate) async fn service(
     }
     let mut lookups = JoinSet::new();
     for (priority, mut targets) in groups.into_iter().enumerate() {
-        // Weights count only within a priority, so those of the last group take turns.
-        targets.sort_by_key(|(place, _)| *place);
+        // Weights count only within a priority, so those of the last group take turns. Their
+        // order is random, because there can be more of them than targets are tried.
+        let hasher = RandomState::new();
+        targets.sort_by_key(|(place, target)| (*place, hasher.hash_one(target.priority)));
         for (place, (_, target)) in targets.into_iter().take(MAX_TARGETS).enumerate() {
             let (resolver, name, port) = (resolver.clone(), target.target.clone(), target.port);
             lookups.spawn(async move {

@@ -116,6 +116,19 @@ async fn last_of_many_srv_priorities_is_tried() {
 }
 
 #[tokio::test]
+async fn srv_priorities_beyond_one_lookup_get_their_turn() {
+    let dns = Dns::start();
+    let seed = agent("a", &dns).spawn().await.unwrap();
+    dns.hosts("node.test.", ips(&["127.0.0.1"]));
+    let port = seed.local_addr().port();
+    // One lookup takes 18 of these 20.
+    let target = |priority| if priority < 19 { "gone.test." } else { "node.test." };
+    dns.services("swim.test.", (1..=20).map(|it| (it, target(it), port)).collect());
+    let other = agent("b", &dns).join(["srv:swim.test"]).spawn().await.unwrap();
+    alive(&other, 2).await;
+}
+
+#[tokio::test]
 async fn isolated_agent_finds_moved_seed_soon() {
     if !has_loopback_hosts() {
         return;
