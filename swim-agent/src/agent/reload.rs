@@ -71,10 +71,7 @@ impl Reload {
                 Ok(body) => log_success(cause, body),
                 Err(why) => error!("{cause}: nothing was changed: {}", printable(why)),
             }
-            systemd::report_reload(match &result {
-                Err(why) | Ok(ReloadBody { refused: Some(why), .. }) => Err(why),
-                Ok(body) => Ok(&body.needs_restart[..]),
-            });
+            systemd::report_reload(&result);
             // The client may have gone.
             let _ = request.map(|request| request.send(result));
         }

@@ -6,6 +6,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use std::{env, fs};
 
+use swim_admin::routes::reload::ReloadBody;
 use swim_cli::output::printable;
 use swim_cluster::Node;
 use tokio::time;
@@ -44,14 +45,8 @@ pub(crate) async fn supervise(node: Node) {
 ///
 /// systemd has no notification for a rejected reload. So the unit's `ExecReload` waits for a line
 /// in the file `reload` of its first `RuntimeDirectory`, and fails unless that line is `ok`.
-pub(crate) fn report_reload(result: Result<&[String], &String>) {
-    let text = match result {
-        Ok([]) => "reloaded the configuration".to_owned(),
-        Ok(keys) => {
-            format!("reloaded the configuration; these changes need a restart: {}", keys.join(", "))
-        }
-        Err(why) => format!("rejected the new configuration: {why}"),
-    };
+pub(crate) fn report_reload(result: &Result<ReloadBody, String>) {
+    let (text, line) = describe_reload(result);
     send_status("", |status| status.last_reload = Some(text));
     if env::var_os("NOTIFY_SOCKET").is_some()
         && let Some(directories) = env::var_os("RUNTIME_DIRECTORY")
@@ -59,9 +54,25 @@ pub(crate) fn report_reload(result: Result<&[String], &String>) {
     {
         let path = directory.join("reload");
         // The directory is in memory, so this does not block.
-        if let Err(error) = fs::write(&path, if result.is_ok() { "ok\n" } else { "rejected\n" }) {
+        if let Err(error) = fs::write(&path, line) {
             tracing::warn!("cannot write the result of the reload to {path:?}: {error}");
         }
+    }
+}
+
+/// Returns the text for the status, and the line for `ExecReload`.
+fn describe_reload(result: &Result<ReloadBody, String>) -> (String, &'static str) {
+    let body = match result {
+        Ok(body) => body,
+        Err(why) => return (format!("rejected the new configuration: {why}"), "rejected\n"),
+    };
+    let mut text = "reloaded the configuration".to_owned();
+    if !body.needs_restart.is_empty() {
+        text = format!("{text}; these changes need a restart: {}", body.needs_restart.join(", "));
+    }
+    match &body.refused {
+        Some(why) => (format!("{text}; kept the old certificate: {why}"), "rejected\n"),
+        None => (text, "ok\n"),
     }
 }
 
@@ -118,4 +129,23 @@ fn notify(_message: &str) {}
 #[cfg(not(target_os = "linux"))]
 fn watchdog_limit() -> Option<Duration> {
     None
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn refused_certificate_fails_a_reload_that_applied_the_rest() {
+        let (file, applied, warnings) = Default::default();
+        let (needs_restart, refused) = (vec!["bind".to_owned()], Some("it is revoked".to_owned()));
+        let (text, line) =
+            describe_reload(&Ok(ReloadBody { file, applied, needs_restart, warnings, refused }));
+        assert_eq!(
+            text,
+            "reloaded the configuration; these changes need a restart: bind; \
+             kept the old certificate: it is revoked"
+        );
+        assert_eq!(line, "rejected\n");
+    }
 }
