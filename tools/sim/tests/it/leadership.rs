@@ -10,33 +10,34 @@ use swim_sim::nodes::whole::WholeNode;
 use swim_sim::scenarios::{Leadership, LeadershipOutcome, Outage};
 use swim_sim::world::World;
 
-fn runs(hits_leader: bool) -> impl Iterator<Item = (String, LeadershipOutcome)> {
+fn runs(hits_leader: bool) -> impl Iterator<Item = (Outage, String, LeadershipOutcome)> {
     let outages = [Outage::Partition, Outage::Pause, Outage::Restart];
     let cases = outages.into_iter().flat_map(|outage| [3, 5, 12].map(|nodes| (outage, nodes)));
     cases.map(move |(outage, nodes)| {
         let experiment =
             Leadership { nodes, network: Network::default(), outage, hits_leader, faults: 20 };
         let outcome = Contender::named("swim", nodes).unwrap().run(&experiment, 1);
-        (format!("{outage:?} among {nodes}: {outcome:?}"), outcome)
+        (outage, format!("{outage:?} among {nodes}: {outcome:?}"), outcome)
     })
 }
 
 #[test]
 fn faults_of_followers_do_not_touch_the_lead() {
-    for (context, run) in runs(false) {
+    for (_, context, run) in runs(false) {
         assert!(run.without.iter().chain(&run.with_two).all(|&time| time == 0.0), "{context}");
     }
 }
 
 #[test]
 fn successor_leads_within_a_second_of_the_verdict() {
-    for (context, run) in runs(true) {
+    for (outage, context, run) in runs(true) {
         assert!(run.after_verdict.len() > 5, "{context}");
         assert!(run.after_verdict.iter().all(|&time| time < 1.0), "{context}");
         let without = run.without.iter().sum::<f64>() / run.without.len() as f64;
         assert!(without < 3.0, "{context}");
         // A partition that ends just at a verdict leaves two leaders for up to `stable_for`.
-        assert!(run.with_two.iter().all(|&time| time < 10.0), "{context}");
+        let longest = if outage == Outage::Partition { 10.0 } else { 4.0 };
+        assert!(run.with_two.iter().all(|&time| time < longest), "{context}");
         assert!(run.with_two.iter().sum::<f64>() < run.with_two.len() as f64, "{context}");
     }
 }
