@@ -254,6 +254,12 @@ class FailedInstances(unittest.TestCase):
         self.assertEqual(kinds(down(0, 1, "c"), answer(2)), ["none in doubt"])
         self.assertEqual(kinds(down(0, 1, "c"), answer(2, error="doubt")), [])
 
+    def test_check_explains_more_than_an_unknown_member(self) -> None:
+        starts = [Logged(0, it, "INFO", "agent started", {}) for it in "ca"]
+        for count, cause in ((1, "member unknown"), (2, "no result since the start")):
+            found = checker.check(History(PLAN, [down(0, 1, "c"), *starts[:count], answer(2)]))
+            self.assertEqual([it.cause for it in found], [cause])
+
     def test_isolated_agent_may_lack_a_new_instance(self) -> None:
         added = change(5, "v1", "acknowledged", "service added-5")
         self.assertEqual(kinds(Fault(0, 60, "cut", ["c"]), added, answer(30, service="added")), [])

@@ -163,6 +163,9 @@ def _cause(facts: Facts, instance: Instance, answer: Answer) -> str:
                 result = "no result since the start"
             elif "reloaded" in entry.message and _is_edited(facts, instance, entry.at):
                 result = "no result since the reload"
+    # An agent that knew the member would leave the instance out too.
+    if verdict == "member unknown" and result != "check passes":
+        return result
     return verdict or result
 
 
