@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Compares `swim agent` with HashiCorp's `serf agent` in the same tests.
 
-    cargo build --profile dist
+    cargo build --release
     tools/scripts/compare_serf.py [--quick] [--only serf|swim] [--steps idle stuck ...]
 
 The script runs four agents of one kind on loopback addresses, then four of the other. Both use
@@ -360,7 +360,7 @@ def package():
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
-    parser.add_argument("--binary", default="target/dist/swim")
+    parser.add_argument("--binary", default="target/release/swim")
     parser.add_argument("--base", default="127.66", help="first half of the loopback addresses")
     parser.add_argument("--only", choices=["serf", "swim"])
     parser.add_argument("--steps", nargs="+", choices=Comparison.STEPS, default=Comparison.STEPS, metavar="STEP",
@@ -368,7 +368,7 @@ def main():
     parser.add_argument("--quick", action="store_true", help="run each step once or twice, as a check")
     args = parser.parse_args()
     if not os.access(args.binary, os.X_OK):
-        sys.exit(f"{args.binary} is missing: cargo build --profile dist, or --binary")
+        sys.exit(f"{args.binary} is missing: cargo build --release, or --binary")
     columns = {}
     with Lab(args.binary) as lab:
         for kind, binary in ((Serf, None), (Swim, lab.program)):
