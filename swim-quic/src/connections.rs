@@ -243,8 +243,10 @@ impl Connections {
             attempt.waiting.push(Bytes::copy_from_slice(datagram));
         }
         let handshake = Some(attempt.progress.subscribe());
-        if self.attempts > MAX_ATTEMPTS {
-            self.give_up_oldest_attempt();
+        if self.attempts > MAX_ATTEMPTS
+            && let Some(oldest) = self.open_attempts().min_by_key(|(_, number)| *number)
+        {
+            self.give_up(oldest, "was given up: too many handshakes are open");
         }
         Ok(Route { connection, handshake })
     }
@@ -301,17 +303,24 @@ impl Connections {
         started.is_some_and(|started| started.elapsed() < within)
     }
 
-    fn give_up_oldest_attempt(&mut self) {
-        let attempts =
-            self.peers.iter().filter_map(|(to, peer)| Some((peer.attempt.as_ref()?, to)));
-        let Some((oldest, to)) = attempts.min_by_key(|(attempt, _)| attempt.number) else { return };
-        if let Some(task) = &oldest.task {
+    fn open_attempts(&self) -> impl Iterator<Item = (SocketAddr, u64)> {
+        self.peers.iter().filter_map(|(to, peer)| Some((*to, peer.attempt.as_ref()?.number)))
+    }
+
+    fn give_up(&mut self, (to, number): (SocketAddr, u64), why: &str) {
+        if let Some(task) = self.peers.get(&to).and_then(|it| it.attempt.as_ref()?.task.as_ref()) {
             task.abort();
         }
-        let (number, to) = (oldest.number, *to);
         self.queue.retain(|(_, queued)| *queued != number);
-        let why = "was given up: too many handshakes are open";
         self.fail(to, number, Failure::new(std::io::ErrorKind::TimedOut, why));
+    }
+
+    /// Ends all connections and handshakes. Peers ignore their packets from another address.
+    pub(crate) fn reset(&mut self) {
+        self.close_if(|_| true, b"this node has another address");
+        for attempt in self.open_attempts().collect::<Vec<_>>() {
+            self.give_up(attempt, "was given up: this node has another address");
+        }
     }
 
     /// Ends a handshake that this node started. The datagrams that wait for it are lost.

@@ -304,6 +304,10 @@ impl<T: Transport> Transport for QuicTransport<T> {
         self.shared.close_when_silent(canonical(peer));
     }
 
+    fn reset_connections(&self) {
+        self.shared.connections().reset();
+    }
+
     fn has_validated(&self, peer: SocketAddr) -> bool {
         self.shared.connections().certificate(canonical(peer)).is_some()
     }

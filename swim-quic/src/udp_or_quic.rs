@@ -83,6 +83,10 @@ impl Transport for UdpOrQuic {
         forward!(self, transport => transport.disconnect(peer));
     }
 
+    fn reset_connections(&self) {
+        forward!(self, transport => transport.reset_connections());
+    }
+
     fn has_validated(&self, peer: SocketAddr) -> bool {
         forward!(self, transport => transport.has_validated(peer))
     }

@@ -157,6 +157,12 @@ pub trait Transport: Send + Sync + 'static {
         let _ = peer;
     }
 
+    /// Gives up all connections and handshakes, because the host sends from another address now.
+    /// A node calls it before it announces the new address, unless it has bound another transport.
+    ///
+    /// The default does nothing: this transport has no connections.
+    fn reset_connections(&self) {}
+
     /// Returns true if this transport has validated `peer`: a peer receives at this address (RFC
     /// 9000, section 8). An example is a completed handshake.
     ///
@@ -336,6 +342,10 @@ impl<T: Transport> Transport for Arc<T> {
 
     fn disconnect(&self, peer: SocketAddr) {
         (**self).disconnect(peer);
+    }
+
+    fn reset_connections(&self) {
+        (**self).reset_connections();
     }
 
     fn has_validated(&self, peer: SocketAddr) -> bool {

@@ -32,6 +32,7 @@ pub(crate) trait DynTransport: TransportInfo {
     fn accept(&self) -> BoxFuture<'_, io::Result<(BoxStream, SocketAddr)>>;
     fn open_watch(&self, to: SocketAddr) -> BoxFuture<'_, io::Result<(BoxStream, Arc<[String]>)>>;
     fn disconnect(&self, peer: SocketAddr);
+    fn reset_connections(&self);
     fn watch_port(&self) -> Option<WatchPort>;
     fn net_stats(&self) -> Option<NetStats>;
     fn certificate_expiry(&self) -> Option<SystemTime>;
@@ -70,6 +71,10 @@ impl<T: Transport> DynTransport for Erased<T> {
 
     fn disconnect(&self, peer: SocketAddr) {
         self.0.disconnect(peer);
+    }
+
+    fn reset_connections(&self) {
+        self.0.reset_connections();
     }
 
     fn watch_port(&self) -> Option<WatchPort> {

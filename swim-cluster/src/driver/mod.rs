@@ -399,6 +399,8 @@ impl Driver {
                     self.core.set_transport(Arc::clone(&transport) as _, transport.local_addr());
                     self.streams.transport = Arc::clone(&transport);
                     (self.transport, self.next_run) = (transport, Some(run));
+                } else {
+                    self.transport.reset_connections();
                 }
                 (self.lost_addr, self.announcement) = (None, announcement);
                 self.core.set_address(now, advertised);

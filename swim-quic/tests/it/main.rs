@@ -1,5 +1,6 @@
 //! Tests of the transport, over UDP on loopback and over a network in memory.
 
+mod addresses;
 mod authorities;
 mod conformance;
 mod connections;

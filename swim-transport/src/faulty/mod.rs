@@ -173,6 +173,10 @@ impl<T: Transport> Transport for Faulty<T> {
         self.inner.disconnect(peer);
     }
 
+    fn reset_connections(&self) {
+        self.inner.reset_connections();
+    }
+
     fn has_validated(&self, peer: SocketAddr) -> bool {
         self.inner.has_validated(peer)
     }
