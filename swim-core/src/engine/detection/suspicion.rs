@@ -404,9 +404,13 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         self.detection.receive_clock.passed_at(now, self.cx.config.probe_interval)
     }
 
-    /// Handles the return of an accused member. After silent relays, that looks like a healed cut.
-    pub(crate) fn handle_return(&mut self, now: Time) {
-        self.excuse_suspects(now, false);
+    /// Handles the return of an accused member. If relays were silent with it, a cut has healed.
+    pub(crate) fn handle_return(&mut self, now: Time, member: MemberIdx) {
+        let suspicion = self.detection.suspicions.suspects.get(&member);
+        let since = suspicion.map_or(now, |suspicion| suspicion.silent_since);
+        if self.detection.contacts.suggests_mass_failure(since, self.cx.config.probe_interval) {
+            self.excuse_suspects(now, false);
+        }
     }
 
     /// Handles an accusation of this node, which may have been cut off.
@@ -443,7 +447,7 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
             return;
         }
         self.cx.stats.refuted += 1;
-        self.handle_return(now);
+        self.handle_return(now, member);
         if !self.detection.suspicions.is_local(member) {
             self.gossiper().dequeue(member);
         }

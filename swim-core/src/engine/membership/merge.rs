@@ -269,7 +269,7 @@ impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
         // An operator orders a forced leave, so it is no mistake of failure detection.
         if accused && !forced_out && !restarted {
             self.cx.stats.refuted += 1;
-            self.suspector().handle_return(now);
+            self.suspector().handle_return(now, member);
             if old == MemberState::Dead {
                 self.detection.suspicions.record_return(now, member);
                 self.suspector().report_former_death(member);

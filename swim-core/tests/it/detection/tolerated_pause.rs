@@ -158,3 +158,19 @@ fn return_of_one_suspect_ends_a_long_outage() {
     lone.run(20.0);
     assert_eq!(lone.state(1), Some(MemberState::Dead));
 }
+
+#[test]
+fn return_of_a_later_suspect_ends_no_outage() {
+    let pause = Duration::from_secs(60);
+    let mut lone = Lone::settled_by(8, Options::lan(), |it| it.tolerate_pause(pause));
+    (1..=4).for_each(|member| lone.silence(member));
+    lone.nacks(5..=8);
+    lone.run(25.0);
+    accusation(5, &[6]).into_iter().for_each(|message| lone.receive(6, message));
+    assert_eq!(lone.state(5), Some(MemberState::Suspect));
+    lone.run_until(|lone| lone.state(5) == Some(MemberState::Alive));
+    lone.run(25.0);
+    accusation(0, &[2]).into_iter().for_each(|message| lone.receive(2, message));
+    lone.run(55.0);
+    assert_eq!(lone.state(1), Some(MemberState::Suspect));
+}
