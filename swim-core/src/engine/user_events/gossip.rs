@@ -232,8 +232,7 @@ impl<P: Profile> Engine<P> {
     fn event_retransmit_weight(&self) -> u32 {
         let (weight, others) = (self.cx.retransmit_weight(), self.cx.table.others());
         let can_miss = others > self.cx.config.fanout && self.cx.table.n() < 10;
-        let queue = &self.user_events.queue;
-        if can_miss && queue.len() + queue.taken.len() <= FEW { 2 * weight } else { weight }
+        if can_miss && self.user_events.queue.len() <= FEW { 2 * weight } else { weight }
     }
 
     /// Gossips an event that was just archived, unless this is a single-node cluster.
