@@ -106,6 +106,8 @@ pub(crate) struct Connections {
     active: usize,
     /// When the next handshake that is not urgent may begin.
     next_not_urgent: Instant,
+    /// When this node last got another address.
+    last_reset: Option<Instant>,
     /// Maximum number of peers with a connection.
     max: usize,
 }
@@ -192,6 +194,7 @@ impl Connections {
             queue: Vec::new(),
             active: 0,
             next_not_urgent: Instant::now(),
+            last_reset: None,
             max,
         }
     }
@@ -289,6 +292,11 @@ impl Connections {
             return true;
         }
         let now = Instant::now();
+        // The former peers must learn the new address within the tolerated pause.
+        let has_moved = self.last_reset.is_some_and(|at| now - at < RETENTION);
+        if has_moved && self.certificate(to).is_some() {
+            return true;
+        }
         let is_due = self.next_not_urgent <= now;
         if is_due {
             self.next_not_urgent = now + pause;
@@ -317,6 +325,7 @@ impl Connections {
 
     /// Ends all connections and handshakes. Peers ignore their packets from another address.
     pub(crate) fn reset(&mut self) {
+        self.last_reset = Some(Instant::now());
         self.close_if(|_| true, b"this node has another address");
         for attempt in self.open_attempts().collect::<Vec<_>>() {
             self.give_up(attempt, "was given up: this node has another address");

@@ -132,6 +132,7 @@ async fn first_datagram_after_a_move_arrives() {
     a.reset_connections();
     for peer in [server, client, unanswered] {
         let (to, mut buf) = (peer.local_addr(), BytesMut::new());
+        assert!(a.may_connect(to), "gossip to {to} is withheld");
         a.send_to(to, b"moved").expect("a datagram may be lost");
         let received = timeout(Duration::from_millis(100), peer.recv_from(&mut buf)).await;
         let from = received.unwrap_or_else(|_| panic!("nothing arrives at {to}"));
