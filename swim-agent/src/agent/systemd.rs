@@ -71,7 +71,7 @@ fn describe_reload(result: &Result<ReloadBody, String>) -> (String, &'static str
         text = format!("{text}; these changes need a restart: {}", body.needs_restart.join(", "));
     }
     match &body.refused {
-        Some(why) => (format!("{text}; kept the old certificate: {why}"), "rejected\n"),
+        Some(why) => (format!("{text}; {why}"), "rejected\n"),
         None => (text, "ok\n"),
     }
 }
@@ -138,13 +138,14 @@ mod tests {
     #[test]
     fn refused_certificate_fails_a_reload_that_applied_the_rest() {
         let (file, applied, warnings) = Default::default();
-        let (needs_restart, refused) = (vec!["bind".to_owned()], Some("it is revoked".to_owned()));
+        let (needs_restart, refused) =
+            (vec!["bind".to_owned()], Some("the certificate stays".to_owned()));
         let (text, line) =
             describe_reload(&Ok(ReloadBody { file, applied, needs_restart, warnings, refused }));
         assert_eq!(
             text,
             "reloaded the configuration; these changes need a restart: bind; \
-             kept the old certificate: it is revoked"
+             the certificate stays"
         );
         assert_eq!(line, "rejected\n");
     }
