@@ -18,6 +18,9 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
     /// Returns true if there was a new one.
     pub(crate) fn confirm(&mut self, now: Time, member: MemberIdx, accusers: &Accusers) -> bool {
         let Some(suspicion) = self.detection.suspicions.get_mut(member) else { return false };
+        if !accusers.is_empty() {
+            suspicion.record_evidence(now);
+        }
         if !self.cx.config.mechanisms.confirmations {
             // The first accuser is enough to report a cause.
             if suspicion.accusers.is_empty() {

@@ -76,7 +76,7 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
             Some(MemberState::Alive) => self.suspect(now, member, accusers, stays_local),
             Some(MemberState::Suspect) if is_crash => {}
             Some(MemberState::Suspect) if self.detection.suspicions.is_local(member) => {
-                self.handle_second_failure(now, member, &accusers);
+                self.handle_second_failure(now, failure, &accusers);
             }
             Some(MemberState::Suspect) if !isolated => {
                 self.confirm_by_probe(now, member, &accusers);
@@ -141,11 +141,14 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
     }
 
     /// Gossips a local suspicion after a second probe failed, unless this node may be isolated.
-    fn handle_second_failure(&mut self, now: Time, member: MemberIdx, accusers: &Accusers) {
-        let isolated = accusers.is_empty();
+    fn handle_second_failure(&mut self, now: Time, failure: &ProbeFailure, accusers: &Accusers) {
+        let (member, isolated) = (failure.member, accusers.is_empty());
         let received = self.receive_time(now);
         let Some(suspicion) = self.detection.suspicions.get_mut(member) else { return };
         let first_evidence = suspicion.accusers.is_empty();
+        if !isolated {
+            suspicion.record_evidence(failure.started);
+        }
         for (accuser, health) in accusers.iter() {
             suspicion.accusers.insert(accuser, health);
         }

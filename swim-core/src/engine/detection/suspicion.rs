@@ -58,6 +58,16 @@ pub(crate) struct Suspicion {
     pub(crate) reprobe_timer: Option<TimerKey>,
 }
 
+impl Suspicion {
+    /// Starts the tolerated pause at the first evidence against the suspect. Until then only this
+    /// node may have been isolated. Call it before accusers are added.
+    pub(super) fn record_evidence(&mut self, at: Time) {
+        if !self.gossiped && self.accusers.is_empty() {
+            self.silent_since = self.silent_since.max(at);
+        }
+    }
+}
+
 /// A member that answered this node itself while other members suspected it.
 #[derive(Debug, Clone)]
 pub(crate) struct ConfirmedAlive {

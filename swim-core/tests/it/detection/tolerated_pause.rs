@@ -174,3 +174,29 @@ fn return_of_a_later_suspect_ends_no_outage() {
     lone.run(55.0);
     assert_eq!(lone.state(1), Some(MemberState::Suspect));
 }
+
+#[test]
+fn pause_starts_after_the_outage_of_a_lone_accuser() {
+    for (is_mute, is_deaf) in [(true, false), (false, true), (true, true)] {
+        for seed in 0..160 {
+            let mut cluster = Cluster::converged(seed, 6, Options::lan());
+            for other in 1..6 {
+                if is_mute {
+                    cluster.cut(0, other);
+                }
+                if is_deaf {
+                    cluster.cut(other, 0);
+                }
+            }
+            cluster.run(2.0 + (seed % 25) as f64 / 10.0);
+            cluster.heal();
+            cluster.run((seed % 4) as f64 / 5.0);
+            (0..5).for_each(|other| cluster.cut(5, other));
+            cluster.run(4.8);
+            cluster.heal();
+            cluster.run(10.0);
+            let deaths = cluster.events_about(5, EventKind::Died);
+            assert_eq!(deaths, [], "seed {seed}, mute: {is_mute}, deaf: {is_deaf}");
+        }
+    }
+}
