@@ -42,8 +42,8 @@ pub(crate) struct Suspicion {
     pub(crate) extension: Duration,
     /// This node's last failed probes, latest first: first sequence number, and number of pings.
     pub(crate) own_probes: [Option<(u64, usize)>; OWN_PROBES],
-    /// Start of the tolerated pause: this node's first unanswered ping, or the arrival of the
-    /// gossiped suspicion.
+    /// Start of the tolerated pause: this node's first unanswered ping while it was not isolated,
+    /// or the arrival of the gossiped suspicion.
     pub(crate) silent_since: Time,
     /// True if the pause was extended because this node may have been cut off.
     pub(crate) was_excused: bool,
