@@ -214,6 +214,12 @@ impl Answers {
         self.waiting.extend(served);
         self.next = (!self.waiting.is_empty()).then(|| now + BUSY_PAUSE);
     }
+
+    #[cfg(feature = "model")]
+    pub(crate) fn visit_tables(&self, visit: &mut dyn FnMut(&'static str, usize, usize)) {
+        visit("kv waiting answers", self.waiting.len(), MAX_ANSWERS);
+        visit("kv cancelled answers", self.cancelled.len(), MAX_ANSWERS);
+    }
 }
 
 /// Removes the members with the least data, and returns their answers with these members.

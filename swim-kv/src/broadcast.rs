@@ -105,4 +105,9 @@ impl Broadcast {
         self.duties = duties;
         by_depth.into_values().for_each(|datagrams| datagrams.flush(cx));
     }
+
+    #[cfg(feature = "model")]
+    pub(crate) fn visit_tables(&self, visit: &mut dyn FnMut(&'static str, usize, usize)) {
+        visit("kv broadcasts", self.duties.len(), MAX_DUTIES);
+    }
 }

@@ -228,6 +228,12 @@ impl Fetcher {
         }
         self.next = self.wants.values().map(|want| want.due).min();
     }
+
+    #[cfg(feature = "model")]
+    pub(crate) fn visit_tables(&self, visit: &mut dyn FnMut(&'static str, usize, usize)) {
+        visit("kv fetches", self.wants.len(), MAX_WANTS);
+        visit("kv early fetches", self.wants.len(), MAX_EARLY_WANTS);
+    }
 }
 
 /// Only the first member is logged, because a fault of this node's own network affects all.

@@ -275,4 +275,9 @@ impl Repair {
         }
         rows.iter().map(|row| row.replica.head(&row.member)).collect()
     }
+
+    #[cfg(feature = "model")]
+    pub(crate) fn visit_tables(&self, visit: &mut dyn FnMut(&'static str, usize, usize)) {
+        visit("kv greetings", self.greetings.len(), MAX_GREETINGS);
+    }
 }

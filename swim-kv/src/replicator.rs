@@ -436,6 +436,15 @@ impl Extension for Replicator {
     fn has_unfinished_work(&self, cx: &Context<'_>) -> bool {
         !self.handover.is_done(cx, &self.store) || self.broadcast.next_timeout().is_some()
     }
+
+    #[cfg(feature = "model")]
+    fn visit_tables(&self, visit: &mut dyn FnMut(&'static str, usize, usize)) {
+        self.store.visit_tables(visit);
+        self.broadcast.visit_tables(visit);
+        self.fetcher.visit_tables(visit);
+        self.answers.visit_tables(visit);
+        self.repair.visit_tables(visit);
+    }
 }
 
 impl fmt::Debug for Replicator {

@@ -297,4 +297,10 @@ impl Store {
             floors.remove(&oldest);
         }
     }
+
+    #[cfg(feature = "model")]
+    pub(crate) fn visit_tables(&self, visit: &mut dyn FnMut(&'static str, usize, usize)) {
+        visit("kv bytes", self.stats.bytes, self.limits.total);
+        visit("kv version floors", self.floors.1.len(), MAX_FLOORS);
+    }
 }

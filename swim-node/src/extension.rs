@@ -75,6 +75,13 @@ pub trait Extension: Any + Send {
     fn has_unfinished_work(&self, _cx: &Context<'_>) -> bool {
         false
     }
+
+    /// Calls `visit` with the name, the entries or bytes, and the limit of each bounded table.
+    ///
+    /// For simulators; not part of the stable API.
+    #[doc(hidden)]
+    #[cfg(feature = "model")]
+    fn visit_tables(&self, _visit: &mut dyn FnMut(&'static str, usize, usize)) {}
 }
 
 /// Identifies an extension among the members, by a 32-bit hash of its name.

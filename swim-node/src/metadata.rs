@@ -125,4 +125,9 @@ impl LocalMetadata {
         self.overlay = overlay;
         true
     }
+
+    #[cfg(feature = "model")]
+    pub(crate) fn visit_tables(&self, visit: &mut dyn FnMut(&'static str, usize, usize)) {
+        visit("metadata changes", self.changes.0.len(), MAX_CHANGES);
+    }
 }

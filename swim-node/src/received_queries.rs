@@ -64,4 +64,9 @@ impl ReceivedQueries {
     fn current(&self, now: Instant) -> impl Iterator<Item = &Entry> {
         self.0.iter().filter(move |it| now < it.deadline)
     }
+
+    #[cfg(feature = "model")]
+    pub(crate) fn visit_tables(&self, visit: &mut dyn FnMut(&'static str, usize, usize)) {
+        visit("received queries", self.0.len(), MAX_QUERIES);
+    }
 }

@@ -341,4 +341,13 @@ impl Watcher {
             false => is_refused.then_some(Connection::Refused),
         }
     }
+
+    #[cfg(feature = "model")]
+    pub(crate) fn visit_tables(
+        watcher: Option<&Self>,
+        visit: &mut dyn FnMut(&'static str, usize, usize),
+    ) {
+        visit("watch neighbours", watcher.map_or(0, |it| it.neighbours.len()), NEIGHBOURS);
+        visit("former watch neighbours", watcher.map_or(0, |it| it.former.len()), NEIGHBOURS);
+    }
 }

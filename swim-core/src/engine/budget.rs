@@ -56,6 +56,17 @@ impl Budget {
     pub(crate) fn take_relay_stream(&mut self) -> bool {
         take(&mut self.relay_streams)
     }
+
+    #[cfg(feature = "model")]
+    pub(crate) fn visit_tables(&self, visit: &mut dyn FnMut(&'static str, usize, usize)) {
+        let mut used =
+            |name, left: u32, limit: u32| visit(name, (limit - left) as usize, limit as usize);
+        used("corrections per period", self.corrections, CORRECTIONS);
+        used("reported probes per period", self.reported_probes, REPORTED_PROBES);
+        used("checks per period", self.checks, CHECKS);
+        used("searches per period", self.searches, SEARCHES);
+        used("relay streams per period", self.relay_streams, RELAY_STREAMS);
+    }
 }
 
 fn take(left: &mut u32) -> bool {

@@ -164,6 +164,18 @@ impl<P: Profile> Engine<P> {
         let since_hurried = queue.hurried.map(|at| now.since(at).min(longest_interval));
         (since_last_round, since_hurried).hash(to);
     }
+
+    pub(crate) fn visit_tables(&self, visit: &mut dyn FnMut(&'static str, usize, usize)) {
+        visit("broadcast queue", self.dissemination.queue.len(), self.cx.config.queue_size);
+        self.cx.budget.visit_tables(visit);
+        self.detection.contacts.visit_tables(visit);
+        self.detection.relays.visit_tables(visit);
+        self.membership.join.visit_tables(visit);
+        self.membership.reconnect.visit_tables(visit);
+        self.membership.name_conflicts.visit_tables(visit);
+        self.user_events.visit_tables(visit);
+        self.queries.visit_tables(visit);
+    }
 }
 
 #[cfg(test)]

@@ -203,6 +203,16 @@ impl GossipProtocol {
     pub fn has_left(&self) -> bool {
         self.engine.has_left()
     }
+
+    /// Calls `visit` with the name, the entries or bytes, and the limit of each bounded table.
+    ///
+    /// For simulators; not part of the stable API.
+    #[doc(hidden)]
+    #[cfg(feature = "model")]
+    pub fn visit_tables(&self, visit: &mut dyn FnMut(&'static str, usize, usize)) {
+        self.engine.visit_tables(visit);
+        self.pending_replies.visit_tables(visit);
+    }
 }
 
 /// Network coordinates.

@@ -58,6 +58,12 @@ impl PendingReplies {
         let is_expired = self.first_until.is_some_and(|until| until <= instant);
         is_expired || (self.has_new_member && !self.replies.is_empty())
     }
+
+    #[cfg(feature = "model")]
+    pub(crate) fn visit_tables(&self, visit: &mut dyn FnMut(&'static str, usize, usize)) {
+        visit("pending replies", self.replies.len(), MAX_PENDING);
+        visit("pending reply bytes", self.bytes, MAX_PENDING_BYTES);
+    }
 }
 
 impl GossipProtocol {

@@ -255,4 +255,11 @@ impl Extensions {
         let running = self.all.iter_mut().find(is_wanted)?;
         running.call(parts, |it, cx| Some(call((it as &mut dyn Any).downcast_mut()?, cx)))?
     }
+
+    #[cfg(feature = "model")]
+    pub(crate) fn visit_tables(&self, visit: &mut dyn FnMut(&'static str, usize, usize)) {
+        for extension in self.all.iter().filter_map(|it| it.extension.as_ref()) {
+            extension.visit_tables(visit);
+        }
+    }
 }

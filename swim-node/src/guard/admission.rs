@@ -465,6 +465,16 @@ impl Admission {
             );
         }
     }
+
+    #[cfg(feature = "model")]
+    pub(crate) fn visit_tables(
+        &self,
+        env: &Env,
+        visit: &mut dyn FnMut(&'static str, usize, usize),
+    ) {
+        visit("members", env.protocol.held_count(), self.max_members);
+        self.rejected_differences.visit_tables(visit);
+    }
 }
 
 /// Returns the sender of the first request for all members in a packet.

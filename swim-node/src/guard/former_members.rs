@@ -90,6 +90,11 @@ impl FormerMembers {
         }
         Some(Vec::new())
     }
+
+    #[cfg(feature = "model")]
+    pub(crate) fn visit_tables(&self, visit: &mut dyn FnMut(&'static str, usize, usize)) {
+        visit("former member addresses", self.delayed.len(), MAX_ADDRESSES);
+    }
 }
 
 #[cfg(test)]

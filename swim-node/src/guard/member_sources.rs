@@ -157,6 +157,20 @@ impl MemberSources {
         }
         taken
     }
+
+    #[cfg(feature = "model")]
+    pub(crate) fn visit_tables(&self, visit: &mut dyn FnMut(&'static str, usize, usize)) {
+        let sources = self.by_member.values().map(VecDeque::len);
+        visit("sources per member", sources.max().unwrap_or(0), MAX_PER_MEMBER);
+        visit("unidentified messages", self.waiting.len(), MAX_WAITING);
+        let networks = || self.waiting.iter().map(|it| source(it.from.ip()));
+        let waiting = networks().map(|network| networks().filter(|it| *it == network).count());
+        visit(
+            "unidentified messages per source",
+            waiting.max().unwrap_or(0),
+            MAX_WAITING_PER_SOURCE,
+        );
+    }
 }
 
 #[cfg(test)]

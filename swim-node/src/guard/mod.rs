@@ -362,6 +362,20 @@ impl Guard {
         }
         self.new_addresses.request_unreached(env, outbox);
     }
+
+    #[cfg(feature = "model")]
+    pub(crate) fn visit_tables(
+        &self,
+        env: &Env,
+        visit: &mut dyn FnMut(&'static str, usize, usize),
+    ) {
+        self.admission.visit_tables(env, visit);
+        self.namesakes.visit_tables(visit);
+        self.challenges.visit_tables(visit);
+        self.new_addresses.visit_tables(visit);
+        self.sources.visit_tables(visit);
+        self.former_members.visit_tables(visit);
+    }
 }
 
 /// Returns true if a packet from the address of a live member comes from an agent that this node

@@ -268,6 +268,11 @@ impl Namesakes {
     pub(crate) fn forget(&mut self, address: &SocketAddr) {
         self.checks.remove(address);
     }
+
+    #[cfg(feature = "model")]
+    pub(crate) fn visit_tables(&self, visit: &mut dyn FnMut(&'static str, usize, usize)) {
+        visit("name conflict checks", self.checks.len(), MAX_CHECKS);
+    }
 }
 
 /// Asks the agent at an address for its name, and for its record of a member: every release answers

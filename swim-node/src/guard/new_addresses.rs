@@ -198,6 +198,11 @@ impl NewAddresses {
             }
         }
     }
+
+    #[cfg(feature = "model")]
+    pub(crate) fn visit_tables(&self, visit: &mut dyn FnMut(&'static str, usize, usize)) {
+        self.unreached.visit_tables(visit);
+    }
 }
 
 /// Returns the address at which an update would place a member, if this node does not know the

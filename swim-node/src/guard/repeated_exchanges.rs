@@ -142,6 +142,13 @@ impl RejectedDifferences {
         }
         self.known.push_back((difference, now));
     }
+
+    #[cfg(feature = "model")]
+    pub(crate) fn visit_tables(&self, visit: &mut dyn FnMut(&'static str, usize, usize)) {
+        visit("rejected differences", self.known.len(), MAX_DIFFERENCES);
+        let pending = self.pending.as_ref().map_or(0, |(_, members)| members.len());
+        visit("pending members of an exchange", pending, MAX_PENDING);
+    }
 }
 
 /// Returns the difference between a received digest and a view with the hash `own`. A list of

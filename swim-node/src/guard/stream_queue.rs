@@ -313,6 +313,25 @@ impl<S, T> StreamQueue<S, T> {
         self.closed += 1;
         true
     }
+
+    /// Calls `visit` with the name, the entries or bytes, and the limit of each bounded table.
+    ///
+    /// For simulators; not part of the stable API.
+    #[doc(hidden)]
+    #[cfg(feature = "model")]
+    pub fn visit_tables(&self, visit: &mut dyn FnMut(&'static str, usize, usize)) {
+        let hosts = || self.served.iter().map(|stream| stream.host);
+        let fullest = |is_member| {
+            let count = |host: StreamHost| hosts().filter(|it| it.source == host.source).count();
+            hosts().filter(|host| host.is_member == is_member).map(count).max().unwrap_or(0)
+        };
+        visit("inbound streams", self.served.len(), MAX_SERVED);
+        visit("streams of unknown hosts", hosts().filter(|it| !it.is_member).count(), MAX_UNKNOWN);
+        visit("streams per member host", fullest(true), MAX_PER_HOST);
+        visit("streams per unknown host", fullest(false), MAX_PER_UNKNOWN);
+        visit("waiting inbound streams", self.waiting.len(), MAX_WAITING);
+        visit("inbound watches", self.watches.len(), NEIGHBOURS);
+    }
 }
 
 #[cfg(test)]

@@ -49,6 +49,11 @@ impl UnreachedMembers {
     pub(crate) fn start_pause(&mut self, now: Instant) {
         self.paused_until = Some(now + MAX_DELAY);
     }
+
+    #[cfg(feature = "model")]
+    pub(crate) fn visit_tables(&self, visit: &mut dyn FnMut(&'static str, usize, usize)) {
+        visit("unreached members", self.updates.len(), MAX_UPDATES);
+    }
 }
 
 #[cfg(test)]

@@ -123,6 +123,11 @@ impl ExpectedMembers {
         let dead = self.dead.iter().map(|(name, _)| (name.clone(), "dead"));
         missing.chain(dead).collect()
     }
+
+    #[cfg(feature = "model")]
+    pub(crate) fn visit_tables(&self, visit: &mut dyn FnMut(&'static str, usize, usize)) {
+        visit("expected dead members", self.dead.len(), MAX_GONE);
+    }
 }
 
 #[cfg(test)]

@@ -449,6 +449,13 @@ impl Joiner {
         self.rejoin.leave();
         self.calls.leave();
     }
+
+    #[cfg(feature = "model")]
+    pub(crate) fn visit_tables(&self, visit: &mut dyn FnMut(&'static str, usize, usize)) {
+        self.seeds.visit_tables(visit);
+        self.expected.visit_tables(visit);
+        self.referrals.visit_tables(visit);
+    }
 }
 
 /// Returns whether a live member is known at `address`, on any interface.

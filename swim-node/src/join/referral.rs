@@ -165,4 +165,9 @@ impl Referrals {
         self.deadline.take_if(|deadline| *deadline <= now)?;
         self.by_seed.values().find_map(|open| *open)
     }
+
+    #[cfg(feature = "model")]
+    pub(crate) fn visit_tables(&self, visit: &mut dyn FnMut(&'static str, usize, usize)) {
+        visit("followed referrals", self.by_seed.len(), MAX_FOLLOWED);
+    }
 }

@@ -526,6 +526,11 @@ impl SeedJoin {
         self.progress = Progress::Joined;
         self.addresses.clear();
     }
+
+    #[cfg(feature = "model")]
+    pub(crate) fn visit_tables(&self, visit: &mut dyn FnMut(&'static str, usize, usize)) {
+        visit("answered seeds", self.answered.len(), MAX_ANSWERED);
+    }
 }
 
 #[cfg(test)]

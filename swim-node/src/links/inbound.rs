@@ -191,4 +191,12 @@ impl InboundLinks {
             self.next_timeout = self.receivers.values().map(|it| it.deadline).min();
         }
     }
+
+    #[cfg(feature = "model")]
+    pub(crate) fn visit_tables(&self, visit: &mut dyn FnMut(&'static str, usize, usize)) {
+        visit("inbound links", self.receivers.len(), MAX_LINKS);
+        visit("inbound link bytes", self.bytes, MAX_BYTES);
+        let lanes = self.receivers.values().map(|it| it.incomplete.len());
+        visit("incomplete frames per link", lanes.max().unwrap_or(0), MAX_LANES);
+    }
 }

@@ -211,4 +211,10 @@ impl OutboundLinks {
             self.content = Vec::new();
         }
     }
+
+    #[cfg(feature = "model")]
+    pub(crate) fn visit_tables(&self, visit: &mut dyn FnMut(&'static str, usize, usize)) {
+        visit("outbound links", self.senders.len(), MAX_LINKS);
+        super::queue::Queue::visit_tables(self.senders.values().map(|it| &it.queue), visit);
+    }
 }

@@ -117,6 +117,22 @@ impl Queue {
             !lane.unsent.is_empty()
         });
     }
+
+    #[cfg(feature = "model")]
+    pub(crate) fn visit_tables<'a>(
+        queues: impl Iterator<Item = &'a Self>,
+        visit: &mut dyn FnMut(&'static str, usize, usize),
+    ) {
+        let mut fullest = [0; LANE_BYTES.len()];
+        for (id, lane) in queues.flat_map(|queue| &queue.lanes) {
+            let bytes = &mut fullest[usize::from(id.class)];
+            *bytes = lane.unsent_bytes.max(*bytes);
+        }
+        let [short, medium, long] = fullest;
+        visit("short frame bytes per lane", short, LANE_BYTES[0]);
+        visit("medium frame bytes per lane", medium, LANE_BYTES[1]);
+        visit("long frame bytes per lane", long, LANE_BYTES[2]);
+    }
 }
 
 impl Lane {

@@ -128,4 +128,27 @@ impl NodeCore {
     pub fn absent(&self) -> BTreeMap<String, &'static str> {
         self.joiner.expected.reasons()
     }
+
+    /// Calls `visit` with the name, the entries or bytes, and the limit of each bounded table.
+    ///
+    /// Empty tables and those of the extensions are included. A table for each peer is reported
+    /// once, by the fullest. Some tables can exceed their limit, and bytes can be refused below it.
+    /// O(n), without allocation.
+    ///
+    /// For simulators; not part of the stable API.
+    #[doc(hidden)]
+    #[cfg(feature = "model")]
+    pub fn visit_tables(&self, visit: &mut dyn FnMut(&'static str, usize, usize)) {
+        self.env.protocol.visit_tables(visit);
+        self.env.links.inbound.visit_tables(visit);
+        self.env.links.outbound.visit_tables(visit);
+        self.env.queries.visit_tables(visit);
+        self.guard.visit_tables(&self.env, visit);
+        self.joiner.visit_tables(visit);
+        self.outbox.streams.visit_tables(visit);
+        self.view.visit_tables(visit);
+        self.metadata.visit_tables(visit);
+        self.extensions.visit_tables(visit);
+        crate::watcher::Watcher::visit_tables(self.watcher.as_ref(), visit);
+    }
 }

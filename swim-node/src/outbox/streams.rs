@@ -288,6 +288,27 @@ impl OutboundStreams {
         self.send_waiting(now);
         Some(stream)
     }
+
+    #[cfg(feature = "model")]
+    pub(crate) fn visit_tables(&self, visit: &mut dyn FnMut(&'static str, usize, usize)) {
+        for (name, purpose) in [
+            ("outbound streams", Purpose::Probe),
+            ("request streams", Purpose::Request),
+            ("gossip streams", Purpose::Gossip),
+            ("validation streams", Purpose::Validate),
+            ("frame streams", Purpose::Frame),
+            ("check streams", Purpose::Check),
+            ("watch streams", Purpose::Watch),
+            ("port probes", Purpose::PortProbe),
+        ] {
+            let (set, limit) = purpose.slots();
+            visit(name, self.used[set], limit);
+        }
+        let frames = self.open.values().map(|it| self.count_frames_to(it.to));
+        visit("frame streams per member", frames.max().unwrap_or(0), MAX_FRAMES_PER_MEMBER);
+        visit("waiting stream packets", self.waiting.len(), MAX_WAITING);
+        visit("waiting stream bytes", self.waiting_bytes, MAX_WAITING_BYTES);
+    }
 }
 
 #[cfg(test)]

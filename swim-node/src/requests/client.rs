@@ -380,4 +380,16 @@ impl Client {
         }
         self.timers.first().map(|(due, _)| *due)
     }
+
+    #[cfg(feature = "model")]
+    pub(crate) fn visit_tables(&self, visit: &mut dyn FnMut(&'static str, usize, usize)) {
+        // As in the check of a new request, the receiver's share counts twice.
+        let open = self.peers.values().map(|peer| peer.open).max().unwrap_or(0);
+        let bytes = self.peers.values().map(|peer| peer.bytes).max().unwrap_or(0);
+        visit("open requests", self.open.len() + open, MAX_OPEN);
+        visit("open request bytes", self.bytes + bytes, MAX_BYTES);
+        let windows = self.lanes.values().map(|lane| lane.in_window);
+        visit("request window", windows.max().unwrap_or(0), WINDOW);
+        PathDelay::visit_tables(self.peers.values().map(|peer| &peer.delay), visit);
+    }
 }

@@ -192,4 +192,10 @@ impl Extension for Requests {
     fn has_unfinished_work(&self, _: &Context<'_>) -> bool {
         !self.server.has_delivered() || self.awaits_result().next().is_some()
     }
+
+    #[cfg(feature = "model")]
+    fn visit_tables(&self, visit: &mut dyn FnMut(&'static str, usize, usize)) {
+        self.client.visit_tables(visit);
+        self.server.visit_tables(visit);
+    }
 }

@@ -39,4 +39,13 @@ impl PathDelay {
             self.delay = (2 * *took).clamp(self.delay, MAX_DELAY);
         }
     }
+
+    #[cfg(feature = "model")]
+    pub(crate) fn visit_tables<'a>(
+        paths: impl Iterator<Item = &'a Self>,
+        visit: &mut dyn FnMut(&'static str, usize, usize),
+    ) {
+        let repeated = paths.map(|it| it.repeated.len());
+        visit("repeated requests per member", repeated.max().unwrap_or(0), REMEMBERED);
+    }
 }

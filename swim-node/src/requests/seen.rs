@@ -28,6 +28,15 @@ impl SeenIds {
         self.ranges.push_back(start..=end);
         true
     }
+
+    #[cfg(feature = "model")]
+    pub(crate) fn visit_tables<'a>(
+        members: impl Iterator<Item = &'a Self>,
+        visit: &mut dyn FnMut(&'static str, usize, usize),
+    ) {
+        let ranges = members.map(|it| it.ranges.len());
+        visit("request ID ranges per member", ranges.max().unwrap_or(0), MAX_RANGES);
+    }
 }
 
 #[cfg(test)]

@@ -295,4 +295,15 @@ impl Server {
         let next = self.running_ends.first().into_iter().chain(self.result_ends.first());
         next.map(|(end, _)| *end).chain(self.delivery.handle_timeout(cx)).min()
     }
+
+    #[cfg(feature = "model")]
+    pub(crate) fn visit_tables(&self, visit: &mut dyn FnMut(&'static str, usize, usize)) {
+        visit("running requests", self.running.len(), MAX_RUNNING);
+        visit("running request bytes", self.running_bytes, MAX_RUNNING_BYTES);
+        visit("request results", self.results.len(), MAX_RESULTS);
+        visit("request result bytes", self.result_bytes, MAX_RESULT_BYTES);
+        visit("request results with unsent", self.results.len(), 2 * MAX_RESULTS);
+        visit("request result bytes with unsent", self.result_bytes, MAX_UNSENT_BYTES);
+        SeenIds::visit_tables(self.seen.values(), visit);
+    }
 }

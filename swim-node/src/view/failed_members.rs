@@ -69,6 +69,11 @@ impl FailedMembers {
             members.remove_failed(&name);
         }
     }
+
+    #[cfg(feature = "model")]
+    pub(crate) fn visit_tables(&self, visit: &mut dyn FnMut(&'static str, usize, usize)) {
+        visit("failed members", self.by_time.len(), MAX_FAILED);
+    }
 }
 
 /// Removes a member that the protocol has reaped from the lists of all live members.

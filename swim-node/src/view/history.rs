@@ -80,6 +80,13 @@ impl History {
         }
         found
     }
+
+    #[cfg(feature = "model")]
+    pub(crate) fn visit_tables(&self, visit: &mut dyn FnMut(&'static str, usize, usize)) {
+        visit("incidents", self.incidents.len(), MAX_TOTAL);
+        let incidents = self.by_name.values().map(VecDeque::len);
+        visit("incidents per member", incidents.max().unwrap_or(0), MAX_PER_MEMBER);
+    }
 }
 
 /// Returns true if an event reports a member as suspect or dead, in a name conflict, or removed by

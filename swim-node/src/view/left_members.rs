@@ -41,6 +41,11 @@ impl LeftMembers {
         let is_recent = move |time| now.duration_since(time).unwrap_or_default() < RETENTION;
         self.0.iter().filter(move |(_, time)| is_recent(*time)).map(|(name, _)| name.as_str())
     }
+
+    #[cfg(feature = "model")]
+    pub(crate) fn visit_tables(&self, visit: &mut dyn FnMut(&'static str, usize, usize)) {
+        visit("left members", self.0.len(), MAX_LEFT);
+    }
 }
 
 #[cfg(test)]

@@ -348,6 +348,13 @@ impl View {
         }
         changes
     }
+
+    #[cfg(feature = "model")]
+    pub(crate) fn visit_tables(&self, visit: &mut dyn FnMut(&'static str, usize, usize)) {
+        self.failed.visit_tables(visit);
+        self.left.visit_tables(visit);
+        self.history.visit_tables(visit);
+    }
 }
 
 /// Returns a member of the snapshot. The protocol finds its index without a search.

@@ -151,6 +151,13 @@ impl Contacts {
         let age = |at: Option<Time>| at.map(|at| now.since(at));
         (senders, relays, self.relayed_at.map(age), self.silent_relays.map(age))
     }
+
+    #[cfg(feature = "model")]
+    pub(crate) fn visit_tables(&self, visit: &mut dyn FnMut(&'static str, usize, usize)) {
+        visit("recent senders", self.senders.iter().flatten().count(), SENDERS);
+        visit("useful relays", self.useful_relays.iter().flatten().count(), USEFUL_RELAYS);
+        visit("silent relays", self.silent_relays.iter().flatten().count(), MANY_SILENT);
+    }
 }
 
 #[cfg(test)]

@@ -75,6 +75,11 @@ impl<A> Relays<A> {
             self.close(place, deadlines);
         }
     }
+
+    #[cfg(feature = "model")]
+    pub(crate) fn visit_tables(&self, visit: &mut dyn FnMut(&'static str, usize, usize)) {
+        visit("relayed probes", self.open.len(), MAX_OPEN);
+    }
 }
 
 impl<P: Profile, O: Output<P>> Prober<'_, P, O> {

@@ -76,6 +76,11 @@ impl<A: Copy + PartialEq> Join<A> {
         self.asked.remove(place);
         true
     }
+
+    #[cfg(feature = "model")]
+    pub(crate) fn visit_tables(&self, visit: &mut dyn FnMut(&'static str, usize, usize)) {
+        visit("asked seeds", self.asked.len(), MAX_SEEDS);
+    }
 }
 
 impl<P: Profile> Engine<P> {

@@ -73,6 +73,11 @@ impl<A: Copy + PartialEq> NameConflicts<A> {
     fn is_reported(&self, member: MemberIdx, incarnation: Incarnation) -> bool {
         self.reported == Some((member, incarnation))
     }
+
+    #[cfg(feature = "model")]
+    pub(crate) fn visit_tables(&self, visit: &mut dyn FnMut(&'static str, usize, usize)) {
+        visit("address changes", self.moves.len(), MAX_MOVES);
+    }
 }
 
 impl<P: Profile> Engine<P> {

@@ -82,6 +82,11 @@ impl<A: Copy + PartialEq> Reconnect<A> {
         lost.due = round + (1u64 << lost.tries.min(16)).min(MAX_DELAY);
         Some((lost.address, lost.by_stream))
     }
+
+    #[cfg(feature = "model")]
+    pub(crate) fn visit_tables(&self, visit: &mut dyn FnMut(&'static str, usize, usize)) {
+        visit("reconnect addresses", self.lost.len(), MAX_LOST);
+    }
 }
 
 impl<P: Profile, O: Output<P>> Records<'_, P, O> {

@@ -245,4 +245,13 @@ impl<B: Body> Archive<B> {
             assert_eq!(self.bytes, kept.map(|notice| OVERHEAD + notice.body_len()).sum::<usize>());
         }
     }
+
+    #[cfg(feature = "model")]
+    pub(crate) fn visit_tables(&self, visit: &mut dyn FnMut(&'static str, usize, usize)) {
+        visit("event IDs", self.entries.len(), MAX_IDS);
+        visit("event bodies", self.arrivals.len(), MAX_BODIES);
+        visit("event bytes", self.bytes, MAX_BYTES);
+        visit("event bodies in a burst", self.arrivals.len(), MAX_BURST_BODIES);
+        visit("event bytes in a burst", self.bytes, MAX_BURST_BYTES);
+    }
 }

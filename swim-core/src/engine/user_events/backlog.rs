@@ -81,6 +81,16 @@ impl<B: Body> Backlog<B> {
         self.grown_window = if sends_most { (2 * self.sent).min(MAX_BYTES) } else { 0 };
         (self.sent, self.received, self.next_window) = (0, 0, next_window);
     }
+
+    #[cfg(feature = "model")]
+    pub(crate) fn visit_tables(
+        &self,
+        queued: usize,
+        visit: &mut dyn FnMut(&'static str, usize, usize),
+    ) {
+        visit("event backlog", self.count() + queued, MAX_BODIES);
+        visit("event backlog bytes", self.bytes, MAX_BYTES);
+    }
 }
 
 impl<P: Profile> Engine<P> {

@@ -70,6 +70,12 @@ impl CausalOrder {
         let all = (stamp, Stamp::default())..=(stamp, Stamp { ltime: u64::MAX, id: u64::MAX });
         self.waiting.range(all).map(|&(_, held)| held).collect()
     }
+
+    #[cfg(feature = "model")]
+    pub(crate) fn visit_tables(&self, visit: &mut dyn FnMut(&'static str, usize, usize)) {
+        visit("causal frontier", self.frontier.len(), MAX_FRONTIER);
+        visit("held-back events", self.held_back.len(), MAX_HELD_BACK);
+    }
 }
 
 impl<B: Body> UserEvents<B> {

@@ -95,6 +95,11 @@ impl MissingEvents {
     fn next_request(&self) -> Option<Time> {
         self.by_stamp.values().map(|event| event.next_request).min()
     }
+
+    #[cfg(feature = "model")]
+    pub(crate) fn visit_tables(&self, visit: &mut dyn FnMut(&'static str, usize, usize)) {
+        visit("missing events", self.by_stamp.len(), MAX_MISSING);
+    }
 }
 
 impl<B: Body> UserEvents<B> {

@@ -100,6 +100,18 @@ impl<B: Body> JoinBuffer<B> {
             self.bytes -= event.body.wire_len();
         }
     }
+
+    #[cfg(feature = "model")]
+    pub(crate) fn visit_tables(
+        buffer: Option<&Self>,
+        delayed: Option<&Self>,
+        visit: &mut dyn FnMut(&'static str, usize, usize),
+    ) {
+        visit("join buffer", buffer.map_or(0, |it| it.events.len()), MAX_EVENTS);
+        visit("join buffer bytes", buffer.map_or(0, |it| it.bytes), MAX_BUFFERED_BYTES);
+        visit("delayed events", delayed.map_or(0, |it| it.events.len()), MAX_EVENTS);
+        visit("delayed event bytes", delayed.map_or(0, |it| it.bytes), MAX_DELAYED_BYTES);
+    }
 }
 
 impl<P: Profile> Engine<P> {

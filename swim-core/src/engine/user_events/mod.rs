@@ -179,4 +179,17 @@ impl<B: Body> UserEvents<B> {
             && notice.after.len() <= Notice::<B>::MAX_AFTER
             && notice.body_len() <= MAX_EVENT
     }
+
+    #[cfg(feature = "model")]
+    pub(crate) fn visit_tables(&self, visit: &mut dyn FnMut(&'static str, usize, usize)) {
+        self.archive.visit_tables(visit);
+        self.order.visit_tables(visit);
+        self.missing.visit_tables(visit);
+        self.backlog.visit_tables(self.queue.len(), visit);
+        JoinBuffer::visit_tables(self.join_buffer.as_ref(), self.delayed.as_ref(), visit);
+        let mut used =
+            |name, left: u32, limit: u32| visit(name, (limit - left) as usize, limit as usize);
+        used("event answers per period", self.answers, ANSWERS_PER_PERIOD);
+        used("event offers per period", self.offers, OFFERS_PER_PERIOD);
+    }
 }

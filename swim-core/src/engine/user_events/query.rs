@@ -95,6 +95,14 @@ impl Queries {
         };
         Some(members.insert(from))
     }
+
+    #[cfg(feature = "model")]
+    pub(crate) fn visit_tables(&self, visit: &mut dyn FnMut(&'static str, usize, usize)) {
+        visit("open queries", self.open.len(), MAX_OPEN);
+        visit("closed queries", self.closed.len(), MAX_CLOSED);
+        let relayed = RELAYS_PER_PERIOD - self.relays;
+        visit("relayed replies per period", relayed as usize, RELAYS_PER_PERIOD as usize);
+    }
 }
 
 impl<P: Profile> Engine<P> {

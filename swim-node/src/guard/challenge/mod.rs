@@ -203,4 +203,14 @@ impl Challenges {
             assert!(self.count(it.quota) <= it.quota.limit());
         }
     }
+
+    #[cfg(feature = "model")]
+    pub(crate) fn visit_tables(&self, visit: &mut dyn FnMut(&'static str, usize, usize)) {
+        let mut share = |name, quota| visit(name, self.count(quota), quota.limit());
+        share("challenges of joining nodes", Quota::JoiningNodes);
+        share("challenges for unknown peers", Quota::UnknownReports);
+        share("challenges for members", Quota::MemberReports);
+        share("challenges of senders", Quota::Senders);
+        share("challenges of former members", Quota::FormerMembers);
+    }
 }
