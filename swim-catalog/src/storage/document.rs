@@ -81,6 +81,15 @@ impl Document {
         document
     }
 
+    /// Treats the entries with more than this many levels of lists and objects as damaged.
+    pub(super) fn limit_depth(&mut self, levels: usize) {
+        let before = self.services.len();
+        self.services.retain(|_, entry| depth(entry) <= levels);
+        if self.services.len() < before {
+            self.damage = Some("an entry is nested too deeply".to_owned());
+        }
+    }
+
     /// Keeps a damaged file under a second name, and returns the problem.
     pub(super) fn keep_if_damaged(&self, path: &Path) -> io::Result<Option<String>> {
         let Some(why) = &self.damage else { return Ok(None) };
@@ -91,6 +100,14 @@ impl Document {
         linked.map_err(|error| named(&kept, error))?;
         let (path, kept) = (path.display(), kept.display());
         Ok(Some(format!("{path} was damaged, and is kept as {kept}. Entries may be lost: {why}")))
+    }
+}
+
+fn depth(value: &Value) -> usize {
+    match value {
+        Value::Array(list) => 1 + list.iter().map(depth).max().unwrap_or(0),
+        Value::Object(fields) => 1 + fields.values().map(depth).max().unwrap_or(0),
+        _ => 0,
     }
 }
 

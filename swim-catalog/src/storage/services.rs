@@ -27,6 +27,9 @@ use crate::service::Service;
 const REASONS: &str = "maintenance_reasons";
 /// Characters of a parser's error that are kept.
 const MAX_ERROR: usize = 200;
+/// Levels of lists and objects in a service. An entry that cannot run is written back inside of
+/// further levels, and the parser refuses a whole file that has 128.
+const MAX_DEPTH: usize = 64;
 
 /// The part of a member's services that survives a restart.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -172,6 +175,9 @@ impl Files {
     pub(super) fn read(&mut self) -> io::Result<(Stored, Vec<String>)> {
         let (mut main, mut extended) =
             (Document::read(&self.main)?, Document::read(&self.extended)?);
+        main.limit_depth(MAX_DEPTH);
+        // There, a list and an extension enclose the service.
+        extended.limit_depth(MAX_DEPTH + 2);
         let (mut services, mut extensions) = (BTreeMap::new(), Extensions::new());
         for (id, list) in std::mem::take(&mut extended.services) {
             let Ok(list) = Vec::<Extension>::deserialize(list) else {

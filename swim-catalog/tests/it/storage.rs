@@ -68,6 +68,28 @@ async fn refused_registration_changes_nothing() {
     assert_eq!(catalog.all()[0].address.port(), 1);
 }
 
+#[tokio::test]
+async fn deeply_nested_entry_damages_no_other_file() {
+    let nested = |levels| "[".repeat(levels) + &"]".repeat(levels);
+    let files = [
+        ("services.json", format!(r#"{{"services": {{"x": {}}}}}"#, nested(124))),
+        // Entries that are salvaged can have more levels than those of an intact file.
+        ("services.json", format!("\n    \"x\": {}", nested(127))),
+        ("services.extended.json", format!("\n    \"x\": [{{\"service\": {}}}]", nested(125))),
+    ];
+    for (number, (file, contents)) in files.into_iter().enumerate() {
+        let directory = directory(&format!("nested-{number}"));
+        fs::write(directory.join(file), contents).unwrap();
+        let first = start(&directory).await;
+        first.register(Service::new("web", 1)).await.unwrap();
+        first.start_maintenance("web", "upgrade").await.unwrap();
+        let second = start(&directory).await;
+        until(|| shown(&second) == ["web maintenance"]).await;
+        assert_eq!(second.own_service("web").unwrap().maintenance.as_deref(), Some("upgrade"));
+        assert_eq!(second.storage_problems(), [""; 0]);
+    }
+}
+
 fn read(path: PathBuf) -> Value {
     serde_json::from_slice(&fs::read(path).unwrap()).unwrap()
 }
