@@ -14,7 +14,7 @@ use tokio::sync::{oneshot, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout, timeout_at};
 
-use crate::checks::Check;
+use crate::checks::{Capacity, Check};
 use crate::error::CatalogError;
 use crate::follower;
 use crate::index::Index;
@@ -87,11 +87,27 @@ impl Catalog {
     /// [`configure`](Self::configure) with these services, which must be valid.
     #[doc(hidden)]
     pub async fn start_before(node: &Node, data_dir: Option<&Path>, services: &[Service]) -> Self {
+        Self::start_with(node, data_dir, services, Arc::default()).await
+    }
+
+    /// Like [`start`](Self::start), but only TTL checks run, and DNS looks up no host name. For
+    /// fuzzers, whose services name arbitrary hosts.
+    #[doc(hidden)]
+    pub async fn start_offline(node: &Node, data_dir: Option<&Path>) -> Self {
+        Self::start_with(node, data_dir, &[], Capacity::offline().into()).await
+    }
+
+    async fn start_with(
+        node: &Node,
+        data_dir: Option<&Path>,
+        services: &[Service],
+        capacity: Arc<Capacity>,
+    ) -> Self {
         let (sender, index) = watch::channel(Index::new(node.members()));
         let (mut tasks, deadline) = (JoinSet::new(), Instant::now() + Disk::HANG);
         let policy = watch::Sender::new(Policy::default());
         tasks.spawn(follower::run(node.clone(), sender, policy.subscribe()));
-        let registry = Registry::new(node.clone(), Reports::new(data_dir, node.series()));
+        let registry = Registry::new(node.clone(), Reports::new(data_dir, node.series()), capacity);
         let sources = Arc::new(Sources::new(registry, data_dir, services));
 
         let shared = Arc::clone(&sources);
@@ -448,6 +464,10 @@ impl Catalog {
     #[doc(hidden)]
     pub fn limit_checks(&self, descriptors: usize) {
         self.0.sources.registry.capacity.set_descriptors(descriptors);
+    }
+
+    pub(crate) fn is_offline(&self) -> bool {
+        self.0.sources.registry.capacity.is_offline
     }
 
     pub(crate) fn runtime(&self) -> &Handle {

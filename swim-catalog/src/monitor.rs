@@ -135,6 +135,7 @@ impl Monitor {
             let monitor = Arc::downgrade(self);
             let task = match self.check.ttl {
                 Some(ttl) => tokio::spawn(expire(monitor, ttl)),
+                None if capacity.is_offline => tokio::spawn(async {}),
                 None => {
                     let (check, last_run) = (self.check.clone(), lock(&self.health).last_run);
                     tokio::spawn(probe(monitor, Runner::new(check, Arc::clone(capacity), last_run)))

@@ -169,8 +169,8 @@ impl Outdated {
 }
 
 impl Registry {
-    pub(crate) fn new(node: Node, reports: Reports) -> Self {
-        let (capacity, running, host_maintenance, outdated) = Default::default();
+    pub(crate) fn new(node: Node, reports: Reports, capacity: Arc<Capacity>) -> Self {
+        let (running, host_maintenance, outdated) = Default::default();
         let publisher = Publisher::new(node).into();
         Self { capacity, reports, running, host_maintenance, outdated, publisher }
     }

@@ -22,6 +22,8 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 /// The descriptors and threads of all checks of a catalog.
 #[derive(Debug)]
 pub(crate) struct Capacity {
+    /// See [`Catalog::start_offline`](crate::Catalog::start_offline).
+    pub(crate) is_offline: bool,
     pub(super) slots: Slots,
     pub(super) lookups: Lookups,
     pub(super) authorities: Authorities,
@@ -40,6 +42,7 @@ impl Default for Capacity {
     /// Leaves three quarters of the descriptors to the program that embeds the catalog.
     fn default() -> Self {
         Self {
+            is_offline: false,
             slots: Slots::new(open_files_limit() / 4),
             lookups: Lookups::default(),
             authorities: Authorities::default(),
@@ -52,6 +55,10 @@ impl Default for Capacity {
 }
 
 impl Capacity {
+    pub(crate) fn offline() -> Self {
+        Self { is_offline: true, ..Self::default() }
+    }
+
     /// Sets the number of descriptors that running checks may hold.
     pub(crate) fn set_descriptors(&self, descriptors: usize) {
         self.slots.resize(descriptors);

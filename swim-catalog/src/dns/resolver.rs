@@ -97,6 +97,7 @@ impl Resolver<'_> {
             return Rc::clone(addresses);
         }
         let addresses = match subject {
+            None if self.catalog.is_offline() => Vec::new(),
             None => self.look_up(host),
             Some(Subject::Member(it)) => Vec::from_iter(self.catalog.index().address_of(&it)),
             Some(Subject::Address(ip)) => vec![ip],
