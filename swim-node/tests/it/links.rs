@@ -4,16 +4,12 @@ use std::net::SocketAddr;
 
 use swim_node::{BytesMut, Config, Event, LinkAction, LinkId, NodeCore};
 
-use crate::support::{Cluster, SECOND, addr, config};
+use crate::support::{Cluster, SECOND, addr, config, stream_source};
 
 fn with_links(number: usize) -> Config {
     let mut config = config(number);
     (config.requests, config.links) = (true, true);
     config
-}
-
-fn source(number: usize) -> SocketAddr {
-    (addr(number).ip(), 50_000).into()
 }
 
 /// Lets `n1` send a large request to `n0`. Returns the packets of its link.
@@ -66,7 +62,7 @@ fn repeated_link_runs_no_request_twice() {
     let mut cluster = Cluster::new((0..2).map(with_links));
     let packets = request(&mut cluster);
     for _ in 0..2 {
-        let id = open(&mut cluster, source(1), &packets[0]).unwrap();
+        let id = open(&mut cluster, stream_source(1), &packets[0]).unwrap();
         assert!(packets[1..].iter().all(|packet| pass(&mut cluster, id, packet)));
     }
     assert_eq!(count_requests(&mut cluster), 1);
@@ -76,7 +72,7 @@ fn repeated_link_runs_no_request_twice() {
 fn unknown_peer_gets_no_link() {
     let mut cluster = Cluster::new((0..2).map(with_links));
     let packets = request(&mut cluster);
-    assert_eq!(open(&mut cluster, source(9), &packets[0]), None);
+    assert_eq!(open(&mut cluster, stream_source(9), &packets[0]), None);
 }
 
 #[test]
@@ -89,21 +85,21 @@ fn restarted_process_rejects_links_to_its_predecessor() {
     cluster.nodes[0] = NodeCore::new(restarted, cluster.now).unwrap();
     cluster.run(SECOND);
     assert_eq!(cluster.nodes[0].members().live_count(), 2);
-    assert_eq!(open(&mut cluster, source(1), &packets[0]), None);
+    assert_eq!(open(&mut cluster, stream_source(1), &packets[0]), None);
 }
 
 #[test]
 fn leave_closes_links_in_both_directions() {
     let mut cluster = Cluster::new((0..2).map(with_links));
     let packets = request(&mut cluster);
-    let inbound = open(&mut cluster, source(1), &packets[0]).unwrap();
+    let inbound = open(&mut cluster, stream_source(1), &packets[0]).unwrap();
     let (node, packet) = (&mut cluster.nodes[0], &mut BytesMut::new());
     node.request(cluster.now, "n1", ("get", &[7; 4_000]), 10 * SECOND).unwrap();
     let Some(LinkAction::Open(outbound, _)) = node.poll_link(packet) else { panic!("no link") };
     cluster.nodes[1].leave_at_once(cluster.now);
     cluster.run(SECOND);
-    let actions: Vec<_> = std::iter::from_fn(|| cluster.nodes[0].poll_link(packet)).collect();
-    assert_eq!(actions, [outbound, inbound].map(LinkAction::Close));
+    cluster.closed_links.retain(|(number, _)| *number == 0);
+    assert_eq!(cluster.closed_links, [(0, outbound), (0, inbound)]);
     assert!(!pass(&mut cluster, inbound, &packets[1]));
 }
 
@@ -126,9 +122,9 @@ fn replay_or_removed_key_closes_the_link() {
         }));
         let packets = request(&mut cluster);
         assert!(packets.iter().all(|it| !it.windows(8).any(|bytes| bytes == [7; 8])));
-        let id = open(&mut cluster, source(1), &packets[0]).unwrap();
+        let id = open(&mut cluster, stream_source(1), &packets[0]).unwrap();
         assert!(pass(&mut cluster, id, &packets[1]));
-        assert_eq!(open(&mut cluster, source(1), &packets[0]), None);
+        assert_eq!(open(&mut cluster, stream_source(1), &packets[0]), None);
         if is_replay {
             assert!(!pass(&mut cluster, id, &packets[1]));
         } else {

@@ -6,6 +6,7 @@ mod extensions;
 mod guard;
 mod joiner;
 mod links;
+mod network;
 mod referrals;
 mod requests;
 mod snapshots;

@@ -1,7 +1,5 @@
 //! A busy seed refers joining nodes to members that have just received its list.
 
-use std::time::Instant;
-
 use swim_node::swim_core::{GossipMessage, MemberState, MemberUpdate};
 use swim_node::{BytesMut, Config, Event, Lookup, NodeCore};
 
@@ -14,8 +12,8 @@ const JOINING: usize = RECEIVER + 1;
 const SILENT: usize = 130;
 
 fn busy_seed() -> Cluster {
-    let now = Instant::now();
-    let mut seed = NodeCore::new(config(0), now).unwrap();
+    let mut cluster = Cluster::unconnected([config(0)]);
+    let (seed, now) = (&mut cluster.nodes[0], cluster.now);
     for number in 100..100 + SILENT {
         let updates = vec![MemberUpdate {
             id: format!("silent{number}").as_str().into(),
@@ -26,7 +24,6 @@ fn busy_seed() -> Cluster {
         }];
         seed.handle_request(now, addr(number), &mut packet(&[GossipMessage::Gossip { updates }]));
     }
-    let mut cluster = Cluster { now, nodes: vec![seed], events: Vec::new(), sent: Vec::new() };
     (1..=RECEIVER).for_each(|number| start(&mut cluster, config(number)));
     cluster.run(SECOND / 10);
     cluster
