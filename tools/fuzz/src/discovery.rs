@@ -1,35 +1,61 @@
 //! The input of service discovery: DNS messages, and the instances that members publish.
 
-use std::time::Duration;
-
+use hickory_proto::op::Message;
+use hickory_proto::rr::RData;
 use swim_catalog::dns::{Carrier, Domain, Responder};
 use swim_catalog::{Catalog, KEY_PREFIX, Service};
-use swim_cluster::Node;
-use swim_transport::Network;
 
-/// Publishes the bytes as an instance, reads them as a service, and sends them as a question. An
-/// answer must have the ID of its question, and fit into a datagram.
+use crate::offline::{block_on, settle, start};
+
+const MAX_INSTANCES: usize = 64;
+
+/// Publishes the first lines as instances, as long as they begin with `{`. Each space at the end of
+/// a line adds a copy. Then sends the rest as a question.
+///
+/// # Panics
+/// An answer is malformed, belongs to another question, is too long for its datagram, or has the
+/// port of no healthy instance.
 pub fn discovery(bytes: &[u8]) {
-    let mut runtime = tokio::runtime::Builder::new_current_thread();
-    runtime.enable_time().start_paused(true).build().expect("a runtime").block_on(run(bytes));
+    block_on(async {
+        let (node, catalog) = start(None).await;
+        catalog.register(Service::new("web", 80)).await.expect("a valid service");
+        let (mut question, mut ids) = (bytes, 0..MAX_INSTANCES);
+        for line in bytes.split_inclusive(|byte| *byte == b'\n').take_while(|it| it[0] == b'{') {
+            question = &question[line.len()..];
+            let copies = (line.len() - line.trim_ascii_end().len()).max(1);
+            for id in ids.by_ref().take(copies) {
+                let _ = node.kv().set(format!("{KEY_PREFIX}{id}"), line).await;
+            }
+            if let Ok(service) = serde_json::from_slice::<Service>(line) {
+                let _ = service.validate();
+            }
+        }
+        settle().await;
+        assert!(catalog.summary().synced && !catalog.instances("web").is_empty());
+        assert_eq!(catalog.summary().instances, catalog.infos(None).len());
+        let mut responder = Responder::new(catalog.clone(), Domain::default());
+        for carrier in [Carrier::Datagram, Carrier::Stream] {
+            if let Some(answer) = responder.answer(question, carrier) {
+                check_answer(&catalog, question, &answer, carrier);
+                assert_eq!(responder.answer(&answer, carrier), None, "two servers never stop");
+            }
+        }
+    });
 }
 
-async fn run(bytes: &[u8]) {
-    let transport = Network::new().bind(([10, 0, 0, 1], 7946).into()).expect("a free address");
-    let node = Node::builder().name("a").transport(transport).spawn().await.expect("a node");
-    let catalog = Catalog::start(&node, None).await;
-    catalog.register(Service::new("web", 80)).await.expect("a valid service");
-    let _ = node.kv().set(format!("{KEY_PREFIX}x"), bytes).await;
-    if let Ok(service) = serde_json::from_slice::<Service>(bytes) {
-        let _ = service.validate();
-    }
-    tokio::time::sleep(Duration::from_millis(1)).await;
-    assert!(catalog.summary().synced && !catalog.instances("web").is_empty());
-    let mut responder = Responder::new(catalog, Domain::default());
-    for carrier in [Carrier::Datagram, Carrier::Stream] {
-        if let Some(answer) = responder.answer(bytes, carrier) {
-            assert!(answer[..2] == bytes[..2] && answer.len() <= 512, "{answer:?}");
-            assert_eq!(responder.answer(&answer, carrier), None, "two servers would never stop");
+fn check_answer(catalog: &Catalog, question: &[u8], bytes: &[u8], carrier: Carrier) {
+    assert_eq!(bytes[..2], question[..2], "another ID");
+    let answer = Message::from_vec(bytes).expect("a well-formed answer");
+    let Ok(question) = Message::from_vec(question) else {
+        return assert!(bytes.len() <= question.len(), "amplification");
+    };
+    assert!(carrier == Carrier::Stream || bytes.len() <= question.max_payload().into());
+    assert!(question.queries.len() != 1 || answer.queries == question.queries);
+    let healthy = catalog.infos(None).into_iter().filter(|it| it.status.is_healthy());
+    let ports: Vec<_> = healthy.map(|it| it.location.port().unwrap_or(0)).collect();
+    for record in &answer.answers {
+        if let RData::SRV(target) = &record.data {
+            assert!(ports.contains(&target.port), "{record}");
         }
     }
 }

@@ -1,35 +1,42 @@
 //! The targets of the fuzzers: functions of arbitrary bytes that panic when a property does not
 //! hold.
 //!
-//! `fuzzers/` has the programs that cargo-fuzz builds with a nightly compiler. `tests/` replays the
-//! inputs that they kept, with any compiler.
+//! `fuzzers/` has the programs that call them from libFuzzer. `tests/` replays the inputs that
+//! they kept.
 #![forbid(unsafe_code)]
 
 mod agent;
+mod catalog;
 mod choices;
 mod clock;
 mod cluster;
 #[cfg(feature = "command")]
 mod config_file;
 pub mod corpus;
-#[cfg(feature = "command")]
 mod discovery;
 mod engine;
+mod faults;
 mod frame;
 mod invariants;
 mod keyring_file;
 mod kv;
+// It is part of the tests of `swim-node`, which must run from their package too.
+#[path = "../../../swim-node/tests/it/network.rs"]
+mod network;
 mod node;
+mod offline;
 mod packet;
+mod requests;
 mod sealed;
+mod security;
 mod source;
 mod state_file;
 
 pub use agent::agent;
+pub use catalog::catalog;
 pub use cluster::cluster;
 #[cfg(feature = "command")]
 pub use config_file::config_file;
-#[cfg(feature = "command")]
 pub use discovery::discovery;
 pub use engine::engine;
 pub use frame::frame;
@@ -37,6 +44,7 @@ pub use keyring_file::keyring_file;
 pub use kv::kv;
 pub use node::node;
 pub use packet::packet;
+pub use requests::requests;
 pub use sealed::sealed;
 pub use state_file::state_file;
 
@@ -55,8 +63,9 @@ pub const TARGETS: &[(&str, Target)] = &[
     ("engine", engine),
     ("cluster", cluster),
     ("node", node),
+    ("requests", requests),
     ("kv", kv),
     ("agent", agent),
-    #[cfg(feature = "command")]
     ("discovery", discovery),
+    ("catalog", catalog),
 ];

@@ -27,6 +27,15 @@ impl<'a> Source<'a> {
         (of > 0).then(|| of - 1 - self.below(among))
     }
 
+    pub(crate) fn choose<T: Copy>(&mut self, among: &[T]) -> T {
+        among[self.below(among.len())]
+    }
+
+    /// Returns the bytes that are left, without taking them.
+    pub(crate) fn rest(&self) -> &'a [u8] {
+        self.0
+    }
+
     pub(crate) fn flag(&mut self) -> bool {
         self.byte() & 1 != 0
     }

@@ -6,31 +6,41 @@ use std::sync::Arc;
 use swim_node::{Config, TransportInfo};
 use swim_wire::seal::{Algorithm, Key, Keyring, Mode, Seal, Zeroizing};
 
-use super::{NODES, address};
+use crate::network::addr;
 use crate::source::Source;
 
+/// Number of nodes that have a certificate.
+const NODES: usize = 3;
+
 /// Protection of all nodes of a cluster.
-#[derive(Clone, Copy)]
-pub(super) enum Security {
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Security {
     Plaintext,
     SharedKey,
     Certificates,
 }
 
 impl Security {
-    pub(super) fn choose(source: &mut Source<'_>) -> Self {
+    pub(crate) fn choose(source: &mut Source<'_>) -> Self {
         [Self::Plaintext, Self::Plaintext, Self::SharedKey, Self::Certificates][source.below(4)]
     }
 
-    pub(super) fn apply(self, config: &mut Config, source: &mut Source<'_>) {
+    /// A cluster that is turning encryption on has members in different modes.
+    pub(crate) fn apply(self, config: &mut Config, source: &mut Source<'_>) {
+        self.apply_with(config, || source.choose(&Mode::ALL));
+    }
+
+    pub(crate) fn require(self, config: &mut Config) {
+        self.apply_with(config, || Mode::Require);
+    }
+
+    fn apply_with(self, config: &mut Config, mode: impl FnOnce() -> Mode) {
         match self {
             Self::Plaintext => {}
             Self::SharedKey => {
                 let secret = Zeroizing::new(std::array::from_fn(|at| at as u8));
                 let key = Key::new(Algorithm::default(), secret).expect("different bytes");
-                // A cluster that is turning encryption on has members in different modes.
-                let mode = Mode::ALL[source.below(Mode::ALL.len())];
-                let seal = Seal::new(&config.cluster, Keyring::new(key), mode).expect("a name");
+                let seal = Seal::new(&config.cluster, Keyring::new(key), mode()).expect("a name");
                 config.seal = Some(Arc::new(seal));
             }
             Self::Certificates => {
@@ -52,7 +62,7 @@ fn checksum(text: &[u8]) -> u8 {
 
 impl TransportInfo for Certificate {
     fn authenticated_names(&self, peer: SocketAddr) -> Option<Arc<[String]>> {
-        let node = (0..NODES).find(|&node| address(node) == peer);
+        let node = (0..NODES).find(|&node| addr(node).ip() == peer.ip());
         Some(node.map(|node| format!("n{node}")).into_iter().collect())
     }
 
