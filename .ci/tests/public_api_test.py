@@ -6,7 +6,7 @@ import tempfile
 import unittest
 from pathlib import Path
 
-from lib import rustdoc, semver_checks, signatures
+from lib import hidden, rustdoc, semver_checks, signatures
 from lib.cargo import Json, write_manifest
 
 RELEASED = """
@@ -30,6 +30,18 @@ pub struct Builder<T = u32>(T);
 # All items have moved to the lower crate, and `Handle` has another name there.
 UPPER = "pub use lower::{*, Node as Handle};"
 LOWER = RELEASED.replace("Handle", "Node")
+WITH_HIDDEN = """
+#[doc(hidden)] pub mod internal { pub struct Shown; pub fn free_function() {} }
+mod private { pub struct free_export; #[doc(hidden)] pub struct free_type; }
+pub use {internal::Shown, private::free_type};
+#[doc(hidden)] pub use private::free_export;
+impl Shown {
+    pub fn kept_plain() {}
+    #[doc(hidden)] pub fn kept_named() {}
+    #[doc(hidden)] pub fn free_method() {}
+}
+#[doc(hidden)] impl Shown { pub fn free_block() {} }
+"""
 
 
 def api(upper: str, lower: str = "") -> Json:
@@ -102,6 +114,15 @@ class PublicApi(unittest.TestCase):
         items = ("Builder", "Handle: impl From", *methods, "Settings::size", "wait")
         changes = signatures.changes(api(RELEASED), api(UPPER, lower))
         self.assertEqual(changes, [f"upper::{item}" for item in items])
+
+    def test_hidden_items_may_change_unless_named(self) -> None:
+        released = hidden.without_items(api(WITH_HIDDEN), ["upper::Shown::kept_named"])
+        today = api(edited(WITH_HIDDEN, ("free_", "other_"), ("internal", "shared")))
+        passed, report = semver_checks.compare(released, today)
+        self.assertTrue(passed, report)
+        self.assertEqual(signatures.changes(released, today), [])
+        changes = signatures.changes(released, api(edited(WITH_HIDDEN, ("kept_", "other_"))))
+        self.assertEqual(changes, ["upper::Shown::kept_named", "upper::Shown::kept_plain"])
 
 
 if __name__ == "__main__":
