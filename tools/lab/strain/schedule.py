@@ -42,8 +42,7 @@ def draw(seed: int, seconds: int, has_faults: bool = True) -> Plan:
     commands = _commands(rng, plan, faults)
     if not has_faults:
         return dataclasses.replace(plan, commands=commands)
-    # The streams of 0.3.0 do not pass a tunnel.
-    has_tunnel = rng.random() < 0.25 and all(it.kind != "upgrade" for it in faults)
+    has_tunnel = rng.random() < 0.25
     return dataclasses.replace(plan, faults=faults, commands=commands, has_tunnel=has_tunnel)
 
 
