@@ -2,7 +2,7 @@
 
 use super::load::Load;
 use crate::history::{Event, History, Record, Violation};
-use crate::plan::{END, Kind, Member, Millis, SECOND, STRAIN};
+use crate::plan::{ACTIVE, END, Kind, Member, Millis, SECOND};
 
 /// Time to notice and spread a death, beyond the tolerated pause.
 const DETECTION: Millis = 10 * SECOND;
@@ -34,7 +34,7 @@ pub(super) fn check(history: &History, load: &Load<'_>, found: &mut Vec<Violatio
         for (index, answer) in answers.iter().enumerate() {
             // An answer is most overdue just before the next one.
             let at = answers.get(index + 1).map_or(END, |next| next.at - 1);
-            if at >= STRAIN.start && history.faults_on(&[observer], &(at..at)).next().is_none() {
+            if at >= ACTIVE.start && history.faults_on(&[observer], &(at..at)).next().is_none() {
                 check_answer(history, load, answer, at, found);
             }
         }

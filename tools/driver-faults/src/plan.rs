@@ -16,8 +16,8 @@ pub(crate) type Member = usize;
 
 pub(crate) const SECOND: Millis = 1_000;
 /// The time of work and faults. The cluster forms before it, and recovers after it.
-pub(crate) const STRAIN: Range<Millis> = 5 * SECOND..85 * SECOND;
-pub(crate) const END: Millis = STRAIN.end + 45 * SECOND;
+pub(crate) const ACTIVE: Range<Millis> = 5 * SECOND..85 * SECOND;
+pub(crate) const END: Millis = ACTIVE.end + 45 * SECOND;
 /// Number of keys that a member writes. With the largest values, they exceed its limit.
 const KEYS: u8 = 20;
 /// Number of the largest values that fit into the keys of a member.
@@ -139,7 +139,7 @@ impl Plan {
         for _ in 0..plan.members {
             let report = Action::Report { is_healthy: rng.random_bool(0.5) };
             plan.actions.push((
-                rng.random_range(STRAIN),
+                rng.random_range(ACTIVE),
                 rng.random_range(0..plan.members),
                 report,
             ));
@@ -160,9 +160,9 @@ impl Plan {
             rng.random_range(0..self.members),
         );
         if rng.random_bool(0.5) {
-            return (rng.random_range(STRAIN), anybody);
+            return (rng.random_range(ACTIVE), anybody);
         }
-        let middle = fault.time.start.midpoint(fault.time.end.min(STRAIN.end));
+        let middle = fault.time.start.midpoint(fault.time.end.min(ACTIVE.end));
         let member = if fault.kind.is_outage() { anybody } else { fault.member };
         (rng.random_range(fault.time.start..=middle), member)
     }
@@ -196,9 +196,9 @@ impl Plan {
             };
             let shortest = if kind.is_outage() { 1_000 } else { 30_000 };
             let length = magnitude(rng, shortest..=60_000) as Millis;
-            let start = match former.filter(|fault| fault.time.end + length < STRAIN.end) {
+            let start = match former.filter(|fault| fault.time.end + length < ACTIVE.end) {
                 Some(fault) => fault.time.end + magnitude(rng, 1..=200) as Millis,
-                None => rng.random_range(STRAIN.start..STRAIN.end - length),
+                None => rng.random_range(ACTIVE.start..ACTIVE.end - length),
             };
             let is_for_good = kind.is_stop() && rng.random_bool(0.4);
             let time = start..if is_for_good { END + 1 } else { start + length };
@@ -250,7 +250,7 @@ impl Plan {
             let writer = if kind.is_outage() { client } else { member };
             self.actions.push((time.start, writer, Action::Write(changes.collect())));
 
-            let end = time.end.min(time.start + 5 * SECOND).min(STRAIN.end);
+            let end = time.end.min(time.start + 5 * SECOND).min(ACTIVE.end);
             for at in (time.start..end).step_by(500) {
                 let [len, answer_len] = [(); 2].map(|()| magnitude(rng, 125..=8_000));
                 for to in (0..self.members).filter(|to| *to != client) {

@@ -37,5 +37,5 @@ pub(crate) fn print(history: &History, violation: &Violation) {
     }
     lines.sort_by_key(|(at, _)| *at);
     lines.iter().for_each(|(at, text)| println!("  {}  {text}", seconds(*at)));
-    println!("  repeat: SWIM_SEEDS={} cargo test -p swim-strain promises", plan.seed);
+    println!("  repeat: SWIM_SEEDS={} cargo test -p swim-driver-faults promises", plan.seed);
 }

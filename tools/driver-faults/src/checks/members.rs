@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::history::{Event, History, RECOVERY, Record, Violation};
-use crate::plan::{END, Member, Millis, SECOND, STRAIN};
+use crate::plan::{ACTIVE, END, Member, Millis, SECOND};
 
 /// A member may look silent for so much longer than its outage lasts: a probe and its round trip.
 const PROBE: Millis = SECOND;
@@ -45,7 +45,7 @@ pub(super) fn check(history: &History, found: &mut Vec<Violation>) {
         });
         if live != Some(&running) {
             let text = format!("n{observer} lists {live:?} as live at the end, not {running:?}");
-            let (time, members) = (STRAIN.end..END, vec![observer]);
+            let (time, members) = (ACTIVE.end..END, vec![observer]);
             found.push(Violation { kind: "no agreement", time, members, text });
         }
     }

@@ -1,8 +1,8 @@
 //! Model checker for SWIM clusters: real engines with every order of messages, losses and timeouts.
 //!
 //! ```sh
-//! cargo run --release -p swim-model --example search                    # all scenarios
-//! cargo run --release -p swim-model --example search -- three --seconds 3600
+//! cargo run --release -p swim-model                    # all scenarios
+//! cargo run --release -p swim-model -- three --seconds 3600
 //! ```
 //!
 //! A [`Scenario`] is a small cluster of [`SwimNode`](swim_sim::nodes::swim::SwimNode)s with the
@@ -20,9 +20,6 @@
 //! Then the cluster continues without losses and with equal clocks. In the end, every live member
 //! must be alive in all views, every crashed one dead, and all views equal. [`properties`] has this
 //! run, and what must hold in every state.
-//!
-//! The checker is an example, because it depends on the simulator, which is not published:
-//! `cargo package` accepts such a dependency only for tests and examples.
 //!
 //! In the output, `broken` must be 0, and `exhausted` shows whether the search was complete.
 //! `never reached` marks a search that proves little.
