@@ -3,7 +3,7 @@
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 
-use swim_core::{Connection, MemberIdx, Time};
+use swim_core::{Connection, MemberIdx, MemberState, Time};
 use swim_sim::node::Io;
 use swim_sim::nodes::swim::SwimPacket;
 
@@ -150,9 +150,28 @@ impl Cluster {
                 self.insert(refusal);
             }
         }
+        self.check_views();
+    }
+
+    fn check_views(&mut self) {
         let mut observations = self.observations;
-        observations.check_views(self);
+        for machine in self.machines() {
+            for subject in self.machines() {
+                let Some((state, incarnation)) = machine.record_of(subject.me) else { continue };
+                let own = subject.node.engine().incarnation();
+                observations.invented |= incarnation > own;
+                observations.accused |= !state.is_live() && self.is_up(subject.me);
+                observations.refuted |= own.trailing_zeros() < u32::BITS;
+            }
+        }
+        observations.detected |=
+            self.crashed().is_some_and(|crashed| self.is_dead_for_all(crashed));
         self.observations = observations;
+    }
+
+    fn is_dead_for_all(&self, member: MemberIdx) -> bool {
+        self.up()
+            .all(|machine| !machine.node.engine().state(member).is_some_and(MemberState::is_live))
     }
 
     fn node(&mut self, node: u32) -> (&mut Machine, &mut Observations) {

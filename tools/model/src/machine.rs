@@ -68,7 +68,7 @@ impl Machine {
         self.node.reseed(seed);
         let mut io = Io::new();
         self.node.handle_timeout(self.now, &mut io);
-        mistake.change_results(self, &mut io);
+        mistake.change_results(&mut self.node, self.now, &mut io);
         self.check_verdicts(&io, observations);
         self.check_deaths(mistake, observations);
         io
@@ -86,9 +86,9 @@ impl Machine {
         match &flight.content {
             Content::Packet(via, packet) => {
                 let mut received = packet.clone();
-                mistake.change_packet(self, &mut received);
+                mistake.change_packet(&self.node, self.me, &mut received);
                 self.node.handle_packet(self.now, flight.from, *via, &mut received, &mut io);
-                observations.check_packet(self, packet);
+                self.check_packet(packet, observations);
                 let is_alive = |member| self.node.state(member) == Some(MemberState::Alive);
                 self.silences.record_acks(packet, is_alive);
             }
@@ -109,6 +109,16 @@ impl Machine {
     /// Returns the hash of all state that affects the node's next steps.
     pub(crate) fn fingerprint(&self) -> u64 {
         self.fingerprint
+    }
+
+    /// Checks the node's view after it has received a packet.
+    fn check_packet(&self, packet: &SwimPacket, observations: &mut Observations) {
+        for rumor in &packet.rumors {
+            let record = self.record_of(rumor.member);
+            let is_behind = record.is_some_and(|(_, incarnation)| incarnation < rumor.incarnation);
+            let is_other = rumor.member != self.me;
+            observations.unrefuted |= is_other && rumor.state == MemberState::Alive && is_behind;
+        }
     }
 
     fn check_verdicts(&mut self, io: &Io<SwimPacket>, observations: &mut Observations) {

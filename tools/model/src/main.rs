@@ -18,8 +18,8 @@
 //!
 //! The checker has no choice left when all clocks are at the horizon and no packet is in flight.
 //! Then the cluster continues without losses and with equal clocks. In the end, every live member
-//! must be alive in all views, every crashed one dead, and all views equal. [`properties`] has this
-//! run, and what must hold in every state.
+//! must be alive in all views, every crashed one dead, and all views equal. [`convergence`] has
+//! this run, and [`properties`] has what must hold in every state.
 //!
 //! In the output, `broken` must be 0, and `exhausted` shows whether the search was complete.
 //! `never reached` marks a search that proves little.
@@ -29,6 +29,7 @@
 #![forbid(unsafe_code)]
 
 mod cluster;
+mod convergence;
 mod hosts;
 mod machine;
 mod mistake;

@@ -1,11 +1,10 @@
 //! Nodes with a mistake. The engine is correct, but its input is changed. If the checker found
 //! nothing in these nodes, it would find nothing in a wrong engine either.
 
-use swim_core::{Accusers, Incarnation, MemberIdx, MemberState, Removal, Rumor};
+use swim_core::{Accusers, Incarnation, MemberIdx, MemberState, Removal, Rumor, Time};
+use swim_sim::invariants::Observed;
 use swim_sim::node::{Io, Node, Via};
-use swim_sim::nodes::swim::{Item, Mark, SwimPacket};
-
-use crate::machine::Machine;
+use swim_sim::nodes::swim::{Item, Mark, SwimNode, SwimPacket};
 
 /// Mistake of all nodes in a cluster.
 #[cfg_attr(not(test), allow(dead_code, reason = "only tests make mistakes"))]
@@ -30,10 +29,10 @@ pub(crate) enum Mistake {
 
 impl Mistake {
     /// Changes a packet before the engine receives it.
-    pub(crate) fn change_packet(self, machine: &Machine, packet: &mut SwimPacket) {
+    pub(crate) fn change_packet(self, node: &SwimNode, me: MemberIdx, packet: &mut SwimPacket) {
         for rumor in &mut packet.rumors {
-            let Some((state, held)) = machine.record_of(rumor.member) else { continue };
-            let own = rumor.member == machine.me;
+            let Some((state, held)) = record_of(node, rumor.member) else { continue };
+            let own = rumor.member == me;
             match self {
                 Self::NoRefutation if own => {
                     (rumor.state, rumor.incarnation) = (MemberState::Alive, held);
@@ -45,7 +44,7 @@ impl Mistake {
             }
         }
         if self == Self::AnswersRevive {
-            revive(machine, packet);
+            revive(node, packet);
         }
     }
 
@@ -60,17 +59,20 @@ impl Mistake {
     }
 
     /// Changes the results of a timeout.
-    pub(crate) fn change_results(self, machine: &mut Machine, io: &mut Io<SwimPacket>) {
+    pub(crate) fn change_results(self, node: &mut SwimNode, now: Time, io: &mut Io<SwimPacket>) {
         if self != Self::NoSuspicion {
             return;
         }
         for (to, seq) in pings(io) {
             let mut packet = SwimPacket::default();
             packet.items.push(Item::Ack { seq, member: Some(to) });
-            let now = machine.now;
-            machine.node.handle_packet(now, to, Via::Datagram, &mut packet, io);
+            node.handle_packet(now, to, Via::Datagram, &mut packet, io);
         }
     }
+}
+
+fn record_of(node: &SwimNode, member: MemberIdx) -> Option<(MemberState, Incarnation)> {
+    node.state(member).zip(node.incarnation_of(member))
 }
 
 fn pings(io: &Io<SwimPacket>) -> Vec<(MemberIdx, u64)> {
@@ -84,10 +86,10 @@ fn pings(io: &Io<SwimPacket>) -> Vec<(MemberIdx, u64)> {
 }
 
 /// Adds an Alive update for each dead member that answers.
-fn revive(machine: &Machine, packet: &mut SwimPacket) {
+fn revive(node: &SwimNode, packet: &mut SwimPacket) {
     for at in 0..packet.items.len() {
         let Item::Ack { member: Some(member), .. } = packet.items[at] else { continue };
-        let Some((state, held)) = machine.record_of(member) else { continue };
+        let Some((state, held)) = record_of(node, member) else { continue };
         if state.is_live() {
             continue;
         }

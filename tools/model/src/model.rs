@@ -8,8 +8,9 @@ use stateright::{Checker, HasDiscoveries, Model, Property};
 use swim_core::Time;
 
 use crate::cluster::{Action, Cluster, describe_step};
+use crate::convergence::run_without_faults;
 use crate::machine::probe_seeds;
-use crate::properties::{ConvergenceResult, run_without_faults};
+use crate::properties::ConvergenceResult;
 use crate::scenario::Scenario;
 
 /// Maximum time for a cluster to converge.
