@@ -6,8 +6,8 @@
 //! Heads    the versions in the buckets that differ, and then those of the other side that differ
 //! ```
 //!
-//! A node sends three checks after a change. An idle one adds a check to a probe every ten seconds,
-//! which costs two bytes a second at any size. A node without any data sends none.
+//! A node sends three checks after a change. An idle one adds a check to a probe about every ten
+//! seconds, which costs two bytes a second at any size. A node without any data sends none.
 //!
 //! With zones, checks stay in the own zone, and one delegate of each zone also checks the delegates
 //! of others. Each node sends one idle check a minute to any zone, because the delegates or the
@@ -34,6 +34,9 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(750);
 /// that is still on its way, and cost the heads of its bucket.
 const MEMBERS_PER_INTERVAL: usize = 16_384;
 const IDLE_INTERVAL: Duration = Duration::from_secs(10);
+/// Range over which that interval varies. Probes go to the members in turns, so a fixed interval
+/// can meet the same member each time, and never reach one that has no data.
+const IDLE_JITTER: Duration = Duration::from_secs(4);
 /// One of this many idle checks may go to another zone.
 const FAR_CHECK_EVERY: u64 = 6;
 /// Time for the answer to a join to arrive, before the new member is greeted.
@@ -152,7 +155,8 @@ impl Repair {
             checked.extend(far_partners(cx, tree));
         }
         if is_due(&mut self.next_idle_check) && !store.is_empty() {
-            self.next_idle_check = Some(now + IDLE_INTERVAL);
+            let jitter = Duration::from_millis(cx.random() % IDLE_JITTER.as_millis() as u64);
+            self.next_idle_check = Some(now + IDLE_INTERVAL - IDLE_JITTER / 2 + jitter);
             // No datagram has taken the last check, or datagrams do not arrive.
             let needs_frame = std::mem::replace(&mut self.is_fill_due, true);
             checked.extend(partner(cx, tree).filter(|it| needs_frame || cx.has_lossy_path(it)));
