@@ -410,7 +410,7 @@ impl<T: Transport, C: Codec> NodeBuilder<T, C> {
     /// Sets how long a member may be silent without being reported dead, at most a day. Default:
     /// five probe intervals, which is 5 s in a LAN. Zero leaves only the suspicion timeout.
     ///
-    /// The guarantee holds at any size of the cluster, if all members have the same value. A failed
+    /// All members need the same value, and overlapping faults can end the pause early. A failed
     /// host is reported that much later. A [crash](Self::crash_evidence) is still reported at once.
     pub fn tolerate_pause(mut self, pause: Duration) -> Self {
         self.settings.core.tolerate_pause = Some(pause);

@@ -77,8 +77,8 @@ impl Builder {
     }
 
     /// Sets how long a member may be silent without being reported dead, at most a day. The time
-    /// counts from the first unanswered ping. The guarantee holds at any size of the cluster, if
-    /// all members have the same value.
+    /// counts from the first unanswered ping. All members need the same value, and overlapping
+    /// faults can end the pause early.
     ///
     /// A failed host is reported that much later. A crash is reported at once, if the driver calls
     /// [`handle_connection`](GossipProtocol::handle_connection).
