@@ -12,6 +12,7 @@ use clap::{Parser, ValueEnum};
 use crate::contender::{NAMES, Profile};
 use crate::report::{Report, Table};
 use crate::scenarios::{self, Request, Settings, UsageError};
+use crate::search;
 
 /// Deterministic simulator of SWIM clusters: whole nodes, virtual time, no sockets.
 ///
@@ -81,12 +82,20 @@ enum Failure {
 
 /// Runs the command and returns its exit code: 0 success, 1 failure, 2 invalid arguments.
 pub fn run(args: impl IntoIterator<Item = OsString>) -> ExitCode {
-    let args = match Args::try_parse_from(args) {
-        Ok(args) => args,
+    let args: Vec<OsString> = args.into_iter().collect();
+    let has_passed = if args.get(1).is_some_and(|first| first == "search") {
+        search::command::Args::try_parse_from(&args[1..])
+            .map(|it| Ok(it.execute(&mut io::stdout())?))
+    } else {
+        Args::try_parse_from(args).map(|it| it.execute().map(|()| true))
+    };
+    let has_passed = match has_passed {
+        Ok(has_passed) => has_passed,
         Err(error) => return clap_exit(&error),
     };
-    match args.execute() {
-        Ok(()) => ExitCode::SUCCESS,
+    match has_passed {
+        Ok(true) => ExitCode::SUCCESS,
+        Ok(false) => ExitCode::FAILURE,
         Err(failure) => {
             eprintln!("error: {failure}");
             ExitCode::from(if matches!(failure, Failure::Usage(_)) { 2 } else { 1 })
@@ -167,6 +176,7 @@ fn after_help() -> String {
         // Writing to a string cannot fail.
         let _ = writeln!(help, "  {:<16} {}", scenario.name, scenario.about);
     }
+    help += "\n`swim-sim search --help` describes the search for broken promises.\n";
     help + "\nExit codes: 0 success, 1 failure, 2 invalid arguments."
 }
 

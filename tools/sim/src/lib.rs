@@ -5,7 +5,8 @@
 //! crate foca. An [experiment](contender::Experiment) changes a world and measures the effects; its result is
 //! a function of the seed. A [scenario](scenarios) runs experiments for many seeds and
 //! [contenders](contender), and makes a [report] from the results. The [command line](cli) runs
-//! scenarios: start with `swim-sim list`.
+//! scenarios: start with `swim-sim list`. The [search] judges random schedules of faults in the
+//! same world.
 #![forbid(unsafe_code)]
 
 pub mod cli;
@@ -17,7 +18,7 @@ pub mod nodes {
     //! Implementations of SWIM that the simulator runs.
 
     pub mod foca;
-    mod identity;
+    pub(crate) mod identity;
     pub mod swim;
     pub mod whole;
 }
@@ -26,6 +27,7 @@ mod queue;
 pub mod report;
 pub mod rng;
 pub mod scenarios;
+pub mod search;
 pub mod size;
 pub mod statistics;
 pub mod world;

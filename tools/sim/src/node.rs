@@ -11,7 +11,7 @@ pub enum Via {
     Datagram,
     /// New stream, opened for this packet.
     Stream,
-    /// Answer on the stream that brought the request.
+    /// Data on a stream that is open, such as the answer to its request.
     Answer,
 }
 
@@ -48,6 +48,8 @@ pub struct Io<P> {
     pub changes: Vec<Change>,
     /// User events that the node delivered, in this order.
     pub delivered_events: Vec<Stamp>,
+    /// Events of a whole node for its user and its data directory.
+    pub events: Vec<swim_node::Event>,
     spare: Vec<P>,
 }
 
@@ -67,6 +69,7 @@ impl<P: Default> Io<P> {
             sent: Vec::new(),
             changes: Vec::new(),
             delivered_events: Vec::new(),
+            events: Vec::new(),
             spare: Vec::new(),
         }
     }

@@ -1,6 +1,7 @@
 //! Network between nodes: delay, loss, duplication, reordering, partitions.
 
 mod loss;
+mod rules;
 mod streams;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,6 +10,7 @@ use std::time::Duration;
 use swim_core::{MemberIdx, Time};
 
 pub use loss::Bursts;
+pub use rules::{Effect, Protocols, Rule, Rules};
 pub use streams::{Blocked, Streams};
 pub(crate) use streams::{DIAL_LIMIT, answer_overhead, overhead};
 
@@ -63,6 +65,8 @@ pub struct Network {
     pub streams: Streams,
     /// Pairs of nodes between which datagrams are blocked, while streams pass.
     pub blocked: Blocked,
+    /// Faults between groups of hosts.
+    pub rules: Rules,
     phases: Vec<Phase>,
     ingress: BTreeMap<u32, f64>,
     egress: BTreeMap<u32, f64>,
@@ -98,6 +102,7 @@ impl Network {
             reorder_delay: Duration::from_millis(20),
             streams: Streams::Tcp,
             blocked: Blocked::Nowhere,
+            rules: Rules::default(),
             phases: Vec::new(),
             ingress: BTreeMap::new(),
             egress: BTreeMap::new(),
@@ -140,11 +145,18 @@ impl Network {
     }
 
     /// Returns the probability that a packet between these nodes is lost now.
-    fn loss_between(&mut self, now: Time, from: MemberIdx, to: MemberIdx, rng: &mut SimRng) -> f64 {
+    fn loss_between(
+        &mut self,
+        now: Time,
+        from: MemberIdx,
+        to: MemberIdx,
+        via: Via,
+        rng: &mut SimRng,
+    ) -> f64 {
         if self.parted(from, to) {
             return 1.0;
         }
-        let mut arrives = 1.0 - self.loss;
+        let mut arrives = (1.0 - self.loss) * self.rules.passing(from, to, via);
         arrives *= 1.0 - self.egress.get(&from.0).copied().unwrap_or(0.0);
         arrives *= 1.0 - self.ingress.get(&to.0).copied().unwrap_or(0.0);
         if let Some(bursts) = self.bursts {
@@ -166,18 +178,21 @@ impl Network {
         bytes: u32,
         rng: &mut SimRng,
     ) -> Fate {
-        let loss = self.loss_between(now, from, to, rng);
-        match via {
+        let loss = self.loss_between(now, from, to, via, rng);
+        let fate = match via {
             Via::Datagram if self.blocked.is_between(from.0, to.0) => LOST,
             Via::Datagram => self.carry_datagram(loss, rng),
             Via::Answer => self.carry_stream(loss, Some(Duration::ZERO), bytes, rng),
             Via::Stream => {
-                let back = self.loss_between(now, to, from, rng);
+                let back = self.loss_between(now, to, from, via, rng);
                 let dialled = self.streams.dial(Losses { forth: loss, back }, rng);
                 let handshake = self.latency.sample(rng) + self.latency.sample(rng);
                 self.carry_stream(loss, dialled.map(|late| late + handshake), bytes, rng)
             }
-        }
+        };
+        let Some(first) = fate.first else { return LOST };
+        let Some(more) = self.rules.delay(now, from, to, via, bytes) else { return LOST };
+        Fate { first: Some(first + more), again: fate.again.map(|again| again + more) }
     }
 
     fn carry_datagram(&mut self, loss: f64, rng: &mut SimRng) -> Fate {

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::node::Via;
 use crate::rng::SimRng;
 
 /// Effect of loss on streams.
@@ -14,6 +15,8 @@ pub enum Streams {
     /// SYNs repeated after 1, 3 and 7 s within a dial limit of 5 s; segments after 200 ms,
     /// doubling.
     Tcp,
+    /// Like `Tcp`, and the repetitions outlast a cut, so that data can arrive after its end.
+    Resuming,
 }
 
 /// Pairs of nodes between which datagrams are blocked while streams pass, as behind a firewall that
@@ -51,6 +54,8 @@ const BARE_SEGMENTS: u32 = 8;
 pub(crate) const DIAL_LIMIT: Duration = Duration::from_secs(5);
 const FIRST_SYN_AGAIN: Duration = Duration::from_secs(1);
 const FIRST_SEGMENT_AGAIN: Duration = Duration::from_millis(200);
+/// Time after which Linux gives up a connection whose data is not acknowledged.
+const DATA_LIMIT: Duration = Duration::from_secs(900);
 const MOST_ROUNDS: u32 = 8;
 
 /// Loss in the two directions between the ends of a stream.
@@ -61,6 +66,18 @@ pub(crate) struct Losses {
 }
 
 impl Streams {
+    /// Returns the time until a lost packet is sent again, if it is. `waited` has passed since the
+    /// first attempt.
+    pub(crate) fn next_attempt(self, via: Via, waited: Duration) -> Option<Duration> {
+        let (first, limit) = match (self, via) {
+            (Self::Resuming, Via::Stream) => (FIRST_SYN_AGAIN, DIAL_LIMIT),
+            (Self::Resuming, Via::Answer) => (FIRST_SEGMENT_AGAIN, DATA_LIMIT),
+            _ => return None,
+        };
+        let delay = waited + first;
+        (waited + delay < limit).then_some(delay)
+    }
+
     /// Returns the time that the handshake needs beyond its round trip, or `None` if it fails.
     pub(crate) fn dial(self, losses: Losses, rng: &mut SimRng) -> Option<Duration> {
         if losses.forth >= 1.0 || losses.back >= 1.0 {
@@ -69,7 +86,7 @@ impl Streams {
         match self {
             // One shot: `carry` draws the loss once for the whole stream.
             Self::Lossless | Self::OneShot => Some(Duration::ZERO),
-            Self::Tcp => {
+            Self::Tcp | Self::Resuming => {
                 let (mut passed, mut wait) = (Duration::ZERO, FIRST_SYN_AGAIN);
                 while rng.chance(losses.forth) || rng.chance(losses.back) {
                     passed += wait;
@@ -89,7 +106,7 @@ impl Streams {
         match self {
             Self::Lossless => (loss < 1.0).then_some(Duration::ZERO),
             Self::OneShot => (!rng.chance(loss)).then_some(Duration::ZERO),
-            Self::Tcp => {
+            Self::Tcp | Self::Resuming => {
                 let mut left = bytes.div_ceil(SEGMENT).max(1);
                 let (mut passed, mut wait) = (Duration::ZERO, FIRST_SEGMENT_AGAIN);
                 for _ in 0..MOST_ROUNDS {

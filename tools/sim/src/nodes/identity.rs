@@ -9,17 +9,23 @@ const FIRST_HOST: Ipv4Addr = Ipv4Addr::new(10, 0, 0, 1);
 const PORT: u16 = 7946;
 const NAME_PREFIX: &str = "node-";
 
-pub(super) fn name(member: MemberIdx) -> String {
+pub(crate) fn name(member: MemberIdx) -> String {
     format!("{NAME_PREFIX}{:06}", member.0)
 }
 
-pub(super) fn member_named(name: &str) -> MemberIdx {
-    let number = name.strip_prefix(NAME_PREFIX).and_then(|number| number.parse().ok());
+/// Returns the host of a member. The name of a successor at its address has a suffix.
+pub(crate) fn member_named(name: &str) -> MemberIdx {
+    let number = name.strip_prefix(NAME_PREFIX).and_then(|rest| rest.get(..6)?.parse().ok());
     MemberIdx(number.expect("only simulated members send packets"))
 }
 
-pub(super) fn address(member: MemberIdx) -> SocketAddr {
+pub(crate) fn address(member: MemberIdx) -> SocketAddr {
     (Ipv4Addr::from_bits(FIRST_HOST.to_bits() + member.0), PORT).into()
+}
+
+/// Returns false for the source of a stream, at which nothing listens.
+pub(super) fn is_listening(address: SocketAddr) -> bool {
+    address.port() == PORT && !address.ip().is_loopback()
 }
 
 pub(super) fn member_at(address: SocketAddr) -> MemberIdx {

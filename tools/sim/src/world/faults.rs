@@ -23,18 +23,27 @@ impl<N: Node, W: Observer<N>> World<N, W> {
 
     /// Starts a node that knows no other. The index of a new node must be the next free one.
     pub fn start(&mut self, node: MemberIdx) {
+        self.add_hosts_up_to(node);
+        let process = (self.make)(node, self.truth.of(node).boot + 1, self.rng.fork());
+        self.start_as(node, process);
+    }
+
+    fn add_hosts_up_to(&mut self, node: MemberIdx) {
         while self.slots.len() <= node.0 as usize {
             self.slots.push(Slot::new());
             self.traffic.push(super::Traffic::default());
             self.truth.add(self.now);
         }
+    }
+
+    /// Like [`start`](Self::start), with a node that the caller has made.
+    pub fn start_as(&mut self, node: MemberIdx, process: N) {
+        self.add_hosts_up_to(node);
         let truth = self.truth.of_mut(node);
         truth.boot += 1;
         truth.left = false;
-        let boot = truth.boot;
-        let seed = self.rng.fork();
         let slot = &mut self.slots[node.0 as usize];
-        slot.node = Some((self.make)(node, boot, seed));
+        slot.node = Some(process);
         slot.wake = NEVER;
         slot.refuses_streams = false;
         slot.busy_until = Time::ZERO;
@@ -65,7 +74,7 @@ impl<N: Node, W: Observer<N>> World<N, W> {
     /// new ones.
     pub fn kill(&mut self, node: MemberIdx) {
         self.call(node, |it, _, io| it.close_streams(io));
-        self.crash(node);
+        self.end_process(node);
         self.reject_streams(node);
     }
 
@@ -77,8 +86,14 @@ impl<N: Node, W: Observer<N>> World<N, W> {
 
     /// Crashes a node with its host, which falls silent. Its waiting packets are lost.
     pub fn crash(&mut self, node: MemberIdx) {
+        self.slots[node.0 as usize].failed = Some(self.now);
+        self.end_process(node);
+    }
+
+    fn end_process(&mut self, node: MemberIdx) {
         let slot = &mut self.slots[node.0 as usize];
         slot.node = None;
+        slot.ended = Some(self.now);
         slot.outbox.clear();
         let waiting = std::mem::take(&mut slot.inbox);
         waiting.into_iter().for_each(|flight| self.drop_flight(flight));
@@ -149,11 +164,7 @@ impl<N: Node, W: Observer<N>> World<N, W> {
     /// Makes a node's clock fast or slow by this many parts per million since the start of the
     /// simulation. Must be called before the node is started.
     pub fn set_drift(&mut self, node: MemberIdx, ppm: i64) {
-        while self.slots.len() <= node.0 as usize {
-            self.slots.push(Slot::new());
-            self.traffic.push(super::Traffic::default());
-            self.truth.add(self.now);
-        }
+        self.add_hosts_up_to(node);
         self.slots[node.0 as usize].clock = Clock { ppm };
     }
 

@@ -11,7 +11,7 @@ use std::time::Duration;
 use swim_core::{MemberIdx, Time};
 
 pub use observer::{Arrival, Moment, Observer};
-pub use slot::Cpu;
+pub use slot::{Backlog, Cpu};
 pub use traffic::Traffic;
 pub use truth::{Condition, Truth, TruthOf};
 
@@ -19,7 +19,7 @@ use crate::network::{DIAL_LIMIT, Network};
 use crate::node::{ConnectError, Io, Node, Sent, Via};
 use crate::queue::EventQueue;
 use crate::rng::SimRng;
-use slot::{NEVER, Slot};
+use slot::{NEVER, SOCKET_BUFFER, Slot};
 
 /// Scheduled event.
 #[derive(Debug, Clone, Copy)]
@@ -30,12 +30,16 @@ enum Event {
     Arrive(u32),
     /// End of the attempt to connect, for a packet that never arrives.
     ConnectTimeout(u32),
+    /// Refusal of a connection by a firewall.
+    Refuse(u32),
+    /// Next attempt to send a lost packet of a stream.
+    Retransmit(u32),
     /// End of the work on a packet at a node with a slow processor.
     Ready(MemberIdx),
 }
 
 /// Packet in flight or waiting.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct Flight<P> {
     from: MemberIdx,
     to: MemberIdx,
@@ -57,6 +61,8 @@ pub struct World<N: Node, W> {
     pub network: Network,
     /// Observer of all calls.
     pub observer: W,
+    /// Treatment of the packets that a node cannot handle at once.
+    pub backlog: Backlog,
     truth: Truth,
     traffic: Vec<Traffic>,
     flights: Vec<Option<Flight<N::Packet>>>,
@@ -83,6 +89,7 @@ impl<N: Node, W: Observer<N>> World<N, W> {
             slots: Vec::new(),
             network,
             observer,
+            backlog: Backlog::Unbounded,
             truth: Truth::default(),
             traffic: Vec::new(),
             flights: Vec::new(),
@@ -140,11 +147,19 @@ impl<N: Node, W: Observer<N>> World<N, W> {
 
     /// Runs until `end`, including the events that are due then.
     pub fn run_until(&mut self, end: Time) {
-        while let Some((at, event)) = self.events.next(end) {
+        self.run_unless(end, |_| false);
+    }
+
+    /// Like [`run_until`](Self::run_until), but stops as soon as the observer `interrupts`.
+    pub fn run_unless(&mut self, end: Time, interrupts: impl Fn(&W) -> bool) {
+        while !interrupts(&self.observer) {
+            let Some((at, event)) = self.events.next(end) else {
+                self.now = end;
+                return;
+            };
             self.now = at;
             self.step(event);
         }
-        self.now = end;
     }
 
     /// Runs for a while.
@@ -178,6 +193,8 @@ impl<N: Node, W: Observer<N>> World<N, W> {
             Event::Wake(node) => self.wake(node),
             Event::Arrive(flight) => self.arrive(flight),
             Event::ConnectTimeout(flight) => self.fail_connection(flight, ConnectError::TimedOut),
+            Event::Refuse(flight) => self.fail_connection(flight, ConnectError::Refused),
+            Event::Retransmit(flight) => self.retransmit(flight),
             Event::Ready(node) => self.finish_packet(node),
         }
     }
@@ -228,6 +245,10 @@ impl<N: Node, W: Observer<N>> World<N, W> {
         if via == Via::Stream && self.slots[to.0 as usize].refuses_streams {
             return self.fail_connection(flight, ConnectError::Refused);
         }
+        let is_full = self.slots[to.0 as usize].inbox.len() >= SOCKET_BUFFER;
+        if is_full && via == Via::Datagram && self.backlog == Backlog::Socket {
+            return self.drop_flight(flight);
+        }
         match self.truth.of(to).condition {
             Condition::Down if via == Via::Stream => {
                 let at = (held.sent + DIAL_LIMIT).max(self.now);
@@ -261,6 +282,9 @@ impl<N: Node, W: Observer<N>> World<N, W> {
         let before = self.traffic[index];
         if let Some(flight) = self.slots[index].inbox.pop_front() {
             self.deliver(flight);
+        }
+        if self.backlog == Backlog::Socket {
+            self.wake(at);
         }
         let answered = (self.traffic[index] - before).payload();
         let slot = &mut self.slots[index];
@@ -312,7 +336,7 @@ impl<N: Node, W: Observer<N>> World<N, W> {
     }
 
     /// Calls a node, shows the results to the observer, then sends the packets.
-    fn call(&mut self, at: MemberIdx, call: impl FnOnce(&mut N, Time, &mut Io<N::Packet>)) {
+    pub fn call(&mut self, at: MemberIdx, call: impl FnOnce(&mut N, Time, &mut Io<N::Packet>)) {
         let slot = &mut self.slots[at.0 as usize];
         let Some(node) = &mut slot.node else { return };
         call(node, slot.clock.local_time(self.now), &mut self.io);
@@ -320,6 +344,7 @@ impl<N: Node, W: Observer<N>> World<N, W> {
         self.observer.node_called(moment, at, node, &self.io);
         self.io.changes.clear();
         self.io.delivered_events.clear();
+        self.io.events.clear();
         let is_held = matches!(self.truth.of(at).condition, Condition::Held | Condition::Blocked);
         let mut sent = std::mem::take(&mut self.io.sent);
         for packet in sent.drain(..) {
@@ -337,19 +362,41 @@ impl<N: Node, W: Observer<N>> World<N, W> {
     fn send(&mut self, from: MemberIdx, sent: Sent<N::Packet>) {
         let Sent { to, via, bytes, after, packet } = sent;
         self.traffic[from.0 as usize].count(via, bytes);
-        let fate = self.network.carry(self.now, (from, to), via, bytes, &mut self.rng);
         let sent = self.now + after;
-        if let Some(delay) = fate.again {
-            let again = Flight { from, to, via, bytes, sent, packet: packet.clone() };
-            self.schedule(again, sent + delay, Event::Arrive);
+        self.transmit(Flight { from, to, via, bytes, sent, packet }, sent);
+    }
+
+    /// Makes one attempt to send a packet, which leaves its host at `start`.
+    fn transmit(&mut self, flight: Flight<N::Packet>, start: Time) {
+        let Flight { from, to, via, bytes, sent, .. } = flight;
+        if via == Via::Stream && self.network.rules.is_refusing(from, to) {
+            let round_trip = 2 * self.network.latency.sample(&mut self.rng);
+            return self.schedule(flight, start + round_trip, Event::Refuse);
         }
-        let flight = Flight { from, to, via, bytes, sent, packet };
-        match fate.first {
-            Some(delay) => self.schedule(flight, sent + delay, Event::Arrive),
-            None if via == Via::Stream => {
-                self.schedule(flight, sent + DIAL_LIMIT, Event::ConnectTimeout);
-            }
-            None => self.io.give_back(flight.packet),
+        let fate = self.network.carry(self.now, (from, to), via, bytes, &mut self.rng);
+        if let Some(delay) = fate.again {
+            self.schedule(flight.clone(), start + delay, Event::Arrive);
+        }
+        if let Some(delay) = fate.first {
+            self.schedule(flight, start + delay, Event::Arrive);
+        } else if let Some(delay) = self.network.streams.next_attempt(via, start.since(sent)) {
+            self.schedule(flight, start + delay, Event::Retransmit);
+        } else if via == Via::Stream {
+            self.schedule(flight, sent + DIAL_LIMIT, Event::ConnectTimeout);
+        } else {
+            self.io.give_back(flight.packet);
+        }
+    }
+
+    /// Sends a lost packet again. The kernel goes on with that after the end of the process, but
+    /// opens no connection for it.
+    fn retransmit(&mut self, flight: u32) {
+        let Some(lost) = self.flights[flight as usize].take() else { return };
+        self.free_flights.push(flight);
+        let sender = &self.slots[lost.from.0 as usize];
+        let given_up = if lost.via == Via::Stream { sender.ended } else { sender.failed };
+        if given_up.is_none_or(|at| at < lost.sent) {
+            self.transmit(lost, self.now);
         }
     }
 

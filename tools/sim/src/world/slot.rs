@@ -56,6 +56,18 @@ impl Cpu {
     }
 }
 
+/// Treatment of the packets that wait for a slow or paused node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Backlog {
+    /// No packet is lost, and timers wait until all are handled.
+    Unbounded,
+    /// As in an agent, a full socket drops datagrams, and timers fire between the packets.
+    Socket,
+}
+
+/// Number of small datagrams in a socket with the default buffer of Linux.
+pub(super) const SOCKET_BUFFER: usize = 256;
+
 pub(super) const NEVER: Time = Time(u64::MAX);
 
 pub(super) struct Slot<N, P> {
@@ -71,6 +83,10 @@ pub(super) struct Slot<N, P> {
     pub(super) busy_until: Time,
     /// Whether the node's host refuses connections.
     pub(super) refuses_streams: bool,
+    /// When a process on this host last ended.
+    pub(super) ended: Option<Time>,
+    /// When the host itself last failed.
+    pub(super) failed: Option<Time>,
 }
 
 impl<N, P> Slot<N, P> {
@@ -84,6 +100,8 @@ impl<N, P> Slot<N, P> {
             cpu: None,
             busy_until: Time::ZERO,
             refuses_streams: false,
+            ended: None,
+            failed: None,
         }
     }
 }

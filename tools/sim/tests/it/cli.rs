@@ -97,3 +97,20 @@ fn invalid_arguments_are_rejected_by_name() {
     assert_rejected(&["crash", "--depth", "3"], &["--depth"]);
     assert_rejected(&["crash", "crash"], &["crash"]);
 }
+
+#[test]
+fn search_reports_its_schedules_and_tables() {
+    let report = stdout(&["search", "--seeds", "3", "--nodes", "2-4"]);
+    assert!(report.contains("broadcast queue") && report.contains("schedules"), "{report}");
+    assert_rejected(&["search", "--nodes", "9-3"], &["--nodes", "9-3"]);
+    assert_rejected(&["search", "--replay", "members=3; 5s nap 1"], &["--replay", "nap"]);
+}
+
+#[test]
+fn violation_prints_a_line_that_replays_it() {
+    let first = swim_sim(&["search", "--replay", "members=2; 5s drop=all 0"]);
+    assert_eq!(first.status.code(), Some(1));
+    let text = String::from_utf8_lossy(&first.stdout);
+    assert!(text.contains("VIOLATION: 0 lists 1 dead"), "{text}");
+    assert_eq!(swim_sim(&["search", "--replay", text.split('\'').nth(1).unwrap()]), first);
+}

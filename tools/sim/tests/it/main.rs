@@ -9,6 +9,7 @@ mod invariants;
 mod leadership;
 mod quic;
 mod reached;
+mod search;
 mod sizes;
 mod storm;
 mod verdicts;

@@ -3,7 +3,7 @@
 use swim_core::{Cause, Change, MemberIdx, Stamp};
 use swim_node::Event;
 
-use super::WirePacket;
+use super::packet::WirePacket;
 use crate::node::Io;
 use crate::nodes::identity::member_named;
 
@@ -20,9 +20,9 @@ pub(super) fn payload(id: u64, bytes: u32) -> Vec<u8> {
     payload
 }
 
-/// Reports a change of a member's state, or the user event of another member.
+/// Reports an event. Changes of state and user events also get the form that all nodes have.
 pub(super) fn report(event: Event, me: MemberIdx, io: &mut Io<WirePacket>) {
-    match event {
+    match &event {
         Event::Member(event) if event.old_state != event.state => io.changes.push(Change {
             member: member_named(&event.name),
             old: event.old_state,
@@ -37,4 +37,5 @@ pub(super) fn report(event: Event, me: MemberIdx, io: &mut Io<WirePacket>) {
         }
         _ => {}
     }
+    io.events.push(event);
 }

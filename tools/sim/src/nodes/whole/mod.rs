@@ -4,28 +4,36 @@
 
 mod events;
 mod handshakes;
+mod links;
+mod packet;
 mod preload;
 mod streams;
 
 use std::cell::Cell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::io::ErrorKind;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use swim_core::{Member, MemberIdx, MemberState, Options, Stamp, Time};
-use swim_node::{BytesMut, Config, FailureKind, Lookup, NodeCore, StreamFailure, StreamQueue};
+use swim_node::{
+    Answer, BytesMut, Config, Event, FailureKind, IncomingRequest, Lookup, NodeCore, StreamFailure,
+    StreamQueue,
+};
 
-use super::identity::{address, epoch, member_at, name};
+use super::identity::{address, epoch, is_listening, member_at, name};
 use crate::node::{ConnectError, Io, Node, Sent, Via};
 use handshakes::Connections;
-use streams::{OpenStreams, StreamTag};
+use links::Links;
+pub use packet::WirePacket;
+use packet::{Carrier, StreamTag, write};
+use streams::OpenStreams;
 
 /// Source port of streams. As with TCP, it is not the port that the member listens on.
 const EPHEMERAL_PORT: u16 = 50_000;
 /// Unix time at the start of a simulation.
-const FIRST_TIME: Duration = Duration::from_secs(1_790_000_000);
+pub(crate) const FIRST_TIME: Duration = Duration::from_secs(1_790_000_000);
 
 thread_local! {
     /// The host's clock of the node whose snapshot is read. It goes on while that node stands
@@ -33,21 +41,13 @@ thread_local! {
     static HOST_CLOCK: Cell<Instant> = Cell::new(Instant::now());
 }
 
-/// Encoded packet. An answer without bytes closes its stream.
-#[derive(Debug, Clone, Default)]
-pub struct WirePacket {
-    /// Bytes on the wire.
-    pub bytes: BytesMut,
-    stream: Option<StreamTag>,
-}
-
 /// One whole member.
 #[derive(Debug)]
 pub struct WholeNode {
     core: NodeCore,
     me: MemberIdx,
-    /// The options and the seed of `core`.
-    settings: (Options, u64),
+    /// The options and the seed of `core`, if it was made without its system time.
+    settings: Option<(Options, u64)>,
     /// The start of the node on the clock of `core`. No decision depends on its value.
     origin: Instant,
     /// The same moment on the simulated clock. The first call sets it.
@@ -55,7 +55,14 @@ pub struct WholeNode {
     outbound: OpenStreams,
     inbound: StreamQueue<(), ()>,
     /// The latest stream of each member that has watched this node.
-    watchers: BTreeMap<MemberIdx, Option<StreamTag>>,
+    watchers: BTreeMap<MemberIdx, StreamTag>,
+    links: Links,
+    /// The source of all inbound streams, if they pass a proxy on this host.
+    pub sidecar: Option<IpAddr>,
+    /// Time after which the node answers a request with its payload.
+    pub handler_time: Duration,
+    /// The requests that are not answered yet, with the ends of their handlers.
+    handlers: VecDeque<(Instant, IncomingRequest)>,
     sent_events: u32,
     /// Set if the first packet to each member waits for a handshake.
     connections: Option<Arc<Connections>>,
@@ -77,19 +84,34 @@ impl WholeNode {
         let origin = Instant::now();
         let connections = is_quic.then(|| Arc::new(Connections::new(me, origin)));
         let config = config(me, (options.clone(), seed), connections.as_ref());
+        let node = Self::with_origin(config, boot, origin);
+        Self { settings: Some((options, seed)), connections, ..node }
+    }
+
+    /// Creates a node that joins through the seeds of `config`, which must be addresses.
+    pub fn with_config(config: Config, boot: u32) -> Self {
+        Self::with_origin(config, boot, Instant::now())
+    }
+
+    fn with_origin(config: Config, boot: u32, origin: Instant) -> Self {
+        let me = member_at(config.address);
         let core = NodeCore::new(config, origin).expect("valid options");
         let (outbound, inbound) = (OpenStreams::new(boot), core.stream_queue());
         Self {
             core,
             me,
-            settings: (options, seed),
+            settings: None,
             origin,
             started: None,
             outbound,
             inbound,
             watchers: BTreeMap::new(),
+            links: Links::new(me, boot),
+            sidecar: None,
+            handler_time: Duration::ZERO,
+            handlers: VecDeque::new(),
             sent_events: 0,
-            connections,
+            connections: None,
         }
     }
 
@@ -98,9 +120,36 @@ impl WholeNode {
         &self.core
     }
 
+    /// Gives the member a command of its user.
+    pub fn command<R>(
+        &mut self,
+        now: Time,
+        io: &mut Io<WirePacket>,
+        command: impl FnOnce(&mut NodeCore, Instant) -> R,
+    ) -> R {
+        let now = self.instant(now);
+        let result = command(&mut self.core, now);
+        self.pass_on_outputs(now, io);
+        result
+    }
+
+    /// Calls `visit` with the name, the size and the limit of each bounded table.
+    pub fn visit_tables(&self, visit: &mut dyn FnMut(&'static str, usize, usize)) {
+        self.core.visit_tables(visit);
+        self.inbound.visit_tables(visit);
+    }
+
+    /// Closes the watches of this node in order, as a proxy does when it restarts.
+    pub fn close_watches(&mut self, io: &mut Io<WirePacket>) {
+        for (watcher, stream) in std::mem::take(&mut self.watchers) {
+            write(io, watcher, Carrier::Stream(stream), BytesMut::new());
+        }
+    }
+
     /// Creates the member again with the right system time, which only the first call shows.
     fn start_at(&mut self, now: Time) {
-        let mut config = config(self.me, self.settings.clone(), self.connections.as_ref());
+        let Some(settings) = self.settings.take() else { return };
+        let mut config = config(self.me, settings, self.connections.as_ref());
         config.started += now.since(Time::ZERO);
         self.core = NodeCore::new(config, self.origin).expect("valid options");
         self.inbound = self.core.stream_queue();
@@ -119,17 +168,32 @@ impl WholeNode {
     fn pass_on_outputs(&mut self, now: Instant, io: &mut Io<WirePacket>) {
         while let Some(event) = self.core.poll_event() {
             match event {
-                swim_node::Event::CloseWatch(id) => self.outbound.close(id),
+                Event::MembersChanged => {}
+                Event::CloseWatch(id) => self.outbound.close(id),
+                Event::LookUp(seeds) => {
+                    let resolve =
+                        |seed: &String| Lookup::new(seed, Ok(seed.parse().into_iter().collect()));
+                    self.core.handle_lookup(now, seeds.iter().map(resolve).collect());
+                }
+                Event::Request(ref request) => {
+                    self.handlers.push_back((now + self.handler_time, request.clone()));
+                    io.events.push(event);
+                }
                 event => events::report(event, self.me, io),
             }
         }
+        self.links.pass_on(&mut self.core, io);
         loop {
             let mut packet = io.packet();
             let Some(transmit) = self.core.poll_transmit(&mut packet.bytes) else {
                 return io.give_back(packet);
             };
-            packet.stream = transmit.stream.map(|stream| self.outbound.open(stream, now));
-            let via = if packet.stream.is_some() { Via::Stream } else { Via::Datagram };
+            let stream = transmit.stream.map(|stream| self.outbound.open(stream, now));
+            if !is_listening(transmit.to) {
+                continue;
+            }
+            packet.carrier = stream.map_or(Carrier::Datagram, Carrier::Stream);
+            let via = if stream.is_some() { Via::Stream } else { Via::Datagram };
             let (to, bytes) = (member_at(transmit.to), packet.bytes.len() as u32);
             let after = self.connections.as_ref().map_or(Duration::ZERO, |it| it.send(to));
             io.sent.push(Sent { to, via, bytes, after, packet });
@@ -137,27 +201,23 @@ impl WholeNode {
     }
 
     /// Serves a stream at once, unless the rate limit of its host forbids that.
-    fn serve(&mut self, now: Instant, from: MemberIdx, request: &mut WirePacket) -> WirePacket {
+    fn serve(&mut self, now: Instant, from: MemberIdx, request: &mut [u8]) -> Option<Answer> {
         let source = match self.connections {
             Some(_) => address(from),
-            None => SocketAddr::new(address(from).ip(), EPHEMERAL_PORT),
+            None => SocketAddr::new(self.sidecar.unwrap_or(address(from).ip()), EPHEMERAL_PORT),
         };
         let mut answer = None;
         self.inbound.add((), source, now);
         self.inbound.serve(now, |(), _| {
-            answer = self.core.handle_request(now, source, &mut request.bytes);
+            answer = self.core.handle_request(now, source, request);
         });
         self.inbound.finish(|()| true);
-        if answer.as_ref().is_some_and(|answer| answer.watch.is_some()) {
-            self.watchers.insert(from, request.stream);
-        }
-        WirePacket { bytes: answer.map(|it| it.packet).unwrap_or_default(), stream: request.stream }
+        answer
     }
 
-    fn handle_answer(&mut self, now: Instant, answer: &mut WirePacket) {
-        let Some(id) = answer.stream.and_then(|tag| self.outbound.id_of(tag)) else { return };
-        let goes_on =
-            !answer.bytes.is_empty() && self.core.handle_answer(now, id, &mut answer.bytes);
+    fn handle_answer(&mut self, now: Instant, stream: StreamTag, answer: &mut [u8]) {
+        let Some(id) = self.outbound.id_of(stream) else { return };
+        let goes_on = !answer.is_empty() && self.core.handle_answer(now, id, answer);
         if !goes_on || !self.outbound.keep_watch(id) {
             self.outbound.close(id);
             self.core.handle_stream_end(now, id, Ok(()));
@@ -185,9 +245,8 @@ fn config(
     config
 }
 
-fn send(io: &mut Io<WirePacket>, to: MemberIdx, via: Via, packet: WirePacket) {
-    let bytes = packet.bytes.len() as u32;
-    io.sent.push(Sent { to, via, bytes, after: Duration::ZERO, packet });
+fn failure(kind: FailureKind, error: ErrorKind) -> StreamFailure {
+    StreamFailure::new(kind, error.to_string(), Some(error))
 }
 
 fn lookup(seed: MemberIdx) -> Lookup {
@@ -198,7 +257,9 @@ impl Node for WholeNode {
     type Packet = WirePacket;
 
     fn next_timeout(&self) -> Option<Time> {
-        let due = self.core.next_timeout().into_iter().chain(self.outbound.next_timeout()).min()?;
+        let handler = self.handlers.front().map(|(end, _)| *end);
+        let timeouts = [self.core.next_timeout(), self.outbound.next_timeout(), handler];
+        let due = timeouts.into_iter().flatten().min()?;
         // Rounded up, because the node would wake too early for its timer again and again.
         let micros = due.saturating_duration_since(self.origin).as_nanos().div_ceil(1_000);
         Some(self.started? + Duration::from_micros(micros as u64))
@@ -209,6 +270,10 @@ impl Node for WholeNode {
         while let Some(id) = self.outbound.close_expired(now) {
             let failure = StreamFailure::new(FailureKind::Unanswered, "no answer", None);
             self.core.handle_stream_end(now, id, Err(failure));
+        }
+        let ended = self.handlers.partition_point(|(end, _)| *end <= now);
+        for (_, request) in self.handlers.drain(..ended) {
+            self.core.respond(now, &request, Ok(&request.payload));
         }
         self.core.handle_timeout(now);
         self.pass_on_outputs(now, io);
@@ -224,21 +289,40 @@ impl Node for WholeNode {
     ) {
         let now = self.instant(now);
         self.connections.iter().for_each(|connections| connections.receive(from));
-        match via {
-            Via::Datagram => self.core.handle_datagram(now, address(from), &mut packet.bytes),
-            Via::Stream => {
-                let answer = self.serve(now, from, packet);
-                send(io, from, Via::Answer, answer);
+        let WirePacket { bytes, carrier } = packet;
+        match *carrier {
+            Carrier::Datagram => self.core.handle_datagram(now, address(from), bytes),
+            Carrier::Stream(stream) if via == Via::Stream => {
+                let answer = self.serve(now, from, bytes);
+                if answer.as_ref().is_some_and(|answer| answer.watch.is_some()) {
+                    self.watchers.insert(from, stream);
+                }
+                write(io, from, *carrier, answer.map(|it| it.packet).unwrap_or_default());
             }
-            Via::Answer => self.handle_answer(now, packet),
+            Carrier::Stream(stream) => self.handle_answer(now, stream, bytes),
+            Carrier::Link(link, _) if via == Via::Stream => {
+                match self.serve(now, from, bytes).and_then(|answer| answer.link) {
+                    Some(id) => self.links.accept(link, id, io),
+                    None => write(io, from, Carrier::Reset(link), BytesMut::new()),
+                }
+            }
+            Carrier::Link(link, position) => {
+                let bytes = std::mem::take(bytes);
+                if !self.links.receive(&mut self.core, now, link, position, bytes, io) {
+                    write(io, from, Carrier::Reset(link), BytesMut::new());
+                }
+            }
+            Carrier::Reset(link) => {
+                let failure = failure(FailureKind::Unanswered, ErrorKind::ConnectionReset);
+                self.links.end(&mut self.core, now, link, Err(failure));
+            }
         }
         self.pass_on_outputs(now, io);
     }
 
     fn close_streams(&mut self, io: &mut Io<WirePacket>) {
-        for (watcher, stream) in std::mem::take(&mut self.watchers) {
-            send(io, watcher, Via::Answer, WirePacket { bytes: BytesMut::new(), stream });
-        }
+        self.close_watches(io);
+        self.links.close_if(io, |_| true);
     }
 
     fn handle_connect_error(
@@ -250,14 +334,19 @@ impl Node for WholeNode {
         io: &mut Io<WirePacket>,
     ) {
         let now = self.instant(now);
-        let Some(id) = packet.stream.and_then(|tag| self.outbound.id_of(tag)) else { return };
-        self.outbound.close(id);
-        let (kind, error) = match error {
-            ConnectError::TimedOut => (FailureKind::NotAccepted, ErrorKind::TimedOut),
-            ConnectError::Refused => (FailureKind::NoListener, ErrorKind::ConnectionRefused),
+        let failure = match error {
+            ConnectError::TimedOut => failure(FailureKind::NotAccepted, ErrorKind::TimedOut),
+            ConnectError::Refused => failure(FailureKind::NoListener, ErrorKind::ConnectionRefused),
         };
-        let failure = StreamFailure::new(kind, error.to_string(), Some(error));
-        self.core.handle_stream_end(now, id, Err(failure));
+        match packet.carrier {
+            Carrier::Stream(stream) => {
+                let Some(id) = self.outbound.id_of(stream) else { return };
+                self.outbound.close(id);
+                self.core.handle_stream_end(now, id, Err(failure));
+            }
+            Carrier::Link(link, _) => self.links.end(&mut self.core, now, link, Err(failure)),
+            Carrier::Datagram | Carrier::Reset(_) => {}
+        }
         self.pass_on_outputs(now, io);
     }
 
@@ -272,15 +361,12 @@ impl Node for WholeNode {
     }
 
     fn join(&mut self, now: Time, seeds: &[MemberIdx], io: &mut Io<WirePacket>) {
-        let now = self.instant(now);
-        self.core.join(now, seeds.iter().copied().map(lookup).collect());
-        self.pass_on_outputs(now, io);
+        let seeds = seeds.iter().copied().map(lookup).collect();
+        self.command(now, io, |core, now| core.join(now, seeds));
     }
 
     fn leave(&mut self, now: Time, io: &mut Io<WirePacket>) {
-        let now = self.instant(now);
-        self.core.leave(now);
-        self.pass_on_outputs(now, io);
+        self.command(now, io, NodeCore::leave);
     }
 
     fn send_event(&mut self, now: Time, bytes: u32, io: &mut Io<WirePacket>) -> Option<Stamp> {

@@ -5,15 +5,10 @@ use std::time::{Duration, Instant};
 
 use swim_node::{OutboundStream, StreamId};
 
+use super::packet::StreamTag;
+
 /// Time that an agent has spent on connecting when it starts to wait for an answer.
 const HANDSHAKE: Duration = Duration::from_millis(2);
-
-/// Identifies a stream in its request and its answer. A restarted node uses the same IDs again.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct StreamTag {
-    boot: u32,
-    id: StreamId,
-}
 
 /// Streams that wait for an answer.
 #[derive(Debug)]

@@ -1,0 +1,120 @@
+//! The command `swim-sim search`.
+
+use std::io::{self, Write};
+use std::ops::RangeInclusive;
+use std::sync::Mutex;
+
+use clap::Parser;
+use rayon::prelude::*;
+
+use super::generator::Space;
+use super::known::KNOWN;
+use super::notation::parse_range;
+use super::outcome::Outcome;
+use super::schedule::{MAX_MEMBERS, Schedule};
+use super::shrink::shrink;
+use super::summary::Summary;
+use crate::report::run_seeds;
+
+/// Number of seeds after which the example of a known failure counts as repaired.
+const EXAMPLE_SEEDS: usize = 300;
+
+/// Runs whole members under random faults, and checks the promises of the manual.
+///
+/// A violation is shrunk, and printed with a line that replays it. The exit code is 1 if it is not
+/// among the known failures.
+#[derive(Debug, Parser)]
+#[command(bin_name = "swim-sim search")]
+pub(crate) struct Args {
+    /// Number of schedules.
+    #[arg(long, value_name = "K", default_value_t = 1_000, value_parser = clap::value_parser!(u64).range(1..=10_000_000))]
+    seeds: u64,
+    /// Seed of the first schedule; each further one has the next number.
+    #[arg(long, value_name = "S", default_value_t = 1, value_parser = clap::value_parser!(u64).range(..=1 << 62))]
+    first_seed: u64,
+    /// Sizes of the clusters. Small ones are more frequent.
+    #[arg(long, value_name = "N[-N]", default_value = "2-300", value_parser = |text: &str| parse_range(text, 2..=MAX_MEMBERS))]
+    nodes: RangeInclusive<u32>,
+    /// Leave out metadata, keys, events and requests.
+    #[arg(long)]
+    no_work: bool,
+    /// Number of schedules to print for each kind of violation.
+    #[arg(long, value_name = "K", default_value_t = 1)]
+    show: u8,
+    /// Print them as they were found.
+    #[arg(long)]
+    no_shrink: bool,
+    /// Treat the known failures like new ones if there are more than this many. A new fault can
+    /// look like a known one.
+    #[arg(long, value_name = "K")]
+    max_known: Option<usize>,
+    /// Run this schedule alone, and print its timeline.
+    #[arg(long, value_name = "LINE", exclusive = true)]
+    replay: Option<Schedule>,
+    /// List the known failures, each with a schedule that shows it. Fails if one is gone.
+    #[arg(long, exclusive = true)]
+    known: bool,
+    /// Show no progress.
+    #[arg(long)]
+    quiet: bool,
+}
+
+impl Args {
+    /// Returns true if all schedules have passed.
+    pub(crate) fn execute(mut self, out: &mut impl Write) -> io::Result<bool> {
+        if self.known {
+            return list_known(out);
+        }
+        let Some(schedule) = self.replay.take() else { return self.search(out) };
+        let outcome = Outcome::of(schedule);
+        write!(out, "{}", outcome.timelines())?;
+        Ok(outcome.has_passed())
+    }
+
+    fn search(self, out: &mut impl Write) -> io::Result<bool> {
+        let space = Space { members: self.nodes, has_work: !self.no_work };
+        let seeds: Vec<u64> = (self.first_seed..self.first_seed + self.seeds).collect();
+        let summary = Mutex::new(Summary::default());
+        run_seeds(&seeds, "search", self.quiet, |seed| {
+            let outcome = Outcome::of(space.schedule(seed));
+            summary.lock().expect("adding does not panic").add(&outcome);
+        });
+        let mut summary = summary.into_inner().expect("adding does not panic");
+        write!(out, "{}", summary.report().text())?;
+
+        summary.findings.retain(|class, _| !class.kind.is_coincidence());
+        let known = summary.findings.iter().filter(|(class, _)| class.known.is_some());
+        let known: usize = known.map(|(_, findings)| findings.len()).sum();
+        match self.max_known {
+            Some(most) if known > most => {
+                writeln!(out, "{known} known failures are more than {most}.")?;
+            }
+            _ => summary.findings.retain(|class, _| class.known.is_none()),
+        }
+        for (&class, findings) in &mut summary.findings {
+            findings.sort_unstable();
+            let texts = findings.par_iter().take(self.show.into()).map(|finding| {
+                let found = Outcome::of(space.schedule(finding.seed));
+                let shown = if self.no_shrink { found } else { shrink(found, class) };
+                format!("\nSeed {}: {}", finding.seed, shown.describe(class))
+            });
+            write!(out, "{}", texts.collect::<String>())?;
+        }
+        Ok(summary.findings.is_empty())
+    }
+}
+
+/// Returns true if each known failure still happens.
+fn list_known(out: &mut impl Write) -> io::Result<bool> {
+    let mut has_all = true;
+    for known in KNOWN {
+        let example: Schedule = known.example.parse().expect("a valid example");
+        let mut outcomes = example.with_next_seeds().take(EXAMPLE_SEEDS).map(Outcome::of);
+        let found = outcomes.find(|it| it.violations.keys().any(|it| it.known == Some(known.name)));
+        has_all &= found.is_some();
+        let line =
+            found.map_or("no longer happens: remove the entry".to_owned(), |it| it.command());
+        writeln!(out, "{}\n    {line}", known.name)?;
+    }
+    Ok(has_all)
+}

@@ -1,0 +1,135 @@
+//! A failed member is reported in time.
+//!
+//! A member that reaches only a minority may be the one that has failed. So its time starts when it
+//! reaches at least half of the hosts again.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::time::Duration;
+
+use swim_core::{MemberIdx, MemberState, Time};
+
+use super::paths::Paths;
+use super::violation::{Kind, Violation};
+use crate::search::history::{History, Process};
+use crate::search::schedule::{Action, Ending, Schedule, Step};
+
+/// Time for a report beyond the tolerated pause, among any other faults.
+const AMONG_FAULTS: Duration = Duration::from_secs(30);
+/// The same for a single failure in a calm cluster.
+const SILENT_HOST: Duration = Duration::from_secs(12);
+/// Time for the report of a single crash or leave in a calm cluster.
+const CRASH: Duration = Duration::from_secs(2);
+/// Time after a fault and the tolerated pause from which a cluster is calm again.
+const CALM: Duration = Duration::from_secs(60);
+/// Time after which all members have joined and watch each other.
+const FORMED: Time = Time(10_000_000);
+
+/// The judgement of all reports of failures.
+#[derive(Debug, Default)]
+pub(in crate::search) struct Reports {
+    pub(in crate::search) violations: Vec<Violation>,
+    /// For each report of a silent host by a member that no fault has touched, the time beyond the
+    /// tolerated pause.
+    pub(in crate::search) delays: Vec<Duration>,
+}
+
+pub(in crate::search) fn judge(paths: &Paths<'_>, history: &History) -> Reports {
+    let schedule = paths.schedule;
+    let pause = schedule.cluster.tolerate_pause;
+    let mut reports = Reports::default();
+    for process in history.processes() {
+        let stale = stale_entries(history, process);
+        if stale.is_empty() {
+            continue;
+        }
+        let observer = process.host;
+        let connected = times_with_majority(paths, history, observer);
+        let is_untouched = !schedule.has_fault_at(observer);
+        for Stale { subject, ending, listed } in stale {
+            let overlap =
+                |span: &Range<Time>| span.end.min(listed.end) - span.start.max(listed.start);
+            let took = connected.iter().map(overlap).max().unwrap_or_default();
+            let quick = if ending == Ending::PowerOff { pause + SILENT_HOST } else { CRASH };
+            let is_alone = is_only_fault(schedule, listed.start..listed.start + quick);
+            let limit = if is_alone { quick } else { pause + AMONG_FAULTS };
+            if took > limit {
+                let text =
+                    format!("{} has listed {} for {took:.1?} after its end", observer.0, subject.0);
+                let (kind, at) = (Kind::LateReport, listed.end);
+                reports.violations.push(Violation { kind, at, observer, subject, text });
+            }
+            let was_connected = took == listed.end - listed.start;
+            if is_untouched && was_connected && ending == Ending::PowerOff && took >= pause {
+                reports.delays.push(took - pause);
+            }
+        }
+    }
+    reports
+}
+
+/// Returns true if a calm cluster has no fault in this time but the failure at its start.
+fn is_only_fault(schedule: &Schedule, time: Range<Time>) -> bool {
+    let disturbs = |step: &&Step| {
+        let end = step.end().or(matches!(step.action, Action::Stop(..)).then_some(step.at));
+        let calm = end.map(|end| end + schedule.cluster.tolerate_pause + CALM);
+        !step.is_work() && step.at < time.end && calm.is_none_or(|calm| time.start < calm)
+    };
+    let victims: usize = schedule.steps.iter().filter(disturbs).map(|it| it.hosts.len()).sum();
+    time.start >= FORMED && victims == 1
+}
+
+/// A time in which a member was listed as live, although no process had its name.
+struct Stale {
+    subject: MemberIdx,
+    ending: Ending,
+    listed: Range<Time>,
+}
+
+fn stale_entries(history: &History, observer: &Process) -> Vec<Stale> {
+    let mut live_since = BTreeMap::new();
+    let mut spans = Vec::new();
+    for listing in &observer.listings {
+        if listing.state.is_some_and(MemberState::is_live) {
+            live_since.entry(&listing.name).or_insert(listing.at);
+        } else if let Some(since) = live_since.remove(&listing.name) {
+            spans.push((&listing.name, since..listing.at));
+        }
+    }
+    let end = observer.ended.map_or(history.end, |(end, _)| end);
+    spans.extend(live_since.into_iter().map(|(name, since)| (name, since..end)));
+
+    let mut stale = Vec::new();
+    for (name, live) in spans {
+        let mut processes = history.named(name).peekable();
+        while let Some(&Process { host, ended: Some((ended, ending)), .. }) = processes.next() {
+            let restarted = processes.peek().map_or(end, |next| next.started);
+            let listed = live.start.max(ended)..live.end.min(restarted);
+            if !listed.is_empty() {
+                stale.push(Stale { subject: host, ending, listed });
+            }
+        }
+    }
+    stale
+}
+
+/// Returns the times in which a host reaches at least half of all hosts, itself included.
+fn times_with_majority(paths: &Paths<'_>, history: &History, host: MemberIdx) -> Vec<Range<Time>> {
+    let cluster = &paths.schedule.cluster;
+    let mut spans: Vec<Range<Time>> = Vec::new();
+    for span in paths.changes.windows(2) {
+        // At the end of the span, because a process that leaves ends a moment after its start.
+        let at = Time(span[1].0 - 1);
+        let is_reached = |&other: &MemberIdx| {
+            other == host
+                || history.running(other, at).is_some() && !paths.is_apart(host, other, at)
+        };
+        let reached = cluster.hosts().filter(is_reached).count() as u32;
+        match spans.last_mut() {
+            _ if 2 * reached < cluster.members || paths.is_stalled(host, at) => {}
+            Some(last) if last.end == span[0] => last.end = span[1],
+            _ => spans.push(span[0]..span[1]),
+        }
+    }
+    spans
+}

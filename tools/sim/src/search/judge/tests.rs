@@ -1,0 +1,159 @@
+//! The judge on histories with planted mistakes.
+
+use swim_core::MemberState::{Alive, Dead, Left};
+use swim_core::{MemberIdx, MemberState, Reason, Time};
+use swim_node::RequestError;
+
+use super::paths::Paths;
+use super::violation::{Kind, Violation};
+use super::{accuracy, completeness, deliveries, leaves};
+use crate::nodes::identity::name;
+use crate::search::history::{History, Listing, Process, Request};
+use crate::search::schedule::{Comeback, Ending, Schedule};
+
+fn second(second: u64) -> Time {
+    Time(second * 1_000_000)
+}
+
+fn process(host: u32, started: u64, comeback: Comeback) -> Process {
+    Process {
+        host: MemberIdx(host),
+        name: name(MemberIdx(host)),
+        incarnations: vec![1 + started],
+        started: second(started),
+        comeback,
+        ended: None,
+        listings: Vec::new(),
+        received: Default::default(),
+        requests: Vec::new(),
+    }
+}
+
+/// An entry about the first process of host 1.
+fn listing(at: u64, state: MemberState) -> Listing {
+    let (name, reason) = (name(MemberIdx(1)), Some(Reason::Crashed));
+    Listing { at: second(at), name, incarnation: 1, state: Some(state), reason }
+}
+
+/// Four hosts, of which 0 lists 1 in this state from this second on.
+fn history(at: u64, state: MemberState) -> History {
+    let mut hosts: Vec<_> = (0..4).map(|host| vec![process(host, 0, Comeback::Fresh)]).collect();
+    hosts[0][0].listings = vec![listing(0, Alive), listing(at, state)];
+    History { hosts, end: second(200), ..History::default() }
+}
+
+fn schedule(steps: &str) -> Schedule {
+    format!("members=4 tolerate=5s; {steps}").parse().unwrap()
+}
+
+fn kinds(violations: &[Violation]) -> Vec<Kind> {
+    violations.iter().map(|violation| violation.kind).collect()
+}
+
+fn death_at_20(steps: &str) -> Vec<Kind> {
+    kinds(&accuracy::judge(&Paths::new(&schedule(steps)), &history(20, Dead)))
+}
+
+#[test]
+fn death_after_the_pause_apart_is_right() {
+    for steps in [
+        "15s+5s pause 1",
+        "14s+5s pause 0",
+        "15s drop=all 1 in",
+        "15s drop=all 1 except=2",
+        "15s+2s pause 0; 18s drop=all 1",
+        "15s loss=50 1 out",
+        "15s drop=udp 0; 15s reject=tcp 1",
+    ] {
+        assert_eq!(death_at_20(steps), [], "{steps}");
+    }
+}
+
+#[test]
+fn any_other_death_is_false() {
+    for steps in [
+        "16s pause 1",
+        "5s+10s pause 1",
+        "5s drop=all 0-1",
+        "5s drop=all 1 except=0",
+        "10s+4s pause 1; 16s+4s pause 1",
+        "5s loss=20 1",
+        "5s drop=udp 1",
+        "19s reject=all 1",
+    ] {
+        assert_eq!(death_at_20(steps), [Kind::FalseDeath], "{steps}");
+    }
+}
+
+#[test]
+fn coincidences_are_counted_separately() {
+    assert_eq!(death_at_20("19s proxy-restart 1"), [Kind::ProxyLikeCrash]);
+    for (crash, kind) in [(19, Kind::FirewallLikeCrash), (9, Kind::FalseDeath)] {
+        let mut history = history(20, Dead);
+        history.hosts[2][0].ended = Some((second(crash), Ending::Crash));
+        let schedule = schedule("19s reject=all 1");
+        assert_eq!(kinds(&accuracy::judge(&Paths::new(&schedule), &history)), [kind]);
+    }
+}
+
+#[test]
+fn time_for_a_report_follows_the_faults() {
+    for (steps, ending, in_time) in [
+        ("20s crash 1", Ending::Crash, 22),
+        ("20s power-off 1", Ending::PowerOff, 37),
+        ("20s power-off 1; 20s+1s pause 2", Ending::PowerOff, 55),
+        ("20s power-off 1; 20s+80s drop=all 0", Ending::PowerOff, 135),
+    ] {
+        let late = [in_time, in_time + 1].map(|at| {
+            let mut history = history(at, Dead);
+            history.hosts[1][0].ended = Some((second(20), ending));
+            kinds(&completeness::judge(&Paths::new(&schedule(steps)), &history).violations)
+        });
+        assert_eq!(late, [vec![], vec![Kind::LateReport]], "{steps}");
+    }
+}
+
+#[test]
+fn only_a_data_directory_remembers_a_leave() {
+    let found = [Comeback::Stored, Comeback::Fresh].map(|comeback| {
+        let mut history = history(20, Left);
+        let listings = vec![listing(40, Dead)];
+        history.hosts[0].push(Process { listings, ..process(0, 30, comeback) });
+        kinds(&leaves::judge(&history))
+    });
+    assert_eq!(found, [vec![Kind::DeadAfterLeave], vec![]]);
+}
+
+#[test]
+fn old_death_must_not_replace_a_newer_process() {
+    let mut history = history(20, Dead);
+    history.hosts[1][0].ended = Some((second(10), Ending::Crash));
+    history.hosts[1].push(process(1, 11, Comeback::Stored));
+    let schedule = schedule("10s+1s crash 1");
+    assert_eq!(accuracy::judge(&Paths::new(&schedule), &history), []);
+    history.hosts[0][0].listings.insert(1, Listing { incarnation: 12, ..listing(12, Alive) });
+    assert_eq!(kinds(&accuracy::judge(&Paths::new(&schedule), &history)), [Kind::FalseDeath]);
+}
+
+#[test]
+fn request_runs_once_at_its_receiver() {
+    for (runners, result, expected) in [
+        (&[2][..], Some(Ok(7)), None),
+        (&[2, 2], Some(Ok(7)), Some(Kind::RanTwice)),
+        (&[3], Some(Ok(7)), Some(Kind::WrongReceiver)),
+        (&[2], Some(Ok(8)), Some(Kind::WrongResult)),
+        (&[], Some(Ok(7)), Some(Kind::WrongResult)),
+        (&[2], None, Some(Kind::WrongResult)),
+        (&[], Some(Err(RequestError::TimedOut)), Some(Kind::WrongResult)),
+    ] {
+        let mut history = history(20, Alive);
+        let receiver = name(MemberIdx(2));
+        history.hosts[0][0].requests.push(Request { number: 7, sent: second(5), receiver, result });
+        for &host in runners {
+            let runner: &mut Vec<Process> = &mut history.hosts[host];
+            runner[0].received.entry(7).or_default().push(second(6));
+        }
+        let found = deliveries::judge(&Paths::new(&schedule("5s pause 1")), &history);
+        assert_eq!(kinds(&found), expected.as_slice(), "{runners:?}");
+    }
+}

@@ -1,0 +1,294 @@
+//! Carries a schedule out, and then lets the cluster settle.
+
+use std::net::Ipv4Addr;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::time::{Duration, Instant};
+
+use swim_core::{MemberIdx, Time};
+use swim_kv::Replicator;
+use swim_node::NodeCore;
+
+use super::history::{History, Request};
+use super::judge::agreement::{self, View};
+use super::judge::violation::{Kind, Violation};
+use super::schedule::{Action, BOOT, Comeback, Ending, Schedule, Step, Work};
+use super::site::Site;
+use super::work::Job;
+use crate::network::{Network, Streams};
+use crate::nodes::whole::WholeNode;
+use crate::rng::SimRng;
+use crate::world::{Backlog, Condition, Cpu, World};
+
+/// Interval at which the views are compared after the last fault.
+const COMPARISON: Duration = Duration::from_secs(2);
+/// Number of comparisons in a row that must find no difference.
+const EQUAL_COMPARISONS: u32 = 3;
+/// Interval at which the tables of one member are read. It is out of step with the periods.
+const SAMPLE: Duration = Duration::from_millis(230);
+/// Largest drift of a clock, in parts per million.
+const DRIFT: u64 = 200;
+const SIDECAR: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 6);
+
+/// The most entries that a bounded table had.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Peak {
+    pub(super) table: &'static str,
+    pub(super) entries: usize,
+    pub(super) limit: usize,
+}
+
+/// The results of a run.
+#[derive(Debug, Default, PartialEq)]
+pub(super) struct Record {
+    pub(super) history: History,
+    /// A panic, or the differences between the views that have remained.
+    pub(super) violations: Vec<Violation>,
+    pub(super) peaks: Vec<Peak>,
+    /// Datagrams and streams of all members.
+    pub(super) packets: u64,
+}
+
+/// A change of the world. The numbers are those of steps.
+#[derive(Debug, Clone, Copy)]
+enum Turn {
+    Boot(MemberIdx),
+    Begin(usize),
+    End(usize),
+}
+
+struct Run<'a> {
+    schedule: &'a Schedule,
+    world: World<WholeNode, Site<'a>>,
+    peaks: Vec<Peak>,
+    samples: u32,
+    jobs: u64,
+}
+
+pub(super) fn run(schedule: &Schedule) -> Record {
+    let cluster = &schedule.cluster;
+    // Not the numbers from which the generator has picked the schedule.
+    let mut rng = SimRng::new(!cluster.seed);
+    let mut network = Network::default();
+    network.streams = Streams::Resuming;
+    let site = Site::new(schedule, SimRng::new(rng.fork()));
+    let make = |_, _, _| unreachable!("the site makes the nodes");
+    let mut world = World::new(rng.fork(), network, make, site);
+    world.backlog = Backlog::Socket;
+    let mut turns = Vec::new();
+    for host in cluster.hosts() {
+        let drift = rng.below(2 * DRIFT) as i64 - DRIFT as i64;
+        world.set_drift(host, if cluster.skew.is_zero() { 0 } else { drift });
+        world.reject_streams(host);
+        turns.push((Time::ZERO + BOOT.mul_f64(rng.unit()), Turn::Boot(host)));
+    }
+    for (number, step) in schedule.steps.iter().enumerate() {
+        turns.push((step.at, Turn::Begin(number)));
+        turns.extend(step.end().map(|end| (end, Turn::End(number))));
+    }
+    turns.sort_by_key(|(at, _)| *at);
+
+    let mut run = Run { schedule, world, peaks: Vec::new(), samples: 0, jobs: 0 };
+    let violations = catch_unwind(AssertUnwindSafe(|| run.play(turns))).unwrap_or_else(|panic| {
+        let formatted = panic.downcast_ref::<String>().map(String::as_str);
+        let text = formatted.or(panic.downcast_ref().copied()).unwrap_or("a panic").to_owned();
+        let (at, host) = (run.world.now(), MemberIdx(0));
+        vec![Violation { kind: Kind::Panic, at, observer: host, subject: host, text }]
+    });
+    let Run { world, peaks, .. } = run;
+    let packets = world.traffic().datagrams + world.traffic().streams;
+    let history = History { end: world.now(), ..world.observer.history };
+    Record { history, violations, peaks, packets }
+}
+
+impl Run<'_> {
+    fn play(&mut self, turns: Vec<(Time, Turn)>) -> Vec<Violation> {
+        for (at, turn) in turns {
+            self.advance(at);
+            match turn {
+                Turn::Boot(host) => self.start(host, Comeback::Fresh),
+                Turn::Begin(number) => self.begin(number),
+                Turn::End(number) => self.end(number),
+            }
+        }
+        self.settle()
+    }
+
+    fn advance(&mut self, end: Time) {
+        loop {
+            let next = end.min(self.world.now() + SAMPLE);
+            self.world.run_unless(next, |site| !site.stopped.is_empty());
+            while let Some(host) = self.world.observer.stopped.pop() {
+                self.stop(host, Ending::Leave);
+            }
+            self.sample_tables();
+            if self.world.now() == end {
+                return;
+            }
+        }
+    }
+
+    /// Reads the tables of the next member. Reading all after each packet would be much slower.
+    fn sample_tables(&mut self) {
+        self.samples += 1;
+        let host = MemberIdx(self.samples % self.schedule.cluster.members);
+        let Some(node) = self.world.node(host) else { return };
+        let (peaks, mut next) = (&mut self.peaks, 0);
+        node.visit_tables(&mut |table, entries, limit| {
+            // The tables come in the same order each time, so the search ends at once.
+            match (next..peaks.len()).chain(0..next).find(|&it| peaks[it].table == table) {
+                Some(found) => {
+                    next = found + 1;
+                    if entries > peaks[found].entries {
+                        peaks[found] = Peak { table, entries, limit };
+                    }
+                }
+                None => peaks.push(Peak { table, entries, limit }),
+            }
+        });
+    }
+
+    fn begin(&mut self, number: usize) {
+        let step = &self.schedule.steps[number];
+        for &host in &step.hosts {
+            let takes_commands = self.world.truth().is_healthy(host);
+            match step.action {
+                Action::Stop(..) if !self.world.truth().is_running(host) => {
+                    self.note(host, "has ended already");
+                }
+                Action::Stop(Ending::Leave, _) if takes_commands => self.world.leave(host),
+                Action::Stop(Ending::Leave, _) => {
+                    self.note(host, "takes no commands, and is killed");
+                    self.stop(host, Ending::Crash);
+                }
+                Action::Stop(ending, _) => self.stop(host, ending),
+                Action::Work(work, bytes) if takes_commands => self.work(host, step, work, bytes),
+                Action::Work(..) => self.note(host, "takes no commands"),
+                Action::ProxyRestart => self.world.call(host, |node, _, io| node.close_watches(io)),
+                _ => self.apply_conditions(host),
+            }
+        }
+        self.world.network.rules.insert(number, step.rules(&self.schedule.cluster));
+    }
+
+    fn end(&mut self, number: usize) {
+        self.world.network.rules.remove(number);
+        let step = &self.schedule.steps[number];
+        for &host in &step.hosts {
+            match step.action {
+                Action::Stop(_, comeback) => self.start(host, comeback),
+                _ => self.apply_conditions(host),
+            }
+        }
+    }
+
+    /// Starts a process, unless one runs. One that is still leaving is killed.
+    fn start(&mut self, host: MemberIdx, comeback: Comeback) {
+        if self.world.truth().of(host).left {
+            self.stop(host, Ending::Leave);
+        }
+        if !self.world.truth().is_running(host) {
+            let now = self.world.now();
+            let node = self.world.observer.spawn(now, host, comeback);
+            self.world.start_as(host, node);
+            self.apply_conditions(host);
+        }
+    }
+
+    fn stop(&mut self, host: MemberIdx, ending: Ending) {
+        if !self.world.truth().is_running(host) {
+            return;
+        }
+        self.check_extensions(host);
+        match ending {
+            Ending::PowerOff => self.world.crash(host),
+            Ending::Crash | Ending::Leave => self.world.kill(host),
+        }
+        self.world.observer.record_end(self.world.now(), host, ending);
+    }
+
+    /// Gives a process the sum of the faults that its host has now.
+    fn apply_conditions(&mut self, host: MemberIdx) {
+        let now = self.world.now();
+        let (mut is_paused, mut sidecar, mut per_packet) = (false, None, None);
+        for step in &self.schedule.steps {
+            match step.action {
+                _ if !step.is_active(now) || !step.hosts.contains(&host) => {}
+                Action::Pause => is_paused = true,
+                Action::Sidecar => sidecar = Some(SIDECAR.into()),
+                Action::Slow(time) => per_packet = per_packet.max(Some(time)),
+                _ => {}
+            }
+        }
+        self.world.call(host, |node, _, _| node.sidecar = sidecar);
+        let cpu = per_packet.map(|per_packet| Cpu { per_packet, per_kilobyte: Duration::ZERO });
+        self.world.set_cpu(host, cpu);
+        if !is_paused {
+            self.world.release(host);
+        } else if self.world.truth().of(host).condition == Condition::Up {
+            self.world.freeze(host);
+        }
+    }
+
+    fn work(&mut self, host: MemberIdx, step: &Step, work: Work, bytes: u32) {
+        let receivers = if work == Work::Request { &step.others } else { &[host].into() };
+        for &receiver in receivers {
+            self.jobs += 1;
+            let (number, receiver) = (self.jobs, self.world.observer.name(receiver).to_owned());
+            let job = Job { work, number, bytes: bytes as usize, receiver };
+            if let Some(id) = self.command(host, |core, now| job.submit(core, now)).flatten() {
+                let request =
+                    Request { number, sent: step.at, receiver: job.receiver, result: None };
+                self.world.observer.record_request(host, id, request);
+            }
+        }
+    }
+
+    /// Gives a member a command. Returns `None` if it does not run.
+    fn command<R>(
+        &mut self,
+        host: MemberIdx,
+        command: impl FnOnce(&mut NodeCore, Instant) -> R,
+    ) -> Option<R> {
+        let mut result = None;
+        self.world.call(host, |node, now, io| result = Some(node.command(now, io, command)));
+        result
+    }
+
+    fn note(&mut self, host: MemberIdx, text: &str) {
+        let note = (self.world.now(), format!("({} {text})", host.0));
+        self.world.observer.history.notes.push(note);
+    }
+
+    /// Passes on a panic in keys or requests, which the member itself survives.
+    fn check_extensions(&mut self, host: MemberIdx) {
+        let panics = self.command(host, |core, now| core.status(now).counters.extension_panics);
+        assert!(panics.unwrap_or(0) == 0, "an extension of {} has panicked", host.0);
+    }
+
+    /// Runs until the views agree, or until they should have. Returns their differences.
+    fn settle(&mut self) -> Vec<Violation> {
+        let deadline = self.world.now() + agreement::time_limit(&self.schedule.cluster);
+        let mut equal = 0;
+        loop {
+            self.advance(self.world.now() + COMPARISON);
+            let differences = agreement::judge(self.world.now(), &self.views());
+            equal = if differences.is_empty() { equal + 1 } else { 0 };
+            let is_settled = equal >= EQUAL_COMPARISONS && !self.world.observer.has_open_requests();
+            if is_settled || self.world.now() >= deadline {
+                return differences;
+            }
+        }
+    }
+
+    fn views(&mut self) -> Vec<View> {
+        let mut views = Vec::new();
+        for host in self.schedule.cluster.hosts() {
+            self.check_extensions(host);
+            views.extend(self.command(host, |core, now| {
+                let keys = core.with_extension(now, |kv: &mut Replicator, _| kv.copies().clone());
+                View { host, members: core.members().clone(), keys: keys.unwrap_or_default() }
+            }));
+        }
+        views
+    }
+}

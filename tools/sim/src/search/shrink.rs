@@ -1,0 +1,100 @@
+//! Shrinks a schedule to the fewest steps and members that still show its violation.
+//!
+//! Any change gives the members other random numbers, and a violation may depend on these. So a
+//! smaller schedule gets further seeds once no change succeeds with the present one.
+
+use std::ops::Range;
+
+use swim_core::MemberIdx;
+
+use super::outcome::{Class, Outcome};
+use super::schedule::{Action, Cluster, Hosts, Schedule, Work};
+
+/// Seeds that each smaller schedule gets, in the rounds of the search.
+const ATTEMPTS: [usize; 3] = [1, 4, 16];
+/// Simulated packets after which the search ends: a minute or two.
+const BUDGET: u64 = 5_000_000;
+
+/// Returns the smallest outcome that was found with a violation of this class.
+pub(super) fn shrink(mut best: Outcome, class: Class) -> Outcome {
+    let mut packets = 0;
+    for attempts in ATTEMPTS {
+        let mut candidates = smaller(&best.schedule);
+        let (mut next, mut failures) = (0, 0);
+        while failures < candidates.len() && packets < BUDGET {
+            let candidate = &candidates[next % candidates.len()];
+            let outcomes = candidate.with_next_seeds().take(attempts).map(Outcome::of);
+            let mut outcomes = outcomes.inspect(|outcome| packets += outcome.record.packets);
+            if let Some(outcome) = outcomes.find(|it| it.violations.contains_key(&class)) {
+                best = outcome;
+                next %= candidates.len();
+                candidates = smaller(&best.schedule);
+                failures = 0;
+            } else {
+                next += 1;
+                failures += 1;
+            }
+        }
+    }
+    best
+}
+
+/// Returns the schedules that are simpler in one respect.
+fn smaller(schedule: &Schedule) -> Vec<Schedule> {
+    let mut all = Vec::new();
+    let mut add = |change: &dyn Fn(&mut Schedule)| {
+        let mut changed = schedule.clone();
+        change(&mut changed);
+        changed.steps.retain(|step| {
+            let is_request = matches!(step.action, Action::Work(Work::Request, _));
+            !(step.hosts.is_empty() || is_request && step.others.is_empty())
+        });
+        if changed != *schedule && changed.members() >= 2 && !changed.join_hosts().is_empty() {
+            all.push(changed);
+        }
+    };
+    for step in (0..schedule.steps.len()).rev() {
+        add(&|it| drop(it.steps.remove(step)));
+    }
+    let plain = Cluster::new(0, 0);
+    add(&|it| it.cluster.is_encrypted = plain.is_encrypted);
+    add(&|it| it.cluster.zones = plain.zones);
+    add(&|it| it.cluster.handler_time = plain.handler_time);
+    add(&|it| it.cluster.skew = plain.skew);
+    add(&|it| it.cluster.tolerate_pause = plain.tolerate_pause);
+    add(&|it| it.cluster.without_links.clear());
+    for hosts in parts(schedule.members()) {
+        add(&|it| remove_hosts(it, &hosts));
+    }
+    for (number, step) in schedule.steps.iter().enumerate() {
+        add(&|it| it.steps[number].others.clear());
+        for part in parts(step.hosts.len() as u32) {
+            let kept = (0..).zip(&step.hosts).filter(|(place, _)| !part.contains(place));
+            add(&|it| it.steps[number].hosts = kept.clone().map(|(_, host)| *host).collect());
+        }
+    }
+    all
+}
+
+/// Returns the halves of `0..len`, then the quarters, and so on down to single numbers.
+fn parts(len: u32) -> impl Iterator<Item = Range<u32>> {
+    let sizes = (1..).map(move |halvings| len >> halvings).take_while(|size| *size > 0);
+    sizes.flat_map(move |size| (0..len / size).map(move |part| part * size..(part + 1) * size))
+}
+
+/// Removes hosts, and closes the gap in the numbers.
+fn remove_hosts(schedule: &mut Schedule, removed: &Range<u32>) {
+    let count = removed.end - removed.start;
+    let renumber = |hosts: &mut Hosts| {
+        let kept = hosts.iter().filter(|host| !removed.contains(&host.0));
+        *hosts = kept
+            .map(|it| if it.0 < removed.start { *it } else { MemberIdx(it.0 - count) })
+            .collect();
+    };
+    schedule.cluster.members -= count;
+    renumber(&mut schedule.cluster.without_links);
+    for step in &mut schedule.steps {
+        renumber(&mut step.hosts);
+        renumber(&mut step.others);
+    }
+}

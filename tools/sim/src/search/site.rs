@@ -1,0 +1,217 @@
+//! The hosts of a run: they configure their members as the agent does, keep their data directories,
+//! and record their events.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, UNIX_EPOCH};
+
+use swim_core::{MemberIdx, MemberState, Time};
+use swim_kv::{Limits, Replicator};
+use swim_node::stored::{Change, Stored};
+use swim_node::swim_wire::seal::{Algorithm, Key, Keyring, Mode, Seal};
+use swim_node::{Config, Event, RequestError, RequestId};
+
+use super::history::{History, Listing, Process, Request};
+use super::schedule::{Action, Comeback, Ending, Schedule, Work};
+use super::work::number_of;
+use crate::node::Io;
+use crate::nodes::identity::{address, name};
+use crate::nodes::whole::{FIRST_TIME, WholeNode, WirePacket};
+use crate::rng::SimRng;
+use crate::world::{Moment, Observer};
+
+/// Number of calls without progress of the time that show a busy loop.
+const BUSY_LOOP: u32 = 1_000_000;
+
+struct Host {
+    name: String,
+    /// The system time at the start of the run.
+    clock: Duration,
+    stored: Stored,
+    /// The places of the open requests in the record of the process.
+    requests: BTreeMap<RequestId, usize>,
+}
+
+/// The state of all hosts, outside of their processes.
+pub(super) struct Site<'a> {
+    schedule: &'a Schedule,
+    hosts: Vec<Host>,
+    rng: SimRng,
+    pub(super) history: History,
+    /// The members that have finished their leave, and whose processes are to end now.
+    pub(super) stopped: Vec<MemberIdx>,
+    last_call: Time,
+    simultaneous_calls: u32,
+}
+
+impl<'a> Site<'a> {
+    pub(super) fn new(schedule: &'a Schedule, mut rng: SimRng) -> Self {
+        let cluster = &schedule.cluster;
+        let host = |host| Host {
+            name: name(host),
+            clock: FIRST_TIME + cluster.skew.mul_f64(rng.unit()),
+            stored: Stored::default(),
+            requests: BTreeMap::new(),
+        };
+        Self {
+            schedule,
+            hosts: cluster.hosts().map(host).collect(),
+            rng,
+            history: History {
+                hosts: cluster.hosts().map(|_| Vec::new()).collect(),
+                ..History::default()
+            },
+            stopped: Vec::new(),
+            last_call: Time::ZERO,
+            simultaneous_calls: 0,
+        }
+    }
+
+    pub(super) fn name(&self, host: MemberIdx) -> &str {
+        &self.hosts[host.0 as usize].name
+    }
+
+    /// Creates the next process of a host.
+    pub(super) fn spawn(&mut self, now: Time, host: MemberIdx, comeback: Comeback) -> WholeNode {
+        let index = host.0 as usize;
+        let boot = self.history.hosts[index].len() as u32 + 1;
+        if comeback != Comeback::Stored {
+            self.hosts[index].stored = Stored::default();
+        }
+        if comeback == Comeback::Successor {
+            self.hosts[index].name = format!("{}-{boot}", name(host));
+        }
+        let mut node = WholeNode::with_config(self.config(now, host), boot);
+        node.handler_time = self.schedule.cluster.handler_time;
+        let members = node.core().members();
+        let stored_deaths = members.failed().map(|member| Listing {
+            at: now,
+            name: member.name.clone(),
+            incarnation: 0,
+            state: Some(MemberState::Dead),
+            reason: None,
+        });
+        self.history.hosts[index].push(Process {
+            host,
+            name: members.local().name.clone(),
+            incarnations: vec![members.local().incarnation],
+            started: now,
+            comeback,
+            ended: None,
+            listings: stored_deaths.collect(),
+            received: BTreeMap::new(),
+            requests: Vec::new(),
+        });
+        node
+    }
+
+    fn config(&mut self, now: Time, host: MemberIdx) -> Config {
+        let Schedule { cluster, steps } = self.schedule;
+        let Host { name, clock, stored, .. } = &mut self.hosts[host.0 as usize];
+        let started = UNIX_EPOCH + *clock + now.since(Time::ZERO);
+        let mut config = Config::new(name.as_str(), address(host), started);
+        config.secret = Some(u128::from(self.rng.fork()).to_le_bytes());
+        config.seeds =
+            self.schedule.join_hosts().iter().map(|&it| address(it).to_string()).collect();
+        config.tolerate_pause = Some(cluster.tolerate_pause);
+        config.links = !cluster.without_links.contains(&host);
+        // Requests are on in the library, and off in the program.
+        config.requests =
+            steps.iter().any(|it| matches!(it.action, Action::Work(Work::Request, _)));
+        config.optional_extensions.push(Box::new(Replicator::new(Limits::default())));
+        if cluster.zones > 0 {
+            config.metadata.insert("zone".to_owned(), format!("z{}", host.0 % cluster.zones));
+        }
+        if cluster.is_encrypted {
+            let secret: [u8; 32] = std::array::from_fn(|byte| byte as u8);
+            let key = Key::new(Algorithm::Aes256Gcm, secret.into()).expect("a valid key");
+            let seal = Seal::new(&config.cluster, Keyring::new(key), Mode::Require);
+            config.seal = Some(Arc::new(seal.expect("the system has random numbers")));
+        }
+        stored.epoch = config.boot_epoch().max(stored.epoch + 1);
+        config.stored = Some(stored.clone());
+        config
+    }
+
+    pub(super) fn record_end(&mut self, now: Time, host: MemberIdx, ending: Ending) {
+        self.process(host).ended = Some((now, ending));
+        self.hosts[host.0 as usize].requests.clear();
+    }
+
+    pub(super) fn record_request(&mut self, host: MemberIdx, id: RequestId, request: Request) {
+        let place = self.process(host).requests.len();
+        self.process(host).requests.push(request);
+        self.hosts[host.0 as usize].requests.insert(id, place);
+    }
+
+    fn record_response(
+        &mut self,
+        host: MemberIdx,
+        id: RequestId,
+        result: Result<u64, RequestError>,
+    ) {
+        let place = self.hosts[host.0 as usize].requests.remove(&id).expect("a request ends once");
+        self.process(host).requests[place].result = Some(result);
+    }
+
+    pub(super) fn has_open_requests(&self) -> bool {
+        self.hosts.iter().any(|host| !host.requests.is_empty())
+    }
+
+    fn process(&mut self, host: MemberIdx) -> &mut Process {
+        self.history.hosts[host.0 as usize].last_mut().expect("the host has started")
+    }
+
+    fn record_work(&mut self, now: Time, host: MemberIdx, payload: &[u8]) {
+        self.process(host).received.entry(number_of(payload)).or_default().push(now);
+    }
+
+    fn store(&mut self, host: MemberIdx, change: Change) {
+        let stored = &mut self.hosts[host.0 as usize].stored;
+        match change {
+            Change::Member { name, place } => drop(stored.members.insert(name, place)),
+            Change::Overlay(overlay) => stored.overlay = overlay,
+            Change::EventClock(clock) => stored.event_clock = stored.event_clock.max(clock),
+            other => panic!("the simulator cannot store {other:?}"),
+        }
+    }
+}
+
+impl Observer<WholeNode> for Site<'_> {
+    fn node_called(
+        &mut self,
+        moment: Moment<'_>,
+        at: MemberIdx,
+        node: &WholeNode,
+        io: &Io<WirePacket>,
+    ) {
+        let now = moment.now;
+        self.simultaneous_calls =
+            if now == self.last_call { self.simultaneous_calls + 1 } else { 0 };
+        self.last_call = now;
+        assert!(self.simultaneous_calls < BUSY_LOOP, "{} is in a busy loop at {now}", at.0);
+        let incarnation = node.core().protocol().local_member().incarnation;
+        if self.process(at).incarnations.last() != Some(&incarnation) {
+            self.process(at).incarnations.push(incarnation);
+        }
+        for event in &io.events {
+            match event {
+                Event::Member(event) => self.process(at).listings.push(Listing {
+                    at: now,
+                    name: event.name.clone(),
+                    incarnation: event.incarnation,
+                    state: event.state,
+                    reason: Some(event.reason),
+                }),
+                Event::User(event) => self.record_work(now, at, &event.payload),
+                Event::Request(request) => self.record_work(now, at, &request.payload),
+                Event::Response(id, result) => {
+                    self.record_response(at, *id, result.clone().map(|it| number_of(&it)));
+                }
+                Event::Store(change) => self.store(at, change.clone()),
+                Event::Stopped => self.stopped.push(at),
+                _ => {}
+            }
+        }
+    }
+}

@@ -1,0 +1,123 @@
+//! Adds up the outcomes of a search.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use swim_core::Time;
+
+use super::outcome::{Class, Outcome};
+use super::run::Peak;
+use crate::report::{Cell, Report, Table};
+
+/// Size from which a cluster counts as large.
+const LARGE: u32 = 30;
+/// Number of seeds that are shown for each class of violations.
+const SHOWN_SEEDS: usize = 5;
+
+/// A schedule with a violation. The order puts those first that shrink soonest.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Finding {
+    packets: u64,
+    pub(super) seed: u64,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Summary {
+    schedules: u64,
+    large: u64,
+    simulated: Duration,
+    packets: u64,
+    pub(super) findings: BTreeMap<Class, Vec<Finding>>,
+    /// Number of reports for each delay, in tenths of a second.
+    delays: BTreeMap<u128, u64>,
+    peaks: BTreeMap<&'static str, Peak>,
+}
+
+impl Summary {
+    pub(super) fn add(&mut self, outcome: &Outcome) {
+        let (seed, packets) = (outcome.schedule.cluster.seed, outcome.record.packets);
+        self.schedules += 1;
+        self.large += u64::from(outcome.schedule.members() >= LARGE);
+        self.simulated += outcome.record.history.end.since(Time::ZERO);
+        self.packets += packets;
+        for &class in outcome.violations.keys() {
+            self.findings.entry(class).or_default().push(Finding { packets, seed });
+        }
+        for delay in &outcome.delays {
+            *self.delays.entry(delay.as_millis().div_ceil(100)).or_default() += 1;
+        }
+        for peak in &outcome.record.peaks {
+            let highest = self.peaks.entry(peak.table).or_insert(*peak);
+            *highest = std::cmp::max_by_key(*highest, *peak, |it| (it.entries, it.limit));
+        }
+    }
+
+    pub(super) fn report(&self) -> Report {
+        Report::new("search", vec![self.unfilled_tables(), self.totals(), self.violations()])
+    }
+
+    fn totals(&self) -> Table {
+        let large = format!("with {LARGE} members or more");
+        let columns = [
+            ("schedules", ""),
+            (large.as_str(), ""),
+            ("simulated", "h"),
+            ("packets", ""),
+            ("median delay", "s"),
+            ("99 %", "s"),
+        ];
+        let mut table = Table::new("Search", columns);
+        table.row([
+            Cell::count(self.schedules),
+            Cell::count(self.large),
+            Cell::number(self.simulated.as_secs_f64() / 3_600.0, 1),
+            Cell::count(self.packets),
+            self.delay(50),
+            self.delay(99),
+        ]);
+        table.note("Delay: an untouched member reports a silent host this long after the pause.");
+        table
+    }
+
+    fn delay(&self, percentile: u64) -> Cell {
+        let mut missing = (self.delays.values().sum::<u64>() * percentile).div_ceil(100);
+        for (&tenths, &reports) in &self.delays {
+            if reports >= missing {
+                return Cell::number(tenths as f64 / 10.0, 1);
+            }
+            missing -= reports;
+        }
+        Cell::Missing
+    }
+
+    fn violations(&self) -> Table {
+        let columns = [("violation", ""), ("known as", ""), ("schedules", ""), ("first seeds", "")];
+        let mut table = Table::new("Violations", columns);
+        for (class, findings) in &self.findings {
+            let mut seeds: Vec<_> = findings.iter().map(|it| it.seed).collect();
+            seeds.sort_unstable();
+            let seeds: Vec<_> = seeds.iter().take(SHOWN_SEEDS).map(u64::to_string).collect();
+            table.row([
+                format!("{:?}", class.kind).into(),
+                class.known.unwrap_or("NEW").into(),
+                Cell::count(findings.len() as u64),
+                seeds.join(" ").into(),
+            ]);
+        }
+        table
+    }
+
+    fn unfilled_tables(&self) -> Table {
+        let columns = [("table", ""), ("most seen", ""), ("limit", "")];
+        let mut table = Table::new("Bounded tables that no schedule has filled", columns);
+        for peak in self.peaks.values().filter(|peak| peak.entries < peak.limit) {
+            let [entries, limit] = [peak.entries, peak.limit].map(|it| Cell::count(it as u64));
+            table.row([peak.table.into(), entries, limit]);
+        }
+        let filled = self.peaks.len() - table.rows.len();
+        table.note(format!(
+            "{filled} others were full. Tables are sampled, so a short peak can be missed."
+        ));
+        table
+    }
+}
