@@ -43,13 +43,13 @@ pub(super) const KNOWN: &[Known] = &[
         example: "seed=3376 members=5; 14.46s+26.8s slow=0.1s 4",
         kind: Kind::FalseDeath,
         applies: |case| {
-            let Violation { at, subject, .. } = *case.violation;
+            let Violation { at, observer, subject, .. } = *case.violation;
             let is_slow =
                 |it: &&Step| matches!(it.action, Action::Slow(time) if time.as_millis() >= 30);
             let mut slow = case.steps().filter(is_slow);
             let is_recent =
                 |it: &Step| it.at < at && it.end().is_none_or(|end| at < end + AFTERMATH);
-            slow.any(|it| is_recent(it) && it.hosts.contains(&subject))
+            slow.any(|it| is_recent(it) && !it.hosts.is_disjoint(&[observer, subject].into()))
         },
     },
     Known {
