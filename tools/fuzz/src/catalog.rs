@@ -32,6 +32,8 @@ use files::{DataDir, Expectation};
 const MAX_STEPS: usize = 24;
 /// Stored reports age by the system clock, so one with a shorter TTL may expire during a restart.
 const LONG_TTL: Duration = Duration::from_secs(600);
+/// The driver takes a jump for a pause, and reads its sockets for some milliseconds before commands.
+const CATCH_UP: Duration = Duration::from_millis(20);
 
 /// Runs a member whose checks contact no host.
 ///
@@ -89,6 +91,7 @@ async fn step(catalog: &Catalog, client: &mut Client, (kind, rest): (u8, &[u8]))
         b'W' => {
             // One jump, because a TTL of 10 ms would expire thousands of times.
             tokio::time::advance(Duration::from_secs(source.byte().into())).await;
+            tokio::time::sleep(CATCH_UP).await;
         }
         _ => {}
     }
