@@ -354,8 +354,9 @@ impl<T: Transport, C: Codec> NodeBuilder<T, C> {
         self
     }
 
-    /// Sets the size limits of [keys and values](crate::kv), or turns them off with `None`. The node
-    /// announces them in a reserved key of its metadata, which nodes of 0.2.0 show to their users.
+    /// Sets the size limits of [keys and values](crate::kv), or turns them off with `None`. The
+    /// node announces them in a reserved key of its metadata, which nodes of 0.2.0 show to their
+    /// users.
     #[cfg(feature = "kv")]
     pub fn kv(mut self, limits: impl Into<Option<swim_kv::Limits>>) -> Self {
         self.settings.kv.limits = limits.into();
@@ -383,8 +384,8 @@ impl<T: Transport, C: Codec> NodeBuilder<T, C> {
         self
     }
 
-    /// Sets the time limit of [`Node::leave`](crate::Node::leave). Default: 5 seconds. Its last half
-    /// second is for the leave message, which the node sends with any limit.
+    /// Sets the time limit of [`Node::leave`](crate::Node::leave). Default: 5 seconds. Its last
+    /// half second is for the leave message, which the node sends with any limit.
     pub fn leave_timeout(mut self, timeout: Duration) -> Self {
         self.settings.core.leave_timeout = timeout;
         self
@@ -410,8 +411,8 @@ impl<T: Transport, C: Codec> NodeBuilder<T, C> {
     /// Sets how long a member may be silent without being reported dead, at most a day. Default:
     /// five probe intervals, which is 5 s in a LAN. Zero leaves only the suspicion timeout.
     ///
-    /// All members need the same value, and overlapping faults can end the pause early. A failed
-    /// host is reported that much later. A [crash](Self::crash_evidence) is still reported at once.
+    /// This node counts the time itself, whatever other members report. A failed host is reported
+    /// that much later. A [crash](Self::crash_evidence) is still reported at once.
     pub fn tolerate_pause(mut self, pause: Duration) -> Self {
         self.settings.core.tolerate_pause = Some(pause);
         self

@@ -10,7 +10,7 @@ use crate::message_ref::MessageRef;
 /// [`Refused`](Self::Refused) and the grants.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Seq {
-    /// The number of a ping in a probe. A node counts from below 2^20, and never reaches 2^61.
+    /// The number of a ping in a probe. A node counts from below 2^20, and never reaches 2^60.
     Probe(u64),
     /// That number in a `PingReq`: the relay is to ping by stream too.
     TryStream(u64),
@@ -38,8 +38,22 @@ pub enum Seq {
 
 /// Bits of a sequence number below the three that encode its kind.
 const NUMBER_BITS: u32 = 61;
+/// Marks the number of a probe as that of an inquiry.
+const INQUIRY: u64 = 1 << 60;
 
 impl Seq {
+    /// Returns the field `seq` of a `PingReq` that asks for the result of the relay's own pings. A
+    /// `Nack` repeats it if those have failed, and has the plain `number` otherwise.
+    pub fn inquiry(number: u64) -> u64 {
+        INQUIRY | number
+    }
+
+    /// Returns the number of the probe if `seq` belongs to an [inquiry](Self::inquiry).
+    #[inline]
+    pub fn inquired(seq: u64) -> Option<u64> {
+        (seq / INQUIRY == 1).then_some(seq % INQUIRY)
+    }
+
     /// Reads the field `seq` of a message.
     #[inline]
     pub fn read(seq: u64) -> Self {

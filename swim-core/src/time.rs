@@ -19,6 +19,11 @@ impl Time {
     pub fn since(self, earlier: Self) -> Duration {
         Duration::from_micros(self.0.saturating_sub(earlier.0))
     }
+
+    /// Returns an earlier time, at least the origin.
+    pub(crate) fn before(self, span: Duration) -> Self {
+        Self(self.0.saturating_sub(micros(span)))
+    }
 }
 
 /// Returns the whole microseconds of a duration, at most `u64::MAX`.

@@ -33,6 +33,8 @@ const STABLE: Duration = Duration::from_secs(10);
 /// Time after a close in which the further neighbours may have no watcher. A silent neighbour holds
 /// the watch up for half of it.
 const UNWATCHED: Duration = Duration::from_secs(10);
+/// The rest of that time once a new watch is granted. A skipped neighbour is asked once more in it.
+const AFTER_GRANT: Duration = Duration::from_secs(1);
 /// The neighbours are chosen again when the members have not changed for the first time, but at
 /// most the second time after a change. A cluster that starts would otherwise open many streams.
 const SETTLING: [Duration; 2] = [Duration::from_millis(200), Duration::from_secs(2)];
@@ -103,9 +105,9 @@ impl Neighbour {
 
     /// Returns when to ask for a watch. A suspect would hold up the others, so it is asked only
     /// while it may have crashed with another member.
-    fn next_watch(&self, now: Instant, last_close: Option<Instant>) -> Option<Instant> {
+    fn next_watch(&self, now: Instant, unwatched: Option<Instant>) -> Option<Instant> {
         let due = self.watch.map_or(now, |watch| watch.since + RENEWAL).max(self.watches.retry_at);
-        let follows_close = last_close.is_some_and(|close| due.max(now) < close + UNWATCHED);
+        let follows_close = unwatched.is_some_and(|until| due.max(now) < until);
         (!self.is_suspect || follows_close).then_some(due)
     }
 }
@@ -132,8 +134,8 @@ pub(crate) struct Watcher {
     /// The first and the last change of the members since the neighbours were chosen.
     changes: Option<[Instant; 2]>,
     next_step: Option<Instant>,
-    /// When a host last closed a watch in order.
-    last_close: Option<Instant>,
+    /// Until then, further neighbours may have crashed with the one that last closed a watch.
+    unwatched_until: Option<Instant>,
     /// When this node last granted a watch to another member.
     last_grant: Option<Instant>,
 }
@@ -232,9 +234,9 @@ impl Watcher {
 
     /// Asks the nearest neighbour whose watch is due.
     fn ask_for_watch(&mut self, env: &Env, outbox: &mut Outbox) {
-        let (now, last_close, needed) = (env.now, self.last_close, self.count_to_watch());
+        let (now, unwatched, needed) = (env.now, self.unwatched_until, self.count_to_watch());
         let is_due =
-            |it: &&mut Neighbour| it.next_watch(now, last_close).is_some_and(|at| at <= now);
+            |it: &&mut Neighbour| it.next_watch(now, unwatched).is_some_and(|at| at <= now);
         let nearest = self.neighbours[..needed].iter_mut().find(is_due);
         let Some(neighbour) = nearest.filter(|_| self.attempt.is_none()) else { return };
         let (address, ping) = (neighbour.address, Kind::Ping(Seq::Watch, env.own_name()).write());
@@ -242,7 +244,7 @@ impl Watcher {
             return neighbour.watches.record_failure(now, None);
         };
         self.attempt = Some(Watch { stream, address, since: now, lifetime: SHORT_LIFETIME });
-        neighbour.unwatched_until = last_close.map_or(now, |close| close + UNWATCHED);
+        neighbour.unwatched_until = unwatched.unwrap_or(now);
     }
 
     /// Returns the neighbours that are not known to accept streams, and have no stream open.
@@ -256,7 +258,7 @@ impl Watcher {
     fn schedule(&mut self, now: Instant) {
         let needed = if self.attempt.is_some() { 0 } else { self.count_to_watch() };
         let to_watch = self.neighbours[..needed].iter();
-        let watch = to_watch.filter_map(|it| it.next_watch(now, self.last_close)).min();
+        let watch = to_watch.filter_map(|it| it.next_watch(now, self.unwatched_until)).min();
         let check = self.unchecked().map(|it| it.checks.retry_at).min();
         self.next_step = watch.into_iter().chain(check).min().map(|due| due.max(now + CHECKS.1));
     }
@@ -282,6 +284,7 @@ impl Watcher {
                 neighbour.watches = Backoff::new(now);
             }
             neighbour.unwatched_until = now;
+            self.unwatched_until = self.unwatched_until.min(Some(now + AFTER_GRANT));
             self.step_by(now);
         }
     }
@@ -319,12 +322,12 @@ impl Watcher {
             }
             let is_sign = failure.is_none() && now < watch.since + watch.lifetime;
             if is_sign {
-                self.last_close = Some(now);
+                self.unwatched_until = Some(now + UNWATCHED);
             }
             return is_sign.then_some(Connection::Closed);
         }
-        // Checks find out whether a firewall lets streams pass again. They also get the refusal of a
-        // member that ended during an attempt, if a restarted one before it takes the watch.
+        // Checks find out whether a firewall lets streams pass again. They also get the refusal of
+        // a member that ended during an attempt, if a restarted one before it takes the watch.
         if is_refused || was_attempt && now < neighbour.unwatched_until {
             neighbour.has_answered = false;
         }

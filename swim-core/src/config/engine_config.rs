@@ -13,6 +13,8 @@ pub struct Config {
     pub(crate) indirect_probes: usize,
     pub(crate) suspicion_multiplier: u32,
     pub(crate) tolerate_pause: Duration,
+    /// The largest cluster in which all members ping a suspect. Only simulators change it.
+    pub(crate) max_monitors: usize,
     pub(crate) fanout: usize,
     pub(crate) max_piggyback: usize,
     pub(crate) sync_interval: Option<Duration>,
@@ -38,6 +40,8 @@ pub struct Config {
 
 /// Default of the tolerated pause, in probe intervals.
 const TOLERATED_INTERVALS: u32 = 5;
+/// With its finders and the gossip, a suspect then receives below 300 packets in a probe interval.
+const MAX_MONITORS: usize = 200;
 
 impl Config {
     /// Sets the tolerated pause; see [`Builder::tolerate_pause`](crate::Builder::tolerate_pause).
@@ -62,6 +66,7 @@ impl From<Options> for Config {
             probe_timeout: Duration::from_millis(base.probe_timeout),
             indirect_probes: base.indirect_probes,
             suspicion_multiplier: base.suspicion_multiplier,
+            max_monitors: MAX_MONITORS,
             fanout: base.fanout,
             max_piggyback: base.max_piggyback,
             sync_interval: (interval > 0).then(|| Duration::from_millis(interval)),

@@ -47,9 +47,8 @@ pub struct Mechanisms {
     /// A node that receives nothing marks no member dead. Silent relays do not count against a node
     /// that reaches others.
     pub deaf_guard: bool,
-    /// Probes members that others suspect. Each node does so before it marks a member dead. If
-    /// confirmations are missing, some nodes do so at once. A node also checks doubtful deaths that
-    /// others gossip, and tolerates pauses by default.
+    /// Probes members that others suspect. With its own timers, a node then reports a silent member
+    /// dead only on its own evidence, and tolerates pauses by default.
     pub verify: bool,
     /// Gossips a suspicion only after a second failed probe.
     pub quiet: bool,

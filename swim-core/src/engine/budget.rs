@@ -3,6 +3,8 @@
 /// Maximum number of corrections in a period. A correction is a record that a member can refute, a
 /// refutation that answers an accuser, or a view hash for a member that reconnects.
 const CORRECTIONS: u32 = 64;
+/// Maximum number of answers in a period to suspicions that this node has already refuted.
+const REPEATED_REFUTATIONS: u32 = 128;
 /// Maximum number of immediate probes in a period of members that others report as failed.
 const REPORTED_PROBES: u32 = 4;
 /// Maximum number of immediate probes in a period after a gossiped death or a lost connection.
@@ -11,15 +13,20 @@ const CHECKS: u32 = 64;
 const SEARCHES: u32 = 8;
 /// Maximum number of streams in a period that this node opens as a relay.
 const RELAY_STREAMS: u32 = 32;
+/// Maximum number of streams in a period that this node opens as a monitor. Each stays open for
+/// seconds, and the probes of healthy members need streams too.
+const MONITOR_STREAMS: u32 = 4;
 
 /// The unused limits of this protocol period.
 #[derive(Debug, Clone)]
 pub(crate) struct Budget {
     corrections: u32,
+    repeated_refutations: u32,
     reported_probes: u32,
     checks: u32,
     searches: u32,
     relay_streams: u32,
+    monitor_streams: u32,
 }
 
 impl Budget {
@@ -27,10 +34,12 @@ impl Budget {
     pub(crate) fn new() -> Self {
         Self {
             corrections: CORRECTIONS,
+            repeated_refutations: REPEATED_REFUTATIONS,
             reported_probes: REPORTED_PROBES,
             checks: CHECKS,
             searches: SEARCHES,
             relay_streams: RELAY_STREAMS,
+            monitor_streams: MONITOR_STREAMS,
         }
     }
 
@@ -45,6 +54,10 @@ impl Budget {
         take(&mut self.reported_probes)
     }
 
+    pub(crate) fn take_repeated_refutation(&mut self) -> bool {
+        take(&mut self.repeated_refutations)
+    }
+
     pub(crate) fn take_check(&mut self) -> bool {
         take(&mut self.checks)
     }
@@ -57,15 +70,21 @@ impl Budget {
         take(&mut self.relay_streams)
     }
 
+    pub(crate) fn take_monitor_stream(&mut self) -> bool {
+        take(&mut self.monitor_streams)
+    }
+
     #[cfg(feature = "model")]
     pub(crate) fn visit_tables(&self, visit: &mut dyn FnMut(&'static str, usize, usize)) {
         let mut used =
             |name, left: u32, limit: u32| visit(name, (limit - left) as usize, limit as usize);
         used("corrections per period", self.corrections, CORRECTIONS);
+        used("repeated refutations per period", self.repeated_refutations, REPEATED_REFUTATIONS);
         used("reported probes per period", self.reported_probes, REPORTED_PROBES);
         used("checks per period", self.checks, CHECKS);
         used("searches per period", self.searches, SEARCHES);
         used("relay streams per period", self.relay_streams, RELAY_STREAMS);
+        used("monitor streams per period", self.monitor_streams, MONITOR_STREAMS);
     }
 }
 

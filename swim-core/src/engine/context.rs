@@ -49,6 +49,20 @@ impl<P: Profile> Context<P> {
         self.deadlines.arm(timer, at)
     }
 
+    /// Arms a timer in place of the one in `slot`.
+    pub(crate) fn rearm<O: Output<P>>(
+        &mut self,
+        slot: &mut Option<TimerKey>,
+        timer: Timer,
+        now: Time,
+        delay: Duration,
+        out: &mut O,
+    ) {
+        if let Some(former) = slot.replace(self.arm(timer, now, delay, out)) {
+            self.deadlines.cancel(former);
+        }
+    }
+
     /// Sends a message by datagram.
     #[inline(always)]
     pub(crate) fn transmit<O: Output<P>>(
@@ -138,6 +152,31 @@ impl<P: Profile> Context<P> {
         formulas::suspicion_max(config.probe_timeout, config.suspicion_multiplier, self.table.n())
     }
 
+    /// Length of a suspicion with all confirmations.
+    pub(crate) fn suspicion_min(&self) -> Duration {
+        self.suspicion_max() / self.config.suspicion_ratio
+    }
+
+    /// Returns true if suspicions wait while this node could not receive an answer.
+    pub(crate) fn has_listening_clock(&self) -> bool {
+        self.config.timers == Timers::Owned && self.config.mechanisms.deaf_guard
+    }
+
+    /// Returns true if all members are relays of each probe, and count the pause from its pings.
+    pub(crate) fn counts_from_first_ping(&self) -> bool {
+        self.checks_verdicts() && self.table.others() <= self.config.indirect_probes + 1
+    }
+
+    /// Returns true if this node gossips a suspicion only after a second failed probe.
+    pub(crate) fn probes_twice(&self) -> bool {
+        self.config.mechanisms.quiet && self.detects_isolation()
+    }
+
+    /// Returns true if this node probes a suspect once more when the suspicion has expired.
+    pub(crate) fn needs_last_probe(&self) -> bool {
+        self.checks_verdicts() || self.probes_twice() || !self.config.tolerate_pause.is_zero()
+    }
+
     /// Returns true if this node takes silence as a sign that it is isolated.
     pub(crate) fn detects_isolation(&self) -> bool {
         self.config.timers == Timers::Owned && self.guards_against_isolation()
@@ -147,7 +186,7 @@ impl<P: Profile> Context<P> {
         self.config.mechanisms.deaf_guard && self.table.others() >= MIN_OTHERS
     }
 
-    /// Returns true if this node checks gossiped deaths, and remembers useful relays.
+    /// Returns true if this node reports a silent member only on its own evidence.
     pub(crate) fn checks_verdicts(&self) -> bool {
         self.config.timers == Timers::Owned && self.config.mechanisms.verify
     }

@@ -131,7 +131,7 @@ impl<P: Profile> Engine<P> {
     pub fn new(config: Config, me: MemberIdx, profile: P, seed: u64) -> Self {
         let incarnation = first_incarnation(config.boot_epoch, config.boot_nanos);
         let mut rng = SwimRng::new(seed);
-        let detection = Detection::new(rng.below(FIRST_SEQ));
+        let detection = Detection::new(&config, rng.below(FIRST_SEQ));
         let membership = Membership::new(config.boot_epoch);
         let event_clock_limit = membership.incarnation_limit.notice_clock(config.event_clock);
         Self {
@@ -159,17 +159,17 @@ impl<P: Profile> Engine<P> {
         self.start(now, out);
         self.cx.stats.messages_received += 1;
         if source.member != Some(self.cx.table.me) {
-            self.detection.receive_clock.record_message(now, self.cx.config.probe_interval);
+            self.detection.receive_clock.record_message(now);
         }
         if let Some(sender) = source.member.filter(|_| self.detection.crashes.has_evidence()) {
-            self.prober(out).record_packet(now, sender);
+            self.prober(out).record_packet(sender);
         }
         if let (Some(sender), Message::Ping { .. } | Message::Gossip(_)) = (source.member, &message)
         {
             self.cx.adopt_neighbour(sender);
         }
         match message {
-            Message::Ping { seq } => self.handle_ping(now, &source, seq, out),
+            Message::Ping { seq } => self.handle_ping(&source, seq, out),
             Message::Ack { seq, member, coordinate } => {
                 self.prober(out).handle_ack(now, &source, seq, member, coordinate);
             }
@@ -201,11 +201,17 @@ impl<P: Profile> Engine<P> {
         for (member, age) in ages {
             self.gossiper(out).handle_age(member, age.saturating_add(1));
         }
-        for (member, incarnation, accusers) in accusations {
+        for (member, incarnation, mut accusers) in accusations {
             let Some(record) = self.cx.table.get(member) else { continue };
-            if incarnation >= record.incarnation {
-                self.suspector(out).handle_accusers(now, source.member, member, &accusers);
+            if incarnation < record.incarnation {
+                continue;
             }
+            // No member accuses itself, so that marks a crash.
+            if accusers.contains(member) {
+                self.suspector(out).handle_reported_crash(now, member, incarnation, source.member);
+                accusers.remove(member);
+            }
+            self.suspector(out).handle_accusers(now, source.member, member, &accusers);
         }
     }
 
@@ -260,6 +266,10 @@ impl<P: Profile> Engine<P> {
     }
 
     fn fire<O: Output<P>>(&mut self, now: Time, timer: Timer, out: &mut O) {
+        if !self.cx.guards_against_isolation() {
+            // Among so few members, silence is no sign of isolation. A node that runs is listening.
+            self.detection.receive_clock.record_answer(now);
+        }
         match timer {
             Timer::Period => {
                 if self.cx.deadlines.disarm(timer) {
@@ -297,12 +307,15 @@ impl<P: Profile> Engine<P> {
             }
             Timer::PingAgain(member) => self.prober(out).ping_again(now, member),
             Timer::Suspicion(member) => {
-                if self.suspector(out).suspicion_timed_out(now, member) {
+                if self.suspector(out).suspicion_timed_out(now, member)
+                    && !self.prober(out).start_inquiry(now, member)
+                {
                     self.probe(now, member, out);
                 }
             }
             Timer::Verify(member) => {
-                if self.suspector(out).reprobe_timed_out(now, member) {
+                let is_reported = self.suspector(out).take_due_check(now, member);
+                if self.prober(out).reprobe_timed_out(now, member) || is_reported {
                     self.probe(now, member, out);
                 }
             }

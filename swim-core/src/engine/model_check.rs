@@ -8,6 +8,9 @@ use std::fmt::{self, Debug, Write};
 use std::hash::{Hash, Hasher};
 
 use super::Engine;
+use super::detection::Detection;
+use super::detection::accusers::Confirmations;
+use super::detection::suspicion::Silence;
 use super::output::Profile;
 use crate::rng::SwimRng;
 use crate::time::Time;
@@ -34,6 +37,10 @@ impl<P: Profile> Engine<P> {
         self.cx.rng = SwimRng::new(seed);
     }
 
+    pub(crate) fn limit_monitors(&mut self, max: usize) {
+        self.cx.config.max_monitors = max;
+    }
+
     /// Hashes the state that decides what this node will do. Network coordinates are left out. Of
     /// user events, only the clock is included. O(n).
     pub fn fingerprint<H: Hasher>(&self, now: Time, to: &mut H) {
@@ -49,14 +56,13 @@ impl<P: Profile> Engine<P> {
         hash_text(&(&self.cx.budget, &self.anti_entropy, self.started), to);
         if self.cx.checks_verdicts() {
             detection.contacts.fingerprint(now).hash(to);
-            // No search lasts until it expires.
-            detection.suspicions.last_wrong_verdict.is_some().hash(to);
-            detection.suspicions.last_return.map(|(member, _)| member).hash(to);
+            detection.recent_pings.fingerprint(now).hash(to);
         }
         hash_text(&(&detection.crashes, &detection.suspicions.crashed), to);
         detection.path_health.fingerprint(now).hash(to);
-        // Silence counts up to one period.
-        detection.receive_clock.gap(now, self.cx.config.probe_interval).hash(to);
+        if self.cx.has_listening_clock() {
+            detection.receive_clock.fingerprint(now).hash(to);
+        }
         self.user_events.fingerprint(to);
     }
 
@@ -114,26 +120,18 @@ impl<P: Profile> Engine<P> {
     }
 
     fn hash_suspicions<H: Hasher>(&self, now: Time, to: &mut H) {
-        let messages = self.detection.receive_clock.messages();
-        let received = self.detection.receive_clock.passed_at(now, self.cx.config.probe_interval);
-        for (member, suspicion) in &self.detection.suspicions.suspects {
-            (member, now.since(suspicion.started), suspicion.gossiped, suspicion.extension)
-                .hash(to);
-            (
-                suspicion.own_probe_failed,
-                suspicion.own_probes,
-                suspicion.messages_before == messages,
-            )
-                .hash(to);
-            let pause_end = suspicion.silent_since + self.cx.config.tolerate_pause;
-            (pause_end.since(now), suspicion.quick_reprobes, suspicion.was_excused).hash(to);
-            if pause_end > now {
-                now.since(suspicion.last_failure).hash(to);
+        let Detection { suspicions, receive_clock, .. } = &self.detection;
+        let listened = if self.cx.has_listening_clock() { receive_clock.time(now) } else { now };
+        for (member, suspicion) in &suspicions.suspects {
+            (member, now.since(suspicion.started), suspicion.first_seq).hash(to);
+            std::mem::discriminant(&suspicion.phase).hash(to);
+            if let Some(Silence { since, messages_before, role }) = suspicion.silence() {
+                (listened.since(since), self.detection.own_outage.after(since), role).hash(to);
+                (messages_before == receive_clock.messages()).hash(to);
             }
-            received.saturating_sub(suspicion.received_at_start).hash(to);
-            let last_presumed = suspicion.last_presumed.as_ref();
+            let Confirmations { accusers, presumed, last_presumed } = suspicion.confirmations;
             let last_presumed = last_presumed.map(|(sender, before)| (sender, before.is_some()));
-            hash_text(&(suspicion.accusers, suspicion.presumed, last_presumed), to);
+            hash_text(&(accusers, presumed, last_presumed), to);
         }
         for (member, report) in &self.detection.suspicions.reports {
             (member, report.is_confirmed).hash(to);

@@ -10,9 +10,10 @@
 //!    `detection/probe_timeout.rs` computes how long each step waits.
 //! 4. A failed probe makes the member a suspect of this node alone. A second failed probe gossips
 //!    the suspicion (`detection/reprobe.rs`).
-//! 5. When the suspicion and the tolerated pause are over, `detection/suspicion.rs` marks the
-//!    member dead. `detection/receive_clock.rs` can delay that, and `detection/crash.rs` can hasten
-//!    it.
+//! 5. Each member then waits for the tolerated pause on its own clock, while
+//!    `detection/monitors.rs` pings the suspect.
+//! 6. A last failed probe makes the member dead (`detection/verdict.rs`). Only `detection/crash.rs`
+//!    can skip the pause.
 
 use std::time::Duration;
 
@@ -44,11 +45,9 @@ impl<P: Profile> Engine<P> {
         }
         self.prober(out).update_degraded_mark(now);
         self.detection.stream_fallback.start_period();
+        self.detection.recent_pings.remove_old(now);
         if is_leaving {
             return;
-        }
-        if !self.detection.suspicions.suspects.is_empty() && self.cx.config.mechanisms.buddy {
-            self.suspector(out).remind_suspects(now);
         }
         let Some(member) = self.cx.target_of_period(now) else { return };
         let carried_updates = self.probe(now, member, out);
@@ -58,6 +57,10 @@ impl<P: Profile> Engine<P> {
             self.check_recent_events(now, member, out);
         }
         self.offer_events(now, member, out);
+        if !self.detection.suspicions.suspects.is_empty() && self.cx.checks_verdicts() {
+            let room = self.room_beside(0, true);
+            self.gossiper(out).repeat_suspicions(member, room);
+        }
         if self.must_resume_search(now) {
             self.search_for_failures(now, out);
         }
@@ -70,7 +73,7 @@ impl<P: Profile> Engine<P> {
         let mut suspects = self.detection.suspicions.suspects.values();
         self.cx.table.followed_schedule().is_some()
             && self.detection.contacts.suggests_mass_failure(now, self.cx.config.probe_interval)
-            && suspects.any(|suspicion| !suspicion.accusers.is_empty())
+            && suspects.any(|suspicion| !suspicion.confirmations.accusers.is_empty())
     }
 
     /// Makes this node probe and gossip mostly among its neighbours.

@@ -1,7 +1,7 @@
 //! Pings and acks with the gossip that shares their datagrams: first updates, then user events.
 //!
 //! While many members may have failed, a node that follows the schedule also searches for them at
-//! the start of each period. If one of the failures was a crash, gossip avoids the suspects.
+//! the start of each period.
 
 use super::Engine;
 use super::message::{Accusers, Dest, MemberIdx, Source};
@@ -80,13 +80,12 @@ impl<P: Profile> Engine<P> {
     /// Answers a ping, and adds waiting gossip to the ack.
     pub(super) fn handle_ping<O: Output<P>>(
         &mut self,
-        now: Time,
         source: &Source<P::Address>,
         seq: u64,
         out: &mut O,
     ) {
         let coordinate = self.coordinates.as_mut().and_then(|own| own.for_ack(&self.cx, source));
-        let Some(member) = self.prober(out).answer_ping(now, source, seq, coordinate) else {
+        let Some(member) = self.prober(out).answer_ping(source, seq, coordinate) else {
             return;
         };
         // Another host could use the member's name to divert updates, so they go only to the

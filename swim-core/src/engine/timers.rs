@@ -30,7 +30,7 @@ pub enum Timer {
     Probe(MemberIdx),
     /// Sends the next ping of an open probe.
     PingAgain(MemberIdx),
-    /// Marks a suspect that has not refuted as dead.
+    /// Starts the last probe of a suspect that has not refuted, or marks it dead.
     Suspicion(MemberIdx),
     /// Probes a suspect again, or a member whose death was gossiped.
     Verify(MemberIdx),

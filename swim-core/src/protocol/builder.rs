@@ -76,9 +76,8 @@ impl Builder {
         self
     }
 
-    /// Sets how long a member may be silent without being reported dead, at most a day. The time
-    /// counts from the first unanswered ping. All members need the same value, and overlapping
-    /// faults can end the pause early.
+    /// Sets how long a member may be silent without being reported dead, at most a day. With its
+    /// own timers and `verify`, this node counts the time itself, whatever other members report.
     ///
     /// A failed host is reported that much later. A crash is reported at once, if the driver calls
     /// [`handle_connection`](GossipProtocol::handle_connection).

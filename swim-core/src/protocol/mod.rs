@@ -346,6 +346,15 @@ impl GossipProtocol {
         self.drive(|engine, now, out| engine.leave(now, out))
     }
 
+    /// Lowers the size of the largest cluster in which all members ping a suspect.
+    ///
+    /// For simulators; not part of the stable API.
+    #[doc(hidden)]
+    #[cfg(feature = "model")]
+    pub fn limit_monitors(&mut self, max: usize) {
+        self.engine.limit_monitors(max);
+    }
+
     /// Adapts the probe interval: longer while suspicions turn out wrong, and shorter again when
     /// they do not.
     pub fn auto_tune(&mut self) {

@@ -7,7 +7,7 @@
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 
-use swim_core::{MemberId, MessageRef, Signature, Signed};
+use swim_core::{MemberId, MessageRef, Seq, Signature, Signed};
 
 use crate::env::{Env, has_name};
 use crate::guard::rate_limit::{Rate, SourceLimits};
@@ -39,6 +39,8 @@ impl RelayedAcks {
         // other way round.
         if let MessageRef::PingReq { seq, from, target } = message
             && outbox.proves_names()
+            // All members inquire, and each request would reach the suspect.
+            && Seq::inquired(seq).is_none()
         {
             let nonce = self.secret.hash((seq, target));
             let subject = Signed::RelayedAck { seq, nonce, from: target.into(), to: from.into() };

@@ -262,4 +262,13 @@ impl NodeCore {
             extensions.with((env, outbox, view.members()), call)
         })
     }
+
+    /// Lowers the size of the largest cluster in which all members ping a suspect.
+    ///
+    /// For simulators; not part of the stable API.
+    #[doc(hidden)]
+    #[cfg(feature = "model")]
+    pub fn limit_monitors(&mut self, max: usize) {
+        self.env.protocol.limit_monitors(max);
+    }
 }

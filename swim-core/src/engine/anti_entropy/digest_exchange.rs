@@ -214,7 +214,7 @@ impl<P: Profile> Engine<P> {
                 continue;
             }
             answer.push(self.full_rumor(rumor.member));
-            if !self.cx.table.is_live(rumor.member) && self.cx.take_correction() {
+            if !is_decided && !self.cx.table.is_live(rumor.member) && self.cx.take_correction() {
                 self.gossiper(out).send_record(rumor.member, Dest::Member(rumor.member));
             }
         }
@@ -234,7 +234,7 @@ impl<P: Profile> Engine<P> {
 
     /// Probes a reported member at once. Half a cluster may be reported at once, so the number of
     /// such probes in a period is limited. Beyond the limit, the member moves to the front of the
-    /// probe order. The probe of a reported death is its check, and needs no further suspicion.
+    /// probe order.
     fn probe_reported<O: Output<P>>(
         &mut self,
         now: Time,
@@ -243,12 +243,16 @@ impl<P: Profile> Engine<P> {
         out: &mut O,
     ) {
         let member = rumor.member;
+        if self.cx.checks_verdicts() && self.state(member) == Some(MemberState::Suspect) {
+            // Its monitors ping it already.
+            return;
+        }
         let is_current =
             self.incarnation_of(member).is_some_and(|known| known <= rumor.incarnation);
         if !self.cx.budget.take_reported_probe() {
             self.cx.table.probe_soon(member);
         } else if rumor.state == MemberState::Dead && is_current && self.cx.checks_verdicts() {
-            self.suspector(out).check_death(now, rumor, origin.cause(rumor), true);
+            self.suspector(out).handle_reported_death(now, rumor, origin.source.member);
         } else {
             self.probe(now, member, out);
         }

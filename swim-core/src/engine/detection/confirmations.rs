@@ -4,38 +4,43 @@
 //! Only distinct accusers count. A gossiped suspicion names its accusers. If it names none, its
 //! sender counts as a presumed accuser, until evidence shows that it only passed the suspicion on.
 
+use std::time::Duration;
+
 use super::Suspector;
+use super::suspicion::{Phase, Role, Silence};
 use crate::config::Timers;
-use crate::engine::message::{Accusers, Dest, MemberIdx};
+use crate::engine::message::{Accusers, MemberIdx};
 use crate::engine::output::{Output, Profile};
+use crate::formulas;
 use crate::time::Time;
 
-/// Maximum number of suspects that receive their suspicion again in a period.
-const REMINDERS: usize = 8;
-
 impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
-    /// Adds accusers to a gossiped suspicion. New accusers are gossiped and shorten the suspicion.
+    /// Length of a suspicion with its present accusers.
+    pub(super) fn suspicion_timeout(&self, member: MemberIdx) -> Duration {
+        let Self { cx, .. } = self;
+        let possible = formulas::confirmations_possible(cx.table.n(), cx.config.confirmations);
+        let mut confirmed = 0;
+        if cx.config.mechanisms.confirmations {
+            // A member with bad network paths confirms nothing.
+            let mut accusers = self.detection.suspicions.accusers_of(member);
+            accusers.retain(|accuser| !cx.table.is_degraded(accuser));
+            confirmed = (accusers.len() as u32).saturating_sub(1);
+        }
+        formulas::suspicion_timeout(cx.suspicion_max(), cx.suspicion_min(), confirmed, possible)
+    }
+
+    /// Adds accusers to a suspicion. New accusers are gossiped and shorten the suspicion timeout.
     /// Returns true if there was a new one.
     pub(crate) fn confirm(&mut self, now: Time, member: MemberIdx, accusers: &Accusers) -> bool {
         let Some(suspicion) = self.detection.suspicions.get_mut(member) else { return false };
-        if !accusers.is_empty() {
-            suspicion.record_evidence(now);
-        }
-        if !self.cx.config.mechanisms.confirmations {
-            // The first accuser is enough to report a cause.
-            if suspicion.accusers.is_empty() {
-                suspicion.accusers = *accusers;
-            }
-            return false;
-        }
-        let mut confirmed = false;
-        for (accuser, health) in accusers.iter() {
-            confirmed |= suspicion.accusers.insert(accuser, health);
-        }
-        if !suspicion.gossiped && !accusers.is_empty() {
-            self.gossip_suspicion(now, member, None);
+        // Without confirmations, the first accuser is enough to report a cause.
+        let counts = self.cx.config.mechanisms.confirmations;
+        let is_wanted = counts || suspicion.confirmations.accusers.is_empty();
+        let confirmed = is_wanted && suspicion.confirmations.add(accusers) && counts;
+        if suspicion.silence().is_none() && !accusers.is_empty() {
+            self.gossip_suspicion(now, member, Role::Follower, None);
         } else if confirmed {
-            self.rearm_suspicion(now, member);
+            self.rearm_expiry(now, member);
             // A confirmed death is gossiped in place of the suspicion, and names no accusers.
             if !self.detection.suspicions.has_confirmed_report(member) {
                 self.gossiper().gossip_accusers(now, member);
@@ -45,8 +50,12 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
     }
 
     /// Confirms a suspicion after this node's own probe has failed too.
-    pub(crate) fn confirm_by_probe(&mut self, now: Time, member: MemberIdx, accusers: &Accusers) {
-        if self.confirm(now, member, accusers) {
+    pub(super) fn confirm_by_probe(&mut self, now: Time, member: MemberIdx, accusers: &Accusers) {
+        if self.confirm(now, member, accusers)
+            && let Some(Phase::Waiting(silence)) = self.detection.suspicions.phase(member)
+        {
+            let phase = Phase::Waiting(Silence { role: Role::Finder, ..silence });
+            self.detection.suspicions.set_phase(member, phase);
             self.inform_suspect(member);
         }
     }
@@ -57,8 +66,8 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         if self.confirm(now, member, &Accusers::one(sender, 0))
             && let Some(suspicion) = self.detection.suspicions.get_mut(member)
         {
-            suspicion.presumed.insert(sender, 0);
-            suspicion.last_presumed = Some((sender, queued));
+            suspicion.confirmations.presumed.insert(sender, 0);
+            suspicion.confirmations.last_presumed = Some((sender, queued));
         }
     }
 
@@ -71,28 +80,23 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         member: MemberIdx,
         accusers: &Accusers,
     ) {
-        let mut accusers = *accusers;
-        // No member accuses itself, so that marks a crash.
-        if accusers.contains(member) {
-            accusers.remove(member);
-            self.record_reported_crash(now, member);
-        }
         let Some(suspicion) = self.detection.suspicions.get_mut(member) else { return };
         let mut wrongly_presumed = None;
         if let Some(sender) = sender
-            && suspicion.presumed.contains(sender)
+            && suspicion.confirmations.presumed.contains(sender)
         {
-            suspicion.presumed.remove(sender);
+            suspicion.confirmations.presumed.remove(sender);
             if !accusers.contains(sender) {
-                suspicion.accusers.remove(sender);
-                wrongly_presumed = suspicion.last_presumed.take_if(|(by, _)| *by == sender);
+                suspicion.confirmations.accusers.remove(sender);
+                wrongly_presumed =
+                    suspicion.confirmations.last_presumed.take_if(|(by, _)| *by == sender);
             }
         }
-        if self.confirm(now, member, &accusers) {
+        if self.confirm(now, member, accusers) {
             return;
         }
         if let Some((_, queued)) = wrongly_presumed {
-            self.rearm_suspicion(now, member);
+            self.rearm_expiry(now, member);
             self.gossiper().restore_queued_update(member, queued);
         }
     }
@@ -106,21 +110,9 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
             && suspicions.accusers_of(member).contains(self.cx.table.me)
     }
 
-    /// Sends the suspects of this node their suspicion again during their tolerated pause. A member
-    /// that is reachable for a moment can then refute, so that two outages do not add up.
-    pub(crate) fn remind_suspects(&mut self, now: Time) {
-        let suspects = self.detection.suspicions.suspects.keys().copied();
-        let is_due = |&it: &MemberIdx| self.is_accuser_of(it) && !self.is_past_tolerance(now, it);
-        let due: Vec<MemberIdx> = suspects.filter(is_due).take(REMINDERS).collect();
-        for member in due {
-            self.gossiper().send_record(member, Dest::Member(member));
-        }
-    }
-
-    /// Sends a suspect its suspicion, if this node is one of the first accusers.
+    /// Sends a suspect its suspicion, so that it can refute.
     pub(crate) fn inform_suspect(&mut self, member: MemberIdx) {
-        let accuses = self.detection.suspicions.accusers_of(member).contains(self.cx.table.me);
-        if accuses && self.cx.config.mechanisms.buddy {
+        if self.cx.config.mechanisms.buddy {
             self.gossiper().send_record_by_both_paths(member);
         }
     }

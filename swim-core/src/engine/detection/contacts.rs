@@ -1,45 +1,35 @@
 //! Recent contacts: which members reach this node, and which relays reach members that it does not.
 //!
 //! Random relays are right for a single failure. They fail when most members are gone, or when only
-//! a few members bridge two groups. A recent contact also contradicts a gossiped death.
+//! a few members bridge two groups.
 
 use std::time::Duration;
 
 use crate::engine::message::MemberIdx;
 use crate::time::Time;
 
-/// Number of members whose last message is remembered. An idle node receives two in a period.
+/// Number of members that are remembered as senders. An idle node receives two messages a period.
 const SENDERS: usize = 16;
 /// Number of relays that are asked again after they have reached a member.
 const USEFUL_RELAYS: usize = 2;
 /// Number of probe intervals for which a relay stays useful.
 const RELAY_INTERVALS: u32 = 60;
-/// Number of probe intervals for which a node counts as a bridge. A real one relays in each period.
-const BRIDGE_INTERVALS: u32 = 5;
+/// Number of acks that a bridge passes on within a probe interval. Packet loss causes far fewer.
+const BRIDGE_ACKS: usize = 4;
 /// Number of probe intervals after a silent relay in which many members may be gone.
 const MASS_FAILURE_INTERVALS: u32 = 5;
 /// Number of silent relays in that time after which a probe asks more relays.
 const MANY_SILENT: usize = 4;
 
-/// The last message of a member.
-#[derive(Debug, Clone, Copy)]
-struct Contact {
-    member: MemberIdx,
-    at: Time,
-    /// False if the message was relayed or late, or the member has been a silent relay since.
-    can_relay: bool,
-}
-
 /// The latest evidence of working paths. Its size does not depend on the cluster.
 #[derive(Debug, Default, Clone)]
 pub(crate) struct Contacts {
     /// Senders of pings, acks and nacks, each once and the latest first.
-    senders: [Option<Contact>; SENDERS],
+    senders: [Option<MemberIdx>; SENDERS],
     /// Relays that passed on an ack to this node, the latest first.
     useful_relays: [Option<(MemberIdx, Time)>; USEFUL_RELAYS],
-    /// When this node passed on acks as a relay, the latest first. A burst counts once, because it
-    /// comes from a member that has stalled.
-    relayed_at: [Option<Time>; 2],
+    /// When this node passed on acks as a relay, the latest first.
+    relayed_at: [Option<Time>; BRIDGE_ACKS],
     /// When the latest relays were silent in failed probes, the latest first.
     silent_relays: [Option<Time>; MANY_SILENT],
 }
@@ -51,26 +41,10 @@ fn is_within(at: Option<Time>, now: Time, limit: Duration) -> bool {
 impl Contacts {
     /// Records a message that a member has sent itself.
     #[inline]
-    pub(crate) fn record_sender(&mut self, now: Time, member: MemberIdx) {
-        self.remember(Contact { member, at: now, can_relay: true });
-    }
-
-    /// Records a relayed or late ack. It shows that the member runs, but no good path to it.
-    pub(crate) fn record_sign_of_life(&mut self, now: Time, member: MemberIdx) {
-        self.remember(Contact { member, at: now, can_relay: false });
-    }
-
-    #[inline]
-    fn remember(&mut self, contact: Contact) {
-        let is_same = |known: &Option<Contact>| known.is_some_and(|it| it.member == contact.member);
-        let replaced = self.senders.iter().position(is_same).unwrap_or(SENDERS - 1);
-        self.senders.copy_within(..replaced, 1);
-        self.senders[0] = Some(contact);
-    }
-
-    /// Returns the time of a member's last message, if it is among the remembered ones.
-    pub(crate) fn last_message_of(&self, member: MemberIdx) -> Option<Time> {
-        self.senders.iter().flatten().find(|it| it.member == member).map(|it| it.at)
+    pub(crate) fn record_sender(&mut self, member: MemberIdx) {
+        let replaced = self.senders.iter().position(|it| *it == Some(member));
+        self.senders.copy_within(..replaced.unwrap_or(SENDERS - 1), 1);
+        self.senders[0] = Some(member);
     }
 
     /// Records that a relay has reached a member that this node did not.
@@ -99,25 +73,25 @@ impl Contacts {
         interval: Duration,
     ) -> impl Iterator<Item = MemberIdx> {
         let senders = if self.suggests_mass_failure(now, interval) { SENDERS } else { 0 };
-        let senders = self.senders[..senders].iter().flatten().filter(|it| it.can_relay);
-        self.useful_relays(now, interval).chain(senders.map(|it| it.member))
+        let senders = self.senders[..senders].iter().flatten();
+        self.useful_relays(now, interval).chain(senders.copied())
     }
 
     /// Records that a relay sent neither ack nor nack. It is no longer preferred.
     pub(crate) fn record_silent_relay(&mut self, now: Time, relay: MemberIdx) {
         self.silent_relays.rotate_right(1);
         self.silent_relays[0] = Some(now);
-        for sender in self.senders.iter_mut().flatten() {
-            sender.can_relay &= sender.member != relay;
+        for sender in &mut self.senders {
+            sender.take_if(|member| *member == relay);
         }
         for known in &mut self.useful_relays {
             known.take_if(|(member, _)| *member == relay);
         }
     }
 
-    /// Returns true if a member and a relay have failed together since shortly before `time`.
-    pub(crate) fn suggests_mass_failure(&self, time: Time, interval: Duration) -> bool {
-        is_within(self.silent_relays[0], time, interval * MASS_FAILURE_INTERVALS)
+    /// Returns true if a member and a relay have recently failed together.
+    pub(crate) fn suggests_mass_failure(&self, now: Time, interval: Duration) -> bool {
+        is_within(self.silent_relays[0], now, interval * MASS_FAILURE_INTERVALS)
     }
 
     /// Returns true if so many relays were silent that few random ones will not find a working
@@ -128,28 +102,23 @@ impl Contacts {
     }
 
     /// Records that this node has reached a member for another one.
-    pub(crate) fn record_relayed_ack(&mut self, now: Time, interval: Duration) {
-        if !is_within(self.relayed_at[0], now, interval) {
-            self.relayed_at = [Some(now), self.relayed_at[0]];
-        }
+    pub(crate) fn record_relayed_ack(&mut self, now: Time) {
+        self.relayed_at.rotate_right(1);
+        self.relayed_at[0] = Some(now);
     }
 
-    /// Returns true if this node has recently and repeatedly reached members that others did not.
-    /// Verdicts of others may then be wrong from its point of view.
+    /// Returns true if this node often reaches members that others do not.
     pub(crate) fn is_bridge(&self, now: Time, interval: Duration) -> bool {
-        is_within(self.relayed_at[1], now, interval * BRIDGE_INTERVALS)
+        is_within(self.relayed_at[BRIDGE_ACKS - 1], now, interval)
     }
 
     /// The state as a model checker compares it, with ages in place of times.
     #[cfg(feature = "model")]
     pub(crate) fn fingerprint(&self, now: Time) -> impl std::hash::Hash + use<> {
         let with_age = |(member, at)| (member, now.since(at));
-        let senders = self.senders.iter().flatten();
-        let senders: Vec<_> =
-            senders.map(|it| (it.member, now.since(it.at), it.can_relay)).collect();
         let relays = self.useful_relays.map(|relay| relay.map(with_age));
         let age = |at: Option<Time>| at.map(|at| now.since(at));
-        (senders, relays, self.relayed_at.map(age), self.silent_relays.map(age))
+        (self.senders, relays, self.silent_relays.map(age))
     }
 
     #[cfg(feature = "model")]
@@ -182,18 +151,10 @@ mod tests {
     #[test]
     fn senders_are_preferred_after_a_silent_relay() {
         let mut contacts = Contacts::default();
-        (0..20).for_each(|sender| contacts.record_sender(Time::ZERO, MemberIdx(sender)));
+        (0..20).for_each(|sender| contacts.record_sender(MemberIdx(sender)));
         assert_eq!(preferred(&contacts, 0), []);
         contacts.record_silent_relay(Time::ZERO, MemberIdx(18));
         assert_eq!(preferred(&contacts, 4)[..3], [19, 17, 16]);
         assert_eq!(preferred(&contacts, 5), []);
-    }
-
-    #[test]
-    fn silent_relay_keeps_its_last_message() {
-        let mut contacts = Contacts::default();
-        contacts.record_sender(Time::ZERO, MemberIdx(1));
-        contacts.record_silent_relay(Time(1), MemberIdx(1));
-        assert_eq!(contacts.last_message_of(MemberIdx(1)), Some(Time::ZERO));
     }
 }

@@ -36,21 +36,12 @@ pub enum Connection {
     NotOpened,
 }
 
-/// Evidence of a crash in a failed probe.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Refusal {
-    /// There is no sign of a crash, so refusals mean nothing.
-    None,
-    /// There is a sign, but this node or all relays were not refused.
-    Unconfirmed,
-    /// A relay was refused too, but further probes must follow. Either other relays were silent,
-    /// and one that was not asked may reach the member. Or the sign is only the crash of the
-    /// member's watcher, and a member behind a firewall needs a period to send a packet.
-    PartlyConfirmed,
-    /// A relay was refused too and all relays answered, or there is no relay to ask.
-    Confirmed,
-}
-
+/// Number of failed probes that make up for a weak sign or a silent relay. A relay that was not
+/// asked may reach the member, and a member behind a firewall needs a period to send a packet.
+const PROBES_IN_DOUBT: u8 = 4;
+/// Maximum number of immediate re-probes after a sign. The relays may have crashed too, or be too
+/// old to confirm.
+const MAX_REPROBES: u8 = 8;
 /// Time for which a sign counts. The verdict needs a second of it, unless this node is overloaded.
 const SIGN_LIFETIME: Duration = Duration::from_secs(30);
 /// Trouble that began this long before a close has another cause than the same crash.
@@ -59,7 +50,8 @@ const SAME_CRASH: Duration = Duration::from_secs(1);
 /// The way in which the present run of a member has treated this node's streams.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Listener {
-    Accepts,
+    /// The member has last accepted one at this time.
+    Accepts(Time),
     /// The member has sent a packet although its host refused a connection.
     BehindFirewall,
 }
@@ -77,6 +69,8 @@ enum Sign {
 struct Evidence {
     sign: Option<(Sign, Time)>,
     first_refusal: Option<Time>,
+    /// Number of failed probes since the sign.
+    failed_probes: u8,
 }
 
 /// The facts that give a refused connection its meaning.
@@ -116,8 +110,8 @@ impl Crashes {
         self.has_connected && !has_firewall || self.has_sign(now, member)
     }
 
-    fn record_acceptance(&mut self, member: MemberIdx) {
-        self.listeners.insert(member, Listener::Accepts);
+    fn record_acceptance(&mut self, now: Time, member: MemberIdx) {
+        self.listeners.insert(member, Listener::Accepts(now));
         self.evidence.remove(&member);
         self.has_connected = true;
     }
@@ -127,8 +121,9 @@ impl Crashes {
         self.evidence.entry(member).or_default().first_refusal.get_or_insert(now);
     }
 
-    fn has_accepted(&self, member: MemberIdx) -> bool {
-        self.listeners.get(&member) == Some(&Listener::Accepts)
+    /// Returns true if a member has accepted streams, and none after this time.
+    fn has_accepted_until(&self, member: MemberIdx, time: Time) -> bool {
+        matches!(self.listeners.get(&member), Some(Listener::Accepts(at)) if *at <= time)
     }
 
     fn record_close(&mut self, now: Time, member: MemberIdx) {
@@ -136,17 +131,21 @@ impl Crashes {
         // If other members began to refuse earlier, a firewall may stand before many of them.
         let is_unexplained = |(&other, evidence): (&MemberIdx, &Evidence)| {
             let is_old = evidence.first_refusal.is_some_and(|at| now.since(at) > SAME_CRASH);
-            is_old && evidence.sign.is_none() && self.has_accepted(other)
+            is_old && evidence.sign.is_none() && self.has_accepted_until(other, now)
         };
         self.last_close = (!self.evidence.iter().any(is_unexplained)).then_some((member, now));
     }
 
     /// Records that a member refuses after its watcher has ended. That is no sign if the member has
-    /// never accepted, or was suspect before.
+    /// never accepted, has accepted since, or was silent before.
     fn record_ended_watcher(&mut self, now: Time, member: MemberIdx, suspected: Option<Time>) {
         let Some((_, close)) = self.last_close else { return };
-        let was_suspect = suspected.is_some_and(|at| close.since(at) > SAME_CRASH);
-        if self.has_accepted(member) && !was_suspect && !self.has_sign(now, member) {
+        let refused = self.evidence.get(&member).and_then(|it| it.first_refusal).unwrap_or(now);
+        let was_suspect = suspected.is_some_and(|at| close.max(refused).since(at) > SAME_CRASH);
+        if self.has_accepted_until(member, close + SAME_CRASH)
+            && !was_suspect
+            && !self.has_sign(now, member)
+        {
             self.evidence.entry(member).or_default().sign = Some((Sign::WatcherEnded, now));
         }
     }
@@ -193,18 +192,24 @@ impl Crashes {
         self.evidence.remove(&member);
     }
 
-    /// Returns the evidence of a crash in a failed probe.
-    pub(super) fn refusal_in(&self, now: Time, probe: &Probe) -> Refusal {
-        let Some(sign) = self.sign(now, probe.member) else { return Refusal::None };
-        if !probe.refused || !probe.relay_refused && probe.asked > 0 {
-            return Refusal::Unconfirmed;
-        }
+    /// Counts a failed probe. Returns true if it confirms a crash: there is a sign, and the host
+    /// has refused this node and a relay, if there was one to ask.
+    pub(super) fn count_failure(&mut self, now: Time, probe: &Probe) -> bool {
+        let Some(sign) = self.sign(now, probe.member) else { return false };
+        let failed = &mut self.evidence.entry(probe.member).or_default().failed_probes;
+        *failed = failed.saturating_add(1);
+        let is_repeated = *failed >= PROBES_IN_DOUBT;
         let follows_crash = self.last_crash.is_some_and(|at| now.since(at) < SIGN_LIFETIME);
-        match sign {
-            Sign::Closed if probe.silent_relays().next().is_none() => Refusal::Confirmed,
-            Sign::WatcherEnded if !follows_crash => Refusal::Unconfirmed,
-            Sign::Closed | Sign::WatcherEnded => Refusal::PartlyConfirmed,
-        }
+        let suffices = match sign {
+            Sign::Closed => is_repeated || probe.silent_relays().next().is_none(),
+            Sign::WatcherEnded => is_repeated && follows_crash,
+        };
+        suffices && probe.refused && (probe.relay_refused || probe.asked == 0)
+    }
+
+    /// Returns true if a further probe may confirm a sign.
+    pub(super) fn needs_reprobe(&self, now: Time, member: MemberIdx) -> bool {
+        self.has_sign(now, member) && self.evidence[&member].failed_probes <= MAX_REPROBES
     }
 }
 
@@ -227,11 +232,11 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         let crashes = &mut self.detection.crashes;
         match connection {
             Connection::Accepted => {
-                crashes.record_acceptance(member);
+                crashes.record_acceptance(now, member);
                 return false;
             }
             Connection::Received => {
-                self.record_packet(now, member);
+                self.record_packet(member);
                 return false;
             }
             Connection::NotOpened => return false,
@@ -244,7 +249,8 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
                 crashes.record_refusal(now, member);
                 // A host that refuses is reachable, so this node is not isolated.
                 if crashes.has_connected {
-                    self.detection.receive_clock.record_message(now, self.cx.config.probe_interval);
+                    self.detection.receive_clock.record_message(now);
+                    self.detection.receive_clock.record_answer(now);
                 }
             }
         }
@@ -289,14 +295,14 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
     /// Lets a packet of a member outweigh the refusals of its host: for this node, and for the
     /// members that wait for it as a relay.
     #[cold]
-    pub(crate) fn record_packet(&mut self, now: Time, member: MemberIdx) {
+    pub(crate) fn record_packet(&mut self, member: MemberIdx) {
         if !self.detection.crashes.record_packet(member) {
             return;
         }
         if let Some(place) = self.detection.probes.of(member) {
             self.detection.probes[place].refused = false;
         }
-        self.suspector().reject_crash_report(now, member);
+        self.suspector().reject_report(member);
         self.answer_refused_requests(member);
     }
 }

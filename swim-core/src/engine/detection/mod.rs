@@ -4,23 +4,30 @@
 //! the state that they borrow. Calls go one way: from `Prober` to `Suspector`, and from both to
 //! [`Gossiper`] and [`Records`]. `Suspector` starts no probe: it returns true if one is due.
 
+pub(crate) mod accusers;
 pub(crate) mod answers;
 pub(crate) mod auto_tune;
 pub(crate) mod confirmations;
 pub(crate) mod contacts;
 pub(crate) mod crash;
 pub(crate) mod death_report;
+pub(crate) mod failed_probe;
+pub(crate) mod inquiry;
 pub(crate) mod local_health;
+pub(crate) mod monitors;
 pub(crate) mod open_probes;
+pub(crate) mod own_outage;
 pub(crate) mod path_health;
 pub(crate) mod probe;
 pub(crate) mod probe_timeout;
 pub(crate) mod receive_clock;
+pub(crate) mod recent_pings;
 pub(crate) mod relay;
 pub(crate) mod reprobe;
 pub(crate) mod rtt;
 pub(crate) mod stream_fallback;
 pub(crate) mod suspicion;
+pub(crate) mod verdict;
 
 use std::time::Duration;
 
@@ -30,8 +37,10 @@ use contacts::Contacts;
 use crash::Crashes;
 use local_health::LocalHealth;
 use open_probes::Probes;
+use own_outage::OwnOutage;
 use path_health::PathHealth;
 use receive_clock::ReceiveClock;
+use recent_pings::RecentPings;
 use relay::Relays;
 use stream_fallback::StreamFallback;
 use suspicion::Suspicions;
@@ -54,6 +63,8 @@ pub(crate) struct Detection<A> {
     pub(crate) relays: Relays<A>,
     pub(crate) suspicions: Suspicions,
     pub(crate) receive_clock: ReceiveClock,
+    pub(crate) own_outage: OwnOutage,
+    pub(crate) recent_pings: RecentPings,
     pub(crate) contacts: Contacts,
     pub(crate) crashes: Crashes,
     pub(crate) local_health: LocalHealth,
@@ -66,12 +77,16 @@ pub(crate) struct Detection<A> {
 
 impl<A: Copy + PartialEq> Detection<A> {
     /// Probes get sequence numbers above `last_seq`.
-    pub(crate) fn new(last_seq: usize) -> Self {
+    pub(crate) fn new(config: &Config, last_seq: usize) -> Self {
+        // An idle node gets an ack in each period. The nacks of a failed probe come a little later.
+        let max_gap = config.probe_interval + config.probe_timeout.min(config.tolerate_pause);
         Self {
             probes: Probes::new(last_seq),
             relays: Relays::new(),
             suspicions: Suspicions::default(),
-            receive_clock: ReceiveClock::default(),
+            receive_clock: ReceiveClock::new(max_gap),
+            own_outage: OwnOutage::default(),
+            recent_pings: RecentPings::new(config.probe_interval),
             contacts: Contacts::default(),
             crashes: Crashes::default(),
             local_health: LocalHealth::default(),
@@ -156,7 +171,7 @@ mod tests {
     use super::*;
     use crate::config::Options;
     use crate::engine::membership::table::Table;
-    use crate::engine::{Accusers, Cause, Change, Dest, Outgoing, Output, Reason};
+    use crate::engine::{Cause, Change, Dest, Outgoing, Output, Reason};
     use crate::member::MemberState;
     use crate::rng::SwimRng;
 
@@ -172,18 +187,20 @@ mod tests {
     fn gossiped_suspicion_needs_an_own_probe() {
         let mut table = Table::new(MemberIdx(0), (), 0);
         (1..5).for_each(|member| table.insert(MemberIdx(member), &mut (), 0));
+        let config = Config::from(Options::default());
         let mut suspector = Suspector {
-            cx: &mut Context::new(Config::from(Options::default()), SwimRng::new(1), table),
-            detection: &mut Detection::new(0),
+            cx: &mut Context::new(config.clone(), SwimRng::new(1), table),
+            detection: &mut Detection::new(&config, 0),
             membership: &mut Membership::new(0),
             dissemination: &mut Dissemination::default(),
             out: &mut Vec::new(),
         };
         let (now, suspect) = (Time::ZERO, MemberIdx(1));
-        let accusers = (Accusers::one(MemberIdx(2), 0), Accusers::default());
         let cause = Cause { by: None, reason: Reason::Rumor };
-        suspector.start_suspicion(now, suspect, accusers, true, cause);
-        assert!(suspector.reprobe_timed_out(now, suspect));
+        suspector.follow_suspicion(now, suspect, accusers::Confirmations::default(), cause);
+        for second in 0..5 {
+            suspector.detection.receive_clock.record_message(now + Duration::from_secs(second));
+        }
         assert!(suspector.suspicion_timed_out(now + Duration::from_secs(5), suspect));
         suspector.confirm_alive(now, suspect);
         assert_eq!(*suspector.out, [MemberState::Suspect, MemberState::Alive].map(Some));

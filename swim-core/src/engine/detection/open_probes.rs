@@ -8,7 +8,7 @@ use hashbrown::HashTable;
 
 use super::rtt::{LateAcks, Rtt};
 use crate::config::MAX_RELAYS;
-use crate::engine::message::{Accusers, MemberIdx};
+use crate::engine::message::MemberIdx;
 use crate::engine::timers::{Deadlines, TimerKey};
 use crate::hash::mix;
 use crate::time::Time;
@@ -19,6 +19,8 @@ pub(crate) enum ProbeStage {
     Direct,
     /// Waiting for relays and for the ping by stream. The member's own answer still counts.
     Indirect,
+    /// The only stage of an [inquiry](super::inquiry), which may send so many pings by datagram.
+    Inquiry { pings: usize },
 }
 
 /// Maximum number of datagram pings in the direct stage of a probe.
@@ -28,6 +30,9 @@ pub(crate) const PINGS: usize = 7;
 /// Sequence numbers of one probe. Each ping has its own, so that any ack gives a round trip. The
 /// last one belongs to the ping by stream.
 pub(crate) const SEQS: u64 = PINGS as u64 + 1;
+/// Number of sequence numbers for which a late ack counts. They last for up to two minutes, and
+/// are few among those that a node can start with.
+const RECENT_SEQS: u64 = 1_024;
 
 /// An open probe. A member has at most one.
 #[derive(Debug, Clone)]
@@ -75,17 +80,36 @@ pub(crate) struct Probe {
     pub(crate) ping_delay: Duration,
 }
 
-/// Returns true if `seq` belongs to a ping of a closed probe. That probe began at sequence number
-/// `first` and sent `pings` pings by datagram.
-pub(crate) fn is_of_probe(seq: u64, first: u64, pings: usize) -> bool {
-    let number = seq.wrapping_sub(first);
-    number < pings as u64 || number == SEQS - 1
+/// Returns true if a probe would use `seq` for its ping by stream.
+pub(crate) fn is_stream_seq(seq: u64) -> bool {
+    seq % SEQS == SEQS - 1
 }
 
 impl Probe {
     /// The sequence number of the ping by stream.
     pub(crate) fn stream_seq(&self) -> u64 {
         self.seq + SEQS - 1
+    }
+
+    /// Records that these relays are asked now.
+    pub(super) fn set_relays(&mut self, now: Time, relays: &[MemberIdx]) {
+        self.relays[..relays.len()].copy_from_slice(relays);
+        self.asked = relays.len();
+        self.asked_at = now;
+        (self.nacked, self.tried, self.reached) = (0, 0, 0);
+    }
+
+    /// Returns true for an inquiry whose relays have all reported a failure, and that has no
+    /// stream.
+    pub(super) fn is_complete_inquiry(&self) -> bool {
+        matches!(self.stage, ProbeStage::Inquiry { .. })
+            && !self.by_stream
+            && self.relays_in(!self.tried).next().is_none()
+    }
+
+    /// Returns true if a relay has answered, or the member's host has refused a connection.
+    pub(super) fn has_reached_others(&self) -> bool {
+        (self.nacked | self.reached) != 0 || self.refused
     }
 
     /// The relays that were asked.
@@ -107,19 +131,12 @@ impl Probe {
 
     /// The relays that sent nothing at all.
     pub(crate) fn silent_relays(&self) -> impl Iterator<Item = MemberIdx> {
-        let is_silent = |&(i, _): &(usize, _)| (self.nacked | self.reached) & 1 << i == 0;
-        self.asked_relays().iter().enumerate().filter(is_silent).map(|(_, &relay)| relay)
+        self.relays_in(!(self.nacked | self.reached))
     }
 
-    /// The relays that pinged the member without success. They confirm its failure.
-    pub(crate) fn confirming_relays(&self) -> Accusers {
-        let mut confirming = Accusers::default();
-        for (i, &relay) in self.asked_relays().iter().enumerate() {
-            if self.tried & 1 << i != 0 {
-                confirming.insert(relay, 0);
-            }
-        }
-        confirming
+    /// The asked relays that have one of these `bits`.
+    pub(crate) fn relays_in(&self, bits: u8) -> impl Iterator<Item = MemberIdx> {
+        (0..self.asked).filter(move |i| bits & 1 << i != 0).map(|i| self.relays[i])
     }
 }
 
@@ -158,14 +175,20 @@ impl Probes {
 
     /// Takes a sequence number that no open probe or relay of this node uses.
     pub(crate) fn next_seq(&mut self) -> u64 {
-        self.last_seq += 1;
+        self.last_seq += 1 + u64::from(is_stream_seq(self.last_seq + 1));
         self.last_seq
+    }
+
+    /// Returns true if this node has lately used this sequence number.
+    #[inline]
+    pub(super) fn is_recent(&self, seq: u64) -> bool {
+        self.last_seq.checked_sub(seq).is_some_and(|age| age < RECENT_SEQS)
     }
 
     /// Takes the sequence numbers of a new probe and returns the first one.
     pub(crate) fn next_seqs(&mut self) -> u64 {
-        let first = self.last_seq + 1;
-        self.last_seq += SEQS;
+        let first = (self.last_seq + 1).next_multiple_of(SEQS);
+        self.last_seq = first + SEQS - 1;
         first
     }
 
@@ -264,11 +287,8 @@ mod tests {
         let relay = probes.next_seq();
         let second = probes.next_seqs();
         assert_ne!(relay, probes.next_seq(), "each relay has its own");
-        assert!((0..SEQS).all(|number| is_of_probe(first + number, first, PINGS)));
-        for other in [first - 1, first + SEQS, relay, second] {
-            assert!(!is_of_probe(other, first, PINGS), "{other}");
-        }
-        assert!(!is_of_probe(first + 1, first, 1), "a second ping was not sent");
-        assert!(is_of_probe(u64::MAX - 1, u64::MAX - 1, 1), "the last number does not overflow");
+        assert!(first + SEQS <= relay && relay < second);
+        assert!(is_stream_seq(second + SEQS - 1));
+        assert!((0..20).all(|_| !is_stream_seq(probes.next_seq())));
     }
 }

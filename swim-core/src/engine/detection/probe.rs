@@ -5,15 +5,14 @@ use std::time::Duration;
 
 use super::Prober;
 use super::open_probes::{DIRECT_PINGS, PINGS, Probe, ProbeStage};
-use super::reprobe::ProbeFailure;
 use crate::config::MAX_RELAYS;
 use crate::coordinate::Coordinate;
 use crate::engine::context::{Context, LEAST_DELAY};
 use crate::engine::dissemination::piggyback::Room;
 use crate::engine::membership::sample::Sample;
 use crate::engine::membership::table::Probed;
-use crate::engine::message::{Accusers, Dest, MemberIdx, Message, Source};
-use crate::engine::output::{FailedProbe, Output, Profile};
+use crate::engine::message::{Dest, MemberIdx, Message, Source};
+use crate::engine::output::{Output, Profile};
 use crate::engine::timers::{Timer, TimerKey};
 use crate::formulas;
 use crate::kind::Seq;
@@ -67,7 +66,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
     /// Opens a probe with the timer of its direct stage, and returns its place.
     fn open_timed_probe(&mut self, now: Time, member: MemberIdx) -> usize {
         let ping_timeout = self.ping_timeout(member);
-        let direct_timeout = self.direct_timeout(ping_timeout);
+        let direct_timeout = self.direct_timeout(member, ping_timeout);
         let ends = now + direct_timeout.max(LEAST_DELAY);
         self.out.timer_set(&self.cx.table.profiles, Timer::Probe(member), ends);
         // Most members answer before the first timer is due, so only that one is armed.
@@ -78,7 +77,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         self.open_probe(member, now, ends, timer)
     }
 
-    fn arm_next_ping(&mut self, now: Time, place: usize, delay: Duration) {
+    pub(super) fn arm_next_ping(&mut self, now: Time, place: usize, delay: Duration) {
         let member = self.detection.probes[place].member;
         let timer = self.cx.arm(Timer::PingAgain(member), now, delay, self.out);
         self.detection.probes[place].ping_timer = Some(timer);
@@ -89,7 +88,15 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         let Some(place) = self.detection.probes.of(member) else { return };
         let probe = &mut self.detection.probes[place];
         let is_direct = probe.stage == ProbeStage::Direct;
-        if probe.pings == if is_direct { DIRECT_PINGS } else { PINGS } {
+        let limit = match probe.stage {
+            ProbeStage::Direct => DIRECT_PINGS,
+            ProbeStage::Indirect => PINGS,
+            ProbeStage::Inquiry { pings } => pings,
+        };
+        if probe.pings >= limit {
+            if probe.is_complete_inquiry() {
+                let _ = self.probe_failed(now, place);
+            }
             return;
         }
         let fired = if is_direct { Some(probe.timer) } else { probe.ping_timer.take() };
@@ -105,13 +112,19 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
             let timer = self.cx.deadlines.arm(Timer::Probe(member), ends.max(now + LEAST_DELAY));
             self.detection.probes[place].timer = timer;
         } else {
-            self.ping_again_by_stream(now, place);
+            self.ping_again_by_stream(place);
             self.arm_next_ping(now, place, delay);
         }
     }
 
     /// Opens a probe and returns its place.
-    fn open_probe(&mut self, member: MemberIdx, now: Time, ends: Time, timer: TimerKey) -> usize {
+    pub(super) fn open_probe(
+        &mut self,
+        member: MemberIdx,
+        now: Time,
+        ends: Time,
+        timer: TimerKey,
+    ) -> usize {
         self.cx.stats.probes += 1;
         if let Some(record) = self.cx.table.get_mut(member) {
             record.probed = record.probed.max(Probed::Yes);
@@ -202,10 +215,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         let probe = &mut self.detection.probes[place];
         probe.stage = ProbeStage::Indirect;
         probe.by_stream |= by_stream;
-        probe.asked_at = now;
-        probe.asked = relays.len();
-        (probe.nacked, probe.tried, probe.reached) = (0, 0, 0);
-        probe.relays[..relays.len()].copy_from_slice(&relays);
+        probe.set_relays(now, &relays);
         if relays.is_empty() && !by_stream {
             let _ = self.probe_failed(now, place);
             return;
@@ -251,83 +261,6 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         relays
     }
 
-    /// Closes a probe that got no ack, neither directly nor through a relay. Returns true if the
-    /// failure is new, and many more may follow.
-    fn probe_failed(&mut self, now: Time, place: usize) -> bool {
-        let Some(probe) = self.detection.probes.close(place, &mut self.cx.deadlines) else {
-            return false;
-        };
-        self.cx.stats.probes_failed += 1;
-        let silence = probe.messages_before == self.detection.receive_clock.messages();
-        let report = FailedProbe {
-            member: probe.member,
-            pings: &probe.sent[..probe.pings],
-            asked_at: probe.asked_at,
-            relays: probe.asked_relays(),
-            nacked: probe.nacked,
-            by_stream: self.cx.config.mechanisms.stream_ping,
-            silence,
-        };
-        if probe.refused {
-            // The report may have arrived after the refusal.
-            self.suspector().confirm_report(now, probe.member);
-        }
-        // The report would blame the network for the check of a crash.
-        if !self.detection.suspicions.has_confirmed_report(probe.member) {
-            self.out.probe_failed(&self.cx.table.profiles, &report);
-        }
-        let reaches_others = (probe.nacked | probe.reached) != 0 || probe.refused;
-        let is_new = self.cx.table.state(probe.member) == Some(MemberState::Alive);
-        self.update_local_health(&probe, is_new, reaches_others);
-        probe.silent_relays().for_each(|it| self.detection.contacts.record_silent_relay(now, it));
-        if self.suspector().apply_report(now, &probe, silence && !reaches_others) {
-            return false;
-        }
-        let needs_stream =
-            self.only_streams_reach(probe.member) || self.cx.table.is_degraded(probe.member);
-        if probe.lacks_stream && needs_stream {
-            // The member was not asked in a way that reaches it.
-            return false;
-        }
-        // Relays ping by datagram, so they confirm nothing about a member that only streams reach.
-        let confirming = match self.only_streams_reach(probe.member) {
-            true => Accusers::default(),
-            false => probe.confirming_relays(),
-        };
-        let failure = ProbeFailure {
-            member: probe.member,
-            seq: probe.seq,
-            started: probe.sent[0],
-            pings: probe.pings,
-            reaches_others,
-            silence,
-            confirming,
-            refusal: self.detection.crashes.refusal_in(now, &probe),
-        };
-        self.suspector().handle_probe_failure(now, &failure);
-        is_new
-            && reaches_others
-            && self.cx.detects_isolation()
-            && self.detection.contacts.suggests_mass_failure(now, self.cx.config.probe_interval)
-            && self.cx.budget.take_search()
-    }
-
-    /// Counts a failed probe for or against this node. Only the first failure of a member, which
-    /// `is_new`, can count against it.
-    fn update_local_health(&mut self, probe: &Probe, is_new: bool, reaches_others: bool) {
-        let mechanisms = self.cx.config.mechanisms;
-        if !mechanisms.local_health {
-            return;
-        }
-        if reaches_others && self.cx.detects_isolation() && mechanisms.absolve {
-            // The silent relays are dead or cut off, because others answer in time.
-            self.detection.local_health.improve();
-        } else if is_new {
-            let silent_relays = if mechanisms.nack { probe.silent_relays().count() } else { 0 };
-            self.detection.local_health.worsen(silent_relays as u8 + u8::from(!mechanisms.absolve));
-        }
-    }
-
     /// Answers a ping. The sender also receives its own record if it is dead here, if this node
     /// accuses it, or if it pings from a former address. A reaped member receives a view hash.
     ///
@@ -335,7 +268,6 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
     #[inline]
     pub(crate) fn answer_ping(
         &mut self,
-        now: Time,
         source: &Source<P::Address>,
         seq: u64,
         coordinate: Option<Coordinate>,
@@ -350,16 +282,13 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
             }
             return None;
         };
-        self.detection.contacts.record_sender(now, member);
+        self.detection.contacts.record_sender(member);
         // Address changes are checked first, because they are few, and reading an address costs a
         // cache miss.
         let moved_away =
             self.membership.name_conflicts.moved_away(member, source.address).is_some()
                 && source.address != self.cx.table.address(member);
         let is_alive = self.cx.table.state(member) == Some(MemberState::Alive);
-        if !is_alive && self.cx.table.lives_at(member, source.address) {
-            self.detection.suspicions.restart_pause(now, member);
-        }
         let accused =
             !is_alive && (!self.cx.table.is_live(member) || self.suspector().is_accuser_of(member));
         if (moved_away || accused) && self.membership.leave.is_none() {
@@ -379,12 +308,22 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         coordinate: Option<Coordinate>,
     ) {
         let Some(member) = member else { return };
-        let (Seq::Probe(seq) | Seq::TryStream(seq)) = Seq::read(seq) else { return };
-        let Some(place) = self.detection.probes.by_seq(seq) else {
+        let (Seq::Probe(seq) | Seq::TryStream(seq)) = Seq::read(Seq::inquired(seq).unwrap_or(seq))
+        else {
+            return;
+        };
+        let place = self.detection.probes.by_seq(seq);
+        let is_recent = self.detection.probes.is_recent(seq);
+        if is_recent || place.is_some() {
+            self.detection.receive_clock.record_answer(now);
+            self.detection.recent_pings.record_answer(member);
+        }
+        let Some(place) = place else {
             self.note_late_answer(source, member, seq);
-            if !self.suspector().handle_late_ack(now, source, member, seq) {
-                self.relay_ack(now, source, seq, member, coordinate);
+            if is_recent {
+                self.handle_late_ack(now, source, member, seq);
             }
+            self.relay_ack(now, source, seq, member, coordinate);
             return;
         };
         if self.detection.probes[place].member != member {
@@ -401,7 +340,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         if self.cx.config.mechanisms.local_health {
             self.detection.local_health.improve();
         }
-        let directly = probe.stage == ProbeStage::Direct && !by_stream;
+        let directly = probe.stage != ProbeStage::Indirect && !by_stream;
         self.detection.path_health.record_answer(now, directly);
         let ping = (seq - probe.seq) as usize;
         if ping < probe.pings && (ping > 0 || probe.measurable) {
@@ -446,7 +385,8 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         relay: Option<MemberIdx>,
     ) {
         let Some(relay) = relay else { return };
-        let nack = Seq::read(seq);
+        let inquired = Seq::inquired(seq);
+        let nack = Seq::read(inquired.unwrap_or(seq));
         let (Seq::Probe(seq) | Seq::TryStream(seq) | Seq::Refused(seq)) = nack else { return };
         let Some(place) = self.detection.probes.by_seq(seq) else { return };
         let time_to_try = formulas::nack_delay(self.indirect_timeout()) / 2;
@@ -454,11 +394,14 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         let Some(bit) = probe.relay_bit(relay) else { return };
         probe.nacked |= bit;
         let had_time = now.since(probe.asked_at) >= time_to_try;
-        if had_time && self.cx.table.lives_at(relay, source.address) {
+        let is_inquiry = matches!(probe.stage, ProbeStage::Inquiry { .. });
+        let has_tried = if is_inquiry { inquired.is_some() } else { had_time };
+        if has_tried && self.cx.table.lives_at(relay, source.address) {
             probe.tried |= bit;
             probe.relay_refused |= nack == Seq::Refused(seq);
         }
-        self.detection.contacts.record_sender(now, relay);
+        self.detection.contacts.record_sender(relay);
+        self.detection.receive_clock.record_answer(now);
         self.detection.stream_fallback.record_answer(false);
     }
 }

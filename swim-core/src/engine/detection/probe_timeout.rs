@@ -1,4 +1,7 @@
 //! Timeouts of each stage of a probe: learned from round trips, scaled by local health.
+//!
+//! A member that answers late may have a queue, and each further ping makes that longer. So a
+//! routine probe sends its extra packets late. The probe of a suspect sends them at once.
 
 use std::time::Duration;
 
@@ -7,17 +10,28 @@ use crate::config::Timers;
 use crate::engine::message::MemberIdx;
 use crate::engine::output::{Output, Profile};
 use crate::formulas;
+use crate::member::MemberState;
 
 /// Number of pings that this node spreads over the time in which relays ping the member.
 const PINGS_BESIDE_RELAYS: u32 = 5;
+/// A routine probe asks relays after `1 / RELAY_DELAY` of the configured timeout at the earliest.
+const RELAY_DELAY: u32 = 4;
 
 impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
+    /// Returns true if this node has no reason yet to think that a member has failed.
+    fn is_routine(&self, member: MemberIdx) -> bool {
+        self.cx.checks_verdicts()
+            && self.cx.table.state(member) == Some(MemberState::Alive)
+            && !self.detection.suspicions.reports.contains_key(&member)
+    }
+
     /// Timeout of one ping. It is learned from round trips, limited to the configured timeout, and
     /// then scaled by local health.
     pub(crate) fn ping_timeout(&mut self, member: MemberIdx) -> Duration {
         let cap = self.cx.config.probe_timeout;
         let mut timeout = cap;
-        if self.cx.config.mechanisms.learned_timeout {
+        let is_behind = self.detection.probes.late_acks.are_all_late() && self.is_routine(member);
+        if self.cx.config.mechanisms.learned_timeout && !is_behind {
             if let Some(learned) = self.cx.table.rtt(member).timeout(cap) {
                 timeout = learned;
             } else if let Some(typical) = self.detection.probes.typical.timeout(cap / 2) {
@@ -33,13 +47,14 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
 
     /// Time that a member has to answer before relays are asked. It is enough for a second ping,
     /// which costs less than relays.
-    pub(crate) fn direct_timeout(&self, ping_timeout: Duration) -> Duration {
+    pub(crate) fn direct_timeout(&self, member: MemberIdx, ping_timeout: Duration) -> Duration {
         if !self.cx.config.mechanisms.repeated_pings {
             return ping_timeout;
         }
         let health = self.detection.local_health.score();
         let cap = formulas::scaled(self.cx.config.probe_timeout, health);
-        (2 * ping_timeout).min(cap).max(ping_timeout)
+        let least = if self.is_routine(member) { cap / RELAY_DELAY } else { Duration::ZERO };
+        (2 * ping_timeout).clamp(least, cap).max(ping_timeout)
     }
 
     /// Time that relays have to reach the member. All members compute the same time.
@@ -74,6 +89,13 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
             return (spread, spread);
         }
         let timeout = self.ping_timeout(member);
+        if self.is_routine(member) {
+            let gap = timeout / 2;
+            return (
+                wait.saturating_sub(timeout + gap * (PINGS_BESIDE_RELAYS - 1)).max(timeout),
+                gap,
+            );
+        }
         (timeout, spread.max(timeout))
     }
 

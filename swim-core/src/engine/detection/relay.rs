@@ -2,6 +2,7 @@
 //! arrives in time, the relay sends a nack (Lifeguard, section 4.1).
 
 use super::Prober;
+use super::open_probes::SEQS;
 use crate::coordinate::Coordinate;
 use crate::engine::message::{Dest, MemberIdx, Message, Removal, Source};
 use crate::engine::output::{Output, Profile};
@@ -93,8 +94,11 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
     ) {
         let back = Dest::Address(source.address);
         let me = self.cx.table.me;
+        let inquiry = Seq::inquired(seq).filter(|_| self.cx.checks_verdicts());
+        // A nack with this number reports no failed ping.
+        let untried = inquiry.unwrap_or(seq);
         let Some(target) = target.filter(|&target| self.cx.table.get(target).is_some()) else {
-            self.send_nack(seq, back);
+            self.send_nack(untried, back);
             return;
         };
         if target == me {
@@ -105,9 +109,19 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
             );
             return;
         }
+        let is_suspect =
+            self.detection.suspicions.get(target).is_some_and(|it| it.silence().is_some());
+        if inquiry.is_some() || is_suspect && self.cx.checks_verdicts() {
+            self.send_target_record(source, target);
+        }
+        if self.cx.table.state(target) != Some(MemberState::Left)
+            && inquiry.is_some_and(|it| self.answer_inquiry(now, source, it, target))
+        {
+            return;
+        }
         if self.detection.relays.open.len() >= MAX_OPEN {
             self.cx.stats.relays_dropped += 1;
-            self.send_nack(seq, back);
+            self.send_nack(untried, back);
             return;
         }
         if self.cx.table.state(target) == Some(MemberState::Left) {
@@ -144,6 +158,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
             refused: false,
             timer,
         });
+        self.detection.recent_pings.record_ping(now, target, now);
         self.cx.transmit(Dest::Member(target), Message::Ping { seq: own_seq }, self.out);
         if let Some(rumor) = self.gossiper().accusation_of(target) {
             // By datagram, because streams on request are limited.
@@ -153,7 +168,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
             self.cx.send_by_stream(Dest::Member(target), Message::Ping { seq: own_seq }, self.out);
         }
         if nack_now {
-            self.send_nack(seq, back);
+            self.send_nack(untried, back);
         }
     }
 
@@ -178,8 +193,8 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
             return;
         }
         let relay = self.detection.relays.close(place, &mut self.cx.deadlines);
-        self.detection.contacts.record_sender(now, member);
-        self.detection.contacts.record_relayed_ack(now, self.cx.config.probe_interval);
+        self.detection.contacts.record_sender(member);
+        self.detection.contacts.record_relayed_ack(now);
         // An ack by stream has waited for a handshake.
         if !is_for_stream(relay.asker_seq) {
             self.measure(now, source, member, relay.sent, coordinate);
@@ -220,7 +235,18 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
             Seq::TryStream(number) if relay.refused => Seq::Refused(number).write(),
             _ => relay.asker_seq,
         };
-        let asker = relay.asker;
+        let Relay { asker, target, refused, .. } = *relay;
         self.send_nack(asker_seq, Dest::Address(asker));
+        // A ping that may start the pause must have tried both paths.
+        let may_start_pause = self.cx.counts_from_first_ping()
+            && self.cx.table.state(target) == Some(MemberState::Alive);
+        if may_start_pause
+            && !refused
+            && self.cx.tries_streams()
+            && self.cx.budget.take_monitor_stream()
+        {
+            let seq = self.detection.probes.next_seqs() + SEQS - 1;
+            self.cx.send_by_stream(Dest::Member(target), Message::Ping { seq }, self.out);
+        }
     }
 }

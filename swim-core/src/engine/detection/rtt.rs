@@ -66,23 +66,34 @@ impl Rtt {
 /// A late ack has either waited for the end of a pause, or its link has become slow. A pause delays
 /// only the pings that were sent before its end, so the next ping shows which it was.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct LateAcks(BTreeMap<MemberIdx, Time>);
+pub(crate) struct LateAcks {
+    members: BTreeMap<MemberIdx, Time>,
+    /// Whether the last two acks of any members were late.
+    latest: [bool; 2],
+}
 
 impl LateAcks {
     /// Records the ack of a ping that was `sent` then. Returns true if it measures the link.
     #[inline]
     pub(crate) fn record(&mut self, now: Time, member: MemberIdx, sent: Time, rtt: Rtt) -> bool {
-        if rtt.is_late(now.since(sent)) {
-            return *self.0.entry(member).or_insert(now) <= sent;
+        self.latest = [rtt.is_late(now.since(sent)), self.latest[0]];
+        if self.latest[0] {
+            return *self.members.entry(member).or_insert(now) <= sent;
         }
-        self.0.remove(&member);
+        self.members.remove(&member);
         true
+    }
+
+    /// Returns true if the latest acks have probably waited in this node's own queue.
+    #[inline]
+    pub(crate) fn are_all_late(&self) -> bool {
+        self.latest == [true; 2]
     }
 
     /// The state as a model checker compares it, with ages in place of times.
     #[cfg(feature = "model")]
     pub(crate) fn fingerprint(&self, now: Time) -> Vec<(MemberIdx, Duration)> {
-        self.0.iter().map(|(&member, &at)| (member, now.since(at))).collect()
+        self.members.iter().map(|(&member, &at)| (member, now.since(at))).collect()
     }
 }
 

@@ -13,7 +13,8 @@
 use std::time::Duration;
 
 use super::Prober;
-use super::open_probes::Probe;
+use super::open_probes::{Probe, ProbeStage};
+use super::suspicion::Phase;
 use crate::config::Config;
 use crate::engine::anti_entropy::view_hash::buckets_for;
 use crate::engine::context::Context;
@@ -139,12 +140,9 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         self.detection.stream_fallback.record_answer(by_stream);
         let mut relays = probe.asked_relays().iter().filter(|_| !from_member);
         match relays.find(|&&relay| self.cx.table.lives_at(relay, source.address)) {
-            Some(&relay) => {
-                self.detection.contacts.record_useful_relay(now, relay);
-                self.detection.contacts.record_sign_of_life(now, probe.member);
-            }
+            Some(&relay) => self.detection.contacts.record_useful_relay(now, relay),
             None => {
-                self.detection.contacts.record_sender(now, probe.member);
+                self.detection.contacts.record_sender(probe.member);
                 self.cx.table.record_path(probe.member, by_stream);
             }
         }
@@ -200,7 +198,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
     /// Repeats the ping by stream while relays try, because a segment may have been lost. If only
     /// streams pass at all, the first repetition also pings the relays by stream. Their answers
     /// show that this node is not isolated.
-    pub(crate) fn ping_again_by_stream(&mut self, now: Time, place: usize) {
+    pub(crate) fn ping_again_by_stream(&mut self, place: usize) {
         let probe = &mut self.detection.probes[place];
         probe.stream_pings += 1;
         let member = probe.member;
@@ -209,12 +207,13 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         let asked = probe.asked;
         let seq = probe.stream_seq();
         // The answer to a fourth ping would arrive too late.
-        if nth > 3 {
+        if nth > 3 || probe.stage != ProbeStage::Indirect {
             return;
         }
         let by_stream_only = nth != 2 && self.only_streams_reach(member);
         // Earlier probes of a suspect need no repetitions, because further probes follow.
-        let may_be_last = self.suspector().is_past_tolerance(now, member);
+        let may_be_last =
+            matches!(self.detection.suspicions.phase(member), Some(Phase::Expired(..)));
         let needs_stream = by_stream_only || may_be_last && self.needs_both_paths(member);
         if !needs_stream {
             return;

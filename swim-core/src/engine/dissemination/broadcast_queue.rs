@@ -156,8 +156,10 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
     /// section 1.4). `message` is the number of the received message, which counts once.
     pub(crate) fn count_repetition(&mut self, rumor: &Rumor, message: u64) {
         let member = rumor.member;
-        // Members must receive this node's own update whatever others gossip.
-        if !self.cx.config.mechanisms.feedback || member == self.cx.table.me {
+        // Members must receive these updates whatever others gossip.
+        let is_essential = member == self.cx.table.me
+            || rumor.state == MemberState::Suspect && self.cx.checks_verdicts();
+        if !self.cx.config.mechanisms.feedback || is_essential {
             return;
         }
         let Some(record) = self.cx.table.get(member) else { return };
@@ -199,8 +201,8 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
         self.enqueue_sent(now, member, None, false, sent);
     }
 
-    /// The part of the retransmit limit that a member's update uses. A gossiped suspicion needs
-    /// only half: the suspect receives it anyway, and a member that misses it checks the death.
+    /// The part of the retransmit limit that a member's update uses. With named timers, a
+    /// suspicion needs only half: a member that misses it accepts the death anyway.
     ///
     /// This node's leave has no limit until it is complete. Members that do not know this node yet
     /// ignore it, and may add this node just afterwards. With named timers, the limit always
@@ -212,7 +214,7 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
         }
         let gossiped_suspicion = self.cx.table.state(member) == Some(MemberState::Suspect)
             && !self.suspicions.is_local(member);
-        match gossiped_suspicion && self.cx.config.mechanisms.verify {
+        match gossiped_suspicion && !has_own_timers && self.cx.config.mechanisms.verify {
             true => SENT * (limit / SENT).div_ceil(2),
             false => limit,
         }

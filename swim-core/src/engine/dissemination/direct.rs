@@ -1,6 +1,7 @@
 //! Updates that are sent at once instead of through the queue, each by a path that works.
 
 use super::Gossiper;
+use super::piggyback::Room;
 use crate::config::Timers;
 use crate::engine::message::{Dest, MemberIdx, Message, Outgoing, Removal, Rumor, Source};
 use crate::engine::output::{Output, Profile};
@@ -27,6 +28,23 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
         }
         self.send_rumor(Rumor { age: None, ..self.rumor(member, 0) }, Dest::Member(target));
         true
+    }
+
+    /// Sends as many of the gossiped suspicions as fit into `room`, from a random one on.
+    pub(crate) fn repeat_suspicions(&mut self, target: MemberIdx, mut room: Room) {
+        let suspects = self.suspicions.suspects.keys();
+        let (first, count) = (self.cx.rng.below(suspects.len()), suspects.len());
+        self.dissemination.rumors.clear();
+        for &member in suspects.cycle().skip(first).take(count) {
+            let rumor = Rumor { age: None, ..self.rumor(member, 0) };
+            if member != target
+                && rumor.state == MemberState::Suspect
+                && !self.put(&rumor, &mut room)
+            {
+                break;
+            }
+        }
+        self.send_rumors(Dest::Member(target));
     }
 
     /// Sends one update.

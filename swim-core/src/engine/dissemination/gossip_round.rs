@@ -104,13 +104,12 @@ impl<P: Profile> Engine<P> {
         self.arm_gossip(now, out);
     }
 
-    /// Picks the members for a round. After a mass crash, suspects are left out if possible. Only a
-    /// watcher has the evidence of each crash, and most of its gossip would go to other victims.
+    /// Picks the members for a round. After a mass failure, suspects are left out if possible,
+    /// because most of the gossip would go to the victims.
     fn round_targets(&mut self, now: Time) -> Sample {
         let (fanout, interval) = (self.cx.config.fanout, self.cx.config.probe_interval);
         let suspicions = &self.detection.suspicions;
-        if !suspicions.crashed.is_empty()
-            && self.detection.contacts.suggests_mass_failure(now, interval)
+        if self.cx.checks_verdicts() && self.detection.contacts.suggests_mass_failure(now, interval)
         {
             let targets = self.cx.sample(fanout, |member| suspicions.get(member).is_none());
             if !targets.is_empty() {

@@ -1,9 +1,11 @@
 //! Dissemination: how updates about members spread.
 //!
 //! Receiving a queued update again counts as half a transmission, because it is already widespread
-//! (Demers et al. 1987). Suspicions are sent half as often, because only a few members must act on
-//! them. A node that follows the probe schedule repeats a death with its next ping, because those
-//! pings reach everybody.
+//! (Demers et al. 1987). A node that follows the probe schedule repeats a death with its next ping,
+//! because those pings reach everybody.
+//!
+//! A member that misses a suspicion starts the tolerated pause late, and no view hash shows that.
+//! So a suspicion gets all of its transmissions, and then goes with the ping of each period.
 
 pub(crate) mod broadcast_queue;
 pub(crate) mod direct;

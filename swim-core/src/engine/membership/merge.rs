@@ -4,6 +4,7 @@
 use super::force_leave;
 use super::incarnation::has_restarted;
 use crate::engine::Merger;
+use crate::engine::detection::accusers::Confirmations;
 use crate::engine::message::{Accusers, Dest, MemberIdx, Removal, Rumor, Source, Update};
 use crate::engine::output::{Cause, Change, Output, Profile, Reason};
 use crate::member::{Incarnation, MemberState};
@@ -265,18 +266,20 @@ impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
         let removal = self.membership.forced_leaves.of(member);
         let forced_out = removal != Removal::No;
         let accused = forced_out || matches!(old, MemberState::Suspect | MemberState::Dead);
+        // An ack may have ended the suspicion here, but other members still wait for this update.
+        let is_urgent =
+            accused || self.detection.suspicions.is_confirmed_alive(member, record.incarnation);
         let restarted = has_restarted(record.incarnation, rumor.incarnation);
         // An operator orders a forced leave, so it is no mistake of failure detection.
         if accused && !forced_out && !restarted {
             self.cx.stats.refuted += 1;
             self.suspector().handle_return(now, member);
             if old == MemberState::Dead {
-                self.detection.suspicions.record_return(now, member);
                 self.suspector().report_former_death(member);
             }
         }
         self.detection.suspicions.end(member, &mut self.cx.deadlines);
-        self.detection.suspicions.end_confirmed_alive(member, &mut self.cx.deadlines);
+        self.detection.recent_pings.record_answer(member);
         self.detection.suspicions.crashed.remove(&member);
         if restarted {
             self.detection.crashes.record_end(now, member, false);
@@ -321,7 +324,7 @@ impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
         if !old.is_live() || former_address.is_some() {
             self.stop_reconnecting(now, member);
         }
-        self.pass_on(now, origin, rumor, accused);
+        self.pass_on(now, origin, rumor, is_urgent);
     }
 
     fn apply_suspect(
@@ -353,7 +356,8 @@ impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
         let (accusers, presumed) = self.accusers_from(origin, &rumor);
         if record.state() == MemberState::Alive {
             let cause = origin.cause(&rumor);
-            self.suspector().start_suspicion(now, member, (accusers, presumed), true, cause);
+            let confirmations = Confirmations { accusers, presumed, last_presumed: None };
+            self.suspector().follow_suspicion(now, member, confirmations, cause);
             if !accusers.is_empty() {
                 self.pass_on(now, origin, &rumor, false);
             }
@@ -414,13 +418,8 @@ impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
         if rumor.incarnation < record.incarnation {
             return MergeOutcome::Outdated;
         }
-        let is_death = rumor.state == MemberState::Dead && record.is_live();
-        let reporter = origin.source.member.and_then(|sender| self.cx.table.state(sender));
-        if is_death && reporter == Some(MemberState::Dead) {
-            self.detection.suspicions.record_wrong_verdict(now);
-        }
-        if is_death && self.suspector().doubts_death(now, member, origin.reason) {
-            self.suspector().check_death(now, rumor, origin.cause(rumor), origin.spread);
+        if rumor.state == MemberState::Dead && record.is_live() && self.cx.checks_verdicts() {
+            self.suspector().handle_reported_death(now, rumor, origin.source.member);
             return MergeOutcome::Ignored;
         }
         let mut incarnation = record.incarnation;

@@ -28,6 +28,7 @@ use tombstones::Tombstones;
 
 use super::context::Context;
 use super::output::Profile;
+use crate::time::Time;
 
 /// The state of membership at one node, apart from the member table.
 #[derive(Debug, Clone)]
@@ -40,6 +41,7 @@ pub(crate) struct Membership<A> {
     pub(crate) reconnect: Reconnect<A>,
     pub(crate) name_conflicts: NameConflicts<A>,
     pub(crate) incarnation_limit: IncarnationLimit,
+    pub(crate) last_refutation: Time,
 }
 
 impl<A: Copy + PartialEq> Membership<A> {
@@ -47,6 +49,7 @@ impl<A: Copy + PartialEq> Membership<A> {
         Self {
             join: Join::new(),
             leave: None,
+            last_refutation: Time::ZERO,
             forced_leaves: ForcedLeaves::default(),
             tombstones: Tombstones::default(),
             reconnect: Reconnect::new(),

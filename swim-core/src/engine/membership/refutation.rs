@@ -3,7 +3,6 @@
 //! the subject can refute it.
 
 use super::force_leave;
-use super::incarnation::has_restarted;
 use super::merge::{MergeOutcome, UpdateOrigin};
 use crate::engine::Merger;
 use crate::engine::message::Update;
@@ -25,10 +24,13 @@ impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
             return MergeOutcome::Ignored;
         }
         let own = self.cx.table.own_incarnation();
-        if rumor.state == MemberState::Dead && !has_restarted(rumor.incarnation, own) {
-            self.detection.suspicions.record_wrong_verdict(now);
-        }
         if rumor.incarnation < own {
+            if rumor.state == MemberState::Suspect
+                && origin.reason == Reason::Rumor
+                && self.cx.checks_verdicts()
+            {
+                self.handle_outdated_suspicion(now, origin);
+            }
             return MergeOutcome::Outdated;
         }
         if rumor.state == MemberState::Alive {
@@ -44,14 +46,27 @@ impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
         if self.cx.config.mechanisms.local_health && rumor.state != MemberState::Left {
             self.detection.local_health.worsen(1);
         }
-        if rumor.state != MemberState::Left {
-            self.suspector().handle_own_accusation(now);
-        }
         let forced_leave = force_leave::reason(rumor.removed());
         let reason = forced_leave.unwrap_or(Reason::Refutation);
         let cause = Cause { by: origin.cause(&rumor).by, reason };
         self.refute(now, refuted, origin, cause);
         MergeOutcome::Changed
+    }
+
+    /// Repeats the last refutation for a member that has missed it, or makes a new one.
+    ///
+    /// A refutation soon ends all suspicions, and a timely ack restores local health. If neither
+    /// has happened, packets wait in this node's queue, and it would read the current suspicion too
+    /// late.
+    fn handle_outdated_suspicion(&mut self, now: Time, origin: &UpdateOrigin<P::Address>) {
+        let is_late =
+            now.since(self.membership.last_refutation) > self.cx.config.probe_interval * 3 / 2;
+        if is_late && self.detection.local_health.score() > 0 {
+            let cause = Cause { by: origin.source.member, reason: Reason::Refutation };
+            self.refute(now, self.cx.table.own_incarnation().saturating_add(1), origin, cause);
+        } else if self.cx.budget.take_repeated_refutation() {
+            self.gossiper().send_own_record_back(&origin.source);
+        }
     }
 
     /// Raises this node's incarnation. The source of the report receives it at once, other members
@@ -64,6 +79,7 @@ impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
         cause: Cause,
     ) {
         let me = self.cx.table.me;
+        self.membership.last_refutation = now;
         self.records().record(me, MemberState::Alive, incarnation, cause);
         self.gossiper().answer_and_announce(now, &origin.source);
     }

@@ -127,7 +127,7 @@ impl<P: Profile> Engine<P> {
         self.start(now, out);
         self.cx.stats.messages_received += 1;
         if source.member != Some(self.cx.table.me) {
-            self.detection.receive_clock.record_message(now, self.cx.config.probe_interval);
+            self.detection.receive_clock.record_message(now);
         }
         match message {
             NoticeMessage::Tell(notices) => self.handle_events(now, &source, notices, out),

@@ -226,24 +226,3 @@ fn reused_slot_does_not_inherit_accusations() {
     assert!(accusers.contains(&id(2)), "{accusers:?}");
     assert!(!accusers.contains(&id(20)), "{accusers:?}");
 }
-
-/// Returns in how many of eight runs a node probes a suspect that has these accusers.
-fn probing_runs(accusers: &[usize]) -> usize {
-    let probes_suspect = |seed: u64| {
-        // No other probe interferes: the final probe is off, and the turn of the member does not
-        // come.
-        let mechanisms = Mechanisms { quiet: false, ..Mechanisms::all() };
-        let mut lone = Lone::settled(60, Options { seed: Some(seed), ..with(mechanisms) });
-        lone.silence(60);
-        accusation(60, accusers).into_iter().for_each(|message| lone.receive(1, message));
-        lone.run(4.0);
-        !lone.pings_of(60).is_empty()
-    };
-    (0..8).filter(|&seed| probes_suspect(seed)).count()
-}
-
-#[test]
-fn fully_confirmed_suspect_is_not_probed() {
-    assert!(probing_runs(&[1, 2, 3]) >= 6, "two confirmations of three must lead to a probe");
-    assert!(probing_runs(&[1, 2, 3, 4]) <= 2);
-}

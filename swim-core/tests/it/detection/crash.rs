@@ -210,7 +210,7 @@ fn member_that_missed_a_crash_gets_it_again() {
 }
 
 #[test]
-fn after_a_split_refusals_confirm_only_crashes() {
+fn refusals_confirm_only_crashes() {
     for (is_crash, expected) in [(true, MemberState::Dead), (false, MemberState::Suspect)] {
         let mut lone = watching(8);
         lone.nacks(2..=8);

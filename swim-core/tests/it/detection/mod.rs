@@ -5,6 +5,7 @@ mod contacts;
 mod crash;
 mod death_report;
 mod isolation;
+mod monitors;
 mod path_health;
 mod probe;
 mod probe_schedule;

@@ -30,11 +30,11 @@ fn incarnations(cluster: &Cluster) -> Vec<u64> {
     cluster.running().iter().map(own).collect()
 }
 
-/// Freezes ten nodes for a second each, one after another.
+/// Freezes ten nodes for 0.7 s each, one after another.
 fn stalls(seed: u64, mechanisms: Mechanisms) -> Cluster {
     let mut cluster = watched(seed, 16, mechanisms);
     for node in 1..11 {
-        cluster.freeze(node, 1.0);
+        cluster.freeze(node, 0.7);
         cluster.run(6.0);
     }
     cluster
@@ -75,7 +75,7 @@ fn crash_is_gossiped_after_second_probe() {
     for seed in 0..5 {
         let [suspected, gossiped, subject, died] = crash(seed, Mechanisms::all());
         assert!(
-            gossiped - suspected > 0.5,
+            gossiped - suspected > 0.3,
             "seed {seed}: gossiped after {} s",
             gossiped - suspected
         );

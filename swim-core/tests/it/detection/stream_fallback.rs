@@ -208,19 +208,19 @@ fn suspect_gets_five_stream_pings_per_probe() {
 
 #[test]
 fn working_datagrams_leave_streams_to_pings() {
-    // Exceptions are the suspicions that up to three accusers send to the crashed member, each with
-    // its evidence. Gossip also travels with pings by stream, and to members that answered one:
-    // once in fifteen seconds from each node.
-    for (seed, loss, most) in [(0, 0.0, 6), (1, 0.2, 64)] {
+    // Exceptions are the suspicions that go to the crashed member. Gossip also travels with pings
+    // by stream, and to members that answered one: once in fifteen seconds from each node.
+    for (seed, loss, most) in [(0, 0.0, 0), (1, 0.2, 64)] {
         let mut cluster = settled(seed, 8);
         cluster.loss = loss;
         cluster.record();
         cluster.run(60.0);
         cluster.crash(3);
+        let crashed = cluster.clock.micros();
         cluster.run(60.0);
         let by_stream = cluster.sent().iter().filter(|sent| sent.by_stream);
         let others = by_stream.filter(|sent| !matches!(sent.message, GossipMessage::Ping { .. }));
-        let others = others.count();
+        let others = others.filter(|sent| sent.to != addr(3) || sent.at < crashed).count();
         assert!(others <= most, "loss {loss}: {others}");
     }
 }

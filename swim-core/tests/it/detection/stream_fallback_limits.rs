@@ -227,6 +227,7 @@ fn relay_answering_both_ways_keeps_health() {
     }
     lone.run_until(|lone| lone.state(5) == Some(MemberState::Suspect));
     assert_eq!(lone.protocol.local_health(), 0);
+    lone.nacks(1..=8);
     lone.run_until(|lone| !lone.gossip_about(5, MemberState::Suspect).is_empty());
     assert_eq!(lone.protocol.stats().probes_failed, 2, "both probes must count as failed");
 }

@@ -153,6 +153,7 @@ fn reaped_member_resets_transport() {
 fn reconnect_uses_last_known_transport() {
     let mut lone = by_stream();
     [5, 6].into_iter().for_each(|member| lone.silence(member));
+    lone.nacks(1..=4);
     lone.gossip(1, [5, 6].map(|member| claim(member, MemberState::Dead)).into());
     lone.run_until(|lone| lone.protocol.stats().deaths == 2);
     lone.clear_log();

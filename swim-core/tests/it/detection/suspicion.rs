@@ -23,7 +23,7 @@ fn accuses(lone: &Lone) -> bool {
 /// Returns whether a node accuses a suspect of others after its own probe has failed.
 fn accuses_after_probe(relays: &[usize]) -> bool {
     let mut lone = Lone::settled(8, Options::default());
-    lone.silence(5);
+    (1..=8).filter(|it| !relays.contains(it)).for_each(|it| lone.silence(it));
     lone.nacks(relays.iter().copied());
     lone.receive_pings(1, 4);
     accuse(&mut lone, 5, &[1]);
@@ -72,7 +72,7 @@ fn final_probe_precedes_declaration_of_death() {
     let (probed, _) = lone.run_to_ping_of(60);
     lone.run(5.0);
     let died = lone.happened(60, EventKind::Died)[0];
-    assert_eq!((died - probed) / 1_000, 500, "the timeout of a probe");
+    assert_eq!((died - probed) / 1_000, 325, "the length of a probe");
 }
 
 /// Returns how often a node marks itself as degraded. For `seconds` it receives nothing, or only
@@ -109,8 +109,8 @@ fn pings_after_suspecting(mechanisms: Mechanisms) -> usize {
 
 #[test]
 fn only_local_suspicion_is_probed_again() {
-    assert_eq!(pings_after_suspecting(Mechanisms { quiet: false, ..Mechanisms::all() }), 0);
-    assert!(pings_after_suspecting(Mechanisms::all()) > 0);
+    assert_eq!(pings_after_suspecting(Mechanisms { quiet: false, ..Mechanisms::all() }), 1);
+    assert!(pings_after_suspecting(Mechanisms::all()) > 5);
 }
 
 #[test]

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use swim_core::{ConfigError, EventKind, GossipProtocol, Mechanisms, MemberState, Options, Timers};
 
-use crate::support::lone::{Lone, accusation, ping};
+use crate::support::lone::{Lone, accusation};
 use crate::support::{Cluster, addr, id, with};
 
 const SECOND: u64 = 1_000_000;
@@ -44,18 +44,21 @@ fn time_to_death(others: usize, pause: Duration) -> u64 {
 }
 
 #[test]
-fn death_follows_the_pause_within_a_second() {
+fn death_follows_the_pause_after_three_probes() {
     for others in [1, 2, 4, 40] {
         for seconds in [5, 20] {
             let took = time_to_death(others, Duration::from_secs(seconds));
-            assert!((seconds * SECOND..(seconds + 1) * SECOND).contains(&took), "{others}: {took}");
+            assert!(
+                (seconds * SECOND..seconds * SECOND + SECOND * 11 / 10).contains(&took),
+                "{others}: {took}"
+            );
         }
     }
 }
 
 #[test]
 fn zero_leaves_only_the_suspicion_timeout() {
-    assert!((SECOND..2 * SECOND).contains(&time_to_death(8, Duration::ZERO)));
+    assert!((SECOND..SECOND * 5 / 2).contains(&time_to_death(8, Duration::ZERO)));
 }
 
 #[test]
@@ -68,20 +71,6 @@ fn gossiped_suspicion_lasts_the_whole_pause() {
     assert_eq!(lone.state(5), Some(MemberState::Suspect));
     lone.run(1.0);
     assert_eq!(lone.state(5), Some(MemberState::Dead));
-}
-
-#[test]
-fn ping_of_a_local_suspect_restarts_the_pause() {
-    let mut lone = Lone::settled(8, Options::lan());
-    lone.silence(1);
-    lone.nacks(2..=8);
-    lone.run_until(|lone| lone.state(1) == Some(MemberState::Suspect));
-    lone.run(0.3);
-    lone.receive(1, ping(1));
-    lone.run(5.0);
-    assert_eq!(lone.state(1), Some(MemberState::Suspect));
-    lone.run(1.0);
-    assert_eq!(lone.state(1), Some(MemberState::Dead));
 }
 
 #[test]
@@ -116,63 +105,47 @@ fn outage_of_accusers_does_not_count() {
 }
 
 #[test]
-fn own_accusation_extends_a_long_pause_little() {
-    let pause = Duration::from_secs(60);
-    let mut lone = Lone::settled_by(8, Options::lan(), |it| it.tolerate_pause(pause));
+fn own_accusation_does_not_extend_the_pause() {
+    let mut lone = Lone::settled(8, Options::lan());
     lone.silence(1);
     lone.nacks(2..=8);
     lone.run_to_ping_of(1);
-    lone.run(50.0);
-    accusation(0, &[2]).into_iter().for_each(|message| lone.receive(2, message));
-    lone.run(14.0);
-    assert_eq!(lone.state(1), Some(MemberState::Suspect));
     lone.run(3.0);
-    assert_eq!(lone.state(1), Some(MemberState::Dead));
-}
-
-#[test]
-fn long_outage_of_accusers_does_not_count() {
-    let pause = Duration::from_secs(60);
-    let mut lone = Lone::settled_by(8, Options::lan(), |it| it.tolerate_pause(pause));
-    (1..=4).for_each(|member| lone.silence(member));
-    lone.nacks(5..=8);
-    lone.run(55.0);
     accusation(0, &[2]).into_iter().for_each(|message| lone.receive(2, message));
-    lone.run(55.0);
-    assert_eq!(lone.state(1), Some(MemberState::Suspect));
-    lone.run(20.0);
+    lone.run(3.5);
     assert_eq!(lone.state(1), Some(MemberState::Dead));
 }
 
 #[test]
-fn return_of_one_suspect_ends_a_long_outage() {
-    let pause = Duration::from_secs(60);
-    let mut lone = Lone::settled_by(8, Options::lan(), |it| it.tolerate_pause(pause));
-    (1..=4).for_each(|member| lone.silence(member));
-    lone.nacks(5..=8);
-    lone.run(50.0);
-    lone.answers([2], 1);
-    lone.run_until(|lone| lone.state(2) == Some(MemberState::Alive));
-    lone.run(55.0);
-    assert_eq!(lone.state(1), Some(MemberState::Suspect));
-    lone.run(20.0);
-    assert_eq!(lone.state(1), Some(MemberState::Dead));
+fn outage_with_a_group_does_not_count() {
+    for (silent, expected) in [(5, MemberState::Suspect), (3, MemberState::Dead)] {
+        let pause = Duration::from_secs(60);
+        let mut lone = Lone::settled_by(8, Options::lan(), |it| it.tolerate_pause(pause));
+        (1..=silent).for_each(|member| lone.silence(member));
+        lone.nacks(silent + 1..=8);
+        lone.run(50.0);
+        lone.answers(2..=silent, 1);
+        lone.run(55.0);
+        assert_eq!(lone.state(1), Some(expected));
+        lone.run(9.0);
+        assert_eq!(lone.state(1), Some(MemberState::Dead));
+    }
 }
 
 #[test]
-fn return_of_a_later_suspect_ends_no_outage() {
-    let pause = Duration::from_secs(60);
-    let mut lone = Lone::settled_by(8, Options::lan(), |it| it.tolerate_pause(pause));
-    (1..=4).for_each(|member| lone.silence(member));
-    lone.nacks(5..=8);
-    lone.run(25.0);
-    accusation(5, &[6]).into_iter().for_each(|message| lone.receive(6, message));
-    assert_eq!(lone.state(5), Some(MemberState::Suspect));
-    lone.run_until(|lone| lone.state(5) == Some(MemberState::Alive));
-    lone.run(25.0);
-    accusation(0, &[2]).into_iter().for_each(|message| lone.receive(2, message));
-    lone.run(55.0);
-    assert_eq!(lone.state(1), Some(MemberState::Suspect));
+fn short_outage_delays_a_verdict_by_its_length() {
+    let pause = Duration::from_secs(20);
+    let mut lone = Lone::settled_by(4, Options::lan(), |it| it.tolerate_pause(pause));
+    (1..=2).for_each(|member| lone.silence(member));
+    lone.nacks(3..=4);
+    lone.run_to_ping_of(1);
+    lone.run(12.0);
+    lone.silence(3);
+    lone.run_to_ping_of(3);
+    lone.run(3.0);
+    lone.answers([3], 1);
+    lone.run(10.0);
+    assert_eq!(lone.state(1), Some(MemberState::Dead));
 }
 
 #[test]

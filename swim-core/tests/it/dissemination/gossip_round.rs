@@ -5,9 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::support::lone::{Lone, accusation, alive, claim};
 use crate::support::{Cluster, addr, id};
-use swim_core::{
-    AdvancedGossipConfig, EventKind, GossipMessage, Mechanisms, MemberState, MemberUpdate, Options,
-};
+use swim_core::{AdvancedGossipConfig, EventKind, GossipMessage, Mechanisms, MemberState, Options};
 
 /// Returns options without periodic anti-entropy.
 fn with(mechanisms: Mechanisms) -> Options {
@@ -135,32 +133,6 @@ fn feedback_lowers_number_of_transmissions() {
     assert!(all.iter().all(|&sent| sent <= 8), "{all:?}");
     let (all, without): (usize, usize) = (all.iter().sum(), without.iter().sum());
     assert!(all * 10 < without * 8, "{all} transmissions, {without} without feedback");
-}
-
-#[test]
-fn suspicion_has_half_of_the_usual_recipients() {
-    let sent = |mechanisms, state| {
-        let mut lone = Lone::settled(30, with(mechanisms));
-        let update = MemberUpdate { incarnation: 1, ..alive(9) };
-        match state {
-            MemberState::Suspect => {
-                accusation(9, &[2]).into_iter().for_each(|it| lone.receive(2, it));
-            }
-            _ => lone.gossip(2, vec![update]),
-        }
-        lone.silence(9);
-        lone.run(1.1);
-        let gossiped = lone.gossip_about(9, state);
-        gossiped.iter().filter(|(_, to)| *to != 9).count()
-    };
-    // The subject may receive it too, and is not counted.
-    let alive = sent(Mechanisms::all(), MemberState::Alive);
-    assert!((6..=8).contains(&alive), "{alive}");
-    let suspect = sent(Mechanisms::all(), MemberState::Suspect);
-    assert!((3..=4).contains(&suspect), "{suspect}");
-    let unverified = Mechanisms { verify: false, ..Mechanisms::all() };
-    let suspect = sent(unverified, MemberState::Suspect);
-    assert!((6..=8).contains(&suspect), "{suspect}");
 }
 
 #[test]

@@ -208,22 +208,6 @@ fn ping_carries_at_most_max_piggyback_updates() {
 }
 
 #[test]
-fn suspicion_has_half_of_the_usual_recipients() {
-    for (verify, expected) in [(true, 4..=4), (false, 7..=8)] {
-        let mechanisms = Mechanisms { verify, ..Mechanisms::all() };
-        let mut options = Options { mechanisms, ..Options::default() };
-        options.gossip.base.suspicion_multiplier = 60;
-        let mut lone = Lone::settled(30, options);
-        lone.silence(5);
-        accusation(5, &[1]).into_iter().for_each(|message| lone.receive(1, message));
-        lone.run(1.9);
-        let gossiped = lone.gossip_about(5, MemberState::Suspect);
-        let times = gossiped.iter().filter(|(_, to)| *to != 5).count();
-        assert!(expected.contains(&times), "{times} recipients, {expected:?} expected");
-    }
-}
-
-#[test]
 fn new_accuser_does_not_reset_transmissions() {
     let mechanisms = Mechanisms { verify: false, quiet: false, ..Mechanisms::all() };
     let mut options = Options { mechanisms, ..Options::default() };

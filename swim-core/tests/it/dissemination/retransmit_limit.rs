@@ -1,4 +1,4 @@
-//! The retransmit limit. An update is sent less often if others send it too, and a suspicion less
+//! The retransmit limit. An update is sent less often if others send it too, and a suspicion more
 //! often than other updates.
 
 use swim_core::{GossipMessage, Mechanisms, MemberState, MemberUpdate, Options};
@@ -95,7 +95,7 @@ fn copies_from_others_lower_transmissions() {
 }
 
 #[test]
-fn suspicion_is_sent_half_as_often() {
+fn suspicion_also_goes_with_each_period() {
     let times_sent = |received: Vec<GossipMessage>, state| {
         let mechanisms = Mechanisms { buddy: false, first_hand: false, ..Mechanisms::all() };
         let mut options = with(mechanisms);
@@ -108,5 +108,5 @@ fn suspicion_is_sent_half_as_often() {
     };
     let update = vec![GossipMessage::Gossip { updates: vec![updated(1)] }];
     assert_eq!(times_sent(update, MemberState::Alive), 32);
-    assert_eq!(times_sent(accusation(5, &[1, 2]).into(), MemberState::Suspect), 16);
+    assert_eq!(times_sent(accusation(5, &[1, 2]).into(), MemberState::Suspect), 32 + 10);
 }

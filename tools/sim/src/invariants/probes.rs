@@ -64,7 +64,7 @@ impl Probes {
         mut started: impl FnMut(MemberIdx),
     ) {
         let open = self.open.of(at);
-        for sent in &io.sent {
+        for sent in io.sent.iter().filter(|sent| !is_from_monitor(sent)) {
             for (of, seq, direct) in pings(sent).filter(|(of, ..)| !self.relayed.contains(of)) {
                 if !direct {
                     // The first ping was sent before, or this is a probe that begins by stream.
@@ -100,6 +100,11 @@ impl Probes {
     pub(super) fn remove_node(&mut self, at: MemberIdx) {
         self.open.reset(at);
     }
+}
+
+/// Returns true for the ping of a monitor, which belongs to no probe. It has a bare suspicion.
+fn is_from_monitor(sent: &Sent<SwimPacket>) -> bool {
+    sent.packet.rumors.first().is_some_and(|it| it.member == sent.to && it.age.is_none())
 }
 
 /// Returns the pings that a packet sends or requests: member, sequence number, and true for a

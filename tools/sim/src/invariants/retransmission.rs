@@ -11,12 +11,13 @@
 //! Only gossip datagrams to random members count. The limit does not apply to updates sent to the
 //! member that they are about, nor to a node's own Alive next to a view hash, which is a reconnect
 //! attempt. Nor does it apply to a node's own leave, which is gossiped until members have confirmed
-//! it, nor to a leave that answers an outdated Alive or a request to ping its member. The limit
-//! uses the largest n since the update was new, because it follows the view.
+//! it, nor to a suspicion that goes with a ping. Direct answers are no gossip either: a leave for
+//! an outdated Alive, a refutation for a suspicion, and the record of a member that is to be
+//! pinged. The limit uses the largest n since the update was new, because it follows the view.
 
 use std::collections::BTreeMap;
 
-use swim_core::MemberState::{self, Alive, Left, Suspect};
+use swim_core::MemberState::{self, Alive, Dead, Left, Suspect};
 use swim_core::{Accusers, Change, Incarnation, MemberIdx, Rumor};
 
 use super::views::PerNode;
@@ -46,8 +47,8 @@ pub struct Retransmission {
     sent_updates: PerNode<BTreeMap<MemberIdx, Transmissions>>,
     /// Number of live members in each node's view after its last call.
     live: PerNode<usize>,
-    /// The members that the sender of the packet at hand takes for live, each with the sender.
-    taken_for_live: Vec<(MemberIdx, MemberIdx)>,
+    /// The direct answers that the packet at hand may get: their receiver, member and state.
+    answers: Vec<(MemberIdx, MemberIdx, MemberState)>,
     violations: Violations,
 }
 
@@ -59,7 +60,7 @@ impl Retransmission {
             fanout,
             sent_updates: PerNode::default(),
             live: PerNode::default(),
-            taken_for_live: Vec::new(),
+            answers: Vec::new(),
             violations: Violations::default(),
         }
     }
@@ -125,13 +126,19 @@ fn gossiped_updates(at: MemberIdx, sent: &Sent<SwimPacket>) -> impl Iterator<Ite
 
 impl<N: Observed> Observer<N> for Retransmission {
     fn packet_arrived(&mut self, _: Moment<'_>, arrival: Arrival<'_, SwimPacket>) {
-        let updates = packets::gossips(arrival.packet).flatten();
-        let alive = updates.filter(|rumor| rumor.state == Alive).map(|rumor| rumor.member);
-        let to_ping = arrival.packet.items.iter().filter_map(|item| match item {
-            Item::PingReq { target, .. } => *target,
-            _ => None,
-        });
-        self.taken_for_live = alive.chain(to_ping).map(|member| (member, arrival.from)).collect();
+        let mut allow = |member, state| self.answers.push((arrival.from, member, state));
+        for rumor in packets::gossips(arrival.packet).flatten() {
+            match rumor.state {
+                Alive => allow(rumor.member, Left),
+                Suspect if rumor.member == arrival.at => allow(rumor.member, Alive),
+                _ => {}
+            }
+        }
+        for item in &arrival.packet.items {
+            if let Item::PingReq { target: Some(target), .. } = *item {
+                [Alive, Suspect, Dead, Left].into_iter().for_each(|state| allow(target, state));
+            }
+        }
     }
 
     fn node_called(&mut self, moment: Moment<'_>, at: MemberIdx, node: &N, io: &Io<SwimPacket>) {
@@ -140,11 +147,15 @@ impl<N: Observed> Observer<N> for Retransmission {
         let live = self.live.of(at);
         let n = (*live).max(node.live_count()) + io.changes.len();
         *live = node.live_count();
-        let taken_for_live = std::mem::take(&mut self.taken_for_live);
+        let answers = std::mem::take(&mut self.answers);
+        let has_ping = |sent: &&Sent<SwimPacket>| {
+            sent.packet.items.iter().any(|it| matches!(it, Item::Ping { .. }))
+        };
+        let pinged = Vec::from_iter(io.sent.iter().filter(has_ping).map(|sent| sent.to));
         for sent in &io.sent {
             for rumor in gossiped_updates(at, sent) {
-                let corrects = taken_for_live.contains(&(rumor.member, sent.to));
-                if rumor.state != Left || !corrects {
+                let goes_with_ping = rumor.state == Suspect && pinged.contains(&sent.to);
+                if !goes_with_ping && !answers.contains(&(sent.to, rumor.member, rumor.state)) {
                     self.count_update(moment, (at, node), n, rumor);
                 }
             }

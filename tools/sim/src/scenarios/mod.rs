@@ -24,6 +24,7 @@ mod partition;
 mod rapid;
 mod rolling;
 mod settings;
+mod suspect;
 mod trial;
 mod udp_blocked;
 mod verdicts;
@@ -48,6 +49,7 @@ pub use partition::{Partition, PartitionOutcome};
 pub use rapid::{Fault, Rapid, RapidOutcome, ViewSample};
 pub use rolling::{Rolling, RollingOutcome};
 pub use settings::{Defaults, Flag, Request, Settings, UsageError};
+pub use suspect::{SilentMember, SilentMemberOutcome};
 pub use udp_blocked::{UdpBlocked, UdpBlockedOutcome};
 pub use verdicts::{Disturbance, Verdicts, VerdictsOutcome};
 
@@ -77,6 +79,7 @@ pub static ALL: &[&Scenario] = &[
     &cluster::CLUSTER,
     &loss::STEADY,
     &verdicts::VERDICTS,
+    &suspect::SUSPECT,
     &leadership::LEADERSHIP,
     &crash::CRASH,
     &crash::MASS_CRASH,

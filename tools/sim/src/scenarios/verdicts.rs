@@ -12,7 +12,7 @@ use crate::network::Network;
 use crate::node::Node;
 use crate::oracle::Oracle;
 use crate::report::{Cell, Report, Table};
-use crate::world::World;
+use crate::world::{Backlog, Cpu, World};
 
 pub(super) static VERDICTS: Scenario = Scenario {
     name: "verdicts",
@@ -31,12 +31,16 @@ pub enum Disturbance {
     Pause(Duration),
     /// One member neither sends nor receives for this time. Its packets are lost.
     Silence(Duration),
+    /// One process needs this time for each packet, for a minute.
+    Slow(Duration),
     /// So many processes end, and their hosts refuse connections.
     Crash(u32),
     /// So many hosts fall silent for good.
     HostFailure(u32),
-    /// Two groups cannot reach each other for 30 s, and one member reaches all.
+    /// Two groups cannot reach each other for 30 s, and some members reach all.
     Bridge {
+        /// Number of those members.
+        bridges: u32,
         /// True if the packets of one group still reach the other.
         is_one_way: bool,
     },
@@ -69,6 +73,7 @@ pub struct VerdictsOutcome {
 }
 
 const WARM_UP: Duration = Duration::from_secs(10);
+const SLOW: Duration = Duration::from_secs(60);
 const BRIDGED: Duration = Duration::from_secs(30);
 /// Time after a disturbance in which late verdicts still count.
 const AFTERMATH: Duration = Duration::from_secs(20);
@@ -108,7 +113,16 @@ impl Experiment for Verdicts {
             Disturbance::HostFailure(count) => {
                 outcome.all_know = self.end(&mut world, count, World::crash);
             }
-            Disturbance::Bridge { is_one_way } => self.bridge(&mut world, is_one_way, &mut groups),
+            Disturbance::Slow(per_packet) => {
+                let slow = self.choose(&mut world, 1)[0];
+                world.backlog = Backlog::Socket;
+                world.set_cpu(slow, Some(Cpu { per_packet, per_kilobyte: Duration::ZERO }));
+                world.run_for(SLOW);
+                world.set_cpu(slow, None);
+            }
+            Disturbance::Bridge { bridges, is_one_way } => {
+                self.bridge(&mut world, bridges, is_one_way, &mut groups);
+            }
         }
         if outcome.all_know.is_none() {
             world.run_for(AFTERMATH);
@@ -143,10 +157,16 @@ impl Verdicts {
         world.network.heal();
     }
 
-    fn bridge<N: Node>(&self, world: &mut World<N, Oracle>, is_one_way: bool, groups: &mut [u16]) {
-        let chosen = self.choose(world, self.nodes / 2 + 1);
+    fn bridge<N: Node>(
+        &self,
+        world: &mut World<N, Oracle>,
+        bridges: u32,
+        is_one_way: bool,
+        groups: &mut [u16],
+    ) {
+        let chosen = self.choose(world, (self.nodes + bridges).div_ceil(2));
         chosen.iter().for_each(|node| groups[node.0 as usize] = 2);
-        groups[chosen[0].0 as usize] = 0;
+        chosen[..bridges as usize].iter().for_each(|node| groups[node.0 as usize] = 0);
         let groups = &*groups;
         let of = |group| (0..self.nodes).filter(move |&node| groups[node as usize] == group);
         for (one, other) in of(1).flat_map(|one| of(2).map(move |other| (one, other))) {
@@ -187,13 +207,15 @@ fn disturbances(nodes: u32) -> Vec<(&'static str, Disturbance)> {
     let mut all = vec![
         ("one pauses for 5 s", Disturbance::Pause(seconds(5))),
         ("one is cut off for 5 s", Disturbance::Silence(seconds(5))),
+        ("one needs 100 ms for a packet", Disturbance::Slow(seconds(1) / 10)),
         ("one process crashes", Disturbance::Crash(1)),
         ("one host falls silent", Disturbance::HostFailure(1)),
     ];
     if (12..=MAX_FOR_GROUPS).contains(&nodes) {
         all.extend([
-            ("two groups and a bridge", Disturbance::Bridge { is_one_way: false }),
-            ("the same, one way", Disturbance::Bridge { is_one_way: true }),
+            ("two groups and a bridge", Disturbance::Bridge { bridges: 1, is_one_way: false }),
+            ("the same, one way", Disturbance::Bridge { bridges: 1, is_one_way: true }),
+            ("two groups and six bridges", Disturbance::Bridge { bridges: 6, is_one_way: false }),
             ("a third is cut off for 5 s", Disturbance::ThirdCutOff(seconds(5))),
             ("a third is cut off for 8 s", Disturbance::ThirdCutOff(seconds(8))),
             ("three quarters crash", Disturbance::Crash(nodes * 3 / 4)),

@@ -73,6 +73,11 @@ impl Space {
         if generator.rng.chance(0.1) {
             generator.add_late_failure();
         }
+        if (8..100).contains(&members) && generator.rng.chance(0.3) {
+            // The cluster then acts like one above the limit, at the limit, or at half of it.
+            let limits = [members / 2, members * 3 / 4, members, members * 2];
+            generator.schedule.cluster.monitors = Some(generator.rng.pick(&limits));
+        }
         generator.schedule.steps.sort_by_key(|step| step.at);
         generator.schedule
     }

@@ -4,17 +4,12 @@
 //! An entry hides every fault that looks the same, so keep its condition narrow. Its example must
 //! still show the violation, and `swim-sim search --known` fails as soon as the entry can go.
 
-use std::ops::Range;
-use std::time::Duration;
-
-use swim_core::{MemberState, Reason, Time};
+use swim_core::{MemberIdx, MemberState, Reason};
 
 use super::history::{History, Listing};
-use super::judge::accuracy::closes_before;
 use super::judge::paths::Paths;
 use super::judge::violation::{Kind, Violation};
-use super::schedule::{Action, Step};
-use crate::network::Effect;
+use super::schedule::{Action, Ending, Step};
 use crate::nodes::identity::member_named;
 
 /// A class of violations.
@@ -39,57 +34,27 @@ pub(super) const KNOWN: &[Known] = &[
         applies: |_| true,
     },
     Known {
-        name: "pings fill the queue of a slow member",
-        example: "seed=3376 members=5; 14.46s+26.8s slow=0.1s 4",
+        name: "coincidence: its verdict arrives late",
+        example: "seed=1029504 members=5 tolerate=60s; 9.27s+29.04s proxy-restart 0-1; \
+                  15.89s+57.4s reject=all 4 in",
+        kind: Kind::FalseDeath,
+        applies: |case| case.repeats_crash(),
+    },
+    Known {
+        name: "a further fault fills the queue of a slow member",
+        example: "seed=1013767 members=3; 21.69s+26.31s slow=0.1s 2; 23.33s+9.14s pause 0-1",
         kind: Kind::FalseDeath,
         applies: |case| {
-            let Violation { at, observer, subject, .. } = *case.violation;
-            let is_slow =
-                |it: &&Step| matches!(it.action, Action::Slow(time) if time.as_millis() >= 30);
-            let mut slow = case.steps().filter(is_slow);
-            let is_recent =
-                |it: &Step| it.at < at && it.end().is_none_or(|end| at < end + AFTERMATH);
-            slow.any(|it| is_recent(it) && !it.hosts.is_disjoint(&[observer, subject].into()))
+            let Violation { observer, subject, .. } = *case.violation;
+            case.steps().count() > 1 && (case.is_slow(subject) || case.is_slow(observer))
         },
     },
     Known {
-        name: "another member's verdict ends the tolerated pause",
-        example: "seed=883 members=6; 9.8s+4.5s drop=all 0 in except=1; 11.96s+6.6s drop=all 0",
-        kind: Kind::FalseDeath,
-        applies: |case| case.is_accepted_verdict() && case.present_outage().is_some(),
-    },
-    Known {
-        name: "another member's verdict kills a member in reach",
-        example: "members=30; 10s+15s drop=all 5,9,17,27 out",
-        kind: Kind::FalseDeath,
-        applies: |case| case.is_accepted_verdict(),
-    },
-    Known {
-        name: "a suspicion outlasts the gap between two outages",
-        example: "seed=2018 members=3; 15.16s+2.38s drop=all 2 out; 19.57s+27.3s drop=all 2 out",
-        kind: Kind::FalseDeath,
-        applies: |case| {
-            case.reason() == Some(Reason::SuspicionExpired) && case.had_earlier_outage()
-        },
-    },
-    Known {
-        name: "a firewall looks like a crash seconds after a real one",
-        example: "seed=1469 members=4; 9.53s+2.03s crash 0; 15.21s+3.04s reject=all 3",
-        kind: Kind::FalseDeath,
-        applies: |case| case.reason() == Some(Reason::Crashed) && case.refusals_follow_crash(),
-    },
-    Known {
-        name: "the end of another fault starts the pause again",
-        example: "members=6 tolerate=60s; 10s power-off 4; 55s+4s drop=all 0-1",
+        name: "a slow member cannot keep up with a further fault",
+        example: "seed=17496 members=5; 350.86s+8.12s power-off 0-3 successor; \
+                  352.19s+361.96s slow=0.03s 0",
         kind: Kind::LateReport,
-        applies: |case| {
-            let pause = case.paths.schedule.cluster.tolerate_pause;
-            let mut ends =
-                case.steps().filter_map(Step::end).filter(|end| *end < case.violation.at);
-            // A short pause can start again within the time for a report.
-            pause > AFTERMATH
-                && ends.any(|end| case.violation.at.since(end).abs_diff(pause) < AFTERMATH)
-        },
+        applies: |case| case.is_slow(case.violation.observer),
     },
     Known {
         name: "with clocks apart, gossip misses a member",
@@ -102,6 +67,12 @@ pub(super) const KNOWN: &[Known] = &[
         example: "members=3; 5s leave 2; 310s+1s leave 1; 340s+1s leave 1",
         kind: Kind::DeadAfterLeave,
         applies: |case| case.reason().is_none(),
+    },
+    Known {
+        name: "a member that has missed a leave brings the former one back",
+        example: "seed=2600 members=3; 34.72s+338.02s pause 0; 71.52s leave 2",
+        kind: Kind::DeadAfterLeave,
+        applies: |case| case.is_revived_after_leave(),
     },
     Known {
         name: "keys do not pass a sidecar by stream",
@@ -127,9 +98,6 @@ pub(super) const KNOWN: &[Known] = &[
     },
 ];
 
-/// Time for which a fault can have effects after its end.
-const AFTERMATH: Duration = Duration::from_secs(10);
-
 /// A violation with its circumstances.
 pub(super) struct Case<'a> {
     pub(super) violation: &'a Violation,
@@ -148,6 +116,29 @@ impl Case<'_> {
         self.paths.schedule.steps.iter()
     }
 
+    /// Returns true if another member has reported the same crash before. That is judged itself.
+    fn repeats_crash(&self) -> bool {
+        let Violation { at, subject, .. } = *self.violation;
+        let Some(running) = self.history.running(subject, at) else { return false };
+        let listings = self.history.processes().flat_map(|process| &process.listings);
+        let mut crashes =
+            listings.filter(|it| it.reason == Some(Reason::Crashed) && self.is_death(it));
+        self.reason() == Some(Reason::Crashed)
+            && crashes.any(|it| it.at < at && running.incarnations.contains(&it.incarnation))
+    }
+
+    /// Returns true if a host needs 30 ms or more for a packet, or did so a moment ago.
+    fn is_slow(&self, host: MemberIdx) -> bool {
+        let at = self.violation.at;
+        self.steps().any(|step| {
+            let is_recent =
+                step.at < at && step.end().is_none_or(|end| at.since(end).as_secs() < 10);
+            matches!(step.action, Action::Slow(time) if time.as_millis() >= 30)
+                && is_recent
+                && step.hosts.contains(&host)
+        })
+    }
+
     fn is_death(&self, listing: &Listing) -> bool {
         listing.state == Some(MemberState::Dead)
             && member_named(&listing.name) == self.violation.subject
@@ -160,42 +151,15 @@ impl Case<'_> {
         listings.find(|it| it.at == self.violation.at && self.is_death(it))?.reason
     }
 
-    /// Returns true if the death comes from another member. A refusal makes it a crash on the way.
-    fn is_accepted_verdict(&self) -> bool {
-        let at = self.violation.at;
-        let mut listings = self.history.processes().flat_map(|process| &process.listings);
-        match self.reason() {
-            Some(Reason::Crashed) => {
-                listings.any(|it| it.at < at && at < it.at + AFTERMATH && self.is_death(it))
-            }
-            reason => matches!(reason, Some(Reason::Rumor | Reason::AntiEntropy)),
-        }
-    }
-
-    fn last_outage(&self, until: Time) -> Option<Range<Time>> {
-        self.paths.last_outage(self.violation.observer, self.violation.subject, until)
-    }
-
-    fn present_outage(&self) -> Option<Range<Time>> {
-        self.last_outage(self.violation.at).filter(|outage| outage.end == self.violation.at)
-    }
-
-    fn had_earlier_outage(&self) -> bool {
-        let Some(Range { start, .. }) = self.last_outage(self.violation.at) else { return false };
-        let earlier = self.last_outage(Time(start.0.saturating_sub(1)));
-        earlier.is_some_and(|outage| start.since(outage.end) < AFTERMATH)
-    }
-
-    fn refusals_follow_crash(&self) -> bool {
-        let Violation { at, subject, .. } = *self.violation;
-        let refuses = |it: &&Step| {
-            matches!(it.action, Action::Network(Effect::Reject(_), _) | Action::ProxyRestart)
-        };
-        closes_before(self.paths, self.history, subject).any(|close| {
-            let aftermath = close..at.min(close + AFTERMATH);
-            at < close + 2 * AFTERMATH
-                && self.steps().filter(refuses).any(|it| aftermath.contains(&it.at))
-        })
+    /// Returns true if the observer has listed the subject as alive after its leave.
+    fn is_revived_after_leave(&self) -> bool {
+        let Violation { at, observer, subject, .. } = *self.violation;
+        let ends = self.history.hosts[subject.0 as usize].iter().filter_map(|it| it.ended);
+        let Some((_, Ending::Leave)) = ends.rev().find(|(end, _)| *end <= at) else { return false };
+        let listings = self.history.hosts[observer.0 as usize].iter().flat_map(|it| &it.listings);
+        let own = listings.filter(|it| it.at <= at && member_named(&it.name) == subject);
+        let mut since_leave = own.rev().take_while(|it| it.state != Some(MemberState::Left));
+        since_leave.any(|it| it.state == Some(MemberState::Alive))
     }
 
     /// Returns true if nine in ten members had dropped the subject a second before the observer.

@@ -77,6 +77,9 @@ impl fmt::Display for Schedule {
         if !cluster.without_links.is_empty() {
             write!(f, " no-links={}", ranges(&cluster.without_links))?;
         }
+        if let Some(monitors) = cluster.monitors {
+            write!(f, " monitors={monitors}")?;
+        }
         if !cluster.skew.is_zero() {
             write!(f, " skew={}", seconds(cluster.skew))?;
         }
@@ -158,6 +161,7 @@ fn parse_cluster(text: &str) -> Result<Cluster, String> {
             ("zones", zones) => cluster.zones = parse_number(zones, 0..=MAX_MEMBERS)?,
             ("encrypted", "") => cluster.is_encrypted = true,
             ("no-links", hosts) => cluster.without_links = parse_hosts(hosts, cluster.members)?,
+            ("monitors", max) => cluster.monitors = Some(parse_number(max, 2..=MAX_MEMBERS)?),
             ("skew", skew) => cluster.skew = parse_seconds(skew)?,
             ("handler", time) => cluster.handler_time = parse_seconds(time)?,
             (key, _) => return Err(format!("{key:?} is no setting of a cluster")),

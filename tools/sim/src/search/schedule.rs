@@ -32,6 +32,8 @@ pub(super) struct Cluster {
     pub(super) seed: u64,
     pub(super) members: u32,
     pub(super) tolerate_pause: Duration,
+    /// The largest cluster in which all members ping a suspect, if it is below the product's.
+    pub(super) monitors: Option<u32>,
     /// Host `i` has the zone `i % zones`. With 0, there are no zones.
     pub(super) zones: u32,
     pub(super) is_encrypted: bool,
@@ -122,6 +124,7 @@ impl Cluster {
             is_encrypted: false,
             without_links: Hosts::new(),
             skew: Duration::ZERO,
+            monitors: None,
             handler_time: Duration::ZERO,
         }
     }

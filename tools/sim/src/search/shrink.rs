@@ -60,6 +60,7 @@ fn smaller(schedule: &Schedule) -> Vec<Schedule> {
     add(&|it| it.cluster.is_encrypted = plain.is_encrypted);
     add(&|it| it.cluster.zones = plain.zones);
     add(&|it| it.cluster.handler_time = plain.handler_time);
+    add(&|it| it.cluster.monitors = plain.monitors);
     add(&|it| it.cluster.skew = plain.skew);
     add(&|it| it.cluster.tolerate_pause = plain.tolerate_pause);
     add(&|it| it.cluster.without_links.clear());

@@ -83,6 +83,9 @@ impl<'a> Site<'a> {
         }
         let mut node = WholeNode::with_config(self.config(now, host), boot);
         node.handler_time = self.schedule.cluster.handler_time;
+        if let Some(max) = self.schedule.cluster.monitors {
+            node.limit_monitors(max);
+        }
         let members = node.core().members();
         let stored_deaths = members.failed().map(|member| Listing {
             at: now,

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use swim_core::Time;
 
+use super::judge::accuracy::have_short_faults_killed;
 use super::outcome::{Class, Outcome};
 use super::run::Peak;
 use crate::report::{Cell, Report, Table};
@@ -25,6 +26,7 @@ pub(super) struct Finding {
 pub(super) struct Summary {
     schedules: u64,
     large: u64,
+    added_up: u64,
     simulated: Duration,
     packets: u64,
     pub(super) findings: BTreeMap<Class, Vec<Finding>>,
@@ -38,6 +40,8 @@ impl Summary {
         let (seed, packets) = (outcome.schedule.cluster.seed, outcome.record.packets);
         self.schedules += 1;
         self.large += u64::from(outcome.schedule.members() >= LARGE);
+        self.added_up +=
+            u64::from(have_short_faults_killed(&outcome.schedule, &outcome.record.history));
         self.simulated += outcome.record.history.end.since(Time::ZERO);
         self.packets += packets;
         for &class in outcome.violations.keys() {
@@ -65,6 +69,7 @@ impl Summary {
             ("packets", ""),
             ("median delay", "s"),
             ("99 %", "s"),
+            ("added up", ""),
         ];
         let mut table = Table::new("Search", columns);
         table.row([
@@ -74,8 +79,10 @@ impl Summary {
             Cell::count(self.packets),
             self.delay(50),
             self.delay(99),
+            Cell::count(self.added_up),
         ]);
         table.note("Delay: an untouched member reports a silent host this long after the pause.");
+        table.note("Added up: schedules in which only short faults together have caused a death.");
         table
     }
 

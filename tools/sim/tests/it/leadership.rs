@@ -29,10 +29,12 @@ fn faults_of_followers_do_not_touch_the_lead() {
 }
 
 #[test]
-fn successor_leads_within_a_second_of_the_verdict() {
+fn successor_leads_soon_after_the_first_verdict() {
     for (outage, context, run) in runs(true) {
         assert!(run.after_verdict.len() > 5, "{context}");
-        assert!(run.after_verdict.iter().all(|&time| time < 1.0), "{context}");
+        // After a partition, the successor needs its own verdicts on further members.
+        let limit = if outage == Outage::Partition { 1.5 } else { 1.0 };
+        assert!(run.after_verdict.iter().all(|&time| time < limit), "{context}");
         let without = run.without.iter().sum::<f64>() / run.without.len() as f64;
         assert!(without < 3.0, "{context}");
         // A partition that ends just at a verdict leaves two leaders for up to `stable_for`.

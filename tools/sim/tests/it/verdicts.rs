@@ -7,7 +7,7 @@ use swim_sim::contender::Contender;
 use swim_sim::network::Network;
 use swim_sim::nodes::whole::WholeNode;
 use swim_sim::oracle::Oracle;
-use swim_sim::scenarios::{Disturbance, Verdicts, VerdictsOutcome};
+use swim_sim::scenarios::{Disturbance, SilentMember, Verdicts, VerdictsOutcome};
 use swim_sim::world::World;
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -87,9 +87,27 @@ fn member_that_starts_later_follows_the_schedule() {
 #[test]
 fn bridge_reports_no_death_and_nobody_twice() {
     for is_one_way in [false, true] {
-        for run in runs(25, Disturbance::Bridge { is_one_way }, 4) {
+        for run in runs(25, Disturbance::Bridge { bridges: 1, is_one_way }, 4) {
             assert_eq!((run.within_reach, run.repeated), (0, 0));
         }
+    }
+}
+
+#[test]
+fn suspect_gets_at_most_300_packets_a_second() {
+    for nodes in [15, 100, 200, 600] {
+        let experiment = SilentMember { nodes, network: Network::default() };
+        let run = Contender::named("swim", nodes).unwrap().run(&experiment, 1);
+        assert!(run.peak <= 300 && run.first_alive.unwrap() < 1.0, "{nodes} nodes: {run:?}");
+        assert!(run.all_dead.unwrap() < 8.0, "{nodes} nodes: {run:?}");
+    }
+}
+
+#[test]
+fn slow_member_stays_alive() {
+    for nodes in [4, 12, 40] {
+        let runs = runs(nodes, Disturbance::Slow(SECOND / 10), 2);
+        assert!(runs.iter().all(|run| run.false_deaths == 0), "{nodes} nodes");
     }
 }
 

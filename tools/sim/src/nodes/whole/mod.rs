@@ -120,6 +120,11 @@ impl WholeNode {
         &self.core
     }
 
+    /// Lowers the size of the largest cluster in which all members ping a suspect.
+    pub fn limit_monitors(&mut self, max: u32) {
+        self.core.limit_monitors(max as usize);
+    }
+
     /// Gives the member a command of its user.
     pub fn command<R>(
         &mut self,

@@ -9,7 +9,7 @@ use super::violation::{Kind, Violation};
 use crate::network::Effect;
 use crate::node::Via;
 use crate::search::history::History;
-use crate::search::schedule::{Action, Ending};
+use crate::search::schedule::{Action, Ending, Schedule, Step};
 
 /// Time by which an outage may fall short. A ping can be on its way at the start, and clocks drift.
 const PRECISION: Duration = Duration::from_millis(250);
@@ -53,8 +53,20 @@ pub(in crate::search) fn judge(paths: &Paths<'_>, history: &History) -> Vec<Viol
     violations
 }
 
+/// Returns true if a running member went silent in some view, although no single fault was as long
+/// as the tolerated pause. That breaks no promise, because faults can add up.
+pub(in crate::search) fn have_short_faults_killed(schedule: &Schedule, history: &History) -> bool {
+    let is_short = |it: &Step| it.lasts.is_some_and(|it| it < schedule.cluster.tolerate_pause);
+    let mut entries = history.processes().flat_map(|process| history.entries(process));
+    schedule.steps.iter().all(|step| step.is_work() || is_short(step))
+        && entries.any(|(entry, subject)| {
+            let is_silence = entry.reason.is_some_and(|it| it != Reason::Crashed);
+            entry.state == Some(MemberState::Dead) && is_silence && subject.is_running(entry.at)
+        })
+}
+
 /// Returns the times at which the members just before `subject` by name have closed their watches.
-pub(in crate::search) fn closes_before(
+fn closes_before(
     paths: &Paths<'_>,
     history: &History,
     subject: MemberIdx,

@@ -1,17 +1,19 @@
 //! A failed member is reported in time.
 //!
 //! A member that reaches only a minority may be the one that has failed. So its time starts when it
-//! reaches at least half of the hosts again.
+//! reaches at least half of the hosts again. A bare majority can look the same, and has a second
+//! pause.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 
-use swim_core::{MemberIdx, MemberState, Time};
+use swim_core::{MemberIdx, MemberState, Reason, Time};
 
 use super::paths::Paths;
 use super::violation::{Kind, Violation};
-use crate::search::history::{History, Process};
+use crate::nodes::identity::member_named;
+use crate::search::history::{History, Listing, Process};
 use crate::search::schedule::{Action, Ending, Schedule, Step};
 
 /// Time for a report beyond the tolerated pause, among any other faults.
@@ -37,6 +39,7 @@ pub(in crate::search) struct Reports {
 pub(in crate::search) fn judge(paths: &Paths<'_>, history: &History) -> Reports {
     let schedule = paths.schedule;
     let pause = schedule.cluster.tolerate_pause;
+    let names = BTreeSet::from_iter(history.processes().map(|it| &it.name)).len() as u32;
     let mut reports = Reports::default();
     for process in history.processes() {
         let stale = stale_entries(history, process);
@@ -44,16 +47,29 @@ pub(in crate::search) fn judge(paths: &Paths<'_>, history: &History) -> Reports 
             continue;
         }
         let observer = process.host;
-        let connected = times_with_majority(paths, history, observer);
+        let connected =
+            times_in_reach(paths, history, observer, |reached| 2 * reached >= schedule.members());
+        // Of the other members, the subject and a third may be silent.
+        let in_clear_majority = times_in_reach(paths, history, observer, |reached| {
+            3 * (names - reached).saturating_sub(1) < names
+        });
         let is_untouched = !schedule.has_fault_at(observer);
         for Stale { subject, ending, listed } in stale {
-            let overlap =
-                |span: &Range<Time>| span.end.min(listed.end) - span.start.max(listed.start);
-            let took = connected.iter().map(overlap).max().unwrap_or_default();
-            let quick = if ending == Ending::PowerOff { pause + SILENT_HOST } else { CRASH };
+            let longest_in = |spans: &[Range<Time>], start: Time| {
+                let overlap = |span: &Range<Time>| span.end.min(listed.end) - span.start.max(start);
+                spans.iter().map(overlap).max().unwrap_or_default()
+            };
+            let took = longest_in(&connected, listed.start);
+            let start = last_renewal(process, subject, &listed);
+            // The host of a successor refuses no connection.
+            let is_replaced = history.running(subject, listed.start + CRASH).is_some();
+            let is_silent = ending == Ending::PowerOff || ending == Ending::Crash && is_replaced;
+            let quick = if is_silent { pause + SILENT_HOST } else { CRASH };
             let is_alone = is_only_fault(schedule, listed.start..listed.start + quick);
-            let limit = if is_alone { quick } else { pause + AMONG_FAULTS };
-            if took > limit {
+            if is_alone && took > quick
+                || longest_in(&in_clear_majority, start).min(took) > pause + AMONG_FAULTS
+                || longest_in(&connected, start) > 2 * pause + AMONG_FAULTS
+            {
                 let text =
                     format!("{} has listed {} for {took:.1?} after its end", observer.0, subject.0);
                 let (kind, at) = (Kind::LateReport, listed.end);
@@ -68,6 +84,17 @@ pub(in crate::search) fn judge(paths: &Paths<'_>, history: &History) -> Reports 
     reports
 }
 
+/// Returns when the last new incarnation of a subject has arrived within this time, or its start.
+/// An update that a partition has delayed looks like a sign of life.
+fn last_renewal(observer: &Process, subject: MemberIdx, time: &Range<Time>) -> Time {
+    let is_renewal = |it: &&Listing| {
+        matches!(it.reason, Some(Reason::Restarted | Reason::Refutation))
+            && time.contains(&it.at)
+            && member_named(&it.name) == subject
+    };
+    observer.listings.iter().rfind(is_renewal).map_or(time.start, |it| it.at)
+}
+
 /// Returns true if a calm cluster has no fault in this time but the failure at its start.
 fn is_only_fault(schedule: &Schedule, time: Range<Time>) -> bool {
     let disturbs = |step: &&Step| {
@@ -76,7 +103,9 @@ fn is_only_fault(schedule: &Schedule, time: Range<Time>) -> bool {
         !step.is_work() && step.at < time.end && calm.is_none_or(|calm| time.start < calm)
     };
     let victims: usize = schedule.steps.iter().filter(disturbs).map(|it| it.hosts.len()).sum();
-    time.start >= FORMED && victims == 1
+    let has_failure =
+        schedule.steps.iter().filter(disturbs).any(|it| matches!(it.action, Action::Stop(..)));
+    time.start >= FORMED && victims == 1 && has_failure
 }
 
 /// A time in which a member was listed as live, although no process had its name.
@@ -113,8 +142,13 @@ fn stale_entries(history: &History, observer: &Process) -> Vec<Stale> {
     stale
 }
 
-/// Returns the times in which a host reaches at least half of all hosts, itself included.
-fn times_with_majority(paths: &Paths<'_>, history: &History, host: MemberIdx) -> Vec<Range<Time>> {
+/// Returns the times in which a host reaches enough hosts, itself included.
+fn times_in_reach(
+    paths: &Paths<'_>,
+    history: &History,
+    host: MemberIdx,
+    is_enough: impl Fn(u32) -> bool,
+) -> Vec<Range<Time>> {
     let cluster = &paths.schedule.cluster;
     let mut spans: Vec<Range<Time>> = Vec::new();
     for span in paths.changes.windows(2) {
@@ -126,7 +160,7 @@ fn times_with_majority(paths: &Paths<'_>, history: &History, host: MemberIdx) ->
         };
         let reached = cluster.hosts().filter(is_reached).count() as u32;
         match spans.last_mut() {
-            _ if 2 * reached < cluster.members || paths.is_stalled(host, at) => {}
+            _ if !is_enough(reached) || paths.is_stalled(host, at) => {}
             Some(last) if last.end == span[0] => last.end = span[1],
             _ => spans.push(span[0]..span[1]),
         }

@@ -126,6 +126,7 @@ fn ignored_refutation_kills_a_live_member() {
     let gossip_decides = |o: &mut Options| {
         o.mechanisms.quiet = false;
         o.mechanisms.first_hand = false;
+        o.mechanisms.verify = false;
     };
     Case::with_faulty_code(Scenario::MixedFaults)
         .with_options(gossip_decides)
@@ -210,7 +211,7 @@ fn refutation_without_increment_is_detected() {
 #[test]
 fn missing_refutation_is_detected() {
     Case::with_faulty_options(Scenario::MixedFaults, gossip_only)
-        .assert_violates::<NeverRefutes>("refutation", "answers nothing");
+        .assert_violates::<NeverRefutes>("refutation", "called suspect");
 }
 
 #[test]

@@ -1,0 +1,108 @@
+//! A probe without an ack: decides whether it is evidence against its member or against this node.
+
+use super::Prober;
+use super::open_probes::{Probe, ProbeStage};
+use crate::engine::message::Accusers;
+use crate::engine::output::{FailedProbe, Output, Profile};
+use crate::member::MemberState;
+use crate::time::Time;
+
+impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
+    /// Closes a probe that got no ack, neither directly nor through a relay. Returns true if the
+    /// failure is new, and many more may follow.
+    pub(super) fn probe_failed(&mut self, now: Time, place: usize) -> bool {
+        let Some(probe) = self.detection.probes.close(place, &mut self.cx.deadlines) else {
+            return false;
+        };
+        let member = probe.member;
+        self.cx.stats.probes_failed += 1;
+        probe.silent_relays().for_each(|it| self.detection.contacts.record_silent_relay(now, it));
+        if probe.refused {
+            // The report may have arrived after the refusal.
+            self.suspector().confirm_report(now, member);
+        }
+        if let ProbeStage::Inquiry { pings } = probe.stage {
+            if !self.suspector().apply_report(now, &probe) {
+                self.inquiry_failed(now, &probe, pings);
+            }
+            return false;
+        }
+        let is_new = self.cx.table.state(member) == Some(MemberState::Alive);
+        self.report_failure(&probe);
+        self.update_local_health(&probe, is_new);
+        let accusers = self.weigh_failure(now, &probe);
+        if self.suspector().apply_report(now, &probe) {
+            return false;
+        }
+        let needs_stream = self.only_streams_reach(member) || self.cx.table.is_degraded(member);
+        if probe.lacks_stream && needs_stream {
+            // The member was not asked in a way that reaches it.
+            return false;
+        }
+        self.suspector().handle_probe_failure(now, &probe, &accusers);
+        is_new
+            && probe.has_reached_others()
+            && self.cx.detects_isolation()
+            && self.detection.contacts.suggests_mass_failure(now, self.cx.config.probe_interval)
+            && self.cx.budget.take_search()
+    }
+
+    fn has_received_nothing(&self, probe: &Probe) -> bool {
+        probe.messages_before == self.detection.receive_clock.messages()
+    }
+
+    fn report_failure(&mut self, probe: &Probe) {
+        // The report would blame the network for the check of a crash.
+        if self.detection.suspicions.has_confirmed_report(probe.member) {
+            return;
+        }
+        let report = FailedProbe {
+            member: probe.member,
+            pings: &probe.sent[..probe.pings],
+            asked_at: probe.asked_at,
+            relays: probe.asked_relays(),
+            nacked: probe.nacked,
+            by_stream: self.cx.config.mechanisms.stream_ping,
+            silence: self.has_received_nothing(probe),
+        };
+        self.out.probe_failed(&self.cx.table.profiles, &report);
+    }
+
+    /// Returns the members that have pinged in vain. Relays owe a nack. If none came, this node is
+    /// probably cut off: it stops its clock, and accuses no one.
+    fn weigh_failure(&mut self, now: Time, probe: &Probe) -> Accusers {
+        let expects_nacks = self.cx.config.indirect_probes > 0 && self.cx.config.mechanisms.nack;
+        if expects_nacks && !probe.has_reached_others() && self.cx.detects_isolation() {
+            if self.cx.checks_verdicts() {
+                self.detection.receive_clock.stop(now, probe.sent[0]);
+            }
+            if self.has_received_nothing(probe) {
+                self.detection.path_health.record_isolation(now);
+            }
+            return Accusers::default();
+        }
+        self.detection.recent_pings.record_ping(now, probe.member, probe.sent[0]);
+        let mut accusers = Accusers::one(self.cx.table.me, self.detection.local_health.score());
+        // Relays ping by datagram, so they confirm nothing about a member that only streams reach.
+        if self.cx.probes_twice() && !self.only_streams_reach(probe.member) {
+            probe.relays_in(probe.tried).for_each(|relay| _ = accusers.insert(relay, 0));
+        }
+        accusers
+    }
+
+    /// Counts a failed probe for or against this node. Only the first failure of a member, which
+    /// `is_new`, can count against it.
+    fn update_local_health(&mut self, probe: &Probe, is_new: bool) {
+        let mechanisms = self.cx.config.mechanisms;
+        if !mechanisms.local_health {
+            return;
+        }
+        if probe.has_reached_others() && self.cx.detects_isolation() && mechanisms.absolve {
+            // The silent relays are dead or cut off, because others answer in time.
+            self.detection.local_health.improve();
+        } else if is_new {
+            let silent_relays = if mechanisms.nack { probe.silent_relays().count() } else { 0 };
+            self.detection.local_health.worsen(silent_relays as u8 + u8::from(!mechanisms.absolve));
+        }
+    }
+}

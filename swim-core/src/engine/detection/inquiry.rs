@@ -1,0 +1,145 @@
+//! Inquiries: the last probe of a suspect in a cluster that is too large for whole probes by all.
+//!
+//! The node sends only its share of the pings, and asks [monitors](super::monitors) as relays. They
+//! have just pinged the suspect, so they answer at once and send it nothing. An older agent treats
+//! the request like any other, and pings.
+
+use super::Prober;
+use super::open_probes::{PINGS, Probe, ProbeStage};
+use crate::config::MAX_RELAYS;
+use crate::engine::membership::sample::Sample;
+use crate::engine::message::{Dest, MemberIdx, Message, Rumor, Source};
+use crate::engine::output::{Output, Profile};
+use crate::engine::timers::Timer;
+use crate::kind::Seq;
+use crate::member::MemberState;
+use crate::time::Time;
+
+/// Number of monitors that an inquiry asks.
+const ASKED: usize = 3;
+/// Number of them that must report a failure to a node that has sent no ping itself. No other
+/// monitor may object.
+const FAILURES: u32 = 2;
+
+impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
+    /// Starts an inquiry. Returns false if the caller must start a whole probe instead.
+    #[must_use]
+    pub(crate) fn start_inquiry(&mut self, now: Time, member: MemberIdx) -> bool {
+        if self.can_all_probe() || !self.cx.checks_verdicts() || self.membership.leave.is_some() {
+            return false;
+        }
+        let relays = self.pick_monitors(now, member);
+        if relays.is_empty() {
+            return false;
+        }
+        let share = self.share_of_packets(now, member);
+        let wants_stream = share > 1;
+        let pings = (share - usize::from(wants_stream)).min(PINGS);
+        let by_stream =
+            wants_stream || relays.iter().chain([&member]).any(|&it| self.only_streams_reach(it));
+        let ping_timeout = self.ping_timeout(member);
+        let ping_delay = self.direct_timeout(member, ping_timeout);
+        let wait = self.indirect_wait(member).max(ping_delay);
+        let timer = self.cx.arm(Timer::Probe(member), now, wait, self.out);
+        let place = self.open_probe(member, now, now + wait, timer);
+        let probe = &mut self.detection.probes[place];
+        probe.stage = ProbeStage::Inquiry { pings };
+        probe.ping_delay = ping_delay;
+        probe.set_relays(now, &relays);
+        probe.by_stream = by_stream;
+        let (seq, stream_seq) = (probe.seq, probe.stream_seq());
+        if pings > 0 {
+            self.detection.probes[place].lacks_stream =
+                !self.ping_suspect(now, member, seq, wants_stream);
+        }
+        self.arm_next_ping(now, place, ping_delay);
+        for &relay in relays.iter() {
+            let request = Message::PingReq { seq: Seq::inquiry(seq), target: Some(member) };
+            self.cx.transmit(Dest::Member(relay), request, self.out);
+            if pings > 0 && self.only_streams_reach(relay) {
+                // Nobody relays for a stream. The ack shows at least that this node is not cut off.
+                self.cx.send_by_stream(
+                    Dest::Member(relay),
+                    Message::Ping { seq: stream_seq },
+                    self.out,
+                );
+            }
+        }
+        true
+    }
+
+    /// Picks Alive monitors of a suspect, and the relays that have lately reached other members.
+    fn pick_monitors(&mut self, now: Time, suspect: MemberIdx) -> Sample {
+        let (contacts, interval) = (&self.detection.contacts, self.cx.config.probe_interval);
+        let wanted = if contacts.suggests_mass_failure(now, interval) { MAX_RELAYS } else { ASKED };
+        let (table, rng) = (&self.cx.table, &mut self.cx.rng);
+        let shuffled = [table.nearest(), table.ring.members()].map(|members| {
+            let (before, after) = members.split_at(rng.below(members.len() + 1));
+            after.iter().chain(before).copied()
+        });
+        let is_alive =
+            |member| member != table.me && table.state(member) == Some(MemberState::Alive);
+        let mut relays = Sample::new();
+        contacts
+            .useful_relays(now, interval)
+            .filter(|&it| is_alive(it))
+            .for_each(|it| relays.push(it));
+        let wanted = (relays.len() + wanted).min(MAX_RELAYS);
+        for member in shuffled.into_iter().flatten() {
+            if relays.len() == wanted {
+                break;
+            }
+            if is_alive(member) && !relays.contains(&member) && self.is_monitor(member, suspect, 0)
+            {
+                relays.push(member);
+            }
+        }
+        relays
+    }
+
+    /// Sends a member that probes `target` this node's record of it. That member may have missed a
+    /// refutation, and would count two outages as one.
+    pub(super) fn send_target_record(&mut self, source: &Source<P::Address>, target: MemberIdx) {
+        let record = Rumor { age: None, with_profile: true, ..self.gossiper().rumor(target, 0) };
+        let is_member = source.member.is_some_and(|it| self.cx.table.lives_at(it, source.address));
+        if is_member && record.state != MemberState::Left {
+            self.gossiper().send_rumor(record, Dest::Address(source.address));
+        }
+    }
+
+    /// Answers an inquiry. Returns false if this node must ping the target first.
+    pub(super) fn answer_inquiry(
+        &mut self,
+        now: Time,
+        source: &Source<P::Address>,
+        number: u64,
+        target: MemberIdx,
+    ) -> bool {
+        let (me, back) = (self.cx.table.me, Dest::Address(source.address));
+        if self.is_own_duty(now, target, 0) && !self.detection.recent_pings.has_ping(now, target) {
+            return false;
+        }
+        let has_failed = self.has_fresh_failure(now, target);
+        let seq = if has_failed { Seq::inquiry(number) } else { number };
+        self.cx.transmit(back, Message::Nack { seq, relay: Some(me) }, self.out);
+        true
+    }
+
+    /// Ends an inquiry without an ack, in which this node has sent so many `pings` itself.
+    pub(super) fn inquiry_failed(&mut self, now: Time, probe: &Probe, pings: usize) {
+        let is_conclusive = if pings > 0 && !probe.lacks_stream {
+            // Relays that have reaped the member never report a failure.
+            let is_retry =
+                self.detection.suspicions.get(probe.member).is_some_and(|it| it.retries() > 0);
+            (probe.tried | probe.reached) != 0 || is_retry && probe.has_reached_others()
+        } else {
+            let mut objectors = probe.relays_in(probe.nacked & !probe.tried);
+            probe.tried.count_ones() >= FAILURES
+                && !objectors
+                    .any(|it| self.cx.table.is_live(it) && self.is_monitor(it, probe.member, 0))
+        };
+        if is_conclusive {
+            self.suspector().decide(now, probe.member);
+        }
+    }
+}

@@ -1,0 +1,117 @@
+//! The *monitors* of a suspect: the members that ping it during its tolerated pause.
+//!
+//! Together they send it at most `max_monitors` packets in a probe interval, so that it can still
+//! refute when it returns. Up to that size, all members are monitors, and divide those packets
+//! among them. In a larger cluster, a hash of both names picks half as many, so that each member
+//! knows which others to [ask](super::inquiry).
+
+use super::Prober;
+use super::open_probes::{PINGS, SEQS};
+use super::suspicion::{Phase, Role};
+use crate::engine::message::{Accusers, Dest, MemberIdx, Message, Rumor};
+use crate::engine::output::{Output, Profile};
+use crate::hash::mix;
+use crate::time::Time;
+
+/// The packets that a member receives in its last probe: directly, by stream and from relays.
+const WHOLE_PROBE: usize = 2 * PINGS;
+/// The packets of one stream to a silent host, because TCP repeats its opening for some seconds.
+const STREAM: usize = 5;
+
+impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
+    /// Returns true in a cluster so small that a suspect can get a whole probe from each member.
+    pub(super) fn can_all_probe(&self) -> bool {
+        self.cx.table.alive() * WHOLE_PROBE <= self.cx.config.max_monitors
+    }
+
+    /// Returns true if `member` is a monitor of `suspect`. Each of the `retries` admits as many
+    /// members again.
+    pub(super) fn is_monitor(&self, member: MemberIdx, suspect: MemberIdx, retries: u32) -> bool {
+        let (alive, max) = (self.cx.table.alive() as u64, self.cx.config.max_monitors as u64);
+        if alive <= max {
+            return true;
+        }
+        let identity = |member| self.cx.table.profile(member).identity(member);
+        let draw = mix(identity(member) ^ mix(identity(suspect)));
+        draw / (1 + u64::from(retries)) < u64::MAX / alive * (max / 2)
+    }
+
+    /// Returns true if this node pings a suspect. A bridge always does, because the suspicions of
+    /// one group reach the other one only through it.
+    pub(super) fn is_own_duty(&self, now: Time, suspect: MemberIdx, retries: u32) -> bool {
+        self.is_monitor(self.cx.table.me, suspect, retries)
+            || self.detection.contacts.is_bridge(now, self.cx.config.probe_interval)
+    }
+
+    /// The packets that this node may send to a suspect in a probe interval.
+    pub(super) fn share_of_packets(&self, now: Time, suspect: MemberIdx) -> usize {
+        let Some(suspicion) = self.detection.suspicions.get(suspect) else { return 0 };
+        if suspicion.role() == Role::Finder {
+            return WHOLE_PROBE;
+        }
+        // The members that reach too few monitors take over, some more with each retry.
+        if !self.is_own_duty(now, suspect, suspicion.retries()) {
+            return 0;
+        }
+        (self.cx.config.max_monitors / self.cx.table.alive().max(1)).max(1)
+    }
+
+    /// Pings a suspect during its pause, once in each probe interval. So two outages with a gap
+    /// between them do not add up.
+    pub(super) fn monitor(&mut self, now: Time, member: MemberIdx) {
+        let Some(Phase::Waiting(silence)) = self.detection.suspicions.phase(member) else { return };
+        let share = self.share_of_packets(now, member);
+        let left = self.suspector().time_left(now, member, silence);
+        let is_inquiry_next = share < WHOLE_PROBE && left < self.cx.config.probe_interval * 9 / 10;
+        if share == 0 || is_inquiry_next || self.membership.leave.is_some() {
+            return;
+        }
+        if self.has_fresh_failure(now, member) {
+            let own = Accusers::one(self.cx.table.me, self.detection.local_health.score());
+            self.suspector().confirm(now, member, &own);
+        }
+        let seq = self.detection.probes.next_seqs();
+        let is_first = !self.detection.recent_pings.has_ping(now, member);
+        self.ping_suspect(now, member, seq, share > if is_first { 1 } else { STREAM });
+    }
+
+    /// Sends a ping with the suspicion in one datagram, under the sequence numbers of a probe.
+    /// Repeats both by stream if the caller `wants_stream`, or if only streams reach the member.
+    /// Returns false if the member was not asked in a way that reaches it.
+    pub(super) fn ping_suspect(
+        &mut self,
+        now: Time,
+        member: MemberIdx,
+        seq: u64,
+        wants_stream: bool,
+    ) -> bool {
+        let to = Dest::Member(member);
+        let without_evidence = |it| Rumor { age: None, accusers: Accusers::default(), ..it };
+        let accusation = self.gossiper().accusation_of(member).map(without_evidence);
+        self.cx.transmit(to, Message::Ping { seq }, self.out);
+        if let Some(rumor) = accusation {
+            self.cx.transmit(to, Message::Gossip(&[rumor]), self.out);
+        }
+        let needs_stream = self.only_streams_reach(member);
+        let has_stream = (wants_stream || needs_stream)
+            && self.cx.tries_streams()
+            && self.cx.budget.take_monitor_stream();
+        if has_stream {
+            self.cx.send_by_stream(to, Message::Ping { seq: seq + SEQS - 1 }, self.out);
+            if let Some(rumor) = accusation {
+                self.cx.send_by_stream(to, Message::Gossip(&[rumor]), self.out);
+            }
+        } else if needs_stream {
+            return false;
+        }
+        self.detection.recent_pings.record_ping(now, member, now);
+        true
+    }
+
+    /// Returns true if this node has just pinged a member in vain, although it reaches others.
+    pub(super) fn has_fresh_failure(&self, now: Time, member: MemberIdx) -> bool {
+        let unanswered = self.detection.recent_pings.unanswered_for(now, member);
+        unanswered >= self.indirect_timeout()
+            && self.detection.receive_clock.has_answer_since(now.before(unanswered))
+    }
+}

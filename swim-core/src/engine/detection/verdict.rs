@@ -1,0 +1,141 @@
+//! The verdict on a silent member: the tolerated pause has passed on this node's own clock, while
+//! it was listening, and a probe that started after that has failed.
+//!
+//! Gossip can start the clock, and nothing can end it early. `crash.rs` has the only other way to a
+//! death. The protocols of the papers need no last probe, and accept the verdicts of others.
+
+use std::time::Duration;
+
+use super::Suspector;
+use super::suspicion::{Phase, Role, Silence};
+use crate::config::Timers;
+use crate::engine::message::{Dest, MemberIdx};
+use crate::engine::output::{Cause, Output, Profile, Reason};
+use crate::engine::timers::Timer;
+use crate::member::MemberState;
+use crate::time::Time;
+
+impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
+    /// The time on the clock of the tolerated pause. It stands still while this node could not
+    /// receive an answer.
+    pub(crate) fn listening_time(&self, now: Time) -> Time {
+        if self.cx.has_listening_clock() { self.detection.receive_clock.time(now) } else { now }
+    }
+
+    /// Starts the tolerated pause of a suspect.
+    ///
+    /// All members start it when the suspicion is gossiped, so that their verdicts are close
+    /// together. If all were relays of the first probe, they count from that probe instead.
+    pub(super) fn start_waiting(&mut self, now: Time, member: MemberIdx, role: Role) {
+        let mut since = self.listening_time(now);
+        if self.cx.counts_from_first_ping() {
+            let unanswered = self.detection.recent_pings.unanswered_for(now, member);
+            since = since.before(unanswered.min(self.cx.config.probe_interval));
+        }
+        let messages_before = self.detection.receive_clock.messages();
+        let silence = Silence { since, messages_before, role };
+        self.detection.suspicions.set_phase(member, Phase::Waiting(silence));
+        self.arm_first_reprobe(now, member, role);
+        self.rearm_expiry(now, member);
+    }
+
+    /// The time for which a suspect has been silent, without this node's own outage. That is one
+    /// tolerated pause at most, so that lasting trouble prevents no verdict.
+    fn silent_for(&self, now: Time, silence: Silence) -> Duration {
+        let overlap = self.detection.own_outage.after(silence.since);
+        self.listening_time(now).since(silence.since + overlap.min(self.cx.config.tolerate_pause))
+    }
+
+    /// The time until both the tolerated pause and the suspicion timeout are over.
+    pub(super) fn time_left(&self, now: Time, member: MemberIdx, silence: Silence) -> Duration {
+        let length = self.suspicion_timeout(member).max(self.cx.config.tolerate_pause);
+        length.saturating_sub(self.silent_for(now, silence))
+    }
+
+    /// Moves the end of a suspicion after its accusers have changed.
+    pub(super) fn rearm_expiry(&mut self, now: Time, member: MemberIdx) {
+        if let Some(Phase::Waiting(silence)) = self.detection.suspicions.phase(member) {
+            self.expire_after(now, member, self.time_left(now, member, silence));
+        }
+    }
+
+    fn expire_after(&mut self, now: Time, member: MemberIdx, delay: Duration) {
+        let Some(suspicion) = self.detection.suspicions.get_mut(member) else { return };
+        if suspicion.expiry.and_then(|timer| self.cx.deadlines.at(timer)) != Some(now + delay) {
+            self.cx.rearm(&mut suspicion.expiry, Timer::Suspicion(member), now, delay, self.out);
+        }
+    }
+
+    /// Handles the timer of a suspicion. Returns true if the caller must start the last probe.
+    #[must_use]
+    pub(crate) fn suspicion_timed_out(&mut self, now: Time, member: MemberIdx) -> bool {
+        let Some(suspicion) = self.detection.suspicions.get_mut(member) else { return false };
+        let Some(silence) = suspicion.silence() else { return false };
+        let retries = match suspicion.phase {
+            Phase::Expired(_, retries) => retries.saturating_add(1),
+            _ => 0,
+        };
+        suspicion.expiry.take().into_iter().for_each(|timer| self.cx.deadlines.cancel(timer));
+        if self.keep_waiting(now, member, silence) {
+            return false;
+        }
+        if !self.cx.needs_last_probe() {
+            self.declare_dead(now, member, Reason::SuspicionExpired);
+            return false;
+        }
+        if retries == 0 {
+            // An open probe has started within the pause. Its acks still count.
+            self.detection.probes.close_of(member, &mut self.cx.deadlines);
+        }
+        self.detection.suspicions.set_phase(member, Phase::Expired(silence, retries));
+        self.expire_after(now, member, self.cx.config.probe_interval);
+        !self.detection.probes.is_open(member)
+    }
+
+    /// Returns true, and arms the timer again, if this node has not listened for long enough.
+    fn keep_waiting(&mut self, now: Time, member: MemberIdx, mut silence: Silence) -> bool {
+        let received_nothing = self.detection.receive_clock.messages() == silence.messages_before;
+        let left = match self.cx.config.timers {
+            Timers::Owned => self.time_left(now, member, silence),
+            Timers::Named if received_nothing && self.cx.guards_against_isolation() => {
+                silence.since = now;
+                self.time_left(now, member, silence)
+            }
+            // A named timer ends the suspicion timeout, whatever the clock says.
+            Timers::Named => {
+                self.cx.config.tolerate_pause.saturating_sub(self.silent_for(now, silence))
+            }
+        };
+        if left.is_zero() {
+            return false;
+        }
+        self.cx.stats.deaf += 1;
+        self.detection.suspicions.set_phase(member, Phase::Waiting(silence));
+        // A clock that stands just before the end must not make the timer spin.
+        self.expire_after(now, member, left.max(self.cx.config.probe_timeout / 2));
+        true
+    }
+
+    /// Handles a probe that has failed although this node reaches others.
+    pub(super) fn decide(&mut self, now: Time, member: MemberIdx) {
+        if let Some(Phase::Expired(silence, _)) = self.detection.suspicions.phase(member)
+            && !self.keep_waiting(now, member, silence)
+        {
+            self.declare_dead(now, member, Reason::SuspicionExpired);
+        }
+    }
+
+    /// Marks a suspect as dead by this node's own verdict, and gossips that.
+    pub(super) fn declare_dead(&mut self, now: Time, member: MemberIdx, reason: Reason) {
+        let Some(record) = self.cx.table.get(member).copied() else { return };
+        let Some(suspicion) = self.detection.suspicions.get(member) else { return };
+        let is_finder = suspicion.role() == Role::Finder;
+        let first_accuser = suspicion.confirmations.accusers.iter().next().map(|(it, _)| it);
+        let by = if reason == Reason::Crashed { Some(self.cx.table.me) } else { first_accuser };
+        self.mark_gone(now, member, MemberState::Dead, record.incarnation, Cause { by, reason });
+        self.gossiper().enqueue(now, member, Some(0), false);
+        if is_finder && self.cx.config.mechanisms.buddy {
+            self.gossiper().send_record(member, Dest::Member(member));
+        }
+    }
+}

@@ -1,0 +1,95 @@
+//! The pings of a suspect in larger clusters, and the inquiry that precedes its verdict.
+
+use swim_core::{GossipMessage, MemberState, MemberUpdate, Options, Seq};
+
+use crate::support::id;
+use crate::support::lone::{Lone, accusation, alive};
+
+/// Returns a node among so many `others`, which has just received the suspicion of a silent one.
+fn following(others: usize, suspect: usize) -> Lone {
+    let mut lone = Lone::knowing(others, Options::lan());
+    lone.answers(1..=others, 1);
+    lone.run(3.0);
+    lone.silence(suspect);
+    lone.clear_log();
+    accusation(suspect, &[1, 2, 3, 4]).into_iter().for_each(|message| lone.receive(1, message));
+    lone
+}
+
+/// Returns a node that is no monitor of its suspect and has just inquired, and that suspect.
+fn inquiring() -> (Lone, usize) {
+    let mut runs = (5..).map(|suspect| {
+        let mut lone = following(400, suspect);
+        lone.run_until(|lone| !lone.requests_for(suspect).is_empty());
+        (lone, suspect)
+    });
+    runs.find(|(lone, suspect)| lone.pings_of(*suspect).is_empty()).unwrap()
+}
+
+/// Returns true if the node answers an inquiry about member 5 with a failure at once.
+fn reports_failure(lone: &mut Lone) -> bool {
+    let (before, seq) = (lone.sent.len(), Seq::inquiry(7));
+    lone.receive(2, GossipMessage::PingReq { seq, from: id(2), target: id(5) });
+    lone.sent[before..]
+        .iter()
+        .any(|it| matches!(it, (_, 2, GossipMessage::Nack { seq: it, .. }) if *it == seq))
+}
+
+#[test]
+fn monitor_among_150_pings_once_a_second() {
+    let mut lone = following(150, 5);
+    lone.nacks(1..=150);
+    lone.run(5.5);
+    assert_eq!(lone.state(5), Some(MemberState::Dead));
+    assert_eq!((lone.pings_of(5).len(), lone.streamed.len()), (6, 0));
+}
+
+#[test]
+fn verdict_without_pings_needs_two_undisputed_failures() {
+    use MemberState::{Dead, Suspect};
+    for (failures, expected) in
+        [(&[true][..], Suspect), (&[true, true], Dead), (&[true, true, false], Suspect)]
+    {
+        let (mut lone, suspect) = inquiring();
+        let requests = lone.sent.clone().into_iter().filter_map(|(_, to, message)| match message {
+            GossipMessage::PingReq { seq, .. } => Some((to, seq)),
+            _ => None,
+        });
+        for ((relay, seq), &has_failed) in requests.zip(failures) {
+            let seq = if has_failed { seq } else { Seq::inquired(seq).unwrap() };
+            lone.receive(relay, GossipMessage::Nack { seq, from: id(relay) });
+        }
+        lone.run(0.5);
+        assert_eq!(lone.state(suspect), Some(expected), "{failures:?}");
+    }
+}
+
+#[test]
+fn node_that_reaches_no_monitor_pings_itself() {
+    let (mut lone, suspect) = inquiring();
+    lone.answers([suspect], 1);
+    lone.run(3.0);
+    assert_eq!(lone.state(suspect), Some(MemberState::Alive));
+}
+
+#[test]
+fn monitor_answers_inquiries_without_further_pings() {
+    let mut lone = following(150, 5);
+    lone.run(2.5);
+    lone.clear_log();
+    assert!((0..100).all(|_| reports_failure(&mut lone)));
+    lone.gossip(1, vec![MemberUpdate { incarnation: 1, ..alive(5) }]);
+    assert!(!reports_failure(&mut lone));
+    assert_eq!(lone.gossip_about(5, MemberState::Alive).len(), 1, "the refutation is passed on");
+    assert_eq!(lone.pings_of(5), []);
+}
+
+#[test]
+fn old_verdict_is_no_fresh_failure() {
+    let mut lone = following(150, 5);
+    lone.nacks(1..=150);
+    lone.run(10.0);
+    lone.clear_log();
+    assert!((0..100).all(|_| !reports_failure(&mut lone)));
+    assert_eq!(lone.pings_of(5).len(), 1);
+}
