@@ -79,6 +79,10 @@ impl Cluster {
             end: None,
         };
         scenario.hosts.first_refusal().into_iter().for_each(|refusal| cluster.insert(refusal));
+        if scenario.has_old_verdict {
+            let subject = &cluster.nodes[cluster.nodes.len() - 1];
+            cluster.insert(Flight::verdict_on(subject.me, subject.node.engine().incarnation()));
+        }
         cluster
     }
 

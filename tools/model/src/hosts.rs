@@ -1,8 +1,10 @@
 //! Hosts of the nodes: they deliver packets, refuse connections, or are silent.
 
-use swim_core::{Connection, MemberIdx};
+use swim_core::{Connection, Incarnation, MemberIdx, MemberState};
 use swim_sim::node::{Sent, Via};
 use swim_sim::nodes::swim::SwimPacket;
+
+use crate::mistake::add_update;
 
 /// The node that keeps an idle stream to each member without a firewall.
 pub(crate) const WATCHER: MemberIdx = MemberIdx(0);
@@ -13,6 +15,19 @@ pub(crate) struct Flight {
     pub(crate) from: MemberIdx,
     pub(crate) to: MemberIdx,
     pub(crate) content: Content,
+}
+
+impl Flight {
+    /// Returns the gossip that a member is dead, on its way from the second node to the first one.
+    pub(crate) fn verdict_on(member: MemberIdx, incarnation: Incarnation) -> Self {
+        let mut packet = SwimPacket::default();
+        add_update(&mut packet, member, MemberState::Dead, incarnation);
+        Self {
+            from: MemberIdx(1),
+            to: MemberIdx(0),
+            content: Content::Packet(Via::Datagram, packet),
+        }
+    }
 }
 
 /// Content of a [`Flight`].

@@ -23,6 +23,8 @@ pub(crate) enum Mistake {
     NoSuspicion,
     /// A node is configured without the tolerated pause.
     IgnoresPause,
+    /// A node is configured to accept the verdicts of others.
+    AcceptsVerdicts,
     /// The first refusal by a firewall counts like the close of an idle stream.
     TrustsRefusal,
 }
@@ -93,13 +95,22 @@ fn revive(node: &SwimNode, packet: &mut SwimPacket) {
         if state.is_live() {
             continue;
         }
-        let (state, incarnation) = (MemberState::Alive, held + 1);
-        let accusers = Accusers::default();
-        let removal = Removal::No;
-        let rumor =
-            Rumor { member, state, incarnation, age: None, with_profile: false, removal, accusers };
-        packet.items.push(Item::Gossip(packet.rumors.len()..packet.rumors.len() + 1));
-        packet.rumors.push(rumor);
-        packet.marks.push(Mark::default());
+        add_update(packet, member, MemberState::Alive, held + 1);
     }
+}
+
+/// Adds gossip about a member to a packet.
+pub(crate) fn add_update(
+    packet: &mut SwimPacket,
+    member: MemberIdx,
+    state: MemberState,
+    incarnation: Incarnation,
+) {
+    let accusers = Accusers::default();
+    let removal = Removal::No;
+    let rumor =
+        Rumor { member, state, incarnation, age: None, with_profile: false, removal, accusers };
+    packet.items.push(Item::Gossip(packet.rumors.len()..packet.rumors.len() + 1));
+    packet.rumors.push(rumor);
+    packet.marks.push(Mark::default());
 }

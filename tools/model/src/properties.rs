@@ -13,7 +13,7 @@ pub(crate) struct Observations {
     pub(crate) unrefuted: bool,
     /// A node has an incarnation in its view that the owner never had.
     pub(crate) invented: bool,
-    /// A suspicion expired before the tolerated pause was over.
+    /// A node reported a silent member dead before its own tolerated pause was over.
     pub(crate) early_verdict: bool,
     /// A bit for each member that a node has declared crashed by its own verdict.
     pub(crate) crash_verdicts: u8,

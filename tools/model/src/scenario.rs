@@ -40,6 +40,8 @@ pub(crate) struct Scenario {
     pub(crate) tolerate_pause: Duration,
     /// Behaviour of the hosts.
     pub(crate) hosts: Hosts,
+    /// Whether a wrong verdict on the last member is on its way to the first one.
+    pub(crate) has_old_verdict: bool,
     /// Mistake of the nodes.
     pub(crate) mistake: Mistake,
 }
@@ -78,6 +80,7 @@ impl Scenario {
             options: short_timers(swim()),
             tolerate_pause: Duration::ZERO,
             hosts: Hosts::default(),
+            has_old_verdict: false,
             mistake: Mistake::None,
         }
     }
@@ -128,6 +131,13 @@ impl Scenario {
         Self { name: "pause", members: 2, options, tolerate_pause, horizon, ..Self::crash() }
     }
 
+    /// The same, and the verdict of a side that was cut off arrives at any time.
+    pub(crate) fn old_verdict() -> Self {
+        // No period starts before the horizon, so each probe follows from that verdict.
+        let (options, horizon) = (Self::refusals().options, Duration::from_millis(1_800));
+        Self { name: "old-verdict", has_old_verdict: true, options, horizon, ..Self::pause() }
+    }
+
     /// Three members on hosts that survive a crash. Two have clocks, because a relay confirms a
     /// refusal when its timer fires.
     pub(crate) fn refusals() -> Self {
@@ -146,8 +156,8 @@ impl Scenario {
         Self { name: "firewall", budget, hosts, horizon, ..Self::refusals() }
     }
 
-    /// Three members, of which one may crash. One host has accepted connections, and begins to reject
-    /// all.
+    /// Three members, of which one may crash. One host has accepted connections, and begins to
+    /// reject all.
     pub(crate) fn new_firewall() -> Self {
         let budget = Budget { firewalls: 1, crashes: 1, ..Budget::default() };
         Self { name: "new-firewall", budget, ..Self::refusals() }
@@ -191,6 +201,7 @@ impl Scenario {
             Self::product(),
             Self::product_four(),
             Self::pause(),
+            Self::old_verdict(),
             Self::refusals(),
             Self::firewall(),
             Self::new_firewall(),
@@ -201,6 +212,8 @@ impl Scenario {
     pub(crate) fn setup(&self) -> Setup {
         let is_tolerant = self.mistake != Mistake::IgnoresPause;
         let tolerate_pause = Some(self.tolerate_pause * u32::from(is_tolerant));
-        Setup { tolerate_pause, ..Setup::of(self.options.clone()) }
+        let mut options = self.options.clone();
+        options.mechanisms.verify &= self.mistake != Mistake::AcceptsVerdicts;
+        Setup { tolerate_pause, ..Setup::of(options) }
     }
 }

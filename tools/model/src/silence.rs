@@ -36,7 +36,8 @@ impl Silences {
         }
     }
 
-    /// Records the results of a call. Returns true if a suspicion has expired within the pause.
+    /// Records the results of a call. Returns true if a silent member has died within the pause,
+    /// whether by the node's own timer or by the verdict of another member.
     pub(crate) fn record_results(&mut self, now: Time, io: &Io<SwimPacket>) -> bool {
         for sent in &io.sent {
             for item in &sent.packet.items {
@@ -48,9 +49,11 @@ impl Silences {
         let mut is_early = false;
         for change in &io.changes {
             let since = &mut self.since[change.member.0 as usize];
+            let is_death = change.new == Some(MemberState::Dead)
+                && change.old.is_some_and(MemberState::is_live);
             if change.new == Some(MemberState::Suspect) {
                 since.get_or_insert((now, 0));
-            } else if change.cause.reason == Reason::SuspicionExpired {
+            } else if is_death && change.cause.reason != Reason::Crashed {
                 is_early |= since.is_none_or(|(since, _)| now.since(since) < self.tolerated);
             }
         }

@@ -96,3 +96,11 @@ fn only_the_tolerated_pause_prevents_early_verdicts() {
     let broken = broken(Scenario::pause().with(Mistake::IgnoresPause));
     assert!(broken.contains(&"no verdict within the tolerated pause"), "{broken:?}");
 }
+
+#[test]
+#[ignore = "needs --release"]
+fn gossiped_verdict_never_ends_the_pause() {
+    assert!(!search(Scenario::old_verdict()).unseen.contains(&"a crash is detected"));
+    let broken = broken(Scenario::old_verdict().with(Mistake::AcceptsVerdicts));
+    assert!(broken.contains(&"no verdict within the tolerated pause"), "{broken:?}");
+}
