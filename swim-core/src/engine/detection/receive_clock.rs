@@ -86,7 +86,7 @@ impl ReceiveClock {
     /// The state as a model checker compares it, with ages in place of times.
     #[cfg(feature = "model")]
     pub(crate) fn fingerprint(&self, now: Time) -> impl std::hash::Hash + use<> {
-        (self.runs_until.since(now), self.last_answer.map(|at| now.since(at)))
+        (self.runs_until.since(now), self.last_answer.map(|at| now.since(at).min(self.max_gap)))
     }
 }
 
