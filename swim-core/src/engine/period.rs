@@ -21,6 +21,7 @@ use super::Engine;
 use super::budget::Budget;
 use super::membership::probe_schedule::ProbeSchedule;
 use super::output::{Output, Profile};
+use crate::member::MemberState;
 use crate::time::Time;
 
 impl<P: Profile> Engine<P> {
@@ -60,6 +61,14 @@ impl<P: Profile> Engine<P> {
         if !self.detection.suspicions.suspects.is_empty() && self.cx.checks_verdicts() {
             let room = self.room_beside(0, true);
             self.gossiper(out).repeat_suspicions(member, room);
+            // Gossip rarely meets the one bridge through which the suspects could refute.
+            let interval = self.cx.config.probe_interval;
+            let bridge = self.detection.contacts.useful_relays(now, interval).next();
+            if let Some(bridge) =
+                bridge.filter(|&it| self.cx.table.state(it) == Some(MemberState::Alive))
+            {
+                self.gossiper(out).repeat_suspicions(bridge, room);
+            }
         }
         if self.must_resume_search(now) {
             self.search_for_failures(now, out);

@@ -254,7 +254,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
                 }
             }
         }
-        // Without a sign, an early probe still starts the tolerated pause sooner.
+        // Without a sign, an early probe shows a firewall, or starts the tolerated pause sooner.
         let is_alive = self.cx.table.state(member) == Some(MemberState::Alive);
         (crashes.has_sign(now, member) || crashes.can_refuse(now, member) && is_alive)
             && !self.detection.probes.is_open(member)

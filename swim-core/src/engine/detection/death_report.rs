@@ -97,6 +97,10 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         let Some(report) = self.detection.suspicions.reports.get_mut(&member) else { return false };
         let Some(timer) = report.timer.take_if(|timer| timer.at <= now) else { return false };
         self.cx.deadlines.cancel(timer);
+        if self.detection.suspicions.crashed.contains(&member) {
+            // An open probe may wait for relays, which the reporter has asked already.
+            self.detection.probes.close_of(member, &mut self.cx.deadlines);
+        }
         true
     }
 

@@ -50,8 +50,8 @@ fn five_silent_seconds_cause_no_death() {
 
 #[test]
 fn crash_is_known_within_a_second() {
-    for nodes in [2, 5, 100] {
-        assert!(median(nodes, Disturbance::Crash(1), 3) < 1.0, "{nodes} nodes");
+    for (nodes, limit) in [(2, 0.5), (5, 0.5), (12, 0.6), (100, 1.0)] {
+        assert!(median(nodes, Disturbance::Crash(1), 3) < limit, "{nodes} nodes");
     }
 }
 
@@ -91,6 +91,12 @@ fn bridge_reports_no_death_and_nobody_twice() {
             assert_eq!((run.within_reach, run.repeated), (0, 0));
         }
     }
+}
+
+#[test]
+fn suspicions_find_the_one_bridge() {
+    let runs = runs(100, Disturbance::Bridge { bridges: 1, is_one_way: true }, 6);
+    assert!(runs.iter().all(|run| run.false_deaths < 10), "{runs:?}");
 }
 
 #[test]
