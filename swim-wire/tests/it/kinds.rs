@@ -27,6 +27,7 @@ fn each_kind_keeps_its_bytes() {
         (Kind::MembershipQuestion(COOKIE, "a"), "22131a1108ff8080808080808080011201611a0161"),
         (request(Seq::Probe(7)), "220a1a0808071201611a0162"),
         (request(Seq::TryStream(7)), "22121a10088780808080808080401201611a0162"),
+        (request(Seq::read(Seq::inquiry(7))), "22121a10088780808080808080101201611a0162"),
         (nack(Seq::Refused(7)), "220f3a0d08878080808080808060120161"),
     ];
     for (kind, expected) in cases {

@@ -3,7 +3,7 @@
 use swim_core::{GossipMessage, MemberState, MemberUpdate, Options, Seq};
 
 use crate::support::id;
-use crate::support::lone::{Lone, accusation, alive};
+use crate::support::lone::{Lone, accusation, alive, claim};
 
 /// Returns a node among so many `others`, which has just received the suspicion of a silent one.
 fn following(others: usize, suspect: usize) -> Lone {
@@ -92,4 +92,37 @@ fn old_verdict_is_no_fresh_failure() {
     lone.clear_log();
     assert!((0..100).all(|_| !reports_failure(&mut lone)));
     assert_eq!(lone.pings_of(5).len(), 1);
+}
+
+#[test]
+fn monitor_of_many_suspects_opens_few_streams() {
+    let mut lone = following(40, 5);
+    for suspect in 6..30 {
+        lone.silence(suspect);
+        accusation(suspect, &[1, 2, 3, 4]).into_iter().for_each(|it| lone.receive(1, it));
+    }
+    lone.run(0.01);
+    assert!((5..30).all(|suspect| !lone.pings_of(suspect).is_empty()));
+    let pings = lone.streamed.iter().filter(|it| matches!(it.2, GossipMessage::Ping { .. }));
+    assert_eq!(pings.count(), 4);
+}
+
+#[test]
+fn refutation_is_repeated_128_times_a_period() {
+    let mut lone = Lone::settled(4, Options::lan());
+    lone.gossip(1, vec![claim(0, MemberState::Suspect)]);
+    lone.clear_log();
+    (0..1_000).for_each(|_| lone.gossip(1, vec![claim(0, MemberState::Suspect)]));
+    assert_eq!(lone.gossip_about(0, MemberState::Alive).len(), 128);
+}
+
+#[test]
+fn ack_of_an_old_ping_ends_no_suspicion() {
+    let mut lone = Lone::settled(6, Options::lan());
+    let (_, seq) = lone.run_to_ping_of(5);
+    lone.run(200.0);
+    lone.silence(5);
+    accusation(5, &[1, 2, 3, 4]).into_iter().for_each(|message| lone.receive(1, message));
+    lone.receive(5, GossipMessage::Ack { seq, from: id(5) });
+    assert_eq!(lone.state(5), Some(MemberState::Suspect));
 }
