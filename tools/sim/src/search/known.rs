@@ -7,10 +7,13 @@
 use swim_core::{MemberIdx, MemberState, Reason};
 
 use super::history::{History, Listing};
-use super::judge::paths::Paths;
+use super::judge::paths::{GAP, Paths};
 use super::judge::violation::{Kind, Violation};
 use super::schedule::{Action, Ending, Step};
 use crate::nodes::identity::member_named;
+
+/// Size up to which all members are monitors, unless the schedule lowers it.
+const ALL_MONITORS: u32 = 200;
 
 /// A class of violations.
 pub(super) struct Known {
@@ -39,6 +42,23 @@ pub(super) const KNOWN: &[Known] = &[
                   15.89s+57.4s reject=all 4 in",
         kind: Kind::FalseDeath,
         applies: |case| case.repeats_crash(),
+    },
+    Known {
+        name: "coincidence: the observer's own proxy refuses all",
+        example: "seed=3000376 members=19; 4.93s+2.59s proxy-restart 3-4",
+        kind: Kind::FalseDeath,
+        applies: |case| {
+            let Violation { at, observer, .. } = case.violation;
+            let mut proxies = case.steps().filter(|it| it.action == Action::ProxyRestart);
+            case.reason() == Some(Reason::Crashed)
+                && proxies.any(|it| it.is_active(*at) && it.hosts.contains(observer))
+        },
+    },
+    Known {
+        name: "in a large cluster, the monitors have worse paths",
+        example: "seed=3000304 members=29 monitors=27; 17.72s+8.93s drop=all 27 each except=28",
+        kind: Kind::FalseDeath,
+        applies: |case| case.is_verdict_of_monitors(),
     },
     Known {
         name: "a further fault fills the queue of a slow member",
@@ -125,6 +145,25 @@ impl Case<'_> {
             listings.filter(|it| it.reason == Some(Reason::Crashed) && self.is_death(it));
         self.reason() == Some(Reason::Crashed)
             && crashes.any(|it| it.at < at && running.incarnations.contains(&it.incarnation))
+    }
+
+    /// Returns true if not all members are monitors, and at least two are apart from the subject.
+    /// The observer must have suspected it for its own whole pause.
+    fn is_verdict_of_monitors(&self) -> bool {
+        let (Violation { at, observer, subject, .. }, schedule) =
+            (self.violation, self.paths.schedule);
+        let is_apart = |host: &MemberIdx| {
+            self.paths.last_outage(*host, *subject, *at).is_some_and(|it| at.since(it.end) < GAP)
+        };
+        let listings = self.history.hosts[observer.0 as usize].iter().flat_map(|it| &it.listings);
+        let mut own = listings.filter(|it| member_named(&it.name) == *subject);
+        let has_waited = own.rfind(|it| it.at < *at).is_some_and(|it| {
+            it.state == Some(MemberState::Suspect)
+                && at.since(it.at) >= schedule.cluster.tolerate_pause
+        });
+        schedule.members() > schedule.cluster.monitors.unwrap_or(ALL_MONITORS)
+            && has_waited
+            && schedule.cluster.hosts().filter(is_apart).count() >= 2
     }
 
     /// Returns true if a host needs 30 ms or more for a packet, or did so a moment ago.

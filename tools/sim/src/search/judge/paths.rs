@@ -20,7 +20,7 @@ const MIN_RATE: u32 = 32;
 /// Longest time that a process may need for one packet of each member.
 const MAX_BACKLOG: Duration = Duration::from_millis(500);
 /// Outages with a shorter gap count as one.
-pub(super) const GAP: Duration = Duration::from_secs(2);
+pub(in crate::search) const GAP: Duration = Duration::from_secs(2);
 
 /// The faults between all hosts over time.
 pub(in crate::search) struct Paths<'a> {
