@@ -8,6 +8,7 @@
 //! | [`NetTransport`] | production: UDP and TCP on one port, IPv4 and IPv6 |
 //! | [`MemoryTransport`] of a [`memory::Network`] | tests: cut and slow links, frozen processes |
 //! | [`Faulty`] around another | tests: seeded loss, delay, duplicates, reordering, partitions |
+//! | [`Hooked`] around another | your own wrapper: it counts, filters or redirects traffic |
 //! | `Arc<T>` of any of them | one transport for several tasks |
 //!
 //! # Guarantees
@@ -63,7 +64,7 @@
 //!
 //! Implement [`Transport`], and run the conformance tests on it. They are in the module
 //! `conformance`, which has an example. The feature `conformance` adds it; turn it on in your
-//! dev-dependencies.
+//! dev-dependencies. `swim_cluster::conformance` then tests a whole cluster over the transport.
 //!
 //! `NodeBuilder::transport` of `swim-cluster` starts a node on it. The node uses it like this:
 //!
@@ -72,19 +73,16 @@
 //! - **Datagrams**: their length is up to the node's `datagram_budget`, 1,232 bytes by default.
 //!   Longer messages go by stream. If [`max_datagram`](Transport::max_datagram) is smaller, lower
 //!   the budget too. Otherwise, full packets open a stream each.
-//! - **Streams**: each carries one request and its answer. The opener connects, writes, shuts down
-//!   its write half and reads. The other node reads, writes, shuts down and drops the stream. There
-//!   may be no answer. If the transport [reports crashes](Transport::reports_crashes), one stream
-//!   of each node stays open and idle after its answer, usually for three minutes.
-//! - **Limits**: a node has up to 96 outbound streams open, possibly all to one peer. It gives up
-//!   `connect` after 5 seconds, and an inbound stream whose first byte takes 2 seconds.
+//! - **Streams**: each is an [exchange, a link or a watch](Transport#exchanges-links-and-watches).
+//! - **Limits**: a node has up to 96 outbound streams open, possibly all to one peer, and 128 links
+//!   in each direction. It gives up `connect` after 5 seconds, and an inbound stream whose first
+//!   byte takes 2 seconds.
 //! - **Errors** of `recv_from` and `accept` are logged, and the node calls them again.
 //! - **End**: the node drops the transport when it stops. Its `Drop` must end its tasks, free the
 //!   address, and close connections without an open stream.
 //!
-//! Test two rules yourself: a peer that restarts at the same address is reached again, and a
-//! connection without a handshake delays nobody. The tests look for mistakes that transports have
-//! had:
+//! Test one rule yourself: a connection without a handshake delays nobody. The tests look for
+//! mistakes that transports have had:
 //!
 //! - A call reports an error about an earlier datagram (ICMP "port unreachable").
 //! - The first datagram is lost, because the reactor has not polled the socket yet.
@@ -156,6 +154,7 @@ pub mod conformance;
 pub use conformance as contract;
 mod error;
 pub mod faulty;
+mod hooked;
 pub mod memory;
 mod net;
 mod shortage;
@@ -163,7 +162,10 @@ mod transport;
 
 pub use error::{BacklogFull, BindError, CertificateProblem, Oversize, Protocol};
 pub use faulty::Faulty;
-pub use faulty::faults::{FaultStats, Faults};
+pub use faulty::faults::{Direction, FaultStats, Faults};
+pub use hooked::Hooked;
+pub use hooked::connector::Connector;
+pub use hooked::hooks::Hooks;
 pub use memory::link::Traffic;
 pub use memory::stream::MemoryStream;
 pub use memory::{MemoryTransport, Network};

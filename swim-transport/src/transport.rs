@@ -18,11 +18,44 @@ use crate::error::CertificateProblem;
 /// Datagrams carry the protocol's small messages. They may be lost, duplicated or reordered.
 /// Streams carry data that must arrive complete.
 ///
-/// All methods take `&self`, so tasks that send, receive and accept can share one transport.
-/// `Arc<T>` is a transport too.
+/// A transport needs six methods. They take `&self`, so tasks can share one transport, and `Arc<T>`
+/// is a transport too.
 ///
-/// The tests in `swim_transport::conformance` (feature `conformance`) check the rules below. The
-/// [crate documentation](crate#writing-another-transport) says how nodes use a transport.
+/// | for | required methods |
+/// |---|---|
+/// | its limits and address | [`max_datagram`](Self::max_datagram), [`local_addr`](Self::local_addr) |
+/// | datagrams | [`send_to`](Self::send_to), [`recv_from`](Self::recv_from) |
+/// | streams | [`connect`](Self::connect), [`accept`](Self::accept) |
+///
+/// The other methods have defaults, which switch a feature off. **To wrap another transport, use
+/// [`Hooked`](crate::Hooked)**, which forwards all of them.
+///
+/// | if your transport | start at | or else |
+/// |---|---|---|
+/// | has streams that end with their process | [`reports_crashes`](Self::reports_crashes), [`watch_port`](Self::watch_port) | a crash is reported after 5 s, and not within 1 s |
+/// | keeps a connection to each peer | [`needs_handshakes`](Self::needs_handshakes), [`may_connect`](Self::may_connect), [`disconnect`](Self::disconnect) | all pairs of members connect |
+/// | authenticates peers | [`authenticated_names`](Self::authenticated_names), [`has_validated`](Self::has_validated) | a member can use any name |
+/// | receives at several IPs | [`recv_with_destination`](Self::recv_with_destination) | QUIC over it may answer from the wrong IP |
+/// | has counters or a certificate | [`net_stats`](Self::net_stats), [`certificate_expiry`](Self::certificate_expiry) | the metrics lack them |
+///
+/// # Exchanges, links and watches
+///
+/// A node uses streams in three ways. A join needs only the first, so test all of them.
+///
+/// - An **exchange** carries one request and its answer, such as the member list. The opener
+///   writes, shuts down its write half and reads. The peer reads, may write, and drops the stream.
+/// - A **link** carries the keys, requests and frames of extensions that do not fit into a
+///   datagram. The opener writes packets while the peer writes acknowledgements. Neither shuts down
+///   its half, so flushed bytes must arrive at once in both directions. A link stays open until it
+///   has been idle for 15 seconds.
+/// - A **watch** stays open and idle after one answer, usually for three minutes. Its end is a sign
+///   of a [crash](Self::reports_crashes).
+///
+/// # Tests
+///
+/// `swim_transport::conformance` checks the rules of each method, and `swim_cluster::conformance`
+/// runs a cluster over the transport. Each needs the feature `conformance` of its crate. The
+/// [crate documentation](crate#writing-another-transport) has the limits and timeouts of nodes.
 pub trait Transport: Send + Sync + 'static {
     /// A connection to one peer: bytes in both directions, without message boundaries.
     ///
@@ -71,6 +104,39 @@ pub trait Transport: Send + Sync + 'static {
     /// not returned.
     fn recv_from(&self, buf: &mut BytesMut) -> impl Future<Output = io::Result<SocketAddr>> + Send;
 
+    /// Opens a stream to `to`. The opener must write first.
+    ///
+    /// The peer may not see the stream before its first byte arrives, as in QUIC. Two peers that
+    /// both wait for the other's first byte wait for ever.
+    ///
+    /// Callers use a timeout: the network's own timeout may be minutes.
+    ///
+    /// # Errors
+    ///
+    /// If no transport accepts streams at `to`, or `to` cannot be reached. This transport remains
+    /// usable. Return [`BacklogFull`](crate::BacklogFull) if another attempt can succeed at once.
+    ///
+    /// A transport without streams returns [`Unsupported`](io::ErrorKind::Unsupported), and its
+    /// `accept` waits for ever. Nodes can use it only inside `swim_quic::QuicTransport::over`.
+    fn connect(&self, to: SocketAddr) -> impl Future<Output = io::Result<Self::Stream>> + Send;
+
+    /// Waits for the next inbound stream, and returns it with its source address.
+    ///
+    /// A stream may be returned when it is opened, as in TCP, or when its first byte arrives, as in
+    /// QUIC. A silent peer must not delay the streams of others. Callers limit how long an accepted
+    /// stream may stay silent.
+    ///
+    /// The IP is that of the peer, and is never IPv4-mapped. The port may be an ephemeral one, as
+    /// in TCP. This method is cancel safe: a future that is dropped before it is ready has consumed
+    /// no stream.
+    ///
+    /// # Errors
+    ///
+    /// Only if the transport itself is broken. After a temporary error, the method pauses briefly
+    /// and tries again. Examples are a lack of file descriptors and a peer that disconnected before
+    /// its stream was accepted.
+    fn accept(&self) -> impl Future<Output = io::Result<(Self::Stream, SocketAddr)>> + Send;
+
     /// Like [`recv_from`](Self::recv_from), but also returns the local IP at which the datagram
     /// arrived, if this transport has several. QUIC must answer from that IP.
     ///
@@ -98,36 +164,6 @@ pub trait Transport: Send + Sync + 'static {
         let _ = from;
         self.send_to(to, datagram)
     }
-
-    /// Opens a stream to `to`. The opener must write first.
-    ///
-    /// The peer may not see the stream before its first byte arrives, as in QUIC. Two peers that
-    /// both wait for the other's first byte wait for ever.
-    ///
-    /// Callers use a timeout: the network's own timeout may be minutes.
-    ///
-    /// # Errors
-    ///
-    /// If no transport accepts streams at `to`, or `to` cannot be reached. This transport remains
-    /// usable. Return [`BacklogFull`](crate::BacklogFull) if another attempt can succeed at once.
-    fn connect(&self, to: SocketAddr) -> impl Future<Output = io::Result<Self::Stream>> + Send;
-
-    /// Waits for the next inbound stream, and returns it with its source address.
-    ///
-    /// A stream may be returned when it is opened, as in TCP, or when its first byte arrives, as in
-    /// QUIC. A silent peer must not delay the streams of others. Callers limit how long an accepted
-    /// stream may stay silent.
-    ///
-    /// The IP is that of the peer, and is never IPv4-mapped. The port may be an ephemeral one, as
-    /// in TCP. This method is cancel safe: a future that is dropped before it is ready has consumed
-    /// no stream.
-    ///
-    /// # Errors
-    ///
-    /// Only if the transport itself is broken. After a temporary error, the method pauses briefly
-    /// and tries again. Examples are a lack of file descriptors and a peer that disconnected before
-    /// its stream was accepted.
-    fn accept(&self) -> impl Future<Output = io::Result<(Self::Stream, SocketAddr)>> + Send;
 
     /// Returns true if the first packet to each peer costs a handshake. Nodes then probe and gossip
     /// mostly among about log n members. They ask once, at their start.

@@ -1,7 +1,7 @@
 //! The tests that any [`Transport`] must pass: one function for each rule of the trait.
 //!
 //! A transport passes when [`run_all`] returns. A function panics when its rule is broken, and the
-//! message names the rule.
+//! message names the rule. Run `swim_cluster::conformance` too, which tests a whole cluster.
 //!
 //! - `make` is called for each transport that a test needs. Transports of one closure must reach
 //!   each other at the addresses that they report.
@@ -12,47 +12,13 @@
 //! This transport wraps another one and refuses datagrams that do not fit into one Ethernet frame:
 //!
 //! ```
-//! use std::{io, net::SocketAddr, sync::Arc};
-//! use bytes::BytesMut;
-//! use swim_transport::{NetTransport, Oversize, Transport, conformance};
+//! use swim_transport::{Hooked, Hooks, NetTransport, Transport, conformance};
 //!
-//! struct Unfragmented<T>(T);
+//! struct Unfragmented;
 //!
-//! impl<T: Transport> Transport for Unfragmented<T> {
-//!     type Stream = T::Stream;
-//!
-//!     fn local_addr(&self) -> SocketAddr {
-//!         self.0.local_addr()
-//!     }
-//!     fn max_datagram(&self) -> usize {
-//!         self.0.max_datagram().min(1452) // 1500 less the headers of IPv6 and UDP
-//!     }
-//!     fn send_to(&self, to: SocketAddr, datagram: &[u8]) -> io::Result<()> {
-//!         Oversize::check(datagram.len(), self.max_datagram())?;
-//!         self.0.send_to(to, datagram)
-//!     }
-//!     async fn recv_from(&self, buf: &mut BytesMut) -> io::Result<SocketAddr> {
-//!         self.0.recv_from(buf).await
-//!     }
-//!     async fn connect(&self, to: SocketAddr) -> io::Result<T::Stream> {
-//!         self.0.connect(to).await
-//!     }
-//!     async fn accept(&self) -> io::Result<(T::Stream, SocketAddr)> {
-//!         self.0.accept().await
-//!     }
-//!     // The rest has defaults. A wrapper that does not forward these methods turns off the checks
-//!     // of an authenticating transport.
-//!     fn has_validated(&self, peer: SocketAddr) -> bool {
-//!         self.0.has_validated(peer)
-//!     }
-//!     fn authenticated_names(&self, peer: SocketAddr) -> Option<Arc<[String]>> {
-//!         self.0.authenticated_names(peer)
-//!     }
-//!     fn sign(&self, text: &[u8]) -> Option<Vec<u8>> {
-//!         self.0.sign(text)
-//!     }
-//!     fn verify(&self, text: &[u8], signature: &[u8]) -> Option<Arc<[String]>> {
-//!         self.0.verify(text, signature)
+//! impl<T: Transport> Hooks<T> for Unfragmented {
+//!     fn max_datagram(&self, inner: &T) -> usize {
+//!         inner.max_datagram().min(1452) // 1500 less the headers of IPv6 and UDP
 //!     }
 //! }
 //!
@@ -61,7 +27,7 @@
 //! // In your test: each call makes another transport, which can reach the earlier ones.
 //! let loopback = "127.0.0.1:0".parse().expect("an address");
 //! let bind = || NetTransport::bind(loopback).expect("a free port");
-//! conformance::run_all(async || Unfragmented(bind())).await;
+//! conformance::run_all(async || Hooked::new(bind(), Unfragmented)).await;
 //! # }
 //! ```
 

@@ -1,12 +1,15 @@
 //! The handle that changes and counts the faults of one [`Faulty`](super::Faulty) transport.
 
 use std::collections::HashSet;
+use std::io::{self, ErrorKind};
 use std::net::{IpAddr, SocketAddr};
 use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use super::dice::{Dice, Plan};
+use crate::error::Protocol;
+use crate::shortage::Shortage;
 
 /// Maximum delay. It is longer than any timeout, and adding it to a clock cannot overflow.
 const MAX_DELAY: Duration = Duration::from_secs(3600);
@@ -37,12 +40,29 @@ pub struct FaultStats {
     pub delayed: u64,
     /// Delayed copies lost because too many were waiting.
     pub overflowed: u64,
-    /// Datagrams to blocked peers, dropped.
+    /// Outbound datagrams dropped because their peer or protocol is blocked.
     pub blocked_out: u64,
-    /// Datagrams from blocked peers, dropped.
+    /// Inbound datagrams dropped because their peer or protocol is blocked.
     pub blocked_in: u64,
-    /// Streams to or from blocked peers, refused or dropped.
+    /// Streams that failed or were closed because their peer or protocol is blocked.
     pub blocked_streams: u64,
+    /// Outbound streams that were [refused](Faults::refuse).
+    pub refused_streams: u64,
+    /// Streams that were not opened or accepted during a [shortage](Faults::set_shortage).
+    pub shortages: u64,
+}
+
+/// The traffic that [`Faults::block_protocol`] blocks. A stream has the direction in which it is
+/// opened.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Direction {
+    /// From peers to this transport.
+    Inbound,
+    /// From this transport to peers.
+    Outbound,
+    /// Inbound and outbound.
+    Both,
 }
 
 #[derive(Debug)]
@@ -50,34 +70,57 @@ struct FaultState {
     dice: Dice,
     plan: Plan,
     blocked: Blocked,
+    shortage: Option<Shortage>,
     stats: FaultStats,
 }
 
-/// The blocked peers. The order of the sets does not matter, because they are only looked up.
+/// The rules of the firewall. The order of the sets does not matter, because they are only looked
+/// up.
 #[derive(Debug, Default)]
 struct Blocked {
     everybody: bool,
     ips: HashSet<IpAddr>,
     to: HashSet<SocketAddr>,
     from: HashSet<SocketAddr>,
+    udp: Option<Direction>,
+    tcp: Option<Direction>,
+    refusing: HashSet<SocketAddr>,
+    are_all_refusing: bool,
 }
 
 impl Blocked {
-    fn out(&self, to: SocketAddr) -> bool {
-        self.everybody || self.ips.contains(&to.ip()) || self.to.contains(&to)
+    fn has_peer(&self, peer: SocketAddr, direction: Direction) -> bool {
+        self.everybody
+            || self.ips.contains(&peer.ip())
+            || direction != Direction::Inbound && self.to.contains(&peer)
+            || direction != Direction::Outbound && self.from.contains(&peer)
     }
 
-    fn inward(&self, from: SocketAddr) -> bool {
-        self.everybody || self.ips.contains(&from.ip()) || self.from.contains(&from)
+    fn has_datagram(&self, peer: SocketAddr, direction: Direction) -> bool {
+        has_direction(self.udp, direction) || self.has_peer(peer, direction)
     }
+
+    fn has_stream(&self, peer: SocketAddr, direction: Direction) -> bool {
+        has_direction(self.tcp, direction) || self.has_peer(peer, Direction::Both)
+    }
+
+    fn rule_of(&mut self, protocol: Protocol) -> &mut Option<Direction> {
+        match protocol {
+            Protocol::Udp => &mut self.udp,
+            Protocol::Tcp => &mut self.tcp,
+        }
+    }
+}
+
+fn has_direction(rule: Option<Direction>, direction: Direction) -> bool {
+    rule == Some(direction) || rule == Some(Direction::Both)
 }
 
 impl Faults {
     pub(super) fn new(seed: u64) -> Self {
         let (plan, blocked, stats) = Default::default();
-        Self {
-            state: Arc::new(Mutex::new(FaultState { dice: Dice::new(seed), plan, blocked, stats })),
-        }
+        let state = FaultState { dice: Dice::new(seed), plan, blocked, shortage: None, stats };
+        Self { state: Arc::new(Mutex::new(state)) }
     }
 
     /// Sets the probability with which each datagram is lost, from 0 (none) to 1 (all). Values
@@ -117,6 +160,7 @@ impl Faults {
         let mut state = self.lock();
         state.plan = Plan::default();
         state.blocked = Blocked::default();
+        state.shortage = None;
     }
 
     /// Blocks `addr` in both directions.
@@ -141,12 +185,13 @@ impl Faults {
         self.lock().blocked.from.insert(addr);
     }
 
-    /// Reverts [`block`](Self::block), [`block_to`](Self::block_to) and
-    /// [`block_from`](Self::block_from) for this address.
+    /// Reverts [`block`](Self::block), [`block_to`](Self::block_to),
+    /// [`block_from`](Self::block_from) and [`refuse`](Self::refuse) for this address.
     pub fn unblock(&self, addr: SocketAddr) {
         let mut state = self.lock();
         state.blocked.to.remove(&addr);
         state.blocked.from.remove(&addr);
+        state.blocked.refusing.remove(&addr);
     }
 
     /// Blocks all ports of `ip` in both directions, including the streams that it opens.
@@ -164,9 +209,37 @@ impl Faults {
         self.lock().blocked.everybody = true;
     }
 
-    /// Unblocks all peers, also those that were blocked individually.
+    /// Unblocks all peers and protocols, and ends all refusals.
     pub fn unblock_all(&self) {
         self.lock().blocked = Blocked::default();
+    }
+
+    /// Blocks the datagrams ([`Protocol::Udp`]) or the new streams ([`Protocol::Tcp`]) of all
+    /// peers. `direction` replaces that of an earlier call for this protocol.
+    pub fn block_protocol(&self, protocol: Protocol, direction: Direction) {
+        *self.lock().blocked.rule_of(protocol) = Some(direction);
+    }
+
+    /// Reverts [`block_protocol`](Self::block_protocol).
+    pub fn unblock_protocol(&self, protocol: Protocol) {
+        *self.lock().blocked.rule_of(protocol) = None;
+    }
+
+    /// Fails new streams to `addr` with [`ErrorKind::ConnectionRefused`], like a firewall that
+    /// rejects them. Datagrams and inbound streams pass. [`unblock`](Self::unblock) reverts it.
+    pub fn refuse(&self, addr: SocketAddr) {
+        self.lock().blocked.refusing.insert(addr);
+    }
+
+    /// [Refuses](Self::refuse) new streams to all peers, until [`unblock_all`](Self::unblock_all).
+    pub fn refuse_all(&self) {
+        self.lock().blocked.are_all_refusing = true;
+    }
+
+    /// Imitates a process that lacks a resource, until a call with `None`. `connect` fails with the
+    /// shortage, and new inbound streams are closed. Datagrams pass.
+    pub fn set_shortage(&self, shortage: Option<Shortage>) {
+        self.lock().shortage = shortage;
     }
 
     /// Returns the counters.
@@ -180,7 +253,7 @@ impl Faults {
         let mut state = self.lock();
         let state = &mut *state;
         let verdict = state.plan.judge(state.dice.roll());
-        if state.blocked.out(to) {
+        if state.blocked.has_datagram(to, Direction::Outbound) {
             state.stats.blocked_out += 1;
             return [None, None];
         }
@@ -199,7 +272,7 @@ impl Faults {
     /// Returns whether a delayed copy may be sent now, and counts it.
     pub(super) fn admit_delayed(&self, to: SocketAddr) -> bool {
         let mut state = self.lock();
-        let blocked = state.blocked.out(to);
+        let blocked = state.blocked.has_datagram(to, Direction::Outbound);
         if blocked {
             state.stats.blocked_out += 1;
         } else {
@@ -211,15 +284,39 @@ impl Faults {
     /// Returns whether a datagram may be received, and counts it if not.
     pub(super) fn admit_datagram(&self, from: SocketAddr) -> bool {
         let mut state = self.lock();
-        let blocked = state.blocked.inward(from);
+        let blocked = state.blocked.has_datagram(from, Direction::Inbound);
         state.stats.blocked_in += u64::from(blocked);
         !blocked
     }
 
-    /// Returns whether a stream to or from `peer` may be used, and counts it if not.
-    pub(super) fn admit_stream(&self, peer: SocketAddr) -> bool {
+    /// Returns the error for a stream that may not be opened, and counts it.
+    pub(super) fn admit_outbound_stream(&self, to: SocketAddr) -> io::Result<()> {
         let mut state = self.lock();
-        let blocked = state.blocked.out(peer) || state.blocked.inward(peer);
+        let error =
+            |kind, why| io::Error::new(kind, format!("cannot open a stream to {to}: {why}"));
+        if let Some(shortage) = state.shortage {
+            state.stats.shortages += 1;
+            return Err(shortage.into());
+        }
+        if state.blocked.are_all_refusing || state.blocked.refusing.contains(&to) {
+            state.stats.refused_streams += 1;
+            return Err(error(ErrorKind::ConnectionRefused, "the connection is refused"));
+        }
+        if state.blocked.has_stream(to, Direction::Outbound) {
+            state.stats.blocked_streams += 1;
+            return Err(error(ErrorKind::HostUnreachable, "the peer is blocked"));
+        }
+        Ok(())
+    }
+
+    /// Returns whether a stream may be accepted, and counts it if not.
+    pub(super) fn admit_inbound_stream(&self, from: SocketAddr) -> bool {
+        let mut state = self.lock();
+        if state.shortage.is_some() {
+            state.stats.shortages += 1;
+            return false;
+        }
+        let blocked = state.blocked.has_stream(from, Direction::Inbound);
         state.stats.blocked_streams += u64::from(blocked);
         !blocked
     }

@@ -1,4 +1,5 @@
-//! Injects faults into any transport: loss, delay, duplication, reordering and blocked peers.
+//! Injects faults into any transport: loss, delay, duplication, reordering, blocked peers and
+//! protocols, refused streams and shortages.
 //!
 //! The faults are seeded, so a test can repeat them.
 //!
@@ -52,6 +53,8 @@ use faults::Faults;
 ///
 /// A blocked peer is cut off in both directions. Datagrams to and from it are dropped, `connect` to
 /// it fails, and streams that it opens are closed. Streams that are already open stay open.
+/// That holds for a [blocked protocol](Faults::block_protocol), a [refusal](Faults::refuse) and a
+/// [shortage](Faults::set_shortage) too.
 ///
 /// A task sends the delayed datagrams. It runs on the Tokio runtime in which `new` was called. If
 /// there was none, it runs on the runtime of the first delayed send. If that runtime ends, the next
@@ -80,14 +83,6 @@ impl<T: Transport> Faulty<T> {
     pub fn inner(&self) -> &T {
         &self.inner
     }
-}
-
-fn check_unblocked(faults: &Faults, to: SocketAddr) -> io::Result<()> {
-    if faults.admit_stream(to) {
-        return Ok(());
-    }
-    let text = format!("cannot open a stream to {to}: the peer is blocked");
-    Err(io::Error::new(io::ErrorKind::HostUnreachable, text))
 }
 
 #[deny(clippy::missing_trait_methods, reason = "a wrapper must forward every method")]
@@ -143,12 +138,12 @@ impl<T: Transport> Transport for Faulty<T> {
     }
 
     async fn connect(&self, to: SocketAddr) -> io::Result<T::Stream> {
-        check_unblocked(&self.faults, to)?;
+        self.faults.admit_outbound_stream(to)?;
         self.inner.connect(to).await
     }
 
     async fn open_watch(&self, to: SocketAddr) -> io::Result<(T::Stream, Arc<[String]>)> {
-        check_unblocked(&self.faults, to)?;
+        self.faults.admit_outbound_stream(to)?;
         self.inner.open_watch(to).await
     }
 
@@ -159,7 +154,7 @@ impl<T: Transport> Transport for Faulty<T> {
     async fn accept(&self) -> io::Result<(T::Stream, SocketAddr)> {
         loop {
             let (stream, from) = self.inner.accept().await?;
-            if self.faults.admit_stream(from) {
+            if self.faults.admit_inbound_stream(from) {
                 return Ok((stream, from));
             }
         }

@@ -3,7 +3,9 @@
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 
-use swim_transport::{Faulty, MemoryTransport, NetTransport, Network, Transport, conformance};
+use swim_transport::{
+    Faulty, Hooked, MemoryTransport, NetTransport, Network, Transport, conformance,
+};
 
 use crate::has_ipv6;
 
@@ -81,4 +83,9 @@ async fn udp_and_tcp_conform_behind_faulty() {
 async fn shared_transport_conforms() {
     let network = Network::new();
     conformance::run_all(async || Arc::new(memory(&network))).await;
+}
+
+#[tokio::test]
+async fn udp_and_tcp_conform_behind_hooks() {
+    conformance::run_all(async || Hooked::new(net(V4), ())).await;
 }

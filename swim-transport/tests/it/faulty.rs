@@ -5,7 +5,10 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use bytes::BytesMut;
-use swim_transport::{Faults, Faulty, MemoryTransport, NetTransport, Network, Transport};
+use swim_transport::{
+    Direction, Faults, Faulty, MemoryTransport, NetTransport, Network, Protocol, Shortage,
+    Transport,
+};
 use tokio::time::{Instant, timeout};
 
 const MS: Duration = Duration::from_millis(1);
@@ -325,4 +328,62 @@ fn delay_survives_the_end_of_its_runtime() {
             assert_eq!(buf[..], number.to_be_bytes());
         }
     });
+}
+
+/// Returns the protocols that get from one transport to the other.
+async fn passing(from: &impl Transport, to: &impl Transport) -> Vec<Protocol> {
+    let mut protocols = Vec::new();
+    from.send_to(to.local_addr(), b"hello").unwrap();
+    if timeout(MS, to.recv_from(&mut BytesMut::new())).await.is_ok() {
+        protocols.push(Protocol::Udp);
+    }
+    if from.connect(to.local_addr()).await.is_ok() && timeout(MS, to.accept()).await.is_ok() {
+        protocols.push(Protocol::Tcp);
+    }
+    protocols
+}
+
+const BOTH: [Protocol; 2] = [Protocol::Udp, Protocol::Tcp];
+
+#[tokio::test(start_paused = true)]
+async fn protocol_is_blocked_only_in_its_direction() {
+    let (faulty, peer) = pair(1);
+    for (blocked, other) in [(Protocol::Udp, [Protocol::Tcp]), (Protocol::Tcp, [Protocol::Udp])] {
+        for (direction, outbound, inbound) in [
+            (Direction::Inbound, &BOTH[..], &other[..]),
+            (Direction::Outbound, &other, &BOTH),
+            (Direction::Both, &other, &other),
+        ] {
+            faulty.faults().block_protocol(blocked, direction);
+            assert_eq!(passing(&faulty, &peer).await, outbound, "{blocked} {direction:?}");
+            assert_eq!(passing(&peer, &faulty).await, inbound, "{blocked} {direction:?}");
+        }
+        faulty.faults().unblock_protocol(blocked);
+        assert_eq!(passing(&faulty, &peer).await, BOTH);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn refusal_affects_only_outbound_streams() {
+    let (faulty, peer) = pair(1);
+    faulty.faults().refuse(addr(2));
+    assert_eq!(faulty.connect(addr(2)).await.unwrap_err().kind(), ErrorKind::ConnectionRefused);
+    assert_eq!(faulty.open_watch(addr(2)).await.unwrap_err().kind(), ErrorKind::ConnectionRefused);
+    assert_eq!(passing(&peer, &faulty).await, BOTH);
+    faulty.faults().unblock(addr(2));
+    assert_eq!(passing(&faulty, &peer).await, BOTH);
+    faulty.faults().refuse_all();
+    assert_eq!(passing(&faulty, &peer).await, [Protocol::Udp]);
+    assert_eq!(faulty.faults().stats().refused_streams, 3);
+}
+
+#[tokio::test(start_paused = true)]
+async fn shortage_stops_streams_in_both_directions() {
+    let (faulty, peer) = pair(1);
+    faulty.faults().set_shortage(Some(Shortage::Memory));
+    assert_eq!(Shortage::of(&faulty.connect(addr(2)).await.unwrap_err()), Some(Shortage::Memory));
+    assert_eq!(passing(&peer, &faulty).await, [Protocol::Udp]);
+    assert_eq!(faulty.faults().stats().shortages, 2);
+    faulty.faults().clear();
+    assert_eq!(passing(&faulty, &peer).await, BOTH);
 }

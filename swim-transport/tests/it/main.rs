@@ -5,6 +5,7 @@ mod conformance;
 #[cfg(feature = "conformance")]
 mod conformance_rejects;
 mod faulty;
+mod hooked;
 mod memory;
 mod memory_timing;
 mod net;
