@@ -1,6 +1,7 @@
 //! Settings of a node.
 
-use std::net::{Ipv4Addr, SocketAddr};
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -13,6 +14,7 @@ use swim_wire::{Codec, CodecError, ProtobufCodec};
 
 use crate::access::{Merge, Newcomer, RateLimits, Subnet};
 use crate::discovery::announcement::Discovery;
+use crate::discovery::custom::CustomResolver;
 use crate::discovery::{Resolver, Seed};
 use crate::driver::BoundTransport;
 use crate::driver::address_watch::Rebind;
@@ -204,6 +206,25 @@ impl<T: Transport, C: Codec> NodeBuilder<T, C> {
         self
     }
 
+    /// Sets the function that resolves host names, for a network with names of its own, such as a
+    /// simulator. It gets the host of each seed `HOST:PORT` at each lookup, and has ten seconds. It
+    /// also resolves an [advertised name](Self::advertise_name). Default: the system's resolver.
+    ///
+    /// ```
+    /// # use swim_cluster::Node;
+    /// let builder = Node::builder().join(["db:7946"]).resolve_hosts(async |host| match &*host {
+    ///     "db" => Ok(vec![[10, 0, 0, 1].into()]),
+    ///     _ => Err(std::io::ErrorKind::NotFound.into()),
+    /// });
+    /// ```
+    pub fn resolve_hosts<F>(mut self, resolve: impl Fn(String) -> F + Send + Sync + 'static) -> Self
+    where
+        F: Future<Output = io::Result<Vec<IpAddr>>> + Send + 'static,
+    {
+        self.settings.resolver.custom = Some(CustomResolver::new(resolve));
+        self
+    }
+
     /// Sets the DNS server that resolves seeds. Default: the servers of resolv.conf for SRV
     /// records, and the resolver of the system for hosts. Needs the feature `dns`.
     #[cfg(feature = "dns")]
@@ -259,6 +280,9 @@ impl<T: Transport, C: Codec> NodeBuilder<T, C> {
     /// Sets the options of the protocol. The node sets `timers`, `events` and `envelope` itself. A
     /// `boot_epoch` of 0 stands for the Unix time in seconds. With a data directory, the epoch is
     /// always above that of the previous start.
+    ///
+    /// A test may restart a node with the same `seed` and `boot_epoch`. The node then takes the
+    /// next epoch, if one thread has started both runs and another node that still runs.
     pub fn options(mut self, options: Options) -> Self {
         self.settings.core.options = options;
         self

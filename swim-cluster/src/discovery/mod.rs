@@ -4,6 +4,7 @@
 
 pub(crate) mod advertised_address;
 pub(crate) mod announcement;
+pub(crate) mod custom;
 #[cfg(feature = "dns")]
 mod dns;
 pub(crate) mod host;
@@ -142,6 +143,13 @@ struct FoundAddresses {
     failed: Option<String>,
 }
 
+impl FoundAddresses {
+    fn sample_of(mut found: Vec<SocketAddr>) -> Self {
+        keep_sample(&mut found, MAX_ADDRESSES);
+        Self { priorities: vec![found], failed: None }
+    }
+}
+
 /// Reason why a lookup found no address.
 #[derive(Debug, thiserror::Error)]
 enum LookupError {
@@ -162,6 +170,8 @@ impl From<String> for LookupError {
 pub(crate) struct Resolver {
     /// DNS server that replaces those of the system.
     pub(crate) server: Option<SocketAddr>,
+    /// Replaces the system and `server` for host names.
+    pub(crate) custom: Option<custom::CustomResolver>,
     system: SystemPermits,
     /// Those of the node.
     pub(crate) shortages: ShortageLog,
@@ -234,7 +244,8 @@ impl Resolver {
         let name = given.escape_debug();
         tracing::debug!("looking up {name}");
         let by_multicast = matches!(seed, Seed::Announced(_));
-        let by_system = matches!(seed, Seed::Host(..)) && self.server.is_none();
+        let by_system =
+            matches!(seed, Seed::Host(..)) && self.server.is_none() && self.custom.is_none();
         // The timeout starts after the permit is granted, so that slow names do not use up the time
         // of others.
         let permit =
@@ -268,7 +279,11 @@ impl Resolver {
         seed: Seed,
         permit: Option<OwnedSemaphorePermit>,
     ) -> Result<FoundAddresses, LookupError> {
-        let mut found: Vec<SocketAddr> = match seed {
+        if let (Seed::Host(host, port), Some(custom)) = (&seed, &self.custom) {
+            let found = custom.find(host, *port).await.map_err(|why| unresolved(&why))?;
+            return Ok(FoundAddresses::sample_of(found));
+        }
+        let found: Vec<SocketAddr> = match seed {
             Seed::Address(address) => vec![address],
             Seed::Scoped(address, interface) => {
                 vec![scoped_address::with_scope(address, &interface)?]
@@ -309,8 +324,7 @@ impl Resolver {
                 return Err(unresolved(&missing_feature("dns")).into());
             }
         };
-        keep_sample(&mut found, MAX_ADDRESSES);
-        Ok(FoundAddresses { priorities: vec![found], failed: None })
+        Ok(FoundAddresses::sample_of(found))
     }
 }
 
