@@ -9,7 +9,7 @@ use swim_transport::{Network, Transport};
 use tokio::io::AsyncReadExt as _;
 use tokio::time::sleep;
 
-use crate::support::rerouted::{BALANCER, Rerouted};
+use crate::support::rerouted::{BALANCER, balanced};
 use crate::support::{addr, options};
 
 #[tokio::test(start_paused = true)]
@@ -27,7 +27,7 @@ async fn split_heals_through_a_load_balancer() {
             };
             let agent = Node::builder().name(number.to_string()).join([addr(BALANCER).to_string()]);
             let agent = agent.options(Options { seed: Some(1), ..Options::lan() });
-            let agent = agent.transport(Rerouted::balanced(&network, number, backend));
+            let agent = agent.transport(balanced(&network, number, backend));
             agents.push(agent.spawn().await.unwrap());
         }
         let all_see =

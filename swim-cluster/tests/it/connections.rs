@@ -2,19 +2,18 @@
 
 use std::collections::HashSet;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::BytesMut;
-use swim_transport::{MemoryStream, MemoryTransport, Network, Transport};
+use swim_transport::{Connector, Hooked, Hooks, Network, Transport};
 use tokio::time::sleep;
 
 use crate::support::{addr, alive, over};
 
 /// Counts the peers with a connection. If it is busy, it opens a new one only for urgent datagrams.
 struct Connecting {
-    inner: MemoryTransport,
     peers: Mutex<HashSet<SocketAddr>>,
     is_busy: bool,
 }
@@ -25,38 +24,39 @@ impl Connecting {
     }
 }
 
-impl Transport for Connecting {
-    type Stream = MemoryStream;
-
-    fn local_addr(&self) -> SocketAddr {
-        self.inner.local_addr()
-    }
-
-    fn max_datagram(&self) -> usize {
-        self.inner.max_datagram()
-    }
-
-    fn send_to(&self, to: SocketAddr, datagram: &[u8]) -> io::Result<()> {
+impl<T: Transport> Hooks<T> for Connecting {
+    fn send(
+        &self,
+        inner: &T,
+        from: Option<IpAddr>,
+        to: SocketAddr,
+        datagram: &[u8],
+    ) -> io::Result<()> {
         self.peers().insert(to);
-        self.inner.send_to(to, datagram)
+        inner.send_from(from, to, datagram)
     }
 
-    async fn recv_from(&self, buf: &mut BytesMut) -> io::Result<SocketAddr> {
-        let from = self.inner.recv_from(buf).await?;
+    async fn receive(
+        &self,
+        inner: &T,
+        buf: &mut BytesMut,
+    ) -> io::Result<(SocketAddr, Option<IpAddr>)> {
+        let (from, destination) = inner.recv_with_destination(buf).await?;
         self.peers().insert(from);
-        Ok(from)
+        Ok((from, destination))
     }
 
-    async fn connect(&self, to: SocketAddr) -> io::Result<MemoryStream> {
+    async fn connect(&self, inner: &mut Connector<'_, T>, to: SocketAddr) -> io::Result<T::Stream> {
         self.peers().insert(to);
-        self.inner.connect(to).await
+        inner.connect(to).await
     }
 
-    async fn accept(&self) -> io::Result<(MemoryStream, SocketAddr)> {
-        self.inner.accept().await
+    /// As with QUIC, watches use none of these connections.
+    fn reports_crashes(&self, _: &T) -> bool {
+        false
     }
 
-    fn may_connect(&self, to: SocketAddr) -> bool {
+    fn may_connect(&self, _: &T, to: SocketAddr) -> bool {
         !self.is_busy || self.peers().contains(&to)
     }
 }
@@ -68,12 +68,13 @@ async fn connections_after_start(is_busy: bool) -> usize {
     let (mut transports, mut agents) = (Vec::new(), Vec::new());
     for number in 1..=MEMBERS {
         let inner = network.bind(addr(number)).expect("a free address");
-        let transport = Arc::new(Connecting { inner, peers: Mutex::default(), is_busy });
+        let transport =
+            Arc::new(Hooked::new(inner, Connecting { peers: Mutex::default(), is_busy }));
         transports.push(Arc::clone(&transport));
         agents.push(over(transport, number).spawn().await.expect("an agent"));
     }
     sleep(Duration::from_secs(1)).await;
-    let connections = transports.iter().map(|transport| transport.peers().len()).sum();
+    let connections = transports.iter().map(|transport| transport.hooks().peers().len()).sum();
     for agent in &agents {
         alive(agent, MEMBERS.into()).await;
     }

@@ -2,18 +2,19 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::BytesMut;
 use swim_cluster::swim_core::{Kind, Seq};
 use swim_cluster::{Codec, EventItem, EventKind, EventStream, Node, Options, ProtobufCodec};
-use swim_transport::{MemoryStream, MemoryTransport, Network, Transport};
+use swim_transport::{Connector, Hooked, Hooks, Network, Transport};
 use swim_wire::encode_frame_header;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::sleep;
 
+use crate::support::rerouted::two_addresses;
 use crate::support::{addr, alive, builder, over};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -29,52 +30,36 @@ enum Rejects {
 
 type Rules = Arc<Mutex<BTreeMap<SocketAddr, Rejects>>>;
 
-/// A transport that obeys the firewalls of all hosts.
-struct BehindRules(MemoryTransport, Rules);
+/// Applies the firewalls of all hosts.
+struct BehindRules(Rules);
 
 impl BehindRules {
-    fn rule(&self, to: SocketAddr) -> Option<Rejects> {
-        let rules = self.1.lock().unwrap();
-        let own = rules.get(&self.local_addr()).filter(|&&rule| rule == Rejects::BothWays);
+    fn rule(&self, from: SocketAddr, to: SocketAddr) -> Option<Rejects> {
+        let rules = self.0.lock().unwrap();
+        let own = rules.get(&from).filter(|&&rule| rule == Rejects::BothWays);
         own.or(rules.get(&to)).copied()
     }
 }
 
-impl Transport for BehindRules {
-    type Stream = MemoryStream;
-
-    fn local_addr(&self) -> SocketAddr {
-        self.0.local_addr()
-    }
-
-    fn max_datagram(&self) -> usize {
-        self.0.max_datagram()
-    }
-
-    fn reports_crashes(&self) -> bool {
-        true
-    }
-
-    fn send_to(&self, to: SocketAddr, datagram: &[u8]) -> io::Result<()> {
-        match self.rule(to) {
+impl<T: Transport> Hooks<T> for BehindRules {
+    fn send(
+        &self,
+        inner: &T,
+        from: Option<IpAddr>,
+        to: SocketAddr,
+        datagram: &[u8],
+    ) -> io::Result<()> {
+        match self.rule(inner.local_addr(), to) {
             Some(Rejects::All | Rejects::BothWays) => Ok(()),
-            Some(Rejects::Streams) | None => self.0.send_to(to, datagram),
+            Some(Rejects::Streams) | None => inner.send_from(from, to, datagram),
         }
     }
 
-    async fn recv_from(&self, buf: &mut BytesMut) -> io::Result<SocketAddr> {
-        self.0.recv_from(buf).await
-    }
-
-    async fn connect(&self, to: SocketAddr) -> io::Result<MemoryStream> {
-        match self.rule(to) {
+    async fn connect(&self, inner: &mut Connector<'_, T>, to: SocketAddr) -> io::Result<T::Stream> {
+        match self.rule(inner.transport().local_addr(), to) {
             Some(_) => Err(io::ErrorKind::ConnectionRefused.into()),
-            None => self.0.connect(to).await,
+            None => inner.connect(to).await,
         }
-    }
-
-    async fn accept(&self) -> io::Result<(MemoryStream, SocketAddr)> {
-        self.0.accept().await
     }
 }
 
@@ -89,9 +74,10 @@ impl Cluster {
     async fn start(seed: u64) -> Self {
         let (network, rules, mut nodes) = (Network::new(), Rules::default(), BTreeMap::new());
         for number in 1..=6 {
+            let inner = network.bind(addr(number)).unwrap();
             let node = Node::builder()
                 .name(format!("n{number}"))
-                .transport(BehindRules(network.bind(addr(number)).unwrap(), Arc::clone(&rules)))
+                .transport(Hooked::new(inner, BehindRules(Arc::clone(&rules))))
                 .options(Options { seed: Some(seed), ..Options::lan() })
                 .tolerate_pause(120 * SECOND)
                 .join((number != 1).then(|| addr(1).to_string()));
@@ -281,50 +267,10 @@ async fn lag_of_keys_grows_while_streams_are_rejected() {
     assert_eq!(reader.stats().await.unwrap().members_behind, 0);
 }
 
-/// A host that advertises its first address, and sends from its second.
-struct TwoAddresses(MemoryTransport, MemoryTransport);
-
-impl Transport for TwoAddresses {
-    type Stream = MemoryStream;
-
-    fn local_addr(&self) -> SocketAddr {
-        self.0.local_addr()
-    }
-
-    fn max_datagram(&self) -> usize {
-        self.0.max_datagram()
-    }
-
-    fn reports_crashes(&self) -> bool {
-        true
-    }
-
-    fn send_to(&self, to: SocketAddr, datagram: &[u8]) -> io::Result<()> {
-        self.1.send_to(to, datagram)
-    }
-
-    async fn recv_from(&self, buf: &mut BytesMut) -> io::Result<SocketAddr> {
-        let mut other = BytesMut::new();
-        tokio::select! {
-            from = self.0.recv_from(buf) => from,
-            from = self.1.recv_from(&mut other) => from.inspect(|_| *buf = other),
-        }
-    }
-
-    async fn connect(&self, to: SocketAddr) -> io::Result<MemoryStream> {
-        self.1.connect(to).await
-    }
-
-    async fn accept(&self) -> io::Result<(MemoryStream, SocketAddr)> {
-        self.0.accept().await
-    }
-}
-
 #[tokio::test(start_paused = true)]
 async fn member_watches_from_its_second_address() {
     let mut cluster = Cluster::start(1).await;
-    let bind = |number| cluster.network.bind(addr(number)).unwrap();
-    let watcher = over(TwoAddresses(bind(7), bind(17)), 7)
+    let watcher = over(two_addresses(&cluster.network, 7, 17), 7)
         .options(Options { seed: Some(1), ..Options::lan() })
         .tolerate_pause(120 * SECOND);
     let _watcher = watcher.spawn().await.unwrap();

@@ -5,9 +5,8 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::time::Duration;
 
-use bytes::BytesMut;
 use swim_cluster::{EventItem, EventKind, EventStream, JoinError, Node, Query, QueryItem, Stopped};
-use swim_transport::{MemoryTransport, Network, Transport};
+use swim_transport::{Hooked, Hooks, Network, Transport};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::support::{addr, alive, builder, cluster, over, spawn};
@@ -243,38 +242,15 @@ async fn overloaded_seed_is_asked_again() {
     println!("139 agents have joined after {:?}", started.elapsed());
 }
 
-/// Transport that closes the first streams without reading them.
+/// Closes the first streams without reading them.
 struct Busy {
-    inner: MemoryTransport,
     closed: AtomicU32,
 }
 
-impl Transport for Busy {
-    type Stream = <MemoryTransport as Transport>::Stream;
-
-    fn local_addr(&self) -> SocketAddr {
-        self.inner.local_addr()
-    }
-
-    fn max_datagram(&self) -> usize {
-        self.inner.max_datagram()
-    }
-
-    fn send_to(&self, to: SocketAddr, datagram: &[u8]) -> io::Result<()> {
-        self.inner.send_to(to, datagram)
-    }
-
-    async fn recv_from(&self, buf: &mut BytesMut) -> io::Result<SocketAddr> {
-        self.inner.recv_from(buf).await
-    }
-
-    async fn connect(&self, to: SocketAddr) -> io::Result<Self::Stream> {
-        self.inner.connect(to).await
-    }
-
-    async fn accept(&self) -> io::Result<(Self::Stream, SocketAddr)> {
+impl<T: Transport> Hooks<T> for Busy {
+    async fn accept(&self, inner: &T) -> io::Result<(T::Stream, SocketAddr)> {
         loop {
-            let accepted = self.inner.accept().await?;
+            let accepted = inner.accept().await?;
             if self.closed.load(Relaxed) == 0 {
                 return Ok(accepted);
             }
@@ -288,7 +264,8 @@ async fn closed_request_is_repeated_for_five_seconds() {
     for (closed, is_joined) in [(3, true), (u32::MAX, false)] {
         let network = Network::new();
         let inner = network.bind(addr(1)).unwrap();
-        let seed = over(Busy { inner, closed: AtomicU32::new(closed) }, 1).spawn().await.unwrap();
+        let busy = Hooked::new(inner, Busy { closed: AtomicU32::new(closed) });
+        let seed = over(busy, 1).spawn().await.unwrap();
         let agent = builder(&network, 2).join([""; 0]).spawn().await.unwrap();
         let started = Instant::now();
         let joined = agent.join(vec![addr(1).to_string()]).await;

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use swim_cluster::kv::{KvError, Limits, WriteError};
 use swim_cluster::{EventItem, EventKind, Node, Options, SpawnError};
-use swim_transport::Network;
+use swim_transport::{Direction, Network};
 use tokio::time::{Instant, sleep};
 
-use crate::support::rerouted::Rerouted;
+use crate::support::rerouted::firewalled;
 use crate::support::{alive, builder, cluster, options, over, spawn};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -309,7 +309,7 @@ async fn idle_data_costs_few_bytes() {
 async fn keys_arrive_where_only_streams_pass() {
     let network = Network::new();
     let mut nodes = cluster(&network, 3).await;
-    nodes.push(over(Rerouted::firewalled(&network, 4, (true, true)), 4).spawn().await.unwrap());
+    nodes.push(over(firewalled(&network, 4, Direction::Both), 4).spawn().await.unwrap());
     sleep(60 * SECOND).await;
     for (node, name) in [(&nodes[0], "n1"), (&nodes[3], "n4")] {
         node.kv().set("k", "v").await.unwrap();

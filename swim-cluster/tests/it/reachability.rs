@@ -1,9 +1,7 @@
 //! Tests of the question whether other members reach a joining agent. Virtual time.
 
-use std::io;
 use std::net::SocketAddr;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU8, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU8, Ordering::Relaxed};
 use std::time::Duration;
 
 use bytes::BytesMut;
@@ -11,11 +9,12 @@ use swim_cluster::access::Subnet;
 use swim_cluster::diagnostics::{Info, Unreached, UnreachedReason};
 use swim_cluster::{Node, NodeBuilder};
 use swim_core::{GossipMessage, MemberState, Options};
-use swim_transport::{MemoryTransport, Network, Transport};
+use swim_transport::{Direction, Faults, Faulty, MemoryTransport, Network, Protocol, Transport};
 use swim_wire::{Codec, DecodeError, Decoded, ProtobufCodec};
 use tokio::time::Instant;
 
 use crate::admission::Log;
+use crate::support::rerouted::{BALANCER, balanced};
 use crate::support::{
     Raw, SEED, addr, alive, builder, cluster, hosts, options, over, spawn, state,
 };
@@ -47,57 +46,19 @@ async fn unreached(agent: &Node) -> Unreached {
     info.unreached.unwrap()
 }
 
-/// Number of the address of a load balancer, and of the members behind it.
-const BALANCER: u8 = 200;
+/// Number of members behind the load balancer.
 const BALANCED: u8 = 20;
 
-/// Transport that can drop what goes to other hosts. Streams that they open still work.
-struct Outbound {
-    inner: MemoryTransport,
-    is_blocked: AtomicBool,
-    /// Streams to the load balancer so far. Each goes to the next member.
-    balanced: AtomicU8,
+/// Blocks all that goes to other hosts. Streams that they open still work.
+fn block_outbound(faults: &Faults) {
+    faults.block_protocol(Protocol::Udp, Direction::Outbound);
+    faults.refuse_all();
 }
 
-impl Outbound {
-    fn new(inner: MemoryTransport) -> Arc<Self> {
-        Arc::new(Self { inner, is_blocked: AtomicBool::new(true), balanced: AtomicU8::new(0) })
-    }
-}
-
-impl Transport for Outbound {
-    type Stream = <MemoryTransport as Transport>::Stream;
-
-    fn local_addr(&self) -> SocketAddr {
-        self.inner.local_addr()
-    }
-
-    fn max_datagram(&self) -> usize {
-        self.inner.max_datagram()
-    }
-
-    fn send_to(&self, to: SocketAddr, datagram: &[u8]) -> io::Result<()> {
-        if self.is_blocked.load(Relaxed) { Ok(()) } else { self.inner.send_to(to, datagram) }
-    }
-
-    async fn recv_from(&self, buf: &mut BytesMut) -> io::Result<SocketAddr> {
-        self.inner.recv_from(buf).await
-    }
-
-    async fn connect(&self, to: SocketAddr) -> io::Result<Self::Stream> {
-        if self.is_blocked.load(Relaxed) {
-            return Err(io::ErrorKind::ConnectionRefused.into());
-        }
-        if to == addr(BALANCER) {
-            let member = 1 + self.balanced.fetch_add(1, Relaxed) % BALANCED;
-            return self.inner.connect(addr(member)).await;
-        }
-        self.inner.connect(to).await
-    }
-
-    async fn accept(&self) -> io::Result<(Self::Stream, SocketAddr)> {
-        self.inner.accept().await
-    }
+fn without_outbound(inner: MemoryTransport) -> Faulty<MemoryTransport> {
+    let transport = Faulty::new(inner, 0);
+    block_outbound(&transport.faults());
+    transport
 }
 
 /// Codec of release 0.1.0, with the lines of `docs/upgrading.md`. It skips the later kinds.
@@ -191,14 +152,15 @@ async fn wrong_advertised_address_is_reported() {
 #[tokio::test(start_paused = true)]
 async fn agent_is_ready_when_firewall_opens() {
     let network = Network::new();
-    let outbound = Outbound::new(network.bind(addr(1)).unwrap());
-    let _seed = over(Arc::clone(&outbound), 1).spawn().await.unwrap();
+    let outbound = without_outbound(network.bind(addr(1)).unwrap());
+    let faults = outbound.faults();
+    let _seed = over(outbound, 1).spawn().await.unwrap();
     let agent = spawn(&network, 2).await;
     assert_eq!(unreached(&agent).await.reason, UnreachedReason::NoAnswer);
-    outbound.is_blocked.store(false, Relaxed);
+    faults.clear();
     assert_eq!(ready(&agent).await.unreached, None);
     // A later fault of the network is a matter of failure detection.
-    outbound.is_blocked.store(true, Relaxed);
+    block_outbound(&faults);
     tokio::time::sleep(Duration::from_secs(100)).await;
     assert!(agent.info().await.unwrap().ready);
 }
@@ -282,7 +244,7 @@ async fn members_with_an_older_codec_become_ready() {
 #[tokio::test(start_paused = true)]
 async fn another_member_is_asked_if_first_is_gone() {
     let network = Network::new();
-    let outbound = Outbound::new(network.bind(addr(1)).unwrap());
+    let outbound = without_outbound(network.bind(addr(1)).unwrap());
     let seed = over(outbound, 1).spawn().await.unwrap();
     let other = spawn(&network, 3).await;
     alive(&other, 2).await;
@@ -299,7 +261,7 @@ async fn another_member_is_asked_if_first_is_gone() {
 #[tokio::test(start_paused = true)]
 async fn another_member_can_disprove_a_no() {
     let network = Network::new();
-    let outbound = Outbound::new(network.bind(addr(1)).unwrap());
+    let outbound = without_outbound(network.bind(addr(1)).unwrap());
     let _seed = over(outbound, 1).spawn().await.unwrap();
     let other = spawn(&network, 3).await;
     alive(&other, 2).await;
@@ -358,9 +320,9 @@ async fn loopback_address_is_reached_on_one_host_only() {
 async fn agent_behind_load_balancer_becomes_ready() {
     let network = Network::new();
     let _members = cluster(&network, BALANCED).await;
-    let outbound = Outbound::new(network.bind(addr(99)).unwrap());
-    outbound.is_blocked.store(false, Relaxed);
-    let agent = Node::builder().name("n99").transport(outbound).options(options(99));
+    let streams = AtomicU8::new(0);
+    let transport = balanced(&network, 200, move || 1 + streams.fetch_add(1, Relaxed) % BALANCED);
+    let agent = Node::builder().name("n200").transport(transport).options(options(99));
     let agent = agent.join([addr(BALANCER).to_string()]).spawn().await.unwrap();
     let start = Instant::now();
     ready(&agent).await;

@@ -2,16 +2,15 @@
 #![cfg(feature = "seal")]
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use crate::support::{addr, alive, builder, options, over};
-use bytes::BytesMut;
 use swim_cluster::keys::{Algorithm, Key, Keyring, Mode};
 use swim_cluster::{EventItem, Node, NodeBuilder};
 use swim_core::Options;
-use swim_transport::{MemoryTransport, Network, Transport};
+use swim_transport::{Hooked, Hooks, MemoryTransport, Network, Transport};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::sleep;
 
@@ -19,38 +18,21 @@ fn key() -> Key {
     Key::generate(Algorithm::default()).expect("a random source")
 }
 
-/// Transport of a member that also records the datagrams that it sends.
+/// Records the datagrams that a member sends.
 struct Recorder {
-    inner: MemoryTransport,
     kept: Mutex<Vec<(SocketAddr, Vec<u8>)>>,
 }
 
-impl Transport for Recorder {
-    type Stream = <MemoryTransport as Transport>::Stream;
-
-    fn local_addr(&self) -> SocketAddr {
-        self.inner.local_addr()
-    }
-
-    fn max_datagram(&self) -> usize {
-        self.inner.max_datagram()
-    }
-
-    fn send_to(&self, to: SocketAddr, datagram: &[u8]) -> io::Result<()> {
+impl<T: Transport> Hooks<T> for Recorder {
+    fn send(
+        &self,
+        inner: &T,
+        from: Option<IpAddr>,
+        to: SocketAddr,
+        datagram: &[u8],
+    ) -> io::Result<()> {
         self.kept.lock().unwrap().push((to, datagram.to_vec()));
-        self.inner.send_to(to, datagram)
-    }
-
-    async fn recv_from(&self, buf: &mut BytesMut) -> io::Result<SocketAddr> {
-        self.inner.recv_from(buf).await
-    }
-
-    async fn connect(&self, to: SocketAddr) -> io::Result<Self::Stream> {
-        self.inner.connect(to).await
-    }
-
-    async fn accept(&self) -> io::Result<(Self::Stream, SocketAddr)> {
-        self.inner.accept().await
+        inner.send_from(from, to, datagram)
     }
 }
 
@@ -67,15 +49,15 @@ fn again(network: &Network, number: u8) -> NodeBuilder<MemoryTransport> {
 async fn events_and_keys_are_not_replayed_after_restart() {
     let (network, ring) = (Network::new(), Keyring::new(key()));
     let inner = network.bind(addr(1)).unwrap();
-    let recorder = Arc::new(Recorder { inner, kept: Mutex::default() });
+    let recorder = Arc::new(Hooked::new(inner, Recorder { kept: Mutex::default() }));
     let first = start(over(Arc::clone(&recorder), 1), &ring).await;
     let second = start(builder(&network, 2), &ring).await;
     alive(&first, 2).await;
-    recorder.kept.lock().unwrap().clear();
+    recorder.hooks().kept.lock().unwrap().clear();
     first.send_event("deploy", "v1").await.unwrap();
     let gone = key();
     assert_eq!(first.install_key(&gone).await.unwrap().holding(gone.id()), 2);
-    let recorded = std::mem::take(&mut *recorder.kept.lock().unwrap());
+    let recorded = std::mem::take(&mut *recorder.hooks().kept.lock().unwrap());
     assert_eq!(first.remove_key(gone.id(), false).await.unwrap().holding(gone.id()), 0);
     // After this pause the events are no longer gossiped.
     sleep(Duration::from_secs(30)).await;
@@ -87,7 +69,7 @@ async fn events_and_keys_are_not_replayed_after_restart() {
     let mut events = second.events_with_backlog(100);
     let before = second.info().await.unwrap().stats.notices_old;
     for (_, datagram) in recorded.iter().filter(|(to, _)| *to == addr(2)) {
-        recorder.inner.send_to(addr(2), datagram).unwrap();
+        recorder.inner().send_to(addr(2), datagram).unwrap();
     }
     sleep(Duration::from_secs(5)).await;
     let after = second.info().await.unwrap().stats.notices_old;

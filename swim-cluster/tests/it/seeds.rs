@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use crate::support::rerouted::Rerouted;
+use crate::support::rerouted::{Balanced, balanced};
 use crate::support::{addr, alive, builder, options, over};
 use swim_cluster::{Node, NodeBuilder};
 use swim_core::Options;
@@ -144,9 +144,9 @@ async fn isolated_agent_lists_no_unanswered_seeds() {
 }
 
 /// The load balancer passes every stream to the node that opened it.
-async fn check_own_answer(adapt: impl FnOnce(NodeBuilder<Rerouted>) -> NodeBuilder<Rerouted>) {
+async fn check_own_answer(adapt: impl FnOnce(NodeBuilder<Balanced>) -> NodeBuilder<Balanced>) {
     let network = Network::new();
-    let transport = Rerouted::balanced(&network, 1, || 1);
+    let transport = balanced(&network, 1, || 1);
     let agent = over(transport, 1).options(options(1)).join([addr(99).to_string()]);
     let agent = adapt(agent).spawn().await.unwrap();
     sleep(Duration::from_secs(9)).await;
@@ -188,4 +188,22 @@ async fn rejected_seed_starts_no_cluster() {
         sleep(Duration::from_secs(60)).await;
         assert!(is_ready(&rejected).await, "nobody rejects it any more");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn own_resolver_finds_seeds_or_names_the_reason() {
+    let network = Network::new();
+    let _seed = builder(&network, 3).spawn().await.unwrap();
+    let node = builder(&network, 2).resolve_hosts(async |host| match &*host {
+        "seed" => Ok(vec![addr(3).ip()]),
+        "empty" => Ok(Vec::new()),
+        "missing" => Err(std::io::Error::other("no such host")),
+        _ => panic!("a bug in the resolver"),
+    });
+    let node = node.spawn().await.unwrap();
+    for (host, why) in [("empty", "no address"), ("missing", "no such host"), ("bug", "panicked")] {
+        let error = node.join(vec![format!("{host}:7946")]).await.unwrap_err().to_string();
+        assert!(error.contains(why), "{error}");
+    }
+    assert_eq!(node.join(vec!["seed:7946".to_owned()]).await, Ok(1));
 }

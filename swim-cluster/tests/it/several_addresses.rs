@@ -1,55 +1,12 @@
 //! Tests of members that send from another address than the one they advertise. Virtual time.
 
-use std::io;
-use std::net::SocketAddr;
 use std::time::Duration;
 
-use bytes::BytesMut;
 use swim_cluster::{EventItem, Node, Query};
-use swim_transport::{MemoryStream, MemoryTransport, Network, Transport};
+use swim_transport::Network;
 
-use crate::support::{addr, alive, builder, over};
-
-/// Receives at two addresses and sends from the second one.
-struct TwoAddresses {
-    advertised: MemoryTransport,
-    source: MemoryTransport,
-}
-
-impl Transport for TwoAddresses {
-    type Stream = MemoryStream;
-
-    fn local_addr(&self) -> SocketAddr {
-        self.advertised.local_addr()
-    }
-
-    fn max_datagram(&self) -> usize {
-        self.advertised.max_datagram()
-    }
-
-    fn send_to(&self, to: SocketAddr, datagram: &[u8]) -> io::Result<()> {
-        self.source.send_to(to, datagram)
-    }
-
-    async fn recv_from(&self, buf: &mut BytesMut) -> io::Result<SocketAddr> {
-        let mut other = BytesMut::new();
-        tokio::select! {
-            received = self.advertised.recv_from(buf) => received,
-            received = self.source.recv_from(&mut other) => {
-                std::mem::swap(buf, &mut other);
-                received
-            }
-        }
-    }
-
-    async fn connect(&self, to: SocketAddr) -> io::Result<MemoryStream> {
-        self.source.connect(to).await
-    }
-
-    async fn accept(&self) -> io::Result<(MemoryStream, SocketAddr)> {
-        self.advertised.accept().await
-    }
-}
+use crate::support::rerouted::two_addresses;
+use crate::support::{alive, builder, over};
 
 /// Starts four agents. The last two have two addresses each.
 async fn cluster(network: &Network) -> Vec<Node> {
@@ -58,9 +15,7 @@ async fn cluster(network: &Network) -> Vec<Node> {
         agents.push(builder(network, number).spawn().await.unwrap());
     }
     for number in 3..=4 {
-        let [advertised, source] =
-            [number, 100 + number].map(|number| network.bind(addr(number)).unwrap());
-        let agent = over(TwoAddresses { advertised, source }, number);
+        let agent = over(two_addresses(network, number, 100 + number), number);
         agents.push(agent.spawn().await.unwrap());
     }
     for agent in &agents {

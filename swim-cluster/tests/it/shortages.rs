@@ -1,91 +1,45 @@
 //! A process that is short of descriptors or threads draws no conclusions about others.
 
-use std::io;
-use std::net::SocketAddr;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
-use bytes::BytesMut;
 use swim_cluster::diagnostics::Shortage;
 use swim_cluster::{MemberState, Node};
-use swim_transport::{MemoryStream, MemoryTransport, Network, Transport};
+use swim_transport::{Direction, Faults, Faulty, Network};
 use tokio::time::sleep;
 
-use crate::support::rerouted::Rerouted;
+use crate::support::rerouted::firewalled;
 use crate::support::{addr, alive, over, spawn, state};
 
 const MINUTE: Duration = Duration::from_secs(60);
 
-/// A transport that opens and accepts no streams while its process is short.
-struct Limited {
-    inner: MemoryTransport,
-    is_short: Arc<AtomicBool>,
-}
-
-impl Transport for Limited {
-    type Stream = MemoryStream;
-
-    fn local_addr(&self) -> SocketAddr {
-        self.inner.local_addr()
-    }
-
-    fn max_datagram(&self) -> usize {
-        self.inner.max_datagram()
-    }
-
-    fn send_to(&self, to: SocketAddr, datagram: &[u8]) -> io::Result<()> {
-        self.inner.send_to(to, datagram)
-    }
-
-    async fn recv_from(&self, buf: &mut BytesMut) -> io::Result<SocketAddr> {
-        self.inner.recv_from(buf).await
-    }
-
-    async fn connect(&self, to: SocketAddr) -> io::Result<Self::Stream> {
-        if self.is_short.load(Relaxed) {
-            return Err(Shortage::Descriptors.into());
-        }
-        self.inner.connect(to).await
-    }
-
-    async fn accept(&self) -> io::Result<(Self::Stream, SocketAddr)> {
-        loop {
-            let accepted = self.inner.accept().await;
-            if !self.is_short.load(Relaxed) {
-                return accepted;
-            }
-        }
-    }
-}
-
 /// Starts an agent that has the first agent and itself as seeds.
-async fn limited(network: &Network, number: u8, is_short: bool) -> (Node, Arc<AtomicBool>) {
-    let is_short = Arc::new(AtomicBool::new(is_short));
-    let inner = network.bind(addr(number)).unwrap();
-    let agent = over(Limited { inner, is_short: Arc::clone(&is_short) }, number);
-    (agent.join([1, number].map(|it| addr(it).to_string())).spawn().await.unwrap(), is_short)
+async fn limited(network: &Network, number: u8, is_short: bool) -> (Node, Faults) {
+    let transport = Faulty::new(network.bind(addr(number)).unwrap(), 0);
+    let faults = transport.faults();
+    faults.set_shortage(is_short.then_some(Shortage::Descriptors));
+    let agent = over(transport, number);
+    (agent.join([1, number].map(|it| addr(it).to_string())).spawn().await.unwrap(), faults)
 }
 
 #[tokio::test(start_paused = true)]
 async fn seed_that_cannot_ask_starts_no_cluster() {
     let network = Network::new();
     let _first = spawn(&network, 1).await;
-    let (agent, is_short) = limited(&network, 2, true).await;
+    let (agent, faults) = limited(&network, 2, true).await;
     sleep(5 * MINUTE).await;
     let info = agent.info().await.unwrap();
     assert!(!info.joined && !info.ready);
     assert_eq!(info.last_shortage.unwrap().shortage, Shortage::Descriptors);
     assert!(info.unanswered_seeds[0].to_string().contains("short of file descriptors"));
-    is_short.store(false, Relaxed);
+    faults.set_shortage(None);
     alive(&agent, 2).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn seed_starts_the_cluster_after_a_shortage() {
-    let (agent, is_short) = limited(&Network::new(), 2, true).await;
+    let (agent, faults) = limited(&Network::new(), 2, true).await;
     sleep(MINUTE).await;
-    is_short.store(false, Relaxed);
+    faults.set_shortage(None);
     sleep(MINUTE).await;
     assert!(agent.info().await.unwrap().ready);
 }
@@ -94,10 +48,10 @@ async fn seed_starts_the_cluster_after_a_shortage() {
 async fn join_outlasts_a_brief_shortage() {
     let network = Network::new();
     let _other = over(network.bind(addr(3)).unwrap(), 1).spawn().await.unwrap();
-    let (agent, is_short) = limited(&network, 2, true).await;
+    let (agent, faults) = limited(&network, 2, true).await;
     let recover = async {
         sleep(Duration::from_secs(1)).await;
-        is_short.store(false, Relaxed);
+        faults.set_shortage(None);
     };
     tokio::join!(agent.join(vec![addr(3).to_string()]), recover).0.unwrap();
 }
@@ -106,11 +60,11 @@ async fn join_outlasts_a_brief_shortage() {
 async fn member_without_streams_stays_and_detects_failures() {
     let network = Network::new();
     let (first, second) = (spawn(&network, 1).await, spawn(&network, 2).await);
-    let (agent, is_short) = limited(&network, 3, false).await;
+    let (agent, faults) = limited(&network, 3, false).await;
     alive(&agent, 3).await;
     sleep(MINUTE).await;
     let before = agent.info().await.unwrap().counters;
-    is_short.store(true, Relaxed);
+    faults.set_shortage(Some(Shortage::Descriptors));
     sleep(4 * MINUTE).await;
     assert_eq!(first.info().await.unwrap().stats.deaths, 0);
     drop(second);
@@ -126,15 +80,15 @@ async fn member_without_streams_stays_and_detects_failures() {
 async fn member_that_needs_streams_is_not_blamed() {
     for count in [2, 5] {
         let network = Network::new();
-        let blocked = over(Rerouted::firewalled(&network, 1, (true, true)), 1);
+        let blocked = over(firewalled(&network, 1, Direction::Both), 1);
         let mut others = vec![blocked.spawn().await.unwrap()];
-        let (agent, is_short) = limited(&network, 2, false).await;
+        let (agent, faults) = limited(&network, 2, false).await;
         for number in 3..=count {
             others.push(spawn(&network, number).await);
         }
         alive(&agent, count.into()).await;
         sleep(MINUTE / 4).await;
-        is_short.store(true, Relaxed);
+        faults.set_shortage(Some(Shortage::Descriptors));
         sleep(MINUTE).await;
         assert_eq!(agent.info().await.unwrap().stats.deaths, 0, "among {count}");
     }

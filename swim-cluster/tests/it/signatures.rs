@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use crate::support::identifying::{Identifying, SIGNATURE_LEN, sign_as};
+use crate::support::identifying::{Identifying, SIGNATURE_LEN, identifying, sign_as};
 use crate::support::{Raw, addr, alive, member, over, state};
 use swim_cluster::diagnostics::Counters;
 use swim_cluster::{EventItem, EventStream, Node, Query, QueryItem, Reply};
@@ -19,7 +19,7 @@ const WHILE: Duration = Duration::from_secs(1);
 
 /// Starts an agent that authenticates its peers.
 pub(crate) async fn agent(network: &Network, number: u8) -> (Arc<Identifying>, Node) {
-    let transport = Arc::new(Identifying::bind(network, number, true, true));
+    let transport = Arc::new(identifying(network, number, true, true));
     let agent = over(Arc::clone(&transport), number).spawn().await.expect("an agent");
     (transport, agent)
 }
@@ -193,7 +193,7 @@ async fn known_event_is_not_verified_again() {
         raw.send(1, &signed(event(1, "n9", "changed"), "n8"));
         sleep(Duration::from_millis(1)).await;
     }
-    assert_eq!(transport.checks.load(Relaxed), 1);
+    assert_eq!(transport.hooks().checks.load(Relaxed), 1);
     // One packet with 1,000 events.
     let mut messages = Vec::new();
     for id in 2..=1_001 {
@@ -201,7 +201,11 @@ async fn known_event_is_not_verified_again() {
     }
     messages.truncate(1_000);
     raw.ask(1, &messages).await;
-    assert!((200..300).contains(&transport.checks.load(Relaxed)), "{:?}", transport.checks);
+    assert!(
+        (200..300).contains(&transport.hooks().checks.load(Relaxed)),
+        "{:?}",
+        transport.hooks().checks
+    );
     assert_eq!(arrived(&mut agent.events()), [""; 0]);
 }
 
@@ -289,7 +293,7 @@ async fn insider_cannot_answer_for_others() {
 async fn only_authenticated_members_send_signatures() {
     for authenticates in [true, false] {
         let network = Network::new();
-        let transport = Identifying::bind(&network, 1, true, authenticates);
+        let transport = identifying(&network, 1, true, authenticates);
         let agent = over(transport, 1).spawn().await.expect("an agent");
         let raw = Raw::new(&network, 9);
         raw.introduce("n9", 1).await;
@@ -416,7 +420,7 @@ async fn signed_events_and_leaves_survive_loss() {
     let network = Network::new();
     let mut agents = Vec::new();
     for number in 1..=10 {
-        let transport = Identifying::bind(&network, number, true, true);
+        let transport = identifying(&network, number, true, true);
         let transport = Faulty::new(transport, number.into());
         transport.faults().set_loss(0.2);
         agents.push(over(transport, number).spawn().await.expect("an agent"));

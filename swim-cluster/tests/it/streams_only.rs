@@ -3,18 +3,21 @@
 use std::time::Duration;
 
 use swim_cluster::{EventItem, Node, Options, Query};
-use swim_transport::Network;
+use swim_transport::{Direction, Network};
 use tokio::time::{sleep, timeout};
 
-use crate::support::rerouted::Rerouted;
+use crate::support::rerouted::firewalled;
 use crate::support::{alive, options, over};
 
 /// Starts agents, of which those from the number `first_blocked` on have a firewall.
-async fn start(count: u8, first_blocked: u8, drops: (bool, bool)) -> Vec<Node> {
+async fn start(count: u8, first_blocked: u8, drops: Direction) -> Vec<Node> {
     let (network, mut agents) = (Network::new(), Vec::new());
     for number in 1..=count {
-        let drops = if number >= first_blocked { drops } else { (false, false) };
-        let agent = over(Rerouted::firewalled(&network, number, drops), number);
+        let transport = firewalled(&network, number, drops);
+        if number < first_blocked {
+            transport.faults().clear();
+        }
+        let agent = over(transport, number);
         let options = Options { seed: options(number.into()).seed, ..Options::lan() };
         let agent = agent.options(options).spawn().await.unwrap();
         agent.on_query("name", async |_| Ok("here".into()));
@@ -29,7 +32,7 @@ async fn start(count: u8, first_blocked: u8, drops: (bool, bool)) -> Vec<Node> {
 
 #[tokio::test(start_paused = true)]
 async fn events_and_queries_pass_by_stream() {
-    let (inbound, outbound, both) = ((true, false), (false, true), (true, true));
+    let (inbound, outbound, both) = (Direction::Inbound, Direction::Outbound, Direction::Both);
     for case @ (count, first_blocked, drops) in
         [(4, 4, inbound), (4, 4, outbound), (4, 4, both), (6, 1, both), (30, 30, both)]
     {

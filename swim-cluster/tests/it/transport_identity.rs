@@ -3,10 +3,11 @@
 use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use crate::signatures::text;
-use crate::support::identifying::{Identifying, sign_as};
+use crate::support::identifying::{Identifying, identifying, sign_as};
 use crate::support::{Raw, addr, alive, over, state, until};
 use swim_cluster::Node;
 use swim_cluster::diagnostics::Counters;
@@ -17,13 +18,13 @@ use tokio::time::{sleep, timeout};
 const WHILE: Duration = Duration::from_secs(1);
 
 async fn agent(network: &Network, number: u8, validates: bool, authenticates: bool) -> Node {
-    let transport = Identifying::bind(network, number, validates, authenticates);
+    let transport = identifying(network, number, validates, authenticates);
     over(transport, number).spawn().await.expect("an agent")
 }
 
 /// Returns an agent whose peers have proved their names, and its transport.
 async fn authenticating(network: &Network) -> (Arc<Identifying>, Node) {
-    let transport = Arc::new(Identifying::bind(network, 1, true, true));
+    let transport = Arc::new(identifying(network, 1, true, true));
     let agent = over(Arc::clone(&transport), 1).spawn().await.expect("an agent");
     (transport, agent)
 }
@@ -157,8 +158,8 @@ async fn addresses_from_validated_peers_are_validated() {
 #[tokio::test(start_paused = true)]
 async fn closed_connection_lifts_no_ping_limit() {
     let network = Network::new();
-    let mut transport = Identifying::bind(&network, 1, true, false);
-    transport.closes = true;
+    let transport = identifying(&network, 1, true, false);
+    transport.hooks().closes.store(true, Relaxed);
     let _agent = over(transport, 1).spawn().await.expect("an agent");
     Raw::new(&network, 9).introduce("raw", 1).await;
     let victims: Vec<_> = (100..140).map(|number| Raw::new(&network, number)).collect();
@@ -202,11 +203,11 @@ async fn member_at_a_reused_address_is_added() {
     let (transport, agent) = authenticating(&network).await;
     let [member, newcomer] = [9, 8].map(|number| Raw::new(&network, number));
     member.introduce("n9", 1).await;
-    transport.connect_as("n2", addr(8));
+    transport.hooks().connect_as("n2", addr(8));
     member.send(1, &[moved("n5", addr(8))]);
     let ping = timeout(WHILE, newcomer.recv()).await.expect("a ping");
     let [GossipMessage::Ping { seq, .. }] = ping[..] else { panic!("{ping:?}") };
-    transport.connect_as("n5", addr(8));
+    transport.hooks().connect_as("n5", addr(8));
     newcomer.send(1, &[GossipMessage::Ack { seq, from: "n5".into() }]);
     state(&agent, "n5", MemberState::Alive).await;
 }
@@ -224,7 +225,7 @@ async fn stream_places_only_authenticated_names() {
     raw.ask(1, &[moved("n9", other_port)]).await;
     assert!(agent.members().get("n9").is_some());
     // The agent is a member itself, but a host with its certificate is not.
-    transport.connect_as("n1", addr(8));
+    transport.hooks().connect_as("n1", addr(8));
     Raw::new(&network, 8).ask(1, &[moved("n7", addr(7))]).await;
     sleep(WHILE).await;
     assert!(agent.members().get("n7").is_none());
@@ -240,12 +241,12 @@ async fn messages_from_a_reused_address_are_not_the_members() {
         let (transport, agent) = authenticating(&network).await;
         let raw = Raw::new(&network, 8);
         raw.introduce("n8", 1).await;
-        transport.connect_as(name, addr(8));
+        transport.hooks().connect_as(name, addr(8));
         if joins {
             raw.introduce(name, 1).await;
             alive(&agent, 3).await;
         }
-        transport.connect_as("n7", addr(7));
+        transport.hooks().connect_as("n7", addr(7));
         let GossipMessage::Gossip { updates } = moved("n7", addr(7)) else { unreachable!() };
         raw.send(1, &[GossipMessage::Delta { updates, wanted: Vec::new() }]);
         sleep(Duration::from_millis(10)).await;
@@ -303,7 +304,7 @@ async fn relayed_ack_needs_the_signature_of_its_origin() {
 async fn validated_address_gets_longer_answers() {
     for validates in [true, false] {
         let network = Network::new();
-        let transport = Identifying::bind(&network, 1, validates, false);
+        let transport = identifying(&network, 1, validates, false);
         // The ack has this name, and is longer than three times the ping.
         let _agent = over(transport, 1).name("y".repeat(250)).spawn().await.expect("an agent");
         let raw = Raw::new(&network, 9);
@@ -317,7 +318,7 @@ async fn validated_address_gets_longer_answers() {
 async fn node_under_a_foreign_name_cannot_join() {
     let network = Network::new();
     let first = agent(&network, 1, true, true).await;
-    let transport = Identifying::bind(&network, 2, true, true);
+    let transport = identifying(&network, 2, true, true);
     let second = over(transport, 2).name("n3").spawn().await.expect("an agent");
     until(&second, "itself", |members| members.len() == 1).await;
     sleep(Duration::from_secs(10)).await;

@@ -1,14 +1,14 @@
 //! Hosts whose address changes, or that have several.
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use bytes::BytesMut;
 use swim_quic::{Mode, QuicTransport};
-use swim_transport::{MemoryStream, MemoryTransport, Network, Transport};
+use swim_transport::{Connector, Hooked, Hooks, MemoryStream, MemoryTransport, Network, Transport};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -18,64 +18,69 @@ use crate::support::Authority;
 /// A network in memory behind NAT, which gives the host another public address when it forgets the
 /// first one.
 struct Nat {
-    addresses: [MemoryTransport; 2],
+    second: MemoryTransport,
     has_changed: AtomicBool,
 }
 
 impl Nat {
-    fn new(network: &Network) -> Arc<Self> {
-        let addresses = [1, 9].map(|number| network.bind(addr(number)).expect("a free address"));
-        Arc::new(Self { addresses, has_changed: AtomicBool::new(false) })
+    fn bind(network: &Network) -> Arc<Hooked<MemoryTransport, Self>> {
+        let [first, second] =
+            [1, 9].map(|number| network.bind(addr(number)).expect("a free address"));
+        Arc::new(Hooked::new(first, Self { second, has_changed: AtomicBool::new(false) }))
     }
 
-    fn current(&self) -> &MemoryTransport {
-        &self.addresses[usize::from(self.has_changed.load(Relaxed))]
+    fn current<'a>(&'a self, first: &'a MemoryTransport) -> &'a MemoryTransport {
+        if self.has_changed.load(Relaxed) { &self.second } else { first }
     }
 }
 
-impl Transport for Nat {
-    type Stream = MemoryStream;
-
-    fn local_addr(&self) -> SocketAddr {
-        self.addresses[0].local_addr()
+impl Hooks<MemoryTransport> for Nat {
+    fn send(
+        &self,
+        inner: &MemoryTransport,
+        from: Option<IpAddr>,
+        to: SocketAddr,
+        datagram: &[u8],
+    ) -> io::Result<()> {
+        self.current(inner).send_from(from, to, datagram)
     }
 
-    fn max_datagram(&self) -> usize {
-        self.current().max_datagram()
-    }
-
-    fn send_to(&self, to: SocketAddr, datagram: &[u8]) -> io::Result<()> {
-        self.current().send_to(to, datagram)
-    }
-
-    async fn recv_from(&self, buf: &mut BytesMut) -> io::Result<SocketAddr> {
+    async fn receive(
+        &self,
+        inner: &MemoryTransport,
+        buf: &mut BytesMut,
+    ) -> io::Result<(SocketAddr, Option<IpAddr>)> {
         let (mut old, mut new) = (BytesMut::new(), BytesMut::new());
         loop {
             let (from, received, is_new) = tokio::select! {
-                from = self.addresses[0].recv_from(&mut old) => (from?, &old, false),
-                from = self.addresses[1].recv_from(&mut new) => (from?, &new, true),
+                from = inner.recv_from(&mut old) => (from?, &old, false),
+                from = self.second.recv_from(&mut new) => (from?, &new, true),
             };
             if is_new == self.has_changed.load(Relaxed) {
                 buf.clear();
                 buf.extend_from_slice(received);
-                return Ok(from);
+                return Ok((from, None));
             }
         }
     }
 
-    async fn connect(&self, to: SocketAddr) -> io::Result<MemoryStream> {
-        self.current().connect(to).await
+    async fn connect(
+        &self,
+        inner: &mut Connector<'_, MemoryTransport>,
+        to: SocketAddr,
+    ) -> io::Result<MemoryStream> {
+        self.current(inner.transport()).connect(to).await
     }
 
-    async fn accept(&self) -> io::Result<(MemoryStream, SocketAddr)> {
-        self.current().accept().await
+    async fn accept(&self, inner: &MemoryTransport) -> io::Result<(MemoryStream, SocketAddr)> {
+        self.current(inner).accept().await
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn peer_behind_nat_is_heard_from_its_new_address() {
     let (network, authority) = (Network::new().with_mtu(PATH_MTU), Authority::new());
-    let nat = Nat::new(&network);
+    let nat = Nat::bind(&network);
     let a = QuicTransport::over(Arc::clone(&nat), authority.identity("a"), Mode::Require);
     let b = quic(&network, 2, authority.identity("b"));
     let mut buf = BytesMut::new();
@@ -93,19 +98,19 @@ async fn peer_behind_nat_is_heard_from_its_new_address() {
         assert_eq!(b.authenticated_names(public).as_deref(), Some(&["a".to_owned()][..]));
         b.send_to(public, b"ack").expect("a datagram may be lost");
         assert_eq!(a.recv_from(&mut buf).await.expect("a working transport"), addr(2));
-        nat.has_changed.store(true, Relaxed);
+        nat.hooks().has_changed.store(true, Relaxed);
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn streams_fail_once_lost_connection_is_replaced() {
     let (network, authority) = (Network::new().with_mtu(PATH_MTU), Authority::new());
-    let nat = Nat::new(&network);
+    let nat = Nat::bind(&network);
     let a = QuicTransport::over(Arc::clone(&nat), authority.identity("a"), Mode::Require);
     let _b = quic(&network, 2, authority.identity("b"));
     let mut stream = a.connect(addr(2)).await.expect("a connection");
     sleep(SOON).await;
-    nat.has_changed.store(true, Relaxed);
+    nat.hooks().has_changed.store(true, Relaxed);
     stream.write_u8(1).await.expect("room in the window");
     for _ in 0..2 {
         a.send_to(addr(2), b"ping").expect("a datagram may be lost");
@@ -118,7 +123,7 @@ async fn streams_fail_once_lost_connection_is_replaced() {
 #[tokio::test(start_paused = true)]
 async fn first_datagram_after_a_move_arrives() {
     let (network, authority) = (Network::new().with_mtu(PATH_MTU), Authority::new());
-    let host = Nat::new(&network);
+    let host = Nat::bind(&network);
     let a = QuicTransport::over(Arc::clone(&host), authority.identity("a"), Mode::Require);
     let [server, client, unanswered] = [(2, "b"), (3, "c"), (4, "d")]
         .map(|(at, name)| quic(&network, at, authority.identity(name)));
@@ -128,7 +133,7 @@ async fn first_datagram_after_a_move_arrives() {
     a.send_to(unanswered.local_addr(), b"ping").expect("a datagram may be lost");
     sleep(SOON).await;
 
-    host.has_changed.store(true, Relaxed);
+    host.hooks().has_changed.store(true, Relaxed);
     a.reset_connections();
     for peer in [server, client, unanswered] {
         let (to, mut buf) = (peer.local_addr(), BytesMut::new());

@@ -3,12 +3,12 @@
 use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::io;
-use std::net::SocketAddr;
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::net::{IpAddr, SocketAddr};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use bytes::BytesMut;
-use swim_transport::{MemoryStream, MemoryTransport, Network, Transport};
+use swim_transport::{Connector, Hooked, Hooks, MemoryTransport, Network, Transport};
 
 use super::addr;
 
@@ -27,38 +27,38 @@ pub(crate) fn sign_as(author: &str, text: &[u8]) -> Vec<u8> {
 }
 
 /// Connects an agent to the in-memory network, and reports what QUIC with certificates would.
-pub(crate) struct Identifying {
-    inner: MemoryTransport,
+pub(crate) type Identifying = Hooked<MemoryTransport, Identities>;
+
+pub(crate) struct Identities {
     /// Whether peers from which a datagram came are reported as validated.
     validates: bool,
     /// Whether peers have proved names.
     authenticates: bool,
     /// Whether a connection is closed once this transport was asked whether it is validated.
-    pub(crate) closes: bool,
+    pub(crate) closes: AtomicBool,
     /// The name of each connected peer. By default, the peer at `addr(number)` has `n<number>`.
     names: Mutex<HashMap<SocketAddr, String>>,
     /// Number of signatures that were verified.
     pub(crate) checks: AtomicUsize,
 }
 
-impl Identifying {
-    pub(crate) fn bind(
-        network: &Network,
-        number: u8,
-        validates: bool,
-        authenticates: bool,
-    ) -> Self {
-        let inner = network.bind(addr(number)).expect("a free address");
-        Self {
-            inner,
-            validates,
-            authenticates,
-            closes: false,
-            names: Mutex::default(),
-            checks: AtomicUsize::new(0),
-        }
-    }
+pub(crate) fn identifying(
+    network: &Network,
+    number: u8,
+    validates: bool,
+    authenticates: bool,
+) -> Identifying {
+    let identities = Identities {
+        validates,
+        authenticates,
+        closes: AtomicBool::new(false),
+        names: Mutex::default(),
+        checks: AtomicUsize::new(0),
+    };
+    Hooked::new(network.bind(addr(number)).expect("a free address"), identities)
+}
 
+impl Identities {
     fn names(&self) -> MutexGuard<'_, HashMap<SocketAddr, String>> {
         self.names.lock().expect("no panic")
     }
@@ -74,58 +74,53 @@ impl Identifying {
     }
 }
 
-impl Transport for Identifying {
-    type Stream = MemoryStream;
-
-    fn local_addr(&self) -> SocketAddr {
-        self.inner.local_addr()
-    }
-
-    fn max_datagram(&self) -> usize {
-        self.inner.max_datagram()
-    }
-
-    fn send_to(&self, to: SocketAddr, datagram: &[u8]) -> io::Result<()> {
-        self.inner.send_to(to, datagram)
-    }
-
-    async fn recv_from(&self, buf: &mut BytesMut) -> io::Result<SocketAddr> {
-        let from = self.inner.recv_from(buf).await?;
+impl<T: Transport> Hooks<T> for Identities {
+    async fn receive(
+        &self,
+        inner: &T,
+        buf: &mut BytesMut,
+    ) -> io::Result<(SocketAddr, Option<IpAddr>)> {
+        let (from, destination) = inner.recv_with_destination(buf).await?;
         self.add(from);
-        Ok(from)
+        Ok((from, destination))
     }
 
-    async fn connect(&self, to: SocketAddr) -> io::Result<MemoryStream> {
-        let stream = self.inner.connect(to).await?;
+    async fn connect(&self, inner: &mut Connector<'_, T>, to: SocketAddr) -> io::Result<T::Stream> {
+        let stream = inner.connect(to).await?;
         self.add(to);
         Ok(stream)
     }
 
-    async fn accept(&self) -> io::Result<(MemoryStream, SocketAddr)> {
-        let (stream, from) = self.inner.accept().await?;
+    async fn accept(&self, inner: &T) -> io::Result<(T::Stream, SocketAddr)> {
+        let (stream, from) = inner.accept().await?;
         self.add(from);
         Ok((stream, from))
     }
 
-    fn has_validated(&self, peer: SocketAddr) -> bool {
+    /// The streams of QUIC do not end with their process.
+    fn reports_crashes(&self, _: &T) -> bool {
+        false
+    }
+
+    fn has_validated(&self, _: &T, peer: SocketAddr) -> bool {
         let is_connected = self.names().contains_key(&peer);
-        if self.closes {
+        if self.closes.load(Relaxed) {
             self.names().remove(&peer);
         }
         self.validates && is_connected
     }
 
-    fn authenticated_names(&self, peer: SocketAddr) -> Option<Arc<[String]>> {
+    fn authenticated_names(&self, _: &T, peer: SocketAddr) -> Option<Arc<[String]>> {
         let name = self.names().get(&peer).cloned();
         self.authenticates.then(|| name.into_iter().collect())
     }
 
-    fn sign(&self, text: &[u8]) -> Option<Vec<u8>> {
-        let SocketAddr::V4(address) = self.inner.local_addr() else { return None };
+    fn sign(&self, inner: &T, text: &[u8]) -> Option<Vec<u8>> {
+        let SocketAddr::V4(address) = inner.local_addr() else { return None };
         self.authenticates.then(|| sign_as(&format!("n{}", address.ip().octets()[3]), text))
     }
 
-    fn verify(&self, text: &[u8], signature: &[u8]) -> Option<Arc<[String]>> {
+    fn verify(&self, _: &T, text: &[u8], signature: &[u8]) -> Option<Arc<[String]>> {
         self.checks.fetch_add(1, Relaxed);
         let end = signature.iter().position(|byte| *byte == 0)?;
         let author = std::str::from_utf8(&signature[..end]).ok()?;
