@@ -106,6 +106,7 @@ mod own_thread;
 mod panics;
 mod queries;
 mod requests;
+mod seeded_starts;
 mod spawn;
 pub mod state;
 mod tasks;

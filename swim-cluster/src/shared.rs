@@ -1,5 +1,6 @@
 //! Settings and resources that the handles of a node share with its task.
 
+use std::any::Any;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 
@@ -38,6 +39,8 @@ pub(crate) struct NodeContext {
     /// The encryption keys, if the node has any.
     #[cfg_attr(not(feature = "seal"), expect(dead_code, reason = "there are never any"))]
     pub(crate) keys: Option<Arc<Keyholder>>,
+    /// Keeps the record of `seeded_starts` alive.
+    pub(crate) _seeded_start: Option<Arc<dyn Any + Send + Sync>>,
 }
 
 /// Returns the members that were live before the restart.

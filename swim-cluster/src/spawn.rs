@@ -24,6 +24,7 @@ use crate::internal::DEFAULT_PORT;
 use crate::keys::Keyholder;
 use crate::node::Node;
 use crate::panics::{catch, catch_future};
+use crate::seeded_starts::Start;
 use crate::shared::{NodeContext, stored_members};
 use crate::state::{Opening, Request};
 
@@ -130,6 +131,7 @@ async fn start(
         rebind,
     });
 
+    let start = Start::choose_epoch(&mut config).map(Arc::new);
     let context = Arc::new(NodeContext {
         name: config.name.clone(),
         cluster: config.cluster.clone(),
@@ -147,6 +149,7 @@ async fn start(
         resolver,
         patterns: settings.patterns,
         keys,
+        _seeded_start: start.clone().map(|start| start as _),
     });
     let core = context.span().in_scope(|| {
         let (address, cluster) = (config.address, &config.cluster);
@@ -157,6 +160,9 @@ async fn start(
     let core = settings.kv.write_initial_keys(core, driver::now())?;
     let setup = Setup { context: Arc::clone(&context), core, meter, writer, announcement, watch };
     let (commands, outputs) = driver::start(setup, bound);
+    if let Some(start) = start {
+        start.record(&commands);
+    }
     Ok(Node { context, commands, outputs })
 }
 

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use swim_cluster::EventItem;
+use swim_cluster::{EventItem, Members, Node};
 use swim_transport::Network;
 use tokio::time::{Instant, sleep};
 
-use crate::support::{addr, cluster};
+use crate::support::{addr, cluster, spawn, until};
 
 /// Returns the member events of all nodes with their times, while members are cut off and stop.
 #[tokio::main(flavor = "current_thread", start_paused = true)]
@@ -38,4 +38,56 @@ fn equal_seeds_give_equal_events() {
     let first = history();
     assert!(first.iter().any(|event| event.ends_with("Died")), "{first:?}");
     (0..3).for_each(|_| assert_eq!(history(), first));
+}
+
+/// Restarts the third node with the same seed and epoch. Returns the incarnations of its new runs.
+async fn restart_twice(network: &Network, nodes: &mut [Node], down: Duration) -> Vec<u64> {
+    let mut incarnations = Vec::new();
+    for _ in 0..2 {
+        let before = nodes[2].members().local().incarnation;
+        nodes[2].abort().await;
+        sleep(down).await;
+        nodes[2] = spawn(network, 3).await;
+        let has_restarted =
+            |members: &Members| members.get("n3").is_some_and(|it| it.has_restarted_since(before));
+        until(&nodes[0], "the restart", has_restarted).await;
+        incarnations.push(nodes[2].members().local().incarnation);
+    }
+    incarnations
+}
+
+#[tokio::test(start_paused = true)]
+async fn restart_with_equal_options_is_recognised() {
+    for down in [0, 30] {
+        let network = Network::new();
+        let mut nodes = cluster(&network, 3).await;
+        restart_twice(&network, &mut nodes, Duration::from_secs(down)).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn earlier_cluster_changes_no_epochs() {
+    let mut running = Vec::new();
+    for keeps_running in [false, true, false] {
+        let network = Network::new();
+        let mut nodes = cluster(&network, 3).await;
+        assert_eq!(restart_twice(&network, &mut nodes, Duration::ZERO).await, [2 << 32, 3 << 32]);
+        if keeps_running {
+            running.extend(nodes);
+        }
+    }
+}
+
+#[cfg(feature = "kv")]
+#[tokio::test(start_paused = true)]
+async fn restart_with_equal_options_replaces_the_keys() {
+    let network = Network::new();
+    let reader = spawn(&network, 1).await;
+    for run in ["old", "new"] {
+        let writer = crate::support::builder(&network, 2).initial_keys([("run", run)]);
+        let writer = writer.spawn().await.unwrap();
+        sleep(Duration::from_secs(5)).await;
+        assert_eq!(reader.kv().of("n2").unwrap().get("run"), Some(run.as_bytes()));
+        writer.abort().await;
+    }
 }
