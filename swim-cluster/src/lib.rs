@@ -44,6 +44,7 @@
 //! | follow the leader | [`Node::watch_leader`] |
 //! | stay alive while the program blocks its runtime | [`NodeBuilder::spawn_on_thread`] |
 //! | gossip data of your own | [`NodeBuilder::extension`], [`Node::with_extension`] |
+//! | replace UDP and TCP | [`NodeBuilder::transport`], and the feature `conformance` to test it |
 //!
 //! `examples/embed.rs` shows more of the events; `examples/admission.rs` rejects new members.
 //! `examples/cache.rs` is a sharded cache, and `examples/job.rs` runs a job on one member.
@@ -82,6 +83,8 @@
 
 pub mod access;
 mod builder;
+#[cfg(feature = "conformance")]
+pub mod conformance;
 pub mod diagnostics;
 mod discovery;
 mod driver;

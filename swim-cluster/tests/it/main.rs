@@ -8,6 +8,8 @@ mod balancers;
 mod bursts;
 mod clones;
 mod cluster;
+#[cfg(feature = "conformance")]
+mod conformance;
 mod connections;
 mod coordination;
 #[cfg(feature = "kv")]

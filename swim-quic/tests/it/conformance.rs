@@ -3,8 +3,9 @@
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 
 use swim_quic::{Mode, QuicTransport};
-use swim_transport::conformance;
+use swim_transport::{Hooked, Network, conformance};
 
+use crate::connections::quic;
 use crate::support::Authority;
 
 async fn check(mode: Mode) {
@@ -27,4 +28,14 @@ async fn quic_passes_the_conformance_tests() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn quic_beside_udp_passes_the_conformance_tests() {
     check(Mode::Send).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn wrapped_quic_keeps_its_names_and_watches() {
+    let (network, authority) = (Network::new(), Authority::new());
+    let bind = async |number| {
+        let inner = quic(&network, number, authority.identity(&format!("n{number}")));
+        std::io::Result::Ok(Hooked::new(inner, ()))
+    };
+    swim_cluster::conformance::run(bind).await.assert_passed();
 }

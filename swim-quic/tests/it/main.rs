@@ -4,6 +4,9 @@ mod addresses;
 mod authorities;
 mod conformance;
 mod connections;
+// Other systems may have only one loopback address.
+#[cfg(target_os = "linux")]
+mod examples;
 mod identity;
 mod kv;
 mod modes;

@@ -114,11 +114,14 @@ pub(super) enum Failure {
     Timeout(Duration),
 }
 
-/// Returns what to check if nobody listens at an address.
+/// Returns what to check if nobody listens at an address, or if the transport has no streams.
 fn refusal_hint(error: &io::Error) -> &'static str {
     match error.kind() {
         io::ErrorKind::ConnectionRefused if !BacklogFull::is_reason_of(error) => {
             ": does an agent run there, and with the same transport?"
+        }
+        io::ErrorKind::Unsupported => {
+            ": a node needs streams, which `QuicTransport::over` adds to a transport of datagrams"
         }
         _ => "",
     }

@@ -1,0 +1,135 @@
+//! Tests that a cluster works over your [`Transport`]. Needs the feature `conformance`.
+//!
+//! A transport can carry a join and still lose all large data. So [`run`] starts three nodes, sends
+//! keys, requests and events between them, and crashes and restarts one. Its [`Report`] names each
+//! [`Check`] that fails or is switched off.
+//!
+//! ```
+//! use swim_cluster::conformance;
+//! use swim_cluster::swim_transport::Network;
+//!
+//! # #[tokio::main(flavor = "current_thread", start_paused = true)]
+//! # async fn main() {
+//! let network = Network::new();
+//! let bind = async |number| network.bind(([10, 0, 0, number], 7946).into());
+//! conformance::run(bind).await.assert_passed();
+//! # }
+//! ```
+//!
+//! Use paused time only if the transport works entirely in memory. A run takes some seconds, and
+//! each wait fails after 30 seconds. After a failure, [`swim_transport::conformance`] can show
+//! which method breaks a rule.
+
+mod delivery;
+mod membership;
+mod report;
+mod wait;
+
+use std::error::Error;
+use std::time::Duration;
+
+use swim_core::Options;
+use swim_transport::Transport;
+use tokio::time::sleep;
+
+use crate::builder::NodeBuilder;
+use crate::node::Node;
+pub use report::{Check, Report};
+use report::{Finding, Outcome};
+use wait::within;
+
+const NODES: u8 = 3;
+/// Time in which the tasks of a dropped transport end and free its address.
+const RESTART_PAUSE: Duration = Duration::from_millis(500);
+
+/// Runs all checks on the nodes `n1`, `n2` and `n3`.
+///
+/// `bind` returns the transport of the node with a number from 1 to 3. Give each its own IP. After
+/// the crash, `bind` is called for number 3 again. Return the same address then, to test that peers
+/// replace their old connections.
+pub async fn run<T: Transport, E: Into<Box<dyn Error>>>(
+    mut bind: impl AsyncFnMut(u8) -> Result<T, E>,
+) -> Report {
+    let start = async |number, builder: NodeBuilder| {
+        let transport = bind(number).await.map_err(Into::into)?;
+        Ok(builder.transport(transport).spawn().await?)
+    };
+    run_with(start).await
+}
+
+/// Like [`run`], but `start` spawns each node from a builder that has its name and options.
+///
+/// Use it to add settings such as a codec or an advertised address, or to run each node on its own
+/// runtime.
+pub async fn run_with(
+    mut start: impl AsyncFnMut(u8, NodeBuilder) -> Result<Node, Box<dyn Error>>,
+) -> Report {
+    // The system time would not tell two starts apart while the runtime's time is paused.
+    let mut boot_epoch = 0;
+    let start = async |number: u8| {
+        boot_epoch += 1;
+        let options = Options { seed: Some(number.into()), boot_epoch, ..Options::lan() };
+        let builder = NodeBuilder::default().name(format!("n{number}")).options(options);
+        let failure = format!("n{number} did not start");
+        let started = within(&failure, start(number, builder)).await?;
+        let node = started.map_err(|error| Finding::Failed(format!("{failure}: {error}")))?;
+        delivery::echo_requests(&node);
+        Ok(node)
+    };
+    let mut nodes = Vec::new();
+    let report = check_all(&mut nodes, start).await;
+    for node in nodes {
+        node.abort().await;
+    }
+    report
+}
+
+async fn check_all(
+    nodes: &mut Vec<Node>,
+    mut start: impl AsyncFnMut(u8) -> Outcome<Node>,
+) -> Report {
+    let mut report = Report::new();
+    let started = async {
+        for number in 1..=NODES {
+            nodes.push(start(number).await?);
+        }
+        Ok(())
+    };
+    report.add(Check::Start, started.await);
+    if !report.failed().is_empty() {
+        return report;
+    }
+    report.add(Check::Addresses, membership::addresses(nodes));
+    report.add(Check::Join, membership::join(nodes).await);
+    if !report.failed().is_empty() {
+        return report;
+    }
+
+    report.add(Check::SmallKeys, delivery::keys(nodes, 16).await);
+    report.add(Check::LargeKeys, delivery::keys(nodes, 60_000).await);
+    report.add(Check::SmallRequests, delivery::requests(nodes, 16).await);
+    report.add(Check::LargeRequests, delivery::requests(nodes, 300_000).await);
+    report.add(Check::SmallEvents, delivery::events(nodes, 16).await);
+    report.add(Check::LargeEvents, delivery::events(nodes, 20_000).await);
+    report.add(Check::Datagrams, delivery::datagrams(nodes).await);
+    report.add(Check::NoFalseDeaths, membership::no_false_deaths(nodes));
+
+    let victim = nodes.pop().expect("all nodes have started");
+    let watched = if report.switched_off().contains(&Check::Datagrams) {
+        Err(Finding::SwitchedOff("members need datagrams to confirm a crash".into()))
+    } else {
+        membership::watched(&victim).await
+    };
+    report.add(Check::Crash, membership::crash(&victim, nodes).await);
+    report.add(Check::CrashEvidence, watched.and_then(|()| membership::crash_evidence(nodes)));
+
+    let restarted = async {
+        sleep(RESTART_PAUSE).await;
+        nodes.push(start(NODES).await?);
+        membership::join(nodes).await?;
+        membership::restarted(nodes, victim.name(), victim.members().local().incarnation).await?;
+        delivery::requests(nodes, 16).await
+    };
+    report.add(Check::Restart, restarted.await);
+    report
+}
