@@ -24,3 +24,6 @@ mod moving_from_memberlist_and_serf {}
 
 #[doc = include_str!("../../../docs/tasks/requests.md")]
 mod requests {}
+
+#[doc = include_str!("../../../docs/tasks/transports.md")]
+mod transports {}
