@@ -117,3 +117,17 @@ async fn failed_bind_is_named() {
     assert_eq!(report.failed(), [Check::Start], "{report}");
     assert!(report.to_string().contains("n2 did not start: cannot bind"), "{report}");
 }
+
+struct BehindProxy;
+
+impl<T: Transport> Hooks<T> for BehindProxy {
+    async fn accept(&self, inner: &T) -> io::Result<(T::Stream, SocketAddr)> {
+        let (stream, _) = inner.accept().await?;
+        Ok((stream, addr(200)))
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn streams_may_come_from_a_proxy() {
+    run(|inner| Hooked::new(inner, BehindProxy)).await.assert_passed();
+}
