@@ -248,7 +248,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
                 }
                 crashes.record_refusal(now, member);
                 // A host that refuses is reachable, so this node is not isolated.
-                if crashes.has_connected {
+                if crashes.has_connected && crashes.can_refuse(now, member) {
                     self.detection.receive_clock.record_message(now);
                     self.detection.receive_clock.record_answer(now);
                 }

@@ -195,9 +195,9 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         self.compare_by_stream(to, address);
     }
 
-    /// Repeats the ping by stream while relays try, because a segment may have been lost. If only
-    /// streams pass at all, the first repetition also pings the relays by stream. Their answers
-    /// show that this node is not isolated.
+    /// Repeats the ping by stream while relays try, because a segment may have been lost. The first
+    /// repetition also pings the relays that only streams reach. Their answers show that this node
+    /// is not isolated.
     pub(crate) fn ping_again_by_stream(&mut self, place: usize) {
         let probe = &mut self.detection.probes[place];
         probe.stream_pings += 1;
@@ -215,12 +215,11 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         let may_be_last =
             matches!(self.detection.suspicions.phase(member), Some(Phase::Expired(..)));
         let needs_stream = by_stream_only || may_be_last && self.needs_both_paths(member);
-        if !needs_stream {
-            return;
+        if needs_stream {
+            self.cx.send_by_stream(Dest::Member(member), Message::Ping { seq }, self.out);
         }
-        self.cx.send_by_stream(Dest::Member(member), Message::Ping { seq }, self.out);
-        if nth == 1 && self.detection.stream_fallback.only_streams_pass(&self.cx.config) {
-            for &relay in &relays[..asked] {
+        for &relay in &relays[..asked] {
+            if nth == 1 && self.only_streams_reach(relay) {
                 self.cx.send_by_stream(Dest::Member(relay), Message::Ping { seq }, self.out);
             }
         }

@@ -10,7 +10,7 @@ mod preload;
 mod streams;
 
 use std::cell::Cell;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{VecDeque};
 use std::io::ErrorKind;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -32,6 +32,8 @@ use streams::OpenStreams;
 
 /// Source port of streams. As with TCP, it is not the port that the member listens on.
 const EPHEMERAL_PORT: u16 = 50_000;
+/// Number of watches that a node keeps open, as its queue of streams does.
+const MAX_WATCHES: usize = 16;
 /// Unix time at the start of a simulation.
 pub(crate) const FIRST_TIME: Duration = Duration::from_secs(1_790_000_000);
 
@@ -54,8 +56,8 @@ pub struct WholeNode {
     started: Option<Time>,
     outbound: OpenStreams,
     inbound: StreamQueue<(), ()>,
-    /// The latest stream of each member that has watched this node.
-    watchers: BTreeMap<MemberIdx, StreamTag>,
+    /// The latest watches of this node. A delayed one can arrive after its replacement.
+    watchers: VecDeque<(MemberIdx, StreamTag)>,
     links: Links,
     /// The source of all inbound streams, if they pass a proxy on this host.
     pub sidecar: Option<IpAddr>,
@@ -105,7 +107,7 @@ impl WholeNode {
             started: None,
             outbound,
             inbound,
-            watchers: BTreeMap::new(),
+            watchers: VecDeque::new(),
             links: Links::new(me, boot),
             sidecar: None,
             handler_time: Duration::ZERO,
@@ -300,7 +302,8 @@ impl Node for WholeNode {
             Carrier::Stream(stream) if via == Via::Stream => {
                 let answer = self.serve(now, from, bytes);
                 if answer.as_ref().is_some_and(|answer| answer.watch.is_some()) {
-                    self.watchers.insert(from, stream);
+                    self.watchers.truncate(MAX_WATCHES - 1);
+                    self.watchers.push_front((from, stream));
                 }
                 write(io, from, *carrier, answer.map(|it| it.packet).unwrap_or_default());
             }
