@@ -23,7 +23,7 @@ use crate::endpoint::Shared;
 use crate::identity::Identity;
 use crate::identity::trust::Usage;
 use crate::mode::CurrentMode;
-use crate::stream::{Kind, QuicStream};
+use crate::stream::{Kind, PlainUse, QuicStream};
 use crate::verifier::{PEER_NAME, tls_settings};
 
 /// The first byte of TLS. That of a plain stream is 0 or 1, because it begins a length.
@@ -151,9 +151,10 @@ impl<S: AsyncRead + AsyncWrite + Send + Unpin + 'static> Server<S> {
         from: SocketAddr,
     ) -> io::Result<Option<QuicStream<S>>> {
         let first = stream.read_u8().await?;
-        let mut stream = QuicStream(Kind::Plain { stream, unread: Some(first) });
+        let whole = |stream, usage| QuicStream(Kind::Plain { stream, unread: Some(first), usage });
         if first != TLS_HANDSHAKE {
             if self.mode.accepts_plain_stream(from) {
+                let stream = whole(stream, PlainUse::Inbound(Arc::clone(&self.mode), from));
                 let _ = self.plain.send(Ok((stream, from))).await;
             } else {
                 stream.write_all(&TLS_ALERT).await?;
@@ -166,6 +167,7 @@ impl<S: AsyncRead + AsyncWrite + Send + Unpin + 'static> Server<S> {
         sleep(HANDSHAKE_PAUSE).await;
         drop(turn);
         let (_, settings) = tls_settings(&self.shared.identity());
+        let stream = whole(stream, PlainUse::Watch);
         let mut stream = TlsAcceptor::from(Arc::new(settings)).accept(stream).await?;
         stream.write_u8(GRANT).await?;
         stream.flush().await?;

@@ -25,7 +25,7 @@ use crate::identity::certificate::Certificate;
 use crate::mode::{CurrentMode, Mode};
 use crate::settings::{PACKET, connection_settings, endpoint_settings};
 use crate::socket::{Plain, Socket};
-use crate::stream::{Kind, QuicStream};
+use crate::stream::{Kind, PlainUse, QuicStream};
 use crate::tcp_port::{self, TcpPort};
 
 /// Maximum size of a datagram: a QUIC packet, less its header (13 bytes), the header of the frame
@@ -182,7 +182,7 @@ impl<T: Transport> QuicTransport<T> {
         self.mode.get()
     }
 
-    /// Changes to another step.
+    /// Changes to another step. An open stream that the step does not allow fails at its next use.
     ///
     /// Returns false if the transport was created with [`Mode::Require`]. It may have no TCP then,
     /// so its mode cannot change.
@@ -250,7 +250,8 @@ impl<T: Transport> Transport for QuicTransport<T> {
 
     async fn connect(&self, to: SocketAddr) -> io::Result<Self::Stream> {
         if self.mode() == Mode::Accept {
-            return Ok(QuicStream::plain(self.inner.connect(to).await?));
+            let usage = PlainUse::Outbound(Arc::clone(&self.mode));
+            return Ok(QuicStream::plain(self.inner.connect(to).await?, usage));
         }
         let connection = self.shared.connect(canonical(to)).await?;
         let opened = connection.open_bi().await;
@@ -285,7 +286,7 @@ impl<T: Transport> Transport for QuicTransport<T> {
     async fn open_watch(&self, to: SocketAddr) -> io::Result<(Self::Stream, Arc<[String]>)> {
         let stream = self.inner.connect(to).await?;
         let (stream, names) = tcp_port::request_watch(stream, &self.identity()).await?;
-        Ok((QuicStream::plain(stream), names))
+        Ok((QuicStream::plain(stream, PlainUse::Watch), names))
     }
 
     fn net_stats(&self) -> Option<NetStats> {

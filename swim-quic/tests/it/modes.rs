@@ -8,6 +8,7 @@ use bytes::BytesMut;
 use swim_cluster::{Node, Options};
 use swim_quic::{Mode, QuicTransport};
 use swim_transport::{Faulty, MemoryTransport, Network, Transport};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::{sleep, timeout};
 
 use crate::support::Authority;
@@ -106,4 +107,18 @@ async fn steps_to_quic_cause_no_suspicion() {
             assert_eq!((info.counts.alive, info.stats.probes_failed), (3, 0), "seed {seed}");
         }
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn steps_apply_to_open_streams() {
+    let [sender, receiver, _] = transports(1, false);
+    let mut outbound = sender.connect(addr(2)).await.unwrap();
+    outbound.write_all(&[0, 1, 2]).await.unwrap();
+    let (mut inbound, _) = receiver.accept().await.unwrap();
+    sender.set_mode(Mode::Send);
+    assert!(outbound.write_u8(3).await.is_err());
+    receiver.set_mode(Mode::Send);
+    assert_eq!(inbound.read_u16().await.unwrap(), 1);
+    receiver.set_mode(Mode::Require);
+    assert!(inbound.read_u8().await.is_err() && inbound.write_u8(0).await.is_err());
 }
