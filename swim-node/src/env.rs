@@ -5,16 +5,17 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use swim_core::{GossipAction, GossipProtocol, Member, Time};
+use swim_core::{GossipAction, GossipProtocol, Kind, Member, MessageRef, Seq, Time};
 
 use crate::access::Allowed;
 use crate::clock::NodeClock;
 use crate::diagnostics::counters::Counters;
 use crate::encryption::Encryption;
 use crate::event::Event;
+use crate::extension::path::Experiences;
 use crate::guard::member_hosts::Hosts;
 use crate::links::Links;
-use crate::random::Random;
+use crate::random::{Random, Secret};
 use crate::received_queries::ReceivedQueries;
 use crate::stored::{Change, Place, Standing};
 use crate::transport::TransportInfo;
@@ -39,6 +40,9 @@ pub(crate) struct Env {
     /// When this node joined a cluster that had several members.
     pub(crate) joined: Option<Instant>,
     pub(crate) links: Links,
+    pub(crate) experiences: Experiences,
+    /// The key of this node's [tickets](Self::ticket).
+    pub(crate) tickets: Secret,
     /// Whether the caller stores changes for the next start.
     pub(crate) is_stored: bool,
     /// Whether a leave has begun. New requests and queries are then declined.
@@ -73,6 +77,16 @@ pub(crate) fn has_name(transport: &dyn TransportInfo, names: &[String], name: &s
 impl Env {
     pub(crate) fn own_name(&self) -> &str {
         self.protocol.local_member().id.as_str()
+    }
+
+    /// Returns the message by which the receiver of a stream knows this node behind any proxy.
+    /// `guard/stream_senders.rs` checks it, and older agents ignore it.
+    pub(crate) fn ticket(&self, to: SocketAddr) -> MessageRef<'_> {
+        Kind::Ack(Seq::Cookie(self.ticket_number(to)), self.own_name()).write()
+    }
+
+    pub(crate) fn ticket_number(&self, to: SocketAddr) -> u64 {
+        Seq::Cookie(self.tickets.hash(to)).write()
     }
 
     pub(crate) fn has_joined_within(&self, time: Duration) -> bool {

@@ -10,8 +10,9 @@
 //!   members without it stay in the cluster, and receive none.
 //! - Frames have limits of their own, and leave the streams for probes and joins free. A slow or
 //!   frozen member delays no frame to another member.
-//! - Without certificates, a frame shows only the address of its sender, and by stream only the
-//!   host. Members on one host can then use each other's names.
+//! - Without certificates, a frame shows only the address of its sender. By stream, it comes from
+//!   that host, or from a process that answers at that address. So members on one host can use each
+//!   other's names.
 //! - An extension that panics is stopped, and the node goes on.
 //! - An extension runs on the thread of its node. A call that blocks delays probes too.
 //!
@@ -19,6 +20,9 @@
 
 pub(crate) mod announcement;
 mod context;
+pub(crate) mod parcel;
+pub(crate) mod path;
+pub(crate) mod path_delay;
 pub(crate) mod runner;
 
 use std::any::Any;
@@ -32,10 +36,14 @@ use crate::event::MemberEvent;
 pub use crate::links::transfer::Transfer;
 pub use announcement::ExtensionError;
 pub use context::{Context, SendError};
+pub use path::{Need, Revision};
 
 /// Announces that a node has links.
 pub(crate) const LINKS: ExtensionId =
     ExtensionId { name: "swim.links.v1", number: crate::links::packet::NUMBER, has_window: false };
+/// Announces [`Revision::Second`].
+pub(crate) const REVISION: ExtensionId =
+    ExtensionId { name: "swim.revision.2", number: 2, has_window: false };
 
 /// A protocol that runs beside membership, without I/O of its own.
 pub trait Extension: Any + Send {

@@ -240,7 +240,9 @@ impl Watcher {
         let nearest = self.neighbours[..needed].iter_mut().find(is_due);
         let Some(neighbour) = nearest.filter(|_| self.attempt.is_none()) else { return };
         let (address, ping) = (neighbour.address, Kind::Ping(Seq::Watch, env.own_name()).write());
-        let Some(stream) = outbox.ask_by_stream(address, &[ping], Purpose::Watch) else {
+        let Some(stream) =
+            outbox.ask_by_stream(address, &[ping, env.ticket(address)], Purpose::Watch)
+        else {
             return neighbour.watches.record_failure(now, None);
         };
         self.attempt = Some(Watch { stream, address, since: now, lifetime: SHORT_LIFETIME });

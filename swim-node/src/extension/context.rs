@@ -8,7 +8,8 @@ use swim_wire::{Codec, ExtensionFrame};
 
 use crate::env::Env;
 use crate::event::Event;
-use crate::extension::{ExtensionId, LINKS, announcement};
+use crate::extension::ExtensionId;
+use crate::extension::path::{Experience, Need, Path, Revision, Way};
 use crate::guard::rate_limit::{Bucket, Rate, SourceLimits};
 use crate::links::packet::CLASSES;
 use crate::links::transfer::Transfer;
@@ -32,8 +33,6 @@ const RECEIVED_BURST: Duration = Duration::from_secs(2);
 const WINDOWED_PER_SECOND: u32 = 100_000;
 /// Its streams per second, which use most of the 28,000 ports that Linux has by default.
 const WINDOWED_STREAMS: u32 = 400;
-/// Time after which gossip has made a new member known to all others.
-const JOIN_TIME: Duration = Duration::from_secs(1);
 /// Shortest time until an extension's next timeout.
 const MIN_DELAY: Duration = Duration::from_millis(1);
 
@@ -178,6 +177,50 @@ impl Context<'_> {
         payload_room(&**self.outbox.codec(), self.slot.id, self.outbox.datagram_room())
     }
 
+    pub(crate) fn path<'p>(&'p self, peer: &'p MemberId) -> Path<'p> {
+        Path { env: self.env, peer, room: self.max_datagram_frame() }
+    }
+
+    /// Returns the experience with a member, if it is a peer.
+    pub(crate) fn experience(&mut self, peer: &MemberId) -> Option<&mut Experience> {
+        if !self.env.experiences.contains_key(peer) && self.is_peer(peer) {
+            self.env.experiences.insert(peer.clone(), Experience::default());
+        }
+        self.env.experiences.get_mut(peer)
+    }
+
+    /// Sends a frame of any length up to [`MAX_STREAM_FRAME`](Self::MAX_STREAM_FRAME). The node
+    /// chooses datagram, stream or both, so the frame also passes a firewall that blocks UDP. A
+    /// short frame goes by datagram if no stream is free, whatever its need.
+    ///
+    /// # Errors
+    /// The receiver is no peer, or a limit is reached. Nothing was sent.
+    pub fn deliver(&mut self, to: &MemberId, frame: &[u8], need: Need) -> Result<(), SendError> {
+        let way = self.path(to).way(frame.len(), need);
+        if way == Way::Datagram {
+            return self.send(to, frame);
+        }
+        let by_stream = self.send_by_stream(to, frame);
+        if way == Way::Both || by_stream.is_err() {
+            return self.send(to, frame).or(by_stream);
+        }
+        by_stream
+    }
+
+    /// Reports that a peer has left several frames in a row unanswered. For a minute,
+    /// [`deliver`](Self::deliver) then tries streams for the frames of all extensions.
+    pub fn report_silence(&mut self, peer: &MemberId) {
+        let now = self.now();
+        if let Some(experience) = self.experience(peer) {
+            experience.record_silence(now);
+        }
+    }
+
+    /// Returns which frames of this project's extensions this node and a member exchange.
+    pub fn revision(&self, member: &MemberId) -> Revision {
+        self.path(member).revision()
+    }
+
     /// Sends a frame in a datagram of its own. An extension may send 1,000 a second to each member
     /// with bursts of 100, and twenty times that in all.
     ///
@@ -221,7 +264,7 @@ impl Context<'_> {
         } else {
             self.slot.streams.take(self.slot.stream_rate(), self.env.now);
             let frame = ExtensionFrame::new(number, self.env.own_name(), frame);
-            self.outbox.send_frame_by_stream(address, frame, tracker);
+            self.outbox.send_frame_by_stream(address, self.env.ticket(address), frame, tracker);
         }
         self.env.counters.frames_sent += 1;
         Ok(transfer)
@@ -246,8 +289,7 @@ impl Context<'_> {
     /// Returns true if frames by stream between this node and a member share a link: a connection
     /// that stays open while it is used. Members of 0.3.0 have none.
     pub fn has_link(&self, member: &MemberId) -> bool {
-        self.env.links.is_enabled
-            && self.env.protocol.member(member).is_some_and(|it| announcement::has(it, LINKS))
+        self.path(member).has_link()
     }
 
     /// Returns true if a frame of any extension is on its way to this member by stream.
@@ -263,29 +305,29 @@ impl Context<'_> {
         self.env.links.inbound.is_receiving(member, self.slot.id.number)
     }
 
+    /// Returns when a part of a long frame has last arrived on the open [link](Self::has_link) of a
+    /// member, for any extension.
+    pub fn last_progress_from(&self, member: &MemberId) -> Option<Instant> {
+        self.env.links.inbound.last_part(member)
+    }
+
     /// Returns true if this node or the member has reported that it loses most datagrams.
     pub fn is_degraded(&self, member: &MemberId) -> bool {
-        let protocol = &self.env.protocol;
-        protocol.local_member().is_degraded()
-            || protocol.member(member).is_some_and(|it| it.is_degraded())
+        self.path(member).is_degraded()
     }
 
     /// Returns true if datagrams between this node and a member are often lost: one of the two
-    /// [is degraded](Self::is_degraded), or probes pass only by stream.
+    /// [is degraded](Self::is_degraded), or probes or frames pass only by stream.
     pub fn has_lossy_path(&self, member: &MemberId) -> bool {
-        self.is_degraded(member) || self.env.protocol.only_streams_reach(member)
+        self.path(member).is_lossy()
     }
 
     /// Returns true if a datagram to this member would probably be lost, and a stream would not:
     /// their [path is lossy](Self::has_lossy_path), they have no connection yet, or this node has
     /// just joined and the member may not know it.
     pub fn prefers_stream(&self, to: &MemberId) -> bool {
-        let Some(address) = self.env.live_address(to.as_str()) else { return false };
-        let transport = &self.env.transport;
-        let is_new = self.env.has_joined_within(JOIN_TIME);
-        self.has_lossy_path(to)
-            || transport.needs_handshakes() && !transport.has_validated(address)
-            || is_new && self.has_link(to) && transport.may_connect(address)
+        let path = self.path(to);
+        self.env.is_live(to.as_str()) && (path.is_lossy() || path.is_too_early())
     }
 
     /// Passes an event to the caller of the node.

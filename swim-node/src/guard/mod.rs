@@ -26,12 +26,13 @@ pub(crate) mod rules;
 mod sender_names;
 mod signature_checks;
 pub(crate) mod stream_queue;
+pub(crate) mod stream_senders;
 mod unreached_members;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use swim_core::{GossipMessage, Kind, MemberId, MessageRef};
+use swim_core::{GossipMessage, Kind, Member, MemberId, MessageRef};
 use swim_wire::Messages;
 
 use crate::access::RateLimits;
@@ -61,6 +62,7 @@ use rules::{Sources, rule};
 use sender_names::SenderNames;
 use signature_checks::SignatureChecks;
 use stream_queue::StreamQueue;
+use stream_senders::StreamSenders;
 
 /// Maximum burst of datagrams, in seconds of the rate. After a pause of this process, that many may
 /// wait in its socket.
@@ -74,6 +76,7 @@ pub(crate) struct Guard {
     pub(crate) admission: Admission,
     pub(crate) contacts: Contacts,
     pub(crate) namesakes: Namesakes,
+    pub(crate) stream_senders: StreamSenders,
     limits: RateLimits,
     secret: Secret,
     unknown_peers: SourceLimits,
@@ -104,6 +107,7 @@ impl Guard {
             admission: Admission::new(config),
             contacts: Contacts::default(),
             namesakes: Namesakes::default(),
+            stream_senders: StreamSenders::new(secret.derive("senders")),
             limits,
             secret: secret.derive("streams"),
             unknown_peers: SourceLimits::new(Rate::new(limits.stranger_datagrams, BURST), secret),
@@ -269,6 +273,32 @@ impl Guard {
         has_quota
     }
 
+    /// Notes the member that has opened a stream from another host than its own, if it proves that.
+    pub(crate) fn check_ticket(
+        &mut self,
+        env: &Env,
+        outbox: &mut Outbox,
+        packet: &mut Packet,
+        messages: &Messages<'_>,
+    ) {
+        let Some((ticket, member)) = stream_senders::ticket_in(env, messages) else { return };
+        if self.is_from_host_of(packet, member)
+            || env.transport.authenticated_names(packet.source).is_some()
+        {
+            return;
+        }
+        if self.stream_senders.is_valid(member, ticket) {
+            packet.proved_sender = Some(member.id.clone());
+        } else {
+            self.stream_senders.ask(env, outbox, member);
+        }
+    }
+
+    fn is_from_host_of(&self, packet: &Packet, member: &Member) -> bool {
+        let host = packet.source.ip();
+        member.address.ip() == host || self.sources.has_host(&member.id, host)
+    }
+
     /// Returns the live member that has sent a packet. On a stream, the sender has to name itself.
     pub(crate) fn member_of<'e>(
         &self,
@@ -286,11 +316,13 @@ impl Guard {
             (Via::Datagram, _) => env.protocol.member_at(&packet.from)?,
             _ => return None,
         };
-        let host = packet.source.ip();
         let is_sender = match &names {
             _ if packet.via == Via::Datagram => true,
             Some(names) => has_name(&*env.transport, names, name),
-            None => member.address.ip() == host || self.sources.has_host(&member.id, host),
+            None => {
+                packet.proved_sender.as_ref() == Some(&member.id)
+                    || self.is_from_host_of(packet, member)
+            }
         };
         let is_other = member.id.as_str() != env.own_name();
         (is_sender && is_other && member.state.is_live()).then_some(&member.id)

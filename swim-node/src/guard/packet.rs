@@ -45,6 +45,8 @@ pub(crate) struct Packet {
     pub(crate) has_first_members: bool,
     /// Whether this node has agreed to leave the stream of the packet open.
     pub(crate) is_watch: bool,
+    /// The member that has opened the stream of the packet, whatever `source` is.
+    pub(crate) proved_sender: Option<MemberId>,
     /// The member whose link the packet opens.
     pub(crate) link_from: Option<MemberId>,
 }
@@ -62,6 +64,7 @@ impl Packet {
             quota: PacketQuota::default(),
             has_first_members: false,
             is_watch: false,
+            proved_sender: None,
             link_from: None,
         }
     }

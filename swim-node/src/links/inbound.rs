@@ -37,6 +37,8 @@ pub(crate) struct Receiver {
     pub(crate) chain: Carrier,
     incomplete: BTreeMap<LaneId, Incomplete>,
     last_packet: Instant,
+    /// When a packet has last left a frame incomplete.
+    last_part: Option<Instant>,
     deadline: Instant,
 }
 
@@ -77,6 +79,9 @@ impl Receiver {
             }
         }
         (self.last_packet, self.deadline) = (now, now + PROGRESS_TIMEOUT);
+        if self.incomplete.contains_key(&lane) {
+            self.last_part = Some(now);
+        }
         if !was_idle && !self.incomplete.is_empty() {
             self.deadline = self.deadline.min(earned);
         }
@@ -120,7 +125,15 @@ impl InboundLinks {
         self.accepted += 1;
         let id = LinkId { is_inbound: true, number: self.accepted };
         let (incomplete, deadline) = (BTreeMap::new(), now + PROGRESS_TIMEOUT);
-        let receiver = Receiver { member, source, chain, incomplete, last_packet: now, deadline };
+        let receiver = Receiver {
+            member,
+            source,
+            chain,
+            incomplete,
+            last_packet: now,
+            last_part: None,
+            deadline,
+        };
         self.receivers.insert(id, receiver);
         self.next_timeout.get_or_insert(deadline);
         Some(id)
@@ -157,6 +170,10 @@ impl InboundLinks {
     pub(crate) fn is_receiving(&self, from: &MemberId, extension: u32) -> bool {
         let receiver = self.receivers.values().find(|it| it.member == *from);
         receiver.is_some_and(|it| it.incomplete.keys().any(|lane| lane.extension == extension))
+    }
+
+    pub(crate) fn last_part(&self, from: &MemberId) -> Option<Instant> {
+        self.receivers.values().find(|it| it.member == *from)?.last_part
     }
 
     pub(crate) fn close(&mut self, id: LinkId) {

@@ -16,6 +16,17 @@ use crate::encryption::Carrier;
 pub(super) const MAX_LINKS: usize = 128;
 /// Time without progress after which a link with frames gives its place to a new one.
 pub(super) const STUCK: Duration = Duration::from_secs(5);
+/// Time without progress after which short frames no longer rely on a link.
+const STALLED: Duration = Duration::from_secs(1);
+
+/// The prospects of a frame by stream.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Streams {
+    Untried,
+    /// The member has acknowledged frames on the open link.
+    Arrive,
+    Stalled,
+}
 
 /// A packet for the node to encode.
 pub(crate) enum Step<'a> {
@@ -92,6 +103,16 @@ impl OutboundLinks {
     /// Returns true if a frame to this member has not been acknowledged.
     pub(crate) fn is_sending_to(&self, member: &MemberId) -> bool {
         self.senders.get(member).is_some_and(|sender| !sender.queue.is_empty())
+    }
+
+    pub(crate) fn streams_to(&self, member: &MemberId, now: Instant) -> Streams {
+        match self.senders.get(member) {
+            Some(it) if !it.queue.is_empty() && now - it.last_progress >= STALLED => {
+                Streams::Stalled
+            }
+            Some(it) if it.last_round_trip().is_some() => Streams::Arrive,
+            _ => Streams::Untried,
+        }
     }
 
     /// Returns true if any frame has not been acknowledged.

@@ -37,7 +37,8 @@ pub(super) struct Connection {
     in_flight: VecDeque<InFlight>,
     window: Window,
     has_sent_frames: bool,
-    is_quick: bool,
+    /// The time that the last acknowledged packet with frames has taken.
+    round_trip: Option<Duration>,
 }
 
 pub(super) struct Sender {
@@ -74,7 +75,7 @@ impl Sender {
             in_flight: VecDeque::from([InFlight { receipt: None, len: 0, sent: now }]),
             window: Window::default(),
             has_sent_frames: false,
-            is_quick: false,
+            round_trip: None,
         });
     }
 
@@ -100,7 +101,7 @@ impl Sender {
             connection.window.record_ack(len, now - sent);
             if let Some(receipt) = receipt {
                 self.queue.acknowledge(receipt);
-                connection.is_quick = now - sent < QUICK;
+                connection.round_trip = Some(now - sent);
                 (self.last_progress, self.retry_pause) = (now, RETRY_PAUSES[0]);
             }
         }
@@ -122,8 +123,12 @@ impl Sender {
         self.last_progress + if self.queue.is_empty() { IDLE_TIMEOUT } else { PROGRESS_TIMEOUT }
     }
 
+    pub(super) fn last_round_trip(&self) -> Option<Duration> {
+        self.connection.as_ref()?.round_trip
+    }
+
     fn silence_deadline(&self) -> Option<Instant> {
-        let is_quick = self.connection.as_ref().is_some_and(|connection| connection.is_quick);
+        let is_quick = self.last_round_trip().is_some_and(|time| time < QUICK);
         (is_quick && !self.was_silent && !self.queue.is_empty())
             .then(|| self.last_progress + SILENCE_TIMEOUT)
     }

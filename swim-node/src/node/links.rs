@@ -4,7 +4,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::BytesMut;
-use swim_core::{GossipMessage, MemberId, MemberState, MemberUpdate, Reason, has_restarted};
+use swim_core::{
+    GossipMessage, Member, MemberId, MemberState, MemberUpdate, Reason, has_restarted,
+};
 use swim_wire::{ExtensionFrame, Messages};
 
 use crate::encryption::{Carrier, Plaintext};
@@ -73,6 +75,7 @@ impl NodeCore {
             };
             codec.append(&GossipMessage::Gossip { updates: vec![update] }, out);
         }
+        codec.append_ref(env.ticket(member.address), out);
         let mut content = Vec::new();
         Addressee { name: to.as_str(), incarnation: member.incarnation }.write(&mut content);
         codec.append_frame(ExtensionFrame::new(NUMBER, own.id.as_str(), &content), out);
@@ -131,6 +134,7 @@ impl NodeCore {
         let (source, member) = (link.source, link.member.clone());
         let chain = std::mem::replace(&mut link.chain, Carrier::answer_to(bytes));
         let packet = &mut Packet::new(Via::Request, source, bytes.len());
+        packet.proved_sender = Some(member.clone());
         guard.check_source(env, packet).ok()?;
         let plaintext = guard.decoder.decrypt_chained(env, (source, chain), bytes).ok()?;
         let (mut copies, mut messages) = (Vec::new(), Messages::default());
@@ -179,20 +183,22 @@ impl NodeCore {
     }
 }
 
-/// Closes or moves the links of the members in the events, from the position `first` on.
+/// Closes or moves the links of the members in the events, from the position `first` on, and forgets
+/// the paths to those that are gone.
 pub(super) fn follow_members(env: &mut Env, first: usize) {
-    if !env.links.is_enabled {
+    if !env.links.is_enabled && env.experiences.is_empty() {
         return;
     }
     for event in env.events.iter().skip(first) {
         let Event::Member(event) = event else { continue };
         let name = MemberId::from(event.name.as_str());
-        match env.protocol.member(&name) {
-            Some(member)
-                if member.state.is_live()
-                    && event.reason != Reason::Restarted
-                    && announcement::has(member, LINKS) =>
-            {
+        let is_same_run = |it: &&Member| it.state.is_live() && event.reason != Reason::Restarted;
+        let member = env.protocol.member(&name).filter(is_same_run);
+        if member.is_none() {
+            env.experiences.remove(&name);
+        }
+        match member {
+            Some(member) if announcement::has(member, LINKS) => {
                 env.links.outbound.set_address(&name, member.address, env.now);
             }
             _ => {

@@ -28,6 +28,7 @@ use crate::encryption::Carrier;
 use crate::encryption::session_renewal::SessionRenewal;
 use crate::env::Env;
 use crate::event::Event;
+use crate::extension::path::Experiences;
 use crate::extension::runner::Extensions;
 use crate::extension::{Context, LINKS, announcement};
 use crate::guard::Guard;
@@ -113,6 +114,8 @@ impl NodeCore {
             awaits_members_until: None,
             joined: None,
             links: Links::default(),
+            experiences: Experiences::new(),
+            tickets: secret.derive("tickets"),
             is_stored: config.stored.is_some(),
             is_leaving: false,
             is_closing: false,

@@ -9,7 +9,7 @@ use crate::guard::decoder::PacketError;
 use crate::guard::identification::Identified;
 use crate::guard::packet::{Packet, Via};
 use crate::guard::rules::is_probe;
-use crate::guard::{self, Response};
+use crate::guard::{self, Response, stream_senders};
 use crate::join::referral::Referral;
 use crate::join::view_check;
 use crate::node::NodeCore;
@@ -51,8 +51,12 @@ impl NodeCore {
         }
         guard.sender_names.remove_false(env, packet.source, messages);
         guard.signatures.remove_unsigned((env, outbox), packet, messages);
+        if !guard.stream_senders.is_empty() {
+            guard.stream_senders.handle_answer(env, messages);
+        }
         match packet.via {
             Via::Request => {
+                guard.check_ticket(env, outbox, packet, messages);
                 return !joiner.note_own_request(env, messages)
                     && !joiner.is_referred_early(messages);
             }
@@ -157,6 +161,10 @@ impl NodeCore {
                     let grant = Kind::Ack(seq, env.own_name()).write();
                     outbox.reply(packet.from, grant, &mut packet.origin);
                 }
+            }
+            Kind::Ping(Seq::Cookie(_), name) => {
+                stream_senders::answer(env, outbox, packet, name);
+                self.pass_to_protocol(packet, message);
             }
             Kind::Ack(Seq::Cookie(cookie), name) => {
                 if let Some(response) = guard.handle_response((env, joiner, outbox), cookie, name) {

@@ -142,6 +142,8 @@ impl NodeCore {
         self.env.protocol.visit_tables(visit);
         self.env.links.inbound.visit_tables(visit);
         self.env.links.outbound.visit_tables(visit);
+        let delays = self.env.experiences.values().map(|it| &it.delay);
+        crate::extension::path_delay::PathDelay::visit_tables(delays, visit);
         self.env.queries.visit_tables(visit);
         self.guard.visit_tables(&self.env, visit);
         self.joiner.visit_tables(visit);

@@ -468,7 +468,7 @@ impl Outbox {
 
     /// Sends the frame of an extension to a member, in a datagram of its own.
     pub(crate) fn send_frame(&mut self, to: SocketAddr, frame: ExtensionFrame<'_>) {
-        let packet = self.packet_with(frame);
+        let packet = self.packet_with(None, frame);
         self.datagrams.push_back(Datagram { to, packet, is_urgent: false, room: 0 });
     }
 
@@ -476,16 +476,24 @@ impl Outbox {
     pub(crate) fn send_frame_by_stream(
         &mut self,
         to: SocketAddr,
+        ticket: MessageRef<'_>,
         frame: ExtensionFrame<'_>,
         tracker: Tracker,
     ) {
-        let packet = self.packet_with(frame);
+        let packet = self.packet_with(Some(ticket), frame);
         self.streams.send_frame(to, packet, tracker);
     }
 
-    fn packet_with(&mut self, frame: ExtensionFrame<'_>) -> BytesMut {
+    fn packet_with(
+        &mut self,
+        message: Option<MessageRef<'_>>,
+        frame: ExtensionFrame<'_>,
+    ) -> BytesMut {
         self.flush();
         let mut packet = self.new_packet();
+        if let Some(message) = message {
+            self.codec.append_ref(message, &mut packet);
+        }
         self.codec.append_frame(frame, &mut packet);
         packet
     }

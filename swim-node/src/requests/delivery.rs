@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use swim_core::MemberId;
 
 use super::frame::{self, Body};
-use crate::extension::Context;
+use crate::extension::{Context, Need};
 
 const ASK_INTERVAL: Duration = Duration::from_millis(75);
 /// Time after which a member without a reply is given up, unless a stream to it is open. It may be
@@ -58,8 +58,5 @@ impl Delivery {
 
 /// Sends a question or its reply. After an error, the question is asked again.
 pub(super) fn send(cx: &mut Context<'_>, to: &MemberId, body: Body<'_>) {
-    let frame = frame::encode(0, body);
-    if !cx.prefers_stream(to) || cx.send_by_stream(to, &frame).is_err() {
-        let _ = cx.send(to, &frame);
-    }
+    let _ = cx.deliver(to, &frame::encode(0, body), Need::BestEffort);
 }

@@ -11,16 +11,15 @@
 //! | 8 the sender leaves, and asks for kind 9; the ID is 0 | |
 //! | 9 the oldest requests whose results the sender awaits; the ID is 0 | their IDs |
 //!
-//! A request by datagram follows the byte 10 and a hash of the names of its sender and its receiver
-//! (4), because another member may have taken either address. Between members without links, such as
-//! those of 0.3.0, it has neither.
+//! A request follows the byte 10 and a hash of the names of its sender and its receiver (4), because
+//! another member may have taken either address. In the first revision, it has neither.
 
 use std::time::Duration;
 
 use swim_core::{Decline, MemberId};
 
 use super::types::MAX_FAILURE_MESSAGE;
-use crate::extension::hash_name;
+use crate::extension::{Need, hash_name};
 
 /// Bytes of a request beside its name and its payload.
 pub(super) const REQUEST_HEADER: usize = 14;
@@ -30,9 +29,9 @@ const NAMES: u8 = 10;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Body<'a> {
-    Request { by_stream: bool, timeout: Duration, name: &'a str, payload: &'a [u8] },
+    Request { need: Need, timeout: Duration, name: &'a str, payload: &'a [u8] },
     Running,
-    Repetition { by_stream: bool },
+    Repetition { need: Need },
     Result(Result<&'a [u8], Decline>),
     Failure(&'a str),
     Leaving,
@@ -52,16 +51,21 @@ impl<'a> Body<'a> {
 }
 
 pub(super) fn encode(id: u64, body: Body<'_>) -> Vec<u8> {
+    encode_after(&[], id, body)
+}
+
+fn encode_after(prefix: &[u8], id: u64, body: Body<'_>) -> Vec<u8> {
     let head =
-        |kind: u8, rest: &[&[u8]]| [&[&[kind][..], &id.to_be_bytes()], rest].concat().concat();
+        |kind: u8, rest: &[&[u8]]| [&[prefix, &[kind], &id.to_be_bytes()], rest].concat().concat();
     match body {
-        Body::Request { by_stream, timeout, name, payload } => {
+        Body::Request { need, timeout, name, payload } => {
             let millis = u32::try_from(timeout.as_micros().div_ceil(1_000)).unwrap_or(u32::MAX);
             let rest = [&millis.to_be_bytes()[..], &[name.len() as u8], name.as_bytes(), payload];
-            head(by_stream.into(), &rest)
+            head((need == Need::Reliable).into(), &rest)
         }
         Body::Running => head(2, &[]),
-        Body::Repetition { by_stream } => head(7, &[if by_stream { &[1] } else { &[] }]),
+        Body::Repetition { need: Need::BestEffort } => head(7, &[]),
+        Body::Repetition { need: Need::Reliable } => head(7, &[&[1]]),
         Body::Result(Ok(payload)) => head(3, &[payload]),
         Body::Result(Err(Decline::NoHandler)) => head(4, &[]),
         Body::Result(Err(Decline::Busy)) => head(5, &[]),
@@ -76,8 +80,15 @@ fn hash_names(from: &MemberId, to: &MemberId) -> [u8; 4] {
     (hash_name(from.as_str()).rotate_left(16) ^ hash_name(to.as_str())).to_be_bytes()
 }
 
-pub(super) fn with_names(from: &MemberId, to: &MemberId, frame: &[u8]) -> Vec<u8> {
-    [&[NAMES][..], &hash_names(from, to), frame].concat()
+pub(super) fn encode_with_names(
+    from: &MemberId,
+    to: &MemberId,
+    id: u64,
+    body: Body<'_>,
+) -> Vec<u8> {
+    let mut names = [NAMES; NAMES_HEADER];
+    names[1..].copy_from_slice(&hash_names(from, to));
+    encode_after(&names, id, body)
 }
 
 /// Returns a frame without its names, or `None` if they are those of other members.
@@ -96,6 +107,7 @@ pub(super) fn without_names<'a>(
 pub(super) fn decode(frame: &[u8]) -> Option<(u64, Body<'_>)> {
     let (&kind, rest) = frame.split_first()?;
     let (id, rest) = rest.split_first_chunk()?;
+    let need = |byte| if byte == Some(&1) { Need::Reliable } else { Need::BestEffort };
     let body = match kind {
         0 | 1 => {
             let (millis, rest) = rest.split_first_chunk()?;
@@ -103,7 +115,7 @@ pub(super) fn decode(frame: &[u8]) -> Option<(u64, Body<'_>)> {
             let (name, payload) = rest.split_at_checked(len.into())?;
             let timeout = Duration::from_millis(u32::from_be_bytes(*millis).into());
             Body::Request {
-                by_stream: kind == 1,
+                need: need(Some(&kind)),
                 timeout,
                 name: str::from_utf8(name).ok()?,
                 payload,
@@ -114,7 +126,7 @@ pub(super) fn decode(frame: &[u8]) -> Option<(u64, Body<'_>)> {
         4 => Body::Result(Err(Decline::NoHandler)),
         5 => Body::Result(Err(Decline::Busy)),
         6 => Body::failure_from_bytes(rest),
-        7 => Body::Repetition { by_stream: rest.first() == Some(&1) },
+        7 => Body::Repetition { need: need(rest.first()) },
         8 => Body::Leaving,
         9 => Body::Awaited(rest.as_chunks().0),
         _ => return None,
@@ -129,7 +141,7 @@ mod tests {
     #[test]
     fn request_has_the_documented_bytes() {
         let timeout = Duration::from_millis(258);
-        let body = Body::Request { by_stream: true, timeout, name: "get", payload: b"k" };
+        let body = Body::Request { need: Need::Reliable, timeout, name: "get", payload: b"k" };
         let bytes = b"\x01\0\0\0\0\0\0\0\x07\0\0\x01\x02\x03getk";
         assert_eq!(encode(7, body), bytes);
         assert_eq!(decode(bytes), Some((7, body)));
@@ -142,7 +154,7 @@ mod tests {
         let results = declines.into_iter().chain([Ok(&b""[..]), Ok(b"value")]).map(Body::Result);
         let others = [Body::Failure("why"), Body::Leaving, Body::Awaited(&[[1; 8], [2; 8]])];
         for body in
-            results.chain([Body::Running, Body::Repetition { by_stream: true }]).chain(others)
+            results.chain([Body::Running, Body::Repetition { need: Need::Reliable }]).chain(others)
         {
             assert_eq!(decode(&encode(u64::MAX, body)), Some((u64::MAX, body)));
         }

@@ -5,7 +5,7 @@
 mod client;
 mod delivery;
 pub(crate) mod frame;
-mod path_delay;
+mod open;
 mod seen;
 mod server;
 pub(crate) mod types;
@@ -68,7 +68,7 @@ impl Requests {
         if is_local && cx.is_leaving() {
             return Err(RequestError::Overloaded);
         }
-        let id = self.client.open(cx, &to, (name, payload), timeout)?;
+        let id = self.client.open(cx, &to, name, payload, timeout)?;
         if is_local {
             let (name, payload, deadline) = (name.to_owned(), payload.to_vec(), cx.now() + timeout);
             cx.publish(Event::Request(IncomingRequest { from: to, name, payload, deadline, id }));
@@ -140,14 +140,14 @@ impl Extension for Requests {
         match body {
             Body::Request { payload, .. } | Body::Result(Ok(payload))
                 if payload.len() > MAX_REQUEST_PAYLOAD => {}
-            Body::Request { by_stream, timeout, name, payload } => {
+            Body::Request { need, timeout, name, payload } => {
                 let (name, payload) = (name.to_owned(), payload.to_vec());
                 let deadline = cx.now() + timeout.min(MAX_TIMEOUT);
                 let request = IncomingRequest { from: from.clone(), name, payload, deadline, id };
-                self.server.handle_request(cx, request, by_stream);
+                self.server.handle_request(cx, request, need);
             }
-            Body::Repetition { by_stream } => {
-                self.server.handle_repetition(cx, &(from.clone(), id), by_stream);
+            Body::Repetition { need } => {
+                self.server.handle_repetition(cx, &(from.clone(), id), need);
             }
             Body::Leaving => self.send_awaited(cx, from),
             Body::Awaited(ids) => {
@@ -157,7 +157,7 @@ impl Extension for Requests {
             Body::Running if self.client.is_open_at(id, from) => self.client.record_running(cx, id),
             Body::Running => {}
             Body::Result(_) | Body::Failure(_) => {
-                self.client.measure_result(id, from, cx.now());
+                self.client.measure_result(cx, id, from);
                 if self.client.is_open_at(id, from) {
                     self.end(cx, id, body);
                 }

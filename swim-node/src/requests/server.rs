@@ -2,7 +2,7 @@
 //! gets the same answer and does not run again.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use swim_core::{Decline, MemberId};
 
@@ -11,7 +11,8 @@ use super::frame::{self, Body};
 use super::seen::SeenIds;
 use super::types::IncomingRequest;
 use crate::event::Event;
-use crate::extension::{Context, SendError, Transfer};
+use crate::extension::parcel::Parcel;
+use crate::extension::{Context, Need};
 
 /// Limits of the requests without a result, and of their payloads in bytes.
 const MAX_RUNNING: usize = 1_024;
@@ -22,8 +23,6 @@ const MAX_RESULTS: usize = 16_384;
 const MAX_RESULT_BYTES: usize = 64 * 1024 * 1024;
 /// Limit of these bytes with the results that wait for a stream. Beyond it, a request fails.
 const MAX_UNSENT_BYTES: usize = 256 * 1024 * 1024;
-/// Shortest time between two streams with the same result. The first may have arrived.
-const STREAM_PAUSE: Duration = Duration::from_secs(1);
 
 const BUSY: Body<'_> = Body::Result(Err(Decline::Busy));
 
@@ -33,42 +32,27 @@ type Key = (MemberId, u64);
 struct Running {
     deadline: Instant,
     bytes: usize,
-    by_stream: bool,
+    need: Need,
 }
 
 struct Stored {
     frame: Vec<u8>,
-    /// The result is not sent by stream again before this time.
-    next_stream: Instant,
-    waits_for_stream: bool,
     /// False if the request was declined as busy.
     has_run: bool,
-    transfer: Option<Transfer>,
+    parcel: Parcel,
 }
 
 impl Stored {
-    /// Returns true if the result is too long for a datagram, and a stream will bring it.
-    fn is_on_its_way(&self, cx: &Context<'_>) -> bool {
-        let is_under_way = self.transfer.as_ref().is_some_and(Transfer::is_under_way);
-        self.frame.len() > cx.max_datagram_frame() && (self.waits_for_stream || is_under_way)
-    }
-
-    /// Returns false if the frame must wait for room.
-    fn send_by_stream(&mut self, cx: &mut Context<'_>, to: &MemberId) -> bool {
-        let transfer = cx.start_transfer(to, &self.frame);
-        self.waits_for_stream = matches!(transfer, Err(SendError::Busy));
-        (self.transfer, self.next_stream) = (transfer.ok(), cx.now() + STREAM_PAUSE);
-        !self.waits_for_stream
+    /// Returns true if the result is too long to repeat, and a copy will bring it.
+    fn is_on_its_way(&self, cx: &Context<'_>, to: &MemberId) -> bool {
+        !cx.path(to).is_short(self.frame.len())
+            && (self.parcel.is_waiting() || self.parcel.is_under_way())
     }
 }
 
 /// Confirms that a result will come. The member asks again if this is lost.
-fn confirm(cx: &mut Context<'_>, (member, id): &Key, by_stream: bool) {
-    let frame = frame::encode(*id, Body::Running);
-    let _ = cx.send(member, &frame);
-    if by_stream && cx.has_link(member) {
-        let _ = cx.send_by_stream(member, &frame);
-    }
+fn confirm(cx: &mut Context<'_>, (member, id): &Key, need: Need) {
+    Parcel::default().send(cx, member, &frame::encode(*id, Body::Running), need);
 }
 
 #[derive(Default)]
@@ -93,7 +77,7 @@ impl Server {
         &mut self,
         cx: &mut Context<'_>,
         request: IncomingRequest,
-        by_stream: bool,
+        need: Need,
     ) {
         let key = (request.from.clone(), request.id);
         let bytes = request.payload.len();
@@ -106,13 +90,13 @@ impl Server {
         if self.results.len() >= 2 * MAX_RESULTS {
             // Even the rejections wait for streams. The member asks again.
         } else if !self.seen.entry(key.0.clone()).or_default().insert(key.1) || is_in_use {
-            self.handle_repetition(cx, &key, by_stream);
+            self.handle_repetition(cx, &key, need);
         } else if is_full || cx.is_leaving() {
-            self.finish(cx, &key, BUSY, (request.deadline, by_stream));
+            self.finish(cx, &key, BUSY, request.deadline, need);
         } else {
             self.running_bytes += bytes;
             self.running_ends.insert((request.deadline, key.clone()));
-            self.running.insert(key, Running { deadline: request.deadline, bytes, by_stream });
+            self.running.insert(key, Running { deadline: request.deadline, bytes, need });
             cx.wake_at(request.deadline);
             cx.publish(Event::Request(request));
         }
@@ -129,14 +113,16 @@ impl Server {
     }
 
     /// Answers a member that asks again, if its request runs or its result is stored.
-    pub(super) fn handle_repetition(&mut self, cx: &mut Context<'_>, key: &Key, by_stream: bool) {
+    pub(super) fn handle_repetition(&mut self, cx: &mut Context<'_>, key: &Key, need: Need) {
         if let Some(running) = self.running.get_mut(key) {
-            running.by_stream |= by_stream;
-            confirm(cx, key, by_stream);
-        } else if self.results.get(key).is_some_and(|it| it.is_on_its_way(cx)) {
-            confirm(cx, key, false);
+            if need == Need::Reliable {
+                running.need = need;
+            }
+            confirm(cx, key, need);
+        } else if self.results.get(key).is_some_and(|it| it.is_on_its_way(cx, &key.0)) {
+            confirm(cx, key, Need::BestEffort);
         } else {
-            self.send_result(cx, key, by_stream);
+            self.send_result(cx, key, need);
         }
     }
 
@@ -144,8 +130,8 @@ impl Server {
     pub(super) fn respond(&mut self, cx: &mut Context<'_>, key: &Key, result: Body<'_>) {
         let Some(running) = self.end_running(key) else { return };
         // A member of 0.3.0 may ask for a lost result only after this node has left.
-        let by_stream = running.by_stream || cx.is_leaving();
-        self.finish(cx, key, result, (running.deadline, by_stream));
+        let need = if cx.is_leaving() { Need::Reliable } else { running.need };
+        self.finish(cx, key, result, running.deadline, need);
         if cx.is_leaving() {
             self.delivery.add(cx, &key.0);
         }
@@ -183,7 +169,7 @@ impl Server {
             if self.results.get(&key).is_some_and(|it| it.has_run) {
                 self.delivery.add(cx, from);
             }
-            self.send_result(cx, &key, cx.prefers_stream(from));
+            self.send_result(cx, &key, Need::BestEffort);
         }
     }
 
@@ -201,7 +187,8 @@ impl Server {
         cx: &mut Context<'_>,
         key: &Key,
         result: Body<'_>,
-        (deadline, by_stream): (Instant, bool),
+        deadline: Instant,
+        need: Need,
     ) {
         let (mut frame, has_run) = (frame::encode(key.1, result), result != BUSY);
         self.make_room(frame.len());
@@ -210,23 +197,17 @@ impl Server {
         }
         self.result_bytes += frame.len();
         self.result_ends.insert((deadline, key.clone()));
-        let stored = Stored {
-            frame,
-            next_stream: cx.now(),
-            waits_for_stream: false,
-            has_run,
-            transfer: None,
-        };
+        let stored = Stored { frame, has_run, parcel: Parcel::default() };
         self.results.insert(key.clone(), stored);
         cx.wake_at(deadline);
-        self.send_result(cx, key, by_stream);
+        self.send_result(cx, key, need);
     }
 
     /// Drops results that were sent, until one of `len` bytes fits.
     fn make_room(&mut self, len: usize) {
         while self.results.len() >= MAX_RESULTS || self.result_bytes + len > MAX_RESULT_BYTES {
             let is_sent = |(_, key): &&_| {
-                self.results.get(key).is_none_or(|it: &Stored| !it.waits_for_stream)
+                self.results.get(key).is_none_or(|it: &Stored| !it.parcel.is_waiting())
             };
             let Some(entry) = self.result_ends.iter().find(is_sent).cloned() else { return };
             self.drop_result(&entry);
@@ -240,16 +221,11 @@ impl Server {
         debug_assert_eq!(self.results.is_empty(), self.result_bytes == 0);
     }
 
-    fn send_result(&mut self, cx: &mut Context<'_>, key: &Key, by_stream: bool) {
+    fn send_result(&mut self, cx: &mut Context<'_>, key: &Key, need: Need) {
         let Some(result) = self.results.get_mut(key) else { return };
-        let fits = cx.send(&key.0, &result.frame).is_ok();
-        let has_copy =
-            result.transfer.as_ref().is_some_and(|it| it.is_under_way() || it.has_arrived());
-        if has_copy || result.waits_for_stream || result.next_stream > cx.now() {
-            return;
-        }
-        let needs_stream = by_stream || !fits || cx.has_link(&key.0) && cx.has_lossy_path(&key.0);
-        if needs_stream && !result.send_by_stream(cx, &key.0) {
+        let was_waiting = result.parcel.is_waiting();
+        result.parcel.send(cx, &key.0, &result.frame, need);
+        if result.parcel.is_waiting() && !was_waiting {
             self.waiting.entry(key.0.clone()).or_default().push_back(key.1);
             cx.wake_at(cx.now());
         }
@@ -260,10 +236,13 @@ impl Server {
         self.waiting.retain(|member, ids| {
             while let Some(&id) = ids.front() {
                 if let Some(result) = self.results.get_mut(&(member.clone(), id))
-                    && !result.send_by_stream(cx, member)
+                    && result.parcel.is_waiting()
                 {
-                    cx.wake_at(cx.now());
-                    return true;
+                    result.parcel.send_copy(cx, member, &result.frame);
+                    if result.parcel.is_waiting() {
+                        cx.wake_at(cx.now());
+                        return true;
+                    }
                 }
                 ids.pop_front();
             }
@@ -284,11 +263,9 @@ impl Server {
             self.end_running(&key);
         }
         while let Some(entry) = self.result_ends.first().filter(|(end, _)| *end <= now).cloned() {
-            // Nobody waits for it, and it would delay others on a slow link.
-            self.results
-                .get(&entry.1)
-                .and_then(|it| it.transfer.as_ref())
-                .inspect(|it| it.cancel());
+            if let Some(result) = self.results.get(&entry.1) {
+                result.parcel.cancel();
+            }
             self.drop_result(&entry);
         }
         self.send_waiting(cx);

@@ -2,9 +2,10 @@
 
 use std::net::SocketAddr;
 
+use swim_node::swim_core::{Kind, Seq};
 use swim_node::{BytesMut, Config, Event, LinkAction, LinkId, NodeCore};
 
-use crate::support::{Cluster, SECOND, addr, config, stream_source};
+use crate::support::{Cluster, SECOND, addr, config, packet, stream_source};
 
 fn with_links(number: usize) -> Config {
     let mut config = config(number);
@@ -69,10 +70,41 @@ fn repeated_link_runs_no_request_twice() {
 }
 
 #[test]
-fn unknown_peer_gets_no_link() {
+fn member_proves_its_link_through_a_proxy() {
     let mut cluster = Cluster::new((0..2).map(with_links));
     let packets = request(&mut cluster);
     assert_eq!(open(&mut cluster, stream_source(9), &packets[0]), None);
+    cluster.run(SECOND / 100);
+    let id = open(&mut cluster, stream_source(9), &packets[0]).unwrap();
+    assert!(packets[1..].iter().all(|packet| pass(&mut cluster, id, packet)));
+    assert_eq!(count_requests(&mut cluster), 1);
+}
+
+#[test]
+fn unknown_peer_gets_no_link() {
+    let mut impostor = with_links(1);
+    impostor.secret = Some([9; 16]);
+    let forged = request(&mut Cluster::new([with_links(0), impostor]));
+    let mut cluster = Cluster::new((0..2).map(with_links));
+    let real = request(&mut cluster);
+    for _ in 0..3 {
+        assert_eq!(open(&mut cluster, stream_source(9), &forged[0]), None);
+        cluster.run(SECOND / 2);
+    }
+    let without_cookie = [8, 9].map(|it| Kind::Ack(Seq::Cookie(it), "n1").write().to_message());
+    cluster.nodes[0].handle_datagram(cluster.now, addr(1), &mut packet(&without_cookie));
+    assert!(open(&mut cluster, stream_source(9), &real[0]).is_some(), "the member keeps its way");
+}
+
+#[test]
+fn ticket_opens_no_forbidden_network() {
+    let mut restricted = with_links(0);
+    restricted.allow = vec!["10.0.0.0/24".parse().unwrap()];
+    let mut cluster = Cluster::new([restricted, with_links(1)]);
+    let packets = request(&mut cluster);
+    open(&mut cluster, stream_source(9), &packets[0]);
+    cluster.run(SECOND / 100);
+    assert_eq!(open(&mut cluster, ([10, 9, 9, 9], 50_000).into(), &packets[0]), None);
 }
 
 #[test]

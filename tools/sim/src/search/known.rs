@@ -78,7 +78,7 @@ pub(super) const KNOWN: &[Known] = &[
     },
     Known {
         name: "with clocks apart, gossip misses a member",
-        example: "seed=51 members=50 skew=3600s; 10s crash 2",
+        example: "seed=171 members=50 skew=3600s; 10s crash 2",
         kind: Kind::LateReport,
         applies: |case| !case.paths.schedule.cluster.skew.is_zero() && case.is_straggler(),
     },
@@ -93,28 +93,6 @@ pub(super) const KNOWN: &[Known] = &[
         example: "seed=2600 members=3; 34.72s+338.02s pause 0; 71.52s leave 2",
         kind: Kind::DeadAfterLeave,
         applies: |case| case.is_revived_after_leave(),
-    },
-    Known {
-        name: "keys do not pass a sidecar by stream",
-        example: "members=2; 2s sidecar 0-1; 5s keys=3000 0",
-        kind: Kind::KeysDiffer,
-        applies: |case| {
-            let Violation { at, observer, subject, .. } = case.violation;
-            let mut sidecars =
-                case.steps().filter(|it| it.action == Action::Sidecar && it.is_active(*at));
-            sidecars.any(|it| it.hosts.contains(observer) || it.hosts.contains(subject))
-        },
-    },
-    Known {
-        name: "a request without links does not name its receiver",
-        example: "members=2 no-links=0-1; 7.14s+3.74s power-off 1 successor; 8.06s request=20 0 to=1",
-        kind: Kind::WrongReceiver,
-        applies: |case| {
-            let without_links = &case.paths.schedule.cluster.without_links;
-            [case.violation.observer, case.violation.subject]
-                .iter()
-                .any(|it| without_links.contains(it))
-        },
     },
 ];
 

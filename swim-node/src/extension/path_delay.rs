@@ -11,7 +11,7 @@ const MAX_DELAY: Duration = Duration::from_secs(2);
 const REMEMBERED: usize = 64;
 
 #[derive(Default)]
-pub(super) struct PathDelay {
+pub(crate) struct PathDelay {
     delay: Duration,
     /// The IDs of the latest repeated requests, each with the time until its first result.
     repeated: VecDeque<(u64, Duration)>,
@@ -19,12 +19,12 @@ pub(super) struct PathDelay {
 
 impl PathDelay {
     /// Returns the further time that the first repetition of a request waits.
-    pub(super) fn get(&self) -> Duration {
+    pub(crate) fn get(&self) -> Duration {
         self.delay
     }
 
     /// Notes the first result of a request.
-    pub(super) fn record_result(&mut self, id: u64, took: Duration, was_repeated: bool) {
+    pub(crate) fn record_result(&mut self, id: u64, took: Duration, was_repeated: bool) {
         if was_repeated {
             self.repeated.truncate(REMEMBERED - 1);
             self.repeated.push_front((id, took));
@@ -34,7 +34,7 @@ impl PathDelay {
     }
 
     /// Notes a further result.
-    pub(super) fn record_duplicate(&mut self, id: u64) {
+    pub(crate) fn record_duplicate(&mut self, id: u64) {
         if let Some((_, took)) = self.repeated.iter().find(|(repeated, _)| *repeated == id) {
             self.delay = (2 * *took).clamp(self.delay, MAX_DELAY);
         }

@@ -1,0 +1,66 @@
+//! A frame that its sender repeats until it is answered.
+//!
+//! Each repetition is a datagram if it fits, because that is the quickest way. If the path also
+//! calls for a stream, one copy goes there at a time.
+
+use std::time::{Duration, Instant};
+
+use swim_core::MemberId;
+
+use super::path::{Need, Way};
+use super::{Context, SendError, Transfer};
+
+/// Shortest time between two copies by stream. Without a link, the first may have arrived unnoticed.
+pub(crate) const STREAM_PAUSE: Duration = Duration::from_secs(1);
+
+/// The last copy of a frame that went by stream.
+#[derive(Default)]
+pub(crate) enum Parcel {
+    #[default]
+    NoCopy,
+    /// The path had no room for the copy.
+    Waiting,
+    Sent(Transfer, Instant),
+}
+
+impl Parcel {
+    /// Sends the frame, or sends it again. After an error, the next repetition tries again.
+    pub(crate) fn send(&mut self, cx: &mut Context<'_>, to: &MemberId, frame: &[u8], need: Need) {
+        let is_sent = cx.send(to, frame).is_ok();
+        let is_recent = matches!(self, Self::Sent(_, at) if cx.now() - *at < STREAM_PAUSE);
+        if is_recent || self.is_under_way() || self.has_arrived() {
+            return;
+        }
+        if !is_sent || cx.path(to).way(frame.len(), need) != Way::Datagram {
+            self.send_copy(cx, to, frame);
+        }
+    }
+
+    /// Sends only the copy by stream, for a parcel that [waits](Self::is_waiting).
+    pub(crate) fn send_copy(&mut self, cx: &mut Context<'_>, to: &MemberId, frame: &[u8]) {
+        *self = match cx.start_transfer(to, frame) {
+            Ok(transfer) => Self::Sent(transfer, cx.now()),
+            Err(SendError::Busy) => Self::Waiting,
+            Err(_) => Self::NoCopy,
+        };
+    }
+
+    pub(crate) fn is_waiting(&self) -> bool {
+        matches!(self, Self::Waiting)
+    }
+
+    pub(crate) fn is_under_way(&self) -> bool {
+        matches!(self, Self::Sent(transfer, _) if transfer.is_under_way())
+    }
+
+    pub(crate) fn has_arrived(&self) -> bool {
+        matches!(self, Self::Sent(transfer, _) if transfer.has_arrived())
+    }
+
+    /// Drops the rest of a copy that nobody waits for. It would delay others on a slow link.
+    pub(crate) fn cancel(&self) {
+        if let Self::Sent(transfer, _) = self {
+            transfer.cancel();
+        }
+    }
+}

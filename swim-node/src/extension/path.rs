@@ -1,0 +1,192 @@
+//! The way to one peer. No other module chooses between datagram, stream and link.
+//!
+//! Extensions say what a frame [needs](Need), and report their silent peers. So all of them learn
+//! that UDP is blocked when one does.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use swim_core::MemberId;
+
+use super::path_delay::PathDelay;
+use super::{ExtensionId, LINKS, REVISION, announcement};
+use crate::env::Env;
+use crate::links::outbound::Streams;
+
+/// Time after which gossip has made a new member known to all others.
+const JOIN_TIME: Duration = Duration::from_secs(1);
+/// Time for which a silence counts against datagrams. Probes have then shown whether UDP is blocked.
+const SILENCE_LIFETIME: Duration = Duration::from_secs(60);
+/// A silence this soon after another answer shows congestion, which further copies would add to.
+const RECENT_ANSWER: Duration = Duration::from_millis(100);
+
+/// The effort that a frame is worth; for [`Context::deliver`](super::Context::deliver).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Need {
+    /// The frame is sent once, in the cheapest way that seems to work.
+    BestEffort,
+    /// The frame is repeated until it arrives, for up to 30 s without progress.
+    Reliable,
+}
+
+/// The frames that two members both understand, among those of this project's extensions.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum Revision {
+    /// Those of release 0.3.0.
+    First,
+    /// Also requests that name their receiver, and lists of keys in pages.
+    Second,
+}
+
+/// The carriers of one frame. A stream is the link, if the two members have one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Way {
+    Datagram,
+    Stream,
+    Both,
+}
+
+/// The prospects of a datagram.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Datagrams {
+    Arrive,
+    /// Several have got no answer. The peer may just have paused.
+    Unanswered,
+    /// There is no connection yet, or this node has just joined and the peer may not know it.
+    TooEarly,
+    /// One of the two members is degraded, or probes pass only by stream.
+    Lost,
+}
+
+/// The experience of all extensions with one peer.
+#[derive(Default)]
+pub(crate) struct Experience {
+    pub(crate) delay: PathDelay,
+    last_answer: Option<Instant>,
+    silent_until: Option<Instant>,
+}
+
+impl Experience {
+    pub(crate) fn record_answer(&mut self, now: Instant) {
+        self.last_answer = Some(now);
+    }
+
+    pub(super) fn record_silence(&mut self, now: Instant) {
+        if !self.was_silent(now) && self.last_answer.is_none_or(|at| now - at >= RECENT_ANSWER) {
+            self.silent_until = Some(now + SILENCE_LIFETIME);
+        }
+    }
+
+    fn was_silent(&self, now: Instant) -> bool {
+        self.silent_until.is_some_and(|until| now < until)
+    }
+}
+
+/// Has only the live members that have answered a request or were silent.
+pub(crate) type Experiences = BTreeMap<MemberId, Experience>;
+
+/// All that this node knows about the way to one peer.
+pub(crate) struct Path<'a> {
+    pub(super) env: &'a Env,
+    pub(super) peer: &'a MemberId,
+    /// Size limit of a frame by datagram.
+    pub(super) room: usize,
+}
+
+impl Path<'_> {
+    fn has_announced(&self, id: ExtensionId) -> bool {
+        self.env.protocol.member(self.peer).is_some_and(|peer| announcement::has(peer, id))
+    }
+
+    pub(super) fn has_link(&self) -> bool {
+        self.env.links.is_enabled && self.has_announced(LINKS)
+    }
+
+    /// Both members come to the same result. Release 0.4.0 announces no revision, and uses the
+    /// second one on links.
+    pub(super) fn revision(&self) -> Revision {
+        let is_own = || announcement::has(self.env.protocol.local_member(), REVISION);
+        let is_second = self.has_link() || self.has_announced(REVISION) && is_own();
+        if is_second { Revision::Second } else { Revision::First }
+    }
+
+    /// Returns true if a frame of `len` bytes fits into a datagram.
+    pub(crate) fn is_short(&self, len: usize) -> bool {
+        len <= self.room
+    }
+
+    /// Returns true if each copy of such a frame opens a connection.
+    pub(crate) fn is_costly(&self, len: usize) -> bool {
+        !self.is_short(len) && !self.has_link()
+    }
+
+    /// Returns the further time that an answer takes on a long or congested path.
+    pub(crate) fn delay(&self) -> Duration {
+        self.env.experiences.get(self.peer).map_or(Duration::ZERO, |it| it.delay.get())
+    }
+
+    pub(super) fn is_degraded(&self) -> bool {
+        let protocol = &self.env.protocol;
+        protocol.local_member().is_degraded()
+            || protocol.member(self.peer).is_some_and(|it| it.is_degraded())
+    }
+
+    pub(super) fn datagrams(&self) -> Datagrams {
+        let Self { env, peer, .. } = *self;
+        if self.is_degraded() || env.protocol.only_streams_reach(peer) {
+            Datagrams::Lost
+        } else if env.experiences.get(peer).is_some_and(|it| it.was_silent(env.now)) {
+            Datagrams::Unanswered
+        } else if self.is_too_early() {
+            Datagrams::TooEarly
+        } else {
+            Datagrams::Arrive
+        }
+    }
+
+    pub(super) fn is_too_early(&self) -> bool {
+        let Some(address) = self.env.live_address(self.peer.as_str()) else { return false };
+        let transport = &self.env.transport;
+        let is_new = self.env.has_joined_within(JOIN_TIME);
+        transport.needs_handshakes() && !transport.has_validated(address)
+            || is_new && self.has_link() && transport.may_connect(address)
+    }
+
+    fn streams(&self) -> Streams {
+        self.env.links.outbound.streams_to(self.peer, self.env.now)
+    }
+
+    /// Returns true if streams have shown to be better than datagrams.
+    pub(super) fn is_lossy(&self) -> bool {
+        match self.datagrams() {
+            Datagrams::Lost => true,
+            Datagrams::Unanswered => self.streams() == Streams::Arrive,
+            Datagrams::Arrive | Datagrams::TooEarly => false,
+        }
+    }
+
+    /// Returns the need that the peer should give its answers. It may not know of the trouble.
+    pub(crate) fn need_of_answers(&self) -> Need {
+        match self.datagrams() {
+            Datagrams::Lost | Datagrams::Unanswered => Need::Reliable,
+            Datagrams::Arrive | Datagrams::TooEarly => Need::BestEffort,
+        }
+    }
+
+    /// Chooses the carriers for a frame of `len` bytes.
+    pub(super) fn way(&self, len: usize, need: Need) -> Way {
+        if !self.is_short(len) {
+            return Way::Stream;
+        }
+        let datagrams = self.datagrams();
+        if need == Need::BestEffort && datagrams == Datagrams::Arrive {
+            return Way::Datagram;
+        }
+        match (datagrams, self.streams()) {
+            (_, Streams::Stalled) | (Datagrams::Unanswered, Streams::Untried) => Way::Both,
+            _ => Way::Stream,
+        }
+    }
+}

@@ -1,0 +1,125 @@
+//! Finds out which member has opened a stream whose source is a proxy, a mesh or a NAT.
+//!
+//! ```text
+//! sender                                                  receiver
+//!   stream with its name and its ticket          ───>     unknown ticket: no member's stream
+//!                           <───  ping with a cookie, to the validated address of that member
+//!   ack with the cookie, and the ticket's digest ───>     stores the digest
+//!   next stream with the same ticket             ───>     accepted
+//! ```
+//!
+//! A *ticket* is a secret of the sender for one receiver. Anybody may ask for its digest, which does
+//! not reveal it. A stranger who names a member causes only that question, and cannot replace the
+//! digest. XMPP's server dialback (XEP-0220) works in the same way.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::time::{Duration, Instant};
+
+use swim_core::{Kind, Member, MemberId, Seq};
+use swim_wire::Messages;
+
+use crate::env::Env;
+use crate::guard::packet::Packet;
+use crate::outbox::Outbox;
+use crate::outbox::streams::Purpose;
+use crate::random::Secret;
+
+/// Shortest time between two questions to one member.
+const PAUSE: Duration = Duration::from_millis(200);
+/// Members that are no longer live are removed when there are this many more.
+const SLACK: usize = 64;
+
+#[derive(Clone, Copy)]
+struct Sender {
+    /// The digest of its ticket, and the address at which it has answered.
+    digest: Option<(u64, SocketAddr)>,
+    asked: Instant,
+    has_answered: bool,
+}
+
+/// The members whose streams have come from another host than their own.
+pub(crate) struct StreamSenders {
+    senders: BTreeMap<MemberId, Sender>,
+    cookies: Secret,
+}
+
+/// Returns the numbers in the acks of a packet that belong to no probe, each with its name.
+fn numbers<'a>(messages: &'a Messages<'_>) -> impl Iterator<Item = (u64, &'a str)> {
+    messages.iter().filter_map(|message| match Kind::read(message) {
+        Kind::Ack(Seq::Cookie(number), name) => Some((number, name)),
+        _ => None,
+    })
+}
+
+/// Part of the wire format, so it must not depend on the platform.
+fn digest(ticket: u64) -> u64 {
+    Seq::Cookie(Secret::new(u128::from(ticket).to_le_bytes()).hash(())).write()
+}
+
+/// Returns the ticket in a stream, and the live member that it names.
+pub(super) fn ticket_in<'e>(env: &'e Env, messages: &Messages<'_>) -> Option<(u64, &'e Member)> {
+    let (ticket, name) = numbers(messages).next()?;
+    let member = env.protocol.member_named(name)?;
+    (member.state.is_live() && name != env.own_name()).then_some((ticket, member))
+}
+
+/// Sends the digest of this node's ticket for the member `name`, if that is live.
+pub(crate) fn answer(env: &Env, outbox: &mut Outbox, packet: &mut Packet, name: &str) {
+    if let Some(address) = env.live_address(name) {
+        let ack = Kind::Ack(Seq::Cookie(digest(env.ticket_number(address))), env.own_name());
+        outbox.reply(packet.from, ack.write(), &mut packet.origin);
+    }
+}
+
+impl StreamSenders {
+    pub(super) fn new(cookies: Secret) -> Self {
+        Self { senders: BTreeMap::new(), cookies }
+    }
+
+    fn cookie(&self, member: &Member) -> u64 {
+        Seq::Cookie(self.cookies.hash((&member.id, member.address))).write()
+    }
+
+    pub(super) fn is_valid(&self, member: &Member, ticket: u64) -> bool {
+        let known = self.senders.get(&member.id).and_then(|sender| sender.digest);
+        known == Some((digest(ticket), member.address))
+    }
+
+    /// Asks a member for the digest of its ticket. It has a new one after each restart.
+    pub(super) fn ask(&mut self, env: &Env, outbox: &mut Outbox, member: &Member) {
+        let last = self.senders.get(&member.id).copied();
+        if last.is_some_and(|it| env.now - it.asked < PAUSE) {
+            return;
+        }
+        if self.senders.len() > 2 * env.protocol.held_count() + SLACK {
+            self.senders.retain(|name, _| env.is_live(name.as_str()));
+        }
+        let digest = last.and_then(|it| it.digest);
+        self.senders
+            .insert(member.id.clone(), Sender { digest, asked: env.now, has_answered: false });
+        let question = Kind::Ping(Seq::Cookie(self.cookie(member)), env.own_name()).write();
+        outbox.send(member.address, question);
+        if last.is_some_and(|it| !it.has_answered) || env.protocol.only_streams_reach(&member.id) {
+            outbox.ask_by_stream(member.address, &[question], Purpose::Validate);
+        }
+    }
+
+    /// Stores the digest in a packet, if the packet also has the cookie of its member.
+    pub(crate) fn handle_answer(&mut self, env: &Env, messages: &Messages<'_>) {
+        let mut numbers = numbers(messages);
+        if let Some(((digest, _), (cookie, name))) = numbers.next().zip(numbers.next())
+            && let Some(member) = env.protocol.member_named(name)
+            && cookie == self.cookie(member)
+            && let Some(sender) = self.senders.get_mut(&member.id)
+        {
+            sender.digest = Some((digest, member.address));
+            sender.has_answered = true;
+        }
+    }
+
+    #[inline]
+    pub(crate) fn is_empty(&self) -> bool {
+        self.senders.is_empty()
+    }
+}

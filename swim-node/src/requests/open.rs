@@ -1,0 +1,153 @@
+//! One request of this node: what it sends at each repetition, and when.
+
+use std::time::{Duration, Instant};
+
+use swim_core::MemberId;
+
+use super::frame::{self, Body, NAMES_HEADER, REQUEST_HEADER};
+use crate::extension::parcel::{Parcel, STREAM_PAUSE};
+use crate::extension::{Context, Need, Revision};
+
+/// Time until the first repetition, unless each copy is costly. Each further one waits twice as
+/// long, up to the maximum.
+const FIRST_RETRY: Duration = Duration::from_millis(100);
+const MAX_RETRY: Duration = Duration::from_secs(4);
+/// Number of unanswered transmissions that count as silence.
+const SILENT_TRIES: u32 = 3;
+/// Time between the questions about a running request that is costly, or close to its deadline.
+const QUICK_RETRY: Duration = Duration::from_millis(333);
+/// The time before the deadline that is left to notice a lost result, and to fetch it.
+const RESERVE: Duration = STREAM_PAUSE.saturating_mul(2);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Phase {
+    Unsent,
+    /// It was first sent at this time, and the member has not replied.
+    Sent(Instant),
+    /// The handler runs. So many further repetitions only ask for the result.
+    Running(u32),
+    /// The member has stopped confirming that. The result may have been lost.
+    Unconfirmed,
+}
+
+pub(super) struct Open {
+    pub(super) to: MemberId,
+    name: String,
+    pub(super) payload: Vec<u8>,
+    pub(super) deadline: Instant,
+    /// Its entry among the timers of the client.
+    pub(super) due: Instant,
+    phase: Phase,
+    transmissions: u32,
+    /// When the next repetition is due if the member confirms the last one.
+    next_if_confirmed: Instant,
+    pub(super) parcel: Parcel,
+}
+
+impl Open {
+    pub(super) fn new(to: &MemberId, name: &str, payload: &[u8], deadline: Instant) -> Self {
+        Self {
+            to: to.clone(),
+            name: name.to_owned(),
+            payload: payload.to_vec(),
+            deadline,
+            due: deadline,
+            phase: Phase::Unsent,
+            transmissions: 0,
+            next_if_confirmed: deadline,
+            parcel: Parcel::default(),
+        }
+    }
+
+    /// Returns the most bytes of its frame.
+    pub(super) fn len(&self) -> usize {
+        NAMES_HEADER + REQUEST_HEADER + self.name.len() + self.payload.len()
+    }
+
+    /// Returns the first transmission, if the time until the result shows the delay of the path.
+    pub(super) fn measured_since(&self) -> Option<Instant> {
+        if let Phase::Sent(since) = self.phase { Some(since) } else { None }
+    }
+
+    pub(super) fn was_repeated(&self) -> bool {
+        self.transmissions > 1
+    }
+
+    /// Sends the request, or asks for its result. Returns the time of the next repetition, or `None`
+    /// if a new request must wait for room.
+    pub(super) fn transmit(&mut self, cx: &mut Context<'_>, id: u64) -> Option<Instant> {
+        let is_long = !cx.path(&self.to).is_short(self.len());
+        if is_long && self.parcel.is_under_way() {
+            return Some(cx.now() + FIRST_RETRY);
+        }
+        let has_room = !is_long || cx.has_room(&self.to, self.len());
+        match self.phase {
+            Phase::Unsent if !has_room => return None,
+            Phase::Running(_) => self.ask_for_result(cx, id, Need::BestEffort),
+            Phase::Unsent | Phase::Sent(_) | Phase::Unconfirmed => {
+                let mut need = cx.path(&self.to).need_of_answers();
+                if self.transmissions >= SILENT_TRIES {
+                    cx.report_silence(&self.to);
+                    need = Need::Reliable;
+                }
+                if has_room && !self.parcel.has_arrived() {
+                    self.send(cx, id, need);
+                }
+                // A long copy may have arrived unnoticed, and the question is much quicker.
+                if self.parcel.has_arrived() || is_long && self.phase != Phase::Unsent {
+                    self.ask_for_result(cx, id, need);
+                }
+            }
+        }
+        Some(self.schedule(cx))
+    }
+
+    fn send(&mut self, cx: &mut Context<'_>, id: u64, need: Need) {
+        let Self { to, name, payload, deadline, parcel, .. } = self;
+        let timeout = deadline.saturating_duration_since(cx.now());
+        let body = Body::Request { need, timeout, name, payload };
+        let frame = match cx.revision(to) {
+            Revision::First => frame::encode(id, body),
+            Revision::Second => frame::encode_with_names(cx.name(), to, id, body),
+        };
+        parcel.send(cx, to, &frame, need);
+    }
+
+    fn ask_for_result(&self, cx: &mut Context<'_>, id: u64, need: Need) {
+        Parcel::default().send(cx, &self.to, &frame::encode(id, Body::Repetition { need }), need);
+    }
+
+    /// Counts a transmission. Returns the time of the next one, if no confirmation arrives.
+    fn schedule(&mut self, cx: &Context<'_>) -> Instant {
+        let (now, path) = (cx.now(), cx.path(&self.to));
+        let is_costly = path.is_costly(self.len());
+        let time_left = self.deadline.saturating_duration_since(now);
+        let first = if is_costly { STREAM_PAUSE } else { FIRST_RETRY };
+        let mut retry = (first * 2_u32.pow(self.transmissions.min(8))).min(MAX_RETRY);
+        if self.phase == Phase::Unsent {
+            retry += path.delay().min(time_left / 4);
+        }
+        self.transmissions += 1;
+        self.next_if_confirmed =
+            now + retry.min(time_left.saturating_sub(RESERVE).max(QUICK_RETRY));
+        match self.phase {
+            // The handler may be slow, and one lost confirmation must not cost the payload.
+            Phase::Unsent if is_costly => self.phase = Phase::Running(SILENT_TRIES),
+            Phase::Unsent => self.phase = Phase::Sent(now),
+            Phase::Running(left) => {
+                self.phase = if left > 1 { Phase::Running(left - 1) } else { Phase::Unconfirmed };
+                let pause = if is_costly { QUICK_RETRY } else { STREAM_PAUSE };
+                return self.next_if_confirmed.min(now + pause);
+            }
+            Phase::Sent(_) | Phase::Unconfirmed => {}
+        }
+        now + retry
+    }
+
+    /// Notes that the handler runs. Returns the time of the next repetition.
+    pub(super) fn confirm(&mut self, cx: &Context<'_>) -> Instant {
+        let is_costly = cx.path(&self.to).is_costly(self.len());
+        self.phase = Phase::Running(if is_costly { SILENT_TRIES } else { 1 });
+        self.next_if_confirmed
+    }
+}
