@@ -26,11 +26,14 @@
 //!
 //! The crate [`swim_kv`] has the guarantees.
 
+mod member_change;
+mod member_follower;
 mod member_watch;
 pub(crate) mod setup;
 
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::time::Duration;
 
 use swim_kv::Replicator;
 pub use swim_kv::{
@@ -44,7 +47,10 @@ use crate::diagnostics::Metric;
 #[doc(hidden)]
 pub use crate::driver::kv_view::KvView;
 use crate::node::Node;
-pub use member_watch::{MemberChange, MemberChangeKind, MemberWatch};
+pub use member_change::{MemberChange, MemberChangeKind};
+pub use member_watch::MemberWatch;
+
+const MAX_FIRST_KEYS_TIMEOUT: Duration = Duration::from_secs(86_400);
 
 /// Why a call has failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -165,6 +171,11 @@ impl Kv {
         self.node.context.copies.borrow().clone()
     }
 
+    /// Returns the live members whose data [is stale](Copies::is_stale), sorted by name.
+    pub fn stale_members(&self) -> Vec<String> {
+        self.node.outputs.kv_view.borrow().stale_members().map(str::to_owned).collect()
+    }
+
     /// Returns each live member that has this key, with its value. Sorted by name.
     pub fn find(&self, key: &str) -> Vec<(String, Vec<u8>)> {
         let (copies, members) = (self.all(), self.node.members());
@@ -184,7 +195,18 @@ impl Kv {
     /// Returns the live members with their keys, and then their joins, changes, restarts and
     /// departures. A change of keys is reported only if one of them begins with `prefix`.
     pub fn watch_members(&self, prefix: impl Into<String>) -> MemberWatch {
-        MemberWatch::new(&self.node, prefix.into())
+        self.watch_members_with_keys(prefix, Duration::ZERO)
+    }
+
+    /// Like [`watch_members`](Self::watch_members), but the join of a member waits for its first key
+    /// with this prefix. It waits until the member has been live for `timeout`, at most a day, and
+    /// delays no item of another member.
+    pub fn watch_members_with_keys(
+        &self,
+        prefix: impl Into<String>,
+        timeout: Duration,
+    ) -> MemberWatch {
+        MemberWatch::new(&self.node, prefix.into(), timeout.min(MAX_FIRST_KEYS_TIMEOUT))
     }
 
     /// Returns the members with their keys, for a reader that finds the changes itself.
@@ -238,6 +260,11 @@ impl Kv {
                 "kv_members_behind",
                 stats.members_behind,
                 "Members whose latest keys are being fetched.",
+            ),
+            Metric::size(
+                "kv_members_stale",
+                stats.members_stale,
+                "Members whose latest keys and services do not arrive.",
             ),
             Metric::gauge(
                 "kv_lag_seconds",

@@ -1,18 +1,17 @@
 //! Answers the fetches of others.
 //!
-//! Short answers go by datagram, so they never wait behind a stream. A long answer is sent once:
+//! Short answers are sent at once, so they never wait behind a long one. A long answer is sent once:
 //! repeated fetches are ignored while it is under way.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use swim_node::extension::{Context, Transfer};
+use swim_node::extension::{Context, Need, Transfer};
 use swim_node::swim_core::MemberId;
 
 use crate::fetch::{DATAGRAM_BYTES, is_peer};
 use crate::frame::{Frame, Item, Request};
-use crate::handover::Handover;
 use crate::replica::Stamp;
 use crate::send::{Datagrams, send};
 use crate::store::Store;
@@ -30,43 +29,41 @@ const RELAY_CHECK: Duration = Duration::from_millis(1_500);
 /// may answer several members at a time.
 const SLOW_ANSWER: Duration = Duration::from_secs(8);
 const SLOW_FACTOR: u32 = 16;
-/// Time after which the progress of an answer shows the speed of its path.
-const RACE_TIME: Duration = Duration::from_millis(500);
-/// Time without progress after which an answer counts as stalled.
-const STALL_TIME: Duration = Duration::from_secs(1);
 
 /// The members that a peer has asked for, each with the history and the version that it has.
 type Asked = BTreeMap<Arc<str>, (u64, u64)>;
 
 /// A frame with answers that is under way.
 #[derive(Debug)]
-struct Sent {
-    to: MemberId,
+pub(crate) struct Sent {
+    pub(crate) number: u64,
+    pub(crate) to: MemberId,
+    pub(crate) transfer: Transfer,
+    pub(crate) len: usize,
+    /// The version of this node's own data in it.
+    pub(crate) own: Option<Stamp>,
     answered: Asked,
-    transfer: Transfer,
-    len: usize,
     /// When its progress is checked, if the peer can ask the owners instead.
     check: Option<Instant>,
-    /// The version of this node's own data in it.
-    own: Option<Stamp>,
-    /// Since when it competes for the link of a node that leaves.
-    race_start: Option<Instant>,
-    /// The acknowledged bytes, and when they last grew. Only a node that leaves follows them.
-    progress: (usize, Instant),
+}
+
+/// The long answers to one peer that wait for room on its path.
+#[derive(Debug)]
+struct Waiting {
+    peer: MemberId,
+    asked: Asked,
+    since: Instant,
 }
 
 /// The answers that wait for a stream, or are under way on one.
 #[derive(Debug, Default)]
 pub(crate) struct Answers {
-    waiting: VecDeque<(MemberId, Asked, Instant)>,
+    waiting: VecDeque<Waiting>,
     sent: Vec<Sent>,
     /// The latest answers that were left to their owners.
     cancelled: VecDeque<(MemberId, Asked)>,
     next: Option<Instant>,
-    /// Whether this node leaves, and keeps its link for one slow answer.
-    pub(crate) has_favourite: bool,
-    /// The peers that wait for the end of that answer. Any other may have a faster path.
-    outraced: BTreeSet<MemberId>,
+    last_number: u64,
 }
 
 fn answer<'a>(store: &'a Store, request: Request<'a>) -> Option<Item<'a>> {
@@ -81,13 +78,13 @@ impl Answers {
         &mut self,
         cx: &mut Context<'_>,
         store: &Store,
-        (from, by_stream): (&MemberId, bool),
+        from: &MemberId,
+        need: Need,
         requests: Vec<Request<'_>>,
     ) {
         let (mut datagrams, mut long) = (Datagrams::default(), Asked::new());
-        let mut room = if by_stream { 0 } else { DATAGRAM_BYTES };
-        self.sent.retain(|sent| sent.transfer.is_under_way());
-        let sent: Vec<&Sent> = self.sent.iter().filter(|sent| sent.to == *from).collect();
+        let mut room = if need == Need::Reliable { 0 } else { DATAGRAM_BYTES };
+        let sent: Vec<&Sent> = self.under_way().filter(|sent| sent.to == *from).collect();
         for request in requests.into_iter().filter(|request| store.get(request.member).is_some()) {
             let has = (request.history, request.version);
             if sent.iter().any(|sent| sent.answered.get(request.member) == Some(&has)) {
@@ -105,10 +102,10 @@ impl Answers {
             long.insert(request.member.into(), (request.history, request.version));
         }
         datagrams.flush(cx);
-        if let Some((_, asked, _)) = self.waiting.iter_mut().find(|(peer, ..)| peer == from) {
-            asked.append(&mut long);
+        if let Some(waiting) = self.waiting.iter_mut().find(|it| it.peer == *from) {
+            waiting.asked.append(&mut long);
         } else if !long.is_empty() && self.waiting.len() < MAX_ANSWERS {
-            self.waiting.push_back((from.clone(), long, cx.now()));
+            self.waiting.push_back(Waiting { peer: from.clone(), asked: long, since: cx.now() });
             self.next = Some(cx.now());
         }
     }
@@ -148,71 +145,62 @@ impl Answers {
             })
     }
 
-    /// Leaves a slow link to the answer with this node's data that is nearest to its end. Several
-    /// copies might all be incomplete when the node has left. Returns false if there is no such
-    /// answer.
-    fn favour_one_copy(&mut self, cx: &Context<'_>, store: &Store, handover: &Handover) -> bool {
-        let now = cx.now();
-        self.sent.retain(|sent| sent.transfer.is_under_way());
-        for sent in &mut self.sent {
-            sent.race_start.get_or_insert(now);
-            if sent.transfer.acknowledged() > sent.progress.0 {
-                sent.progress = (sent.transfer.acknowledged(), now);
-            }
-        }
-        let Some(own) = store.get(cx.name().as_str()) else { return false };
-        let is_useful = |it: &Sent| it.own == Some(own.stamp) && !handover.is_leaving(&it.to);
-        let is_slow = |it: &Sent| it.race_start.is_some_and(|start| now - start >= RACE_TIME);
-        let advances = |it: &Sent| it.progress.0 > 0 && now - it.progress.1 < STALL_TIME;
-        let candidates = self.sent.iter().filter(|it| is_useful(it) && is_slow(it) && advances(it));
-        let best = candidates.min_by_key(|it| it.len.saturating_sub(it.progress.0));
-        let Some(favourite) = best.map(|it| it.to.clone()) else { return false };
-        for sent in self.sent.extract_if(.., |it| is_slow(it) && it.to != favourite) {
-            sent.transfer.cancel();
-            self.outraced.insert(sent.to);
-        }
-        true
+    pub(crate) fn under_way(&self) -> impl Iterator<Item = &Sent> {
+        self.sent.iter().filter(|sent| sent.transfer.is_under_way())
     }
 
-    /// Sends one frame to each waiting peer for which a stream is free. The peers take turns.
-    pub(crate) fn run(&mut self, cx: &mut Context<'_>, store: &Store, handover: &Handover) {
+    /// Cancels answers that are under way. Returns their peers, which ask again.
+    pub(crate) fn cancel_if(&mut self, is_chosen: impl Fn(&Sent) -> bool) -> Vec<MemberId> {
+        let chosen = self.sent.extract_if(.., |it| it.transfer.is_under_way() && is_chosen(it));
+        chosen.inspect(|sent| sent.transfer.cancel()).map(|sent| sent.to).collect()
+    }
+
+    /// Sends one frame to each waiting peer whose path has room, unless it `must_wait`. The peers
+    /// take turns.
+    pub(crate) fn run(
+        &mut self,
+        cx: &mut Context<'_>,
+        store: &Store,
+        must_wait: impl Fn(&MemberId) -> bool,
+    ) {
         let now = cx.now();
-        self.has_favourite = cx.is_closing() && self.favour_one_copy(cx, store, handover);
         if self.next.is_none_or(|next| next > now) {
             return;
         }
         let mut served = Vec::new();
-        for (peer, mut asked, since) in std::mem::take(&mut self.waiting) {
-            if now - since >= ANSWER_WAIT || !is_peer(cx, &peer) {
+        for mut waiting in std::mem::take(&mut self.waiting) {
+            if now - waiting.since >= ANSWER_WAIT || !is_peer(cx, &waiting.peer) {
                 continue;
             }
-            if self.has_favourite && self.outraced.contains(&peer) || !cx.has_free_stream(&peer) {
-                self.waiting.push_back((peer, asked, since));
+            if must_wait(&waiting.peer) || !cx.has_free_stream(&waiting.peer) {
+                self.waiting.push_back(waiting);
                 continue;
             }
-            let (frame, answered) = next_frame(store, &mut asked);
-            // The peer asks again if this is lost.
-            if let Ok(transfer) = cx.start_transfer(&peer, &frame) {
-                let check =
-                    self.can_leave_to_owners(cx, &peer, &answered).then(|| now + RELAY_CHECK);
-                let name = cx.name().as_str();
-                let own =
-                    store.get(name).filter(|_| answered.contains_key(name)).map(|it| it.stamp);
-                self.sent.push(Sent {
-                    to: peer.clone(),
-                    answered,
-                    transfer,
-                    len: frame.len(),
-                    check,
-                    own,
-                    race_start: None,
-                    progress: (0, now),
-                });
+            self.send_next_frame(cx, store, &mut waiting);
+            if !waiting.asked.is_empty() {
+                served.push(Waiting { since: now, ..waiting });
             }
-            served.extend((!asked.is_empty()).then_some((peer, asked, now)));
         }
         self.waiting.extend(served);
         self.next = (!self.waiting.is_empty()).then(|| now + BUSY_PAUSE);
+    }
+
+    fn send_next_frame(&mut self, cx: &mut Context<'_>, store: &Store, waiting: &mut Waiting) {
+        let (frame, answered) = next_frame(store, &mut waiting.asked);
+        // The peer asks again if this is lost.
+        let Ok(transfer) = cx.start_transfer(&waiting.peer, &frame) else { return };
+        let name = cx.name().as_str();
+        let is_relayed = self.can_leave_to_owners(cx, &waiting.peer, &answered);
+        self.last_number += 1;
+        self.sent.push(Sent {
+            number: self.last_number,
+            to: waiting.peer.clone(),
+            transfer,
+            len: frame.len(),
+            own: store.get(name).filter(|_| answered.contains_key(name)).map(|it| it.stamp),
+            answered,
+            check: is_relayed.then(|| cx.now() + RELAY_CHECK),
+        });
     }
 
     #[cfg(feature = "model")]

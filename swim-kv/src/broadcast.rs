@@ -8,7 +8,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use swim_node::extension::Context;
+use swim_node::swim_core::MemberId;
 
+use crate::frame::Item;
 use crate::replica::Stamp;
 use crate::send::Datagrams;
 use crate::store::Store;
@@ -28,6 +30,28 @@ pub(crate) struct Duty {
     /// The version that the members in the range probably have. `None` sends only the head.
     pub(crate) base: Option<u64>,
     pub(crate) reach: Reach,
+}
+
+/// The items for the children, by the depth of their branches.
+#[derive(Default)]
+struct ByDepth(BTreeMap<Option<u8>, Datagrams>);
+
+impl ByDepth {
+    fn add(&mut self, cx: &mut Context<'_>, children: Vec<(&MemberId, Reach)>, mut item: Item<'_>) {
+        for (child, reach) in children {
+            let depth;
+            (depth, item.range_end) = match reach {
+                Reach::All => (None, None),
+                Reach::Ring(end) => (None, Some(end)),
+                Reach::Zones { depth, end } => (Some(depth), Some(end)),
+            };
+            self.0.entry(depth).or_insert_with(|| Datagrams::at_depth(depth)).add(cx, child, &item);
+        }
+    }
+
+    fn flush(self, cx: &mut Context<'_>) {
+        self.0.into_values().for_each(|datagrams| datagrams.flush(cx));
+    }
 }
 
 /// The versions that wait for the next round.
@@ -78,7 +102,7 @@ impl Broadcast {
             return;
         }
         self.last_round = Some(now);
-        let mut by_depth = BTreeMap::new();
+        let mut by_depth = ByDepth::default();
         let mut duties = std::mem::take(&mut self.duties);
         duties.retain(|(member, _), (duty, since)| {
             let Some(replica) = store.get(member).filter(|it| it.stamp >= duty.stamp) else {
@@ -89,21 +113,23 @@ impl Broadcast {
             let base = duty.base.filter(|_| is_same && !children.is_empty());
             let item = base.map(|base| replica.item_since(member, base));
             let item = item.filter(|item| Datagrams::fits(cx, item));
-            let mut item = item.unwrap_or_else(|| replica.head(member));
-            for (child, reach) in children {
-                let depth;
-                (depth, item.range_end) = match reach {
-                    Reach::All => (None, None),
-                    Reach::Ring(end) => (None, Some(end)),
-                    Reach::Zones { depth, end } => (Some(depth), Some(end)),
-                };
-                let datagrams = by_depth.entry(depth).or_insert_with(|| Datagrams::at_depth(depth));
-                datagrams.add(cx, child, &item);
-            }
+            by_depth.add(cx, children, item.unwrap_or_else(|| replica.head(member)));
             false
         });
         self.duties = duties;
-        by_depth.into_values().for_each(|datagrams| datagrams.flush(cx));
+        by_depth.flush(cx);
+    }
+
+    /// Passes on the head of a version that this node still lacks. The members below it then know
+    /// that their copies are old, and can ask the owner. The duty stays.
+    pub(crate) fn announce(&self, cx: &mut Context<'_>, member: &str, head: &Item<'_>) {
+        let mut by_depth = ByDepth::default();
+        for ignores_zones in [false, true] {
+            if let Some((duty, _)) = self.duties.get(&(member.into(), ignores_zones)) {
+                by_depth.add(cx, self.tree.children(duty.reach), head.clone());
+            }
+        }
+        by_depth.flush(cx);
     }
 
     #[cfg(feature = "model")]

@@ -9,7 +9,21 @@ use swim_node::shared_list::{Comparison, Position, SharedList};
 
 /// The data of all members at one moment. It never changes, and is cheap to clone.
 #[derive(Clone, Default)]
-pub struct Copies(SharedList<(Arc<str>, Snapshot)>);
+pub struct Copies {
+    snapshots: SharedList<(Arc<str>, Snapshot)>,
+    /// The members whose data is not current. Some may have no snapshot.
+    behind: SharedList<(Arc<str>, Freshness)>,
+}
+
+/// The relation of a copy to the latest known version.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Freshness {
+    /// A fetch from a live member counts as that, as long as it makes progress.
+    Current,
+    /// The member has departed, and its last version is on its way.
+    LastVersionAwaited,
+    Stale,
+}
 
 /// The changes from one version of a member's data to a later one.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -32,12 +46,51 @@ impl Copies {
     /// Like [`of`](Self::of), with a name that the caller can share.
     #[doc(hidden)]
     pub fn with_name(&self, member: &str) -> Option<&(Arc<str>, Snapshot)> {
-        self.0.get(self.search(member).ok()?)
+        self.snapshots.get(self.search(member).ok()?)
     }
 
     /// Returns all members that have written something, sorted by name.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &Snapshot)> {
-        self.0.iter().map(|(member, snapshot)| (&**member, snapshot))
+        self.snapshots.iter().map(|(member, snapshot)| (&**member, snapshot))
+    }
+
+    /// Returns true if this node knows of a newer version of a member's data, and cannot get it. No
+    /// part of it has arrived for ten seconds, or it is above a [limit](crate::Limits). The node may
+    /// have no data of that member at all.
+    pub fn is_stale(&self, member: &str) -> bool {
+        self.freshness(member) == Freshness::Stale
+    }
+
+    /// Returns the members whose data [is stale](Self::is_stale), sorted by name. Some may have died
+    /// or left since.
+    pub fn stale(&self) -> impl Iterator<Item = &str> {
+        self.behind.iter().filter(|(_, it)| *it == Freshness::Stale).map(|(member, _)| &**member)
+    }
+
+    /// Returns true if a member has died or left, and its last version is still on its way.
+    pub fn awaits_last_version(&self, member: &str) -> bool {
+        self.freshness(member) == Freshness::LastVersionAwaited
+    }
+
+    fn freshness(&self, member: &str) -> Freshness {
+        let found = self.behind.search(|(name, _)| (**name).cmp(member));
+        found.ok().and_then(|at| self.behind.get(at)).map_or(Freshness::Current, |(_, it)| *it)
+    }
+
+    /// Returns true if that is a change.
+    pub(crate) fn set_freshness(&mut self, member: &str, freshness: Freshness) -> bool {
+        if self.freshness(member) == freshness {
+            return false;
+        }
+        match self.behind.search(|(name, _)| (**name).cmp(member)) {
+            Ok(at) if freshness == Freshness::Current => drop(self.behind.remove(at)),
+            Ok(at) => self.behind.get_mut(at).1 = freshness,
+            Err(at) => self.behind.insert(at, (member.into(), freshness)),
+        }
+        if let Ok(at) = self.search(member) {
+            self.snapshots.get_mut(at).1.is_stale = freshness == Freshness::Stale;
+        }
+        true
     }
 
     /// Returns an update for each member whose keys with this prefix differ from `older`.
@@ -61,7 +114,7 @@ impl Copies {
     pub fn changed_since<'a>(&'a self, older: &'a Self) -> impl Iterator<Item = &'a str> {
         let mut comparison = Comparison::default();
         let next = move || {
-            comparison.next((&older.0, &self.0), |(old, _), (new, _)| {
+            comparison.next((&older.snapshots, &self.snapshots), |(old, _), (new, _)| {
                 if Arc::ptr_eq(old, new) { Ordering::Equal } else { old.cmp(new) }
             })
         };
@@ -73,29 +126,29 @@ impl Copies {
 
     /// Returns the sorted members whose names follow this one.
     pub(crate) fn members_after(&self, name: &str) -> impl Iterator<Item = &str> + use<'_> {
-        let start = self.0.partition_point(|(member, _)| **member <= *name);
-        self.0.range(start, self.0.end()).map(|(member, _)| &**member)
+        let start = self.snapshots.partition_point(|(member, _)| **member <= *name);
+        self.snapshots.range(start, self.snapshots.end()).map(|(member, _)| &**member)
     }
 
     pub(crate) fn len(&self) -> usize {
-        self.0.len()
+        self.snapshots.len()
     }
 
     pub(crate) fn insert(&mut self, member: Arc<str>, snapshot: Snapshot) {
         match self.search(&member) {
-            Ok(at) => *self.0.get_mut(at) = (member, snapshot),
-            Err(at) => self.0.insert(at, (member, snapshot)),
+            Ok(at) => *self.snapshots.get_mut(at) = (member, snapshot),
+            Err(at) => self.snapshots.insert(at, (member, snapshot)),
         }
     }
 
     pub(crate) fn remove(&mut self, member: &str) {
         if let Ok(at) = self.search(member) {
-            self.0.remove(at);
+            self.snapshots.remove(at);
         }
     }
 
     fn search(&self, member: &str) -> Result<Position, Position> {
-        self.0.search(|(name, _)| (**name).cmp(member))
+        self.snapshots.search(|(name, _)| (**name).cmp(member))
     }
 }
 

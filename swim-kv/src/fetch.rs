@@ -7,13 +7,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use swim_node::extension::Context;
+use swim_node::extension::{Context, Need};
 use swim_node::swim_core::MemberId;
 
+use crate::broadcast::Broadcast;
 use crate::frame::{Frame, Request};
+use crate::missing::Missing;
 use crate::replica::Stamp;
-use crate::send::send;
-use crate::store::{Age, Store};
+use crate::store::{Age, Store, has_departed};
 use crate::tree::Tree;
 
 /// Time for the answer to a first fetch. It doubles with each further one.
@@ -26,6 +27,8 @@ const SLOW_TIME_PER_BYTE: Duration = Duration::from_micros(20);
 const MAX_SLOW_TIME: Duration = Duration::from_secs(20);
 /// Number of fetches of one version. After them, `repair` finds it again.
 const MAX_TRIES: u32 = 5;
+/// Number of unanswered fetches after which datagrams may be blocked.
+const SILENT_TRIES: u32 = 2;
 /// Number of fetches of a long answer from one member with a link, before the owner is asked. On a
 /// slow path, the first part takes a while.
 const LINK_TRIES: u32 = 3;
@@ -53,11 +56,21 @@ struct Want {
     asked: Option<(MemberId, Instant)>,
     /// Whether a part of a long frame of that member had arrived at the last check.
     is_arriving: bool,
+    is_announced: bool,
 }
 
 impl Want {
     fn is_long(&self) -> bool {
         self.size > DATAGRAM_BYTES
+    }
+
+    /// Lets the head go ahead of a version that is late, or is the last one of its owner.
+    fn announce_if_urgent(&mut self, cx: &mut Context<'_>, broadcast: &Broadcast, member: &str) {
+        let is_late = self.tries >= if self.is_long() { LINK_TRIES } else { SILENT_TRIES };
+        if !self.is_announced && (is_late || has_departed(cx, member)) {
+            self.is_announced = true;
+            broadcast.announce(cx, member, &self.stamp.head(member, self.size));
+        }
     }
 
     /// Returns the member to ask now, or `None` while the answer seems to arrive.
@@ -90,8 +103,6 @@ impl Want {
 #[derive(Debug, Default)]
 pub(crate) struct Fetcher {
     wants: BTreeMap<Arc<str>, Want>,
-    /// Live members of which all fetches have failed, and since when their version is missing.
-    stuck: BTreeMap<Arc<str>, Instant>,
     /// The time that the last fetch of a long map has taken.
     pub(crate) last_duration: Duration,
     next: Option<Instant>,
@@ -125,6 +136,7 @@ impl Fetcher {
                 tries: 0,
                 asked,
                 is_arriving: false,
+                is_announced: false,
             };
             self.wants.insert(member.into(), want);
             self.next = Some(now);
@@ -136,7 +148,6 @@ impl Fetcher {
         if let Some(want) = self.wants.get(member).filter(|want| want.is_long()) {
             self.last_duration = now - want.since;
         }
-        self.stuck.remove(member);
         match self.wants.get_mut(member) {
             Some(want) if want.stamp > stamp => {
                 (want.since, want.due, want.tries, self.next) = (now, now, 0, Some(now));
@@ -153,6 +164,24 @@ impl Fetcher {
         }
     }
 
+    /// Handles a head from the tree. If its sender has announced it before, it has the version now.
+    pub(crate) fn handle_repeated_head(
+        &mut self,
+        member: &str,
+        from: &MemberId,
+        stamp: Stamp,
+        now: Instant,
+    ) {
+        if let Some(want) = self.wants.get_mut(member)
+            && want.stamp == stamp
+            && want.source == *from
+            && !want.is_arriving
+        {
+            want.tries = 0;
+            self.retry(member, true, now);
+        }
+    }
+
     /// Asks the owner at once, because the member that was asked is too slow for the answer.
     pub(crate) fn handle_decline(&mut self, member: &str, from: &MemberId, now: Instant) {
         if let Some(want) = self.wants.get_mut(member)
@@ -163,25 +192,23 @@ impl Fetcher {
     }
 
     /// Handles a change of a member, after which its version may be known or outdated.
-    pub(crate) fn follow_member(&mut self, cx: &Context<'_>, store: &Store, member: &str) {
-        self.stuck.remove(member);
-        let Some(want) = self.wants.get(member) else { return };
+    pub(crate) fn follow_member(
+        &mut self,
+        cx: &mut Context<'_>,
+        store: &Store,
+        broadcast: &Broadcast,
+        member: &str,
+    ) {
+        let Some(want) = self.wants.get_mut(member) else { return };
         match store.age(cx, member, want.stamp) {
             Age::Old => self.give_up(member),
+            Age::New if want.tries > 0 => want.announce_if_urgent(cx, broadcast, member),
             _ => self.retry(member, true, cx.now()),
         }
     }
 
     pub(crate) fn give_up(&mut self, member: &str) {
         self.wants.remove(member);
-        self.stuck.remove(member);
-    }
-
-    /// Returns the missing versions of known members, and since when each is missing.
-    pub(crate) fn open(&self) -> impl Iterator<Item = Instant> {
-        let asked =
-            self.wants.iter().filter(|(it, want)| want.tries > 0 && !self.stuck.contains_key(*it));
-        asked.map(|(_, want)| want.since).chain(self.stuck.values().copied())
     }
 
     pub(crate) fn is_wanted(&self, member: &str) -> bool {
@@ -193,7 +220,13 @@ impl Fetcher {
     }
 
     /// Sends the fetches that are due.
-    pub(crate) fn run(&mut self, cx: &mut Context<'_>, store: &Store, tree: &Tree) {
+    pub(crate) fn run(
+        &mut self,
+        cx: &mut Context<'_>,
+        store: &mut Store,
+        broadcast: &Broadcast,
+        missing: &mut Missing,
+    ) {
         let now = cx.now();
         if self.next.is_none_or(|next| next > now) {
             return;
@@ -210,16 +243,14 @@ impl Fetcher {
                     Age::New => {
                         let is_arriving =
                             || want.asked.as_ref().is_some_and(|(it, _)| cx.is_receiving_from(it));
-                        let goes_on = want.tries < MAX_TRIES || want.is_long() && is_arriving();
-                        if !goes_on && is_peer(cx, &MemberId::from(&**member)) {
-                            note_stuck(&mut self.stuck, member, want.since);
-                        }
-                        goes_on
+                        want.tries < MAX_TRIES || want.is_long() && is_arriving()
                     }
                 }
         });
         for (member, want) in self.wants.iter_mut().filter(|(_, want)| want.due <= now) {
-            if let Some(source) = want.next_source(cx, member, tree) {
+            if let Some(source) = want.next_source(cx, member, &broadcast.tree) {
+                missing.add(cx, store, member, want.stamp, &source);
+                want.announce_if_urgent(cx, broadcast, member);
                 due.entry(source).or_default().push((member, want));
             }
         }
@@ -236,15 +267,6 @@ impl Fetcher {
     }
 }
 
-/// Only the first member is logged, because a fault of this node's own network affects all.
-fn note_stuck(stuck: &mut BTreeMap<Arc<str>, Instant>, member: &Arc<str>, since: Instant) {
-    if stuck.is_empty() {
-        let member = member.escape_debug();
-        tracing::warn!(%member, "the keys of this member do not arrive: is TCP to this host blocked?");
-    }
-    stuck.entry(Arc::clone(member)).or_insert(since);
-}
-
 fn fetch(
     cx: &mut Context<'_>,
     store: &Store,
@@ -254,7 +276,11 @@ fn fetch(
     wants.sort_by_key(|(_, want)| want.size);
     let has_link = cx.has_link(source);
     let is_long_wait = |want: &Want| want.tries > 0 && want.is_long();
-    let by_stream = wants.iter().any(|(_, want)| want.tries >= 2 || is_long_wait(want));
+    let is_late = wants.iter().any(|(_, want)| want.tries >= SILENT_TRIES || is_long_wait(want));
+    let need = if is_late { Need::Reliable } else { Need::BestEffort };
+    if wants.iter().any(|(_, it)| it.tries >= SILENT_TRIES && it.size < cx.max_datagram_frame()) {
+        cx.report_silence(source);
+    }
     let (mut requests, mut bytes) = (Vec::new(), 0_u32);
     for (member, want) in wants {
         let Stamp { history, version, .. } =
@@ -272,10 +298,7 @@ fn fetch(
         want.asked = Some((source.clone(), cx.now()));
         requests.push(Request { member, history, version });
     }
-    let frame = Frame::Fetch { by_stream, requests }.encode();
     // A large answer has a long timeout, so its fetch must not be lost.
-    let needs_stream = by_stream || bytes as usize > DATAGRAM_BYTES;
-    if !needs_stream || cx.send_by_stream(source, &frame).is_err() {
-        send(cx, source, &frame);
-    }
+    let own_need = if bytes as usize > DATAGRAM_BYTES { Need::Reliable } else { need };
+    let _ = cx.deliver(source, &Frame::Fetch { need, requests }.encode(), own_need);
 }

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use swim_node::MemberEvent;
-use swim_node::extension::Context;
+use swim_node::extension::{Context, Revision};
 use swim_node::swim_core::{EventKind, MemberId, MemberState};
 
 use crate::fetch::Fetcher;
@@ -256,7 +256,7 @@ impl FirstFetch {
     }
 
     fn ask(&self, cx: &mut Context<'_>, peer: &MemberId) {
-        let question = match self.after.is_empty() || !cx.has_link(peer) {
+        let question = match self.after.is_empty() || cx.revision(peer) == Revision::First {
             true => Frame::Buckets(Vec::new()),
             false => Frame::NextPage(&self.after),
         };

@@ -26,6 +26,7 @@
 
 use bytes::{Buf as _, BufMut as _};
 use prost::encoding::{decode_varint, encode_varint};
+use swim_node::extension::Need;
 
 use crate::snapshot::{self, ChangeRef};
 use crate::tree::ONE_ZONE;
@@ -108,7 +109,8 @@ pub(crate) enum Frame<'a> {
     Heads(Heads<'a>),
     NextPage(&'a str),
     Fetch {
-        by_stream: bool,
+        /// The need of the answer.
+        need: Need,
         requests: Vec<Request<'a>>,
     },
     /// With a depth, the ranges are those of [`Reach::Zones`](crate::tree::Reach::Zones).
@@ -143,8 +145,8 @@ impl<'a> Frame<'a> {
                 put_bytes(&mut out, wanted);
                 items.iter().for_each(|item| item.encode(&mut out));
             }
-            Self::Fetch { by_stream, requests } => {
-                out.extend([3, u8::from(*by_stream)]);
+            Self::Fetch { need, requests } => {
+                out.extend([3, u8::from(*need == Need::Reliable)]);
                 for Request { member, history, version } in requests {
                     put_text(&mut out, member);
                     out.put_u64(*history);
@@ -180,11 +182,11 @@ impl<'a> Frame<'a> {
                 }
             }
             3 => {
-                let by_stream = from.byte()? & 1 != 0;
+                let need = if from.byte()? & 1 == 0 { Need::BestEffort } else { Need::Reliable };
                 let requests = from.list(|it| {
                     Some(Request { member: it.text()?, history: it.word()?, version: it.number()? })
                 })?;
-                Self::Fetch { by_stream, requests }
+                Self::Fetch { need, requests }
             }
             4 => Self::Items(None, from.list(Item::decode)?),
             5 => Self::NextPage(from.text()?),
@@ -359,7 +361,7 @@ mod tests {
             }),
             Frame::NextPage("a"),
             page,
-            Frame::Fetch { by_stream: true, requests },
+            Frame::Fetch { need: Need::Reliable, requests },
         ] {
             let bytes = frame.encode();
             assert_eq!(Frame::decode(&bytes[..bytes.len() - 1]), None);

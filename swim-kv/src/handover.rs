@@ -4,18 +4,22 @@
 //! the bucket of this node. So members of 0.3.0 reply too, and fetch the version if they lack it.
 //! `repair` later brings it from these members to all others.
 
+mod race;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use swim_node::extension::Context;
+use swim_node::extension::{Context, Need};
 use swim_node::swim_core::MemberId;
 
+use crate::answers::{Answers, Sent};
 use crate::frame::{Frame, Heads, MAX_BUCKETS, Request};
 use crate::replica::{Replica, Stamp};
 use crate::send::{Datagrams, send};
 use crate::store::Store;
 use crate::table::bucket;
 use crate::tree::Tree;
+use race::Race;
 
 /// Number of members that should have the version.
 const COPIES: usize = 3;
@@ -30,8 +34,8 @@ const SLOW_ROUND: Duration = Duration::from_millis(250);
 /// Each further member takes a share of a slow link.
 const ROUNDS_PER_MEMBER: usize = 4;
 const ROUNDS_PER_MEMBER_WITH_CONTACT: usize = 32;
-/// Number of rounds after which one member is asked by stream too, because UDP may be blocked.
-const ROUNDS_PER_STREAM: usize = 8;
+/// Number of rounds after which one member is asked reliably too, because UDP may be blocked.
+const ROUNDS_PER_RELIABLE: usize = 8;
 
 /// The members that have this node's version, and the questions to further ones.
 #[derive(Debug, Default)]
@@ -43,6 +47,7 @@ pub(crate) struct Handover {
     asking: Option<Asking>,
     /// Members whose copy is of no use, because they leave too.
     leaving: BTreeSet<MemberId>,
+    race: Race,
 }
 
 #[derive(Debug, Default)]
@@ -71,8 +76,18 @@ impl Handover {
         self.asking.is_some()
     }
 
-    pub(crate) fn is_leaving(&self, member: &MemberId) -> bool {
-        self.leaving.contains(member)
+    /// Lets one of several slow answers with this node's last version go on alone.
+    pub(crate) fn run_race(&mut self, cx: &Context<'_>, store: &Store, answers: &mut Answers) {
+        if cx.is_closing()
+            && let Some(own) = store.get(cx.name().as_str())
+        {
+            let is_useful = |it: &Sent| it.own == Some(own.stamp) && !self.leaving.contains(&it.to);
+            self.race.run(answers, is_useful, cx.now());
+        }
+    }
+
+    pub(crate) fn has_lost_race(&self, peer: &MemberId) -> bool {
+        self.race.has_lost(peer)
     }
 
     /// Returns true if enough members have this node's present version, or if no other can get it.
@@ -151,19 +166,13 @@ impl Handover {
     }
 
     /// Sends the questions that are due.
-    pub(crate) fn run(
-        &mut self,
-        cx: &mut Context<'_>,
-        store: &Store,
-        tree: &Tree,
-        is_link_taken: bool,
-    ) {
+    pub(crate) fn run(&mut self, cx: &mut Context<'_>, store: &Store, tree: &Tree) {
         if !self.has_started() {
             return;
         }
         let Some(own) = self.follow_version(cx, store) else { return };
         let (now, is_done) = (cx.now(), self.is_done(cx, store));
-        let Self { holders, leaving, asking: Some(asking), .. } = self else { return };
+        let Self { holders, leaving, race, asking: Some(asking), .. } = self else { return };
         let is_open = |member: &MemberId| !holders.contains(member) && !leaving.contains(member);
         let copies = holders.difference(leaving).count();
         asking.first_copy = (copies > 0).then(|| asking.first_copy.unwrap_or(now));
@@ -174,14 +183,14 @@ impl Handover {
         if asking.next_round.is_some_and(|due| now < due) {
             return;
         }
-        asking.next_round = Some(now + if is_link_taken { SLOW_ROUND } else { ROUND });
+        asking.next_round = Some(now + if race.has_winner { SLOW_ROUND } else { ROUND });
         asking.asked.retain(|member, _| is_open(member));
         // The children in the tree come first, because they fetch a large version anyway.
         let children = tree.neighbours().into_iter();
         asking.start_round(COPIES - copies, children.chain(cx.peers()).filter(|it| is_open(it)));
-        let by_stream = asking.stream_receiver();
+        let reliably = asking.reliable_receiver();
         for member in asking.asked.keys() {
-            ask(cx, member, own, Some(member) == by_stream);
+            ask(cx, member, own, Some(member) == reliably);
         }
     }
 }
@@ -208,34 +217,35 @@ impl Asking {
         }
     }
 
-    /// Returns the member whose turn it is to be asked by stream. Those with contact come first,
+    /// Returns the member whose turn it is to be asked reliably. Those with contact come first,
     /// because a stream to a frozen member stays open.
-    fn stream_receiver(&self) -> Option<&MemberId> {
-        if !self.rounds.is_multiple_of(ROUNDS_PER_STREAM) {
+    fn reliable_receiver(&self) -> Option<&MemberId> {
+        if !self.rounds.is_multiple_of(ROUNDS_PER_RELIABLE) {
             return None;
         }
         let has_contact = self.has_contact();
         let members = self.asked.iter().filter(|(_, it)| **it == has_contact);
-        members.cycle().nth(self.rounds / ROUNDS_PER_STREAM).map(|(member, _)| member)
+        members.cycle().nth(self.rounds / ROUNDS_PER_RELIABLE).map(|(member, _)| member)
     }
 }
 
 /// Asks a member for its version of this node's data. After an error, a later round asks again.
-fn ask(cx: &mut Context<'_>, member: &MemberId, own: &Replica, by_stream: bool) {
+fn ask(cx: &mut Context<'_>, member: &MemberId, own: &Replica, reliably: bool) {
     let name = cx.name().0.clone();
     let mut wanted = [0; BUCKETS];
     wanted[bucket(&name, BUCKETS)] = 1;
     let heads = Heads { wanted: &wanted, items: vec![own.head(&name)], ..Heads::default() };
     let question = Frame::Heads(heads).encode();
     send(cx, member, &question);
-    if !by_stream {
+    if !reliably {
         return;
     }
-    let _ = cx.send_by_stream(member, &question);
-    // Only a fetch can demand a reply by stream. The reply repeats the last change.
+    let _ = cx.deliver(member, &question, Need::Reliable);
+    // Only a fetch can demand a reliable reply. The reply repeats the last change.
     let (history, version) = (own.stamp.history, own.stamp.version - 1);
     if Datagrams::fits(cx, &own.item_since(&name, version)) {
         let requests = vec![Request { member: &name, history, version }];
-        let _ = cx.send_by_stream(member, &Frame::Fetch { by_stream, requests }.encode());
+        let need = Need::Reliable;
+        let _ = cx.deliver(member, &Frame::Fetch { need, requests }.encode(), need);
     }
 }

@@ -30,6 +30,7 @@
 //! - A deleted key does not return, after any partition or restart.
 //! - The data of a member stays readable until the member restarts or is reaped. Nothing is stored
 //!   on disk.
+//! - A copy [is marked](Copies::is_stale) if a newer version is known and does not arrive.
 //! - With a certificate for each member, no member can write the keys of another.
 //!
 //! # How it works
@@ -38,6 +39,7 @@
 //! |---|---|
 //! | `broadcast`, `tree` | A new version travels down a tree. It reaches each member and zone once. |
 //! | `fetch` | A member that is behind asks for the changes since its version. |
+//! | `missing` | A copy is stale if such a version does not arrive. |
 //! | `first_fetch` | A new member fetches the data of the cluster, and is then synced. |
 //! | `repair` | Members compare a hash of all versions, and find what the tree has lost. |
 //! | `handover` | A node that leaves waits until a few members have its last version. |
@@ -56,6 +58,7 @@ mod frame;
 mod handover;
 mod hash;
 mod limits;
+mod missing;
 mod owner;
 mod repair;
 mod replica;

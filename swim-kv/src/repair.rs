@@ -15,7 +15,7 @@
 
 use std::time::{Duration, Instant};
 
-use swim_node::extension::Context;
+use swim_node::extension::{Context, Revision};
 use swim_node::swim_core::MemberId;
 
 use crate::frame::{Frame, Heads, Item, MAX_BUCKETS, Page};
@@ -196,7 +196,7 @@ impl Repair {
         to: &MemberId,
         after: &str,
     ) {
-        let most = if cx.has_link(to) { MAX_HEADS } else { usize::MAX };
+        let most = if cx.revision(to) == Revision::First { usize::MAX } else { MAX_HEADS };
         if !self.take_visits(most.min(store.table().len()), cx.now()) {
             return;
         }

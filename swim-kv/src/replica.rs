@@ -23,6 +23,13 @@ pub(crate) struct Stamp {
 }
 
 impl Stamp {
+    /// Returns the announcement of this version, whose map has `size` bytes.
+    pub(crate) fn head(self, member: &str, size: usize) -> Item<'_> {
+        let Self { incarnation, version, history } = self;
+        let header = Some(Header { member, incarnation, size });
+        Item { header, history, version, range_end: None, body: None }
+    }
+
     pub(crate) fn hash(self) -> u64 {
         hash_version(self.history, self.version)
     }
@@ -76,9 +83,7 @@ impl Replica {
 
     /// Returns the announcement of this version.
     pub(crate) fn head<'a>(&self, member: &'a str) -> Item<'a> {
-        let Stamp { incarnation, version, history } = self.stamp;
-        let header = Some(Header { member, incarnation, size: self.snapshot.size() });
-        Item { header, history, version, range_end: None, body: None }
+        self.stamp.head(member, self.snapshot.size())
     }
 
     /// Returns the changes since a version of this history, or else the whole map.

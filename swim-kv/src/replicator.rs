@@ -17,13 +17,14 @@ use crate::first_fetch::FirstFetch;
 use crate::frame::{Body, Frame, Item};
 use crate::handover::Handover;
 use crate::limits::{Limits, WriteError};
+use crate::missing::Missing;
 use crate::owner::Owner;
 use crate::repair::Repair;
 use crate::replica::Stamp;
 use crate::signature::Checks;
 use crate::snapshot::{Batch, Snapshot};
 use crate::stats::Stats;
-use crate::store::{Age, Store};
+use crate::store::{Age, Store, has_departed};
 use crate::tree::{Reach, zone};
 
 const ID: ExtensionId = ExtensionId::new("swim.kv.v1");
@@ -48,6 +49,7 @@ pub struct Replicator {
     broadcast: Broadcast,
     first_fetch: FirstFetch,
     fetcher: Fetcher,
+    missing: Missing,
     answers: Answers,
     repair: Repair,
     checks: Checks,
@@ -107,8 +109,9 @@ impl Replicator {
     pub fn stats(&self, cx: &Context<'_>) -> Stats {
         Stats {
             own_bytes: self.store.get(cx.name().as_str()).map_or(0, |own| own.snapshot.size()),
-            members_behind: self.fetcher.open().count(),
-            lag: self.fetcher.open().min().map(|since| cx.now() - since).unwrap_or_default(),
+            members_behind: self.missing.times(cx).count(),
+            members_stale: self.store.copies.stale().filter(|it| !has_departed(cx, it)).count(),
+            lag: self.missing.times(cx).min().map(|since| cx.now() - since).unwrap_or_default(),
             ..self.store.stats()
         }
     }
@@ -116,7 +119,16 @@ impl Replicator {
     /// Does the work that is due, and informs the listener. Every input ends with this.
     fn finish(&mut self, cx: &mut Context<'_>) {
         let Self {
-            store, owner, broadcast, first_fetch, fetcher, answers, repair, handover, ..
+            store,
+            owner,
+            broadcast,
+            first_fetch,
+            fetcher,
+            missing,
+            answers,
+            repair,
+            handover,
+            ..
         } = self;
         let mut is_news = std::mem::take(&mut store.has_changed);
         if is_news {
@@ -135,16 +147,20 @@ impl Replicator {
             owner.sign(cx, store);
         }
         broadcast.run(cx, store);
-        fetcher.run(cx, store, &broadcast.tree);
-        answers.run(cx, store, handover);
+        fetcher.run(cx, store, broadcast, missing);
+        missing.run(cx, store);
+        handover.run_race(cx, store, answers);
+        answers.run(cx, store, |peer| handover.has_lost_race(peer));
         answers.cancel_slow(cx, store, fetcher.last_duration);
         repair.run(cx, store, &broadcast.tree);
-        handover.run(cx, store, &broadcast.tree, answers.has_favourite);
+        handover.run(cx, store, &broadcast.tree);
         is_news |= first_fetch.run(cx, &broadcast.tree, fetcher);
+        is_news |= std::mem::take(&mut store.has_new_freshness);
         let timeouts = [
             owner.next_timeout(),
             broadcast.next_timeout(),
             fetcher.next_timeout(),
+            missing.next_timeout(),
             answers.next_timeout(),
             repair.next_timeout(),
             first_fetch.next_timeout(),
@@ -243,6 +259,9 @@ impl Replicator {
         if is_done {
             return self.first_fetch.settle(member, stamp);
         }
+        if item.range_end.is_some() {
+            self.fetcher.handle_repeated_head(member, from, stamp, cx.now());
+        }
         self.fetcher.want((member, from), (stamp, size, age), cx.now());
         match origin {
             // A member that has died before this node's join stays unknown.
@@ -309,6 +328,7 @@ impl Replicator {
         }
         let Ok(dropped) = self.store.find_room(cx, member, snapshot.size()) else {
             self.fetcher.give_up(member);
+            self.missing.remove(&mut self.store, member);
             return true;
         };
         self.store.make_room(dropped);
@@ -317,6 +337,7 @@ impl Replicator {
         self.store.follow_member(cx, member);
         self.store.set_signature(member, body.signature);
         self.store.stats.versions_received += 1;
+        self.missing.remove(&mut self.store, member);
         self.fetcher.handle_progress(member, stamp, cx.now());
         true
     }
@@ -333,6 +354,8 @@ impl Extension for Replicator {
         match Frame::decode(frame) {
             Some(Frame::Check(hash)) => {
                 if hash == self.store.hash() {
+                    // The owner has no other version, whatever was announced.
+                    self.missing.remove(&mut self.store, from.as_str());
                     self.handover.add_holder(cx, &self.store, from);
                 }
                 if hash != self.store.hash() || self.first_fetch.is_asking() {
@@ -358,9 +381,9 @@ impl Extension for Replicator {
                     self.first_fetch.handle_answer(cx, from, &heads);
                 }
             }
-            Some(Frame::Fetch { by_stream, requests }) => {
+            Some(Frame::Fetch { need, requests }) => {
                 self.owner.sign(cx, &mut self.store);
-                self.answers.handle_fetch(cx, &self.store, (from, by_stream), requests);
+                self.answers.handle_fetch(cx, &self.store, from, need, requests);
             }
             Some(Frame::Items(depth, items)) => {
                 self.handle_items(cx, (from, Origin::Items(depth)), &items);
@@ -385,7 +408,8 @@ impl Extension for Replicator {
             self.handover.forget(&member.into());
         }
         self.store.follow_member(cx, member);
-        self.fetcher.follow_member(cx, &self.store, member);
+        self.fetcher.follow_member(cx, &self.store, &self.broadcast, member);
+        self.missing.follow_member(cx, &mut self.store, member);
         self.first_fetch.follow_owner(cx, &self.store, member);
         if is_peer
             && self.first_fetch.is_done()
@@ -397,7 +421,9 @@ impl Extension for Replicator {
         let has_returned = is_peer && event.old_state != Some(MemberState::Alive);
         let frees_room = !is_peer && self.store.lacks_room();
         // A member that fails may have been the way into a zone.
-        if (has_returned || frees_room || tree.is_delegate()) && !self.store.is_empty() {
+        if (has_returned || frees_room || self.broadcast.tree.is_delegate())
+            && !self.store.is_empty()
+        {
             self.repair.handle_change(now);
         }
         let had_no_peers = self.first_fetch.has_no_peers();
@@ -408,7 +434,7 @@ impl Extension for Replicator {
             _ => {}
         }
         // The other members of a join follow in the same input, and the work waits for them.
-        if self.store.has_changed {
+        if self.store.has_changed || self.store.has_new_freshness {
             self.finish(cx);
         }
         cx.wake_at(now);

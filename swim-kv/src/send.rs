@@ -1,18 +1,15 @@
-//! Chooses between datagram and stream. Every frame may be lost, so errors are not reported.
+//! Sends frames that may be lost, so errors are not reported.
 
 use std::collections::BTreeMap;
 
-use swim_node::extension::Context;
+use swim_node::extension::{Context, Need};
 use swim_node::swim_core::MemberId;
 
 use crate::frame::{Frame, Item};
 
-/// Sends a frame by datagram, unless it is too long or a datagram would probably be lost.
+/// Sends a frame once.
 pub(crate) fn send(cx: &mut Context<'_>, to: &MemberId, frame: &[u8]) {
-    let needs_stream = frame.len() > cx.max_datagram_frame() || cx.prefers_stream(to);
-    if !needs_stream || cx.send_by_stream(to, frame).is_err() {
-        let _ = cx.send(to, frame);
-    }
+    let _ = cx.deliver(to, frame, Need::BestEffort);
 }
 
 /// Packs short items into few datagrams.

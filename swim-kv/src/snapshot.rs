@@ -56,7 +56,8 @@ pub struct Snapshot {
     /// Sorted by key.
     entries: Arc<[Entry]>,
     version: u64,
-    size: usize,
+    size: u32,
+    pub(crate) is_stale: bool,
 }
 
 impl Snapshot {
@@ -84,6 +85,12 @@ impl Snapshot {
         self.version
     }
 
+    /// Returns true if the member had a newer version that [did not arrive](crate::Copies::is_stale),
+    /// when this snapshot was taken.
+    pub fn is_stale(&self) -> bool {
+        self.is_stale
+    }
+
     /// Returns the number of keys.
     pub fn len(&self) -> usize {
         self.entries.len()
@@ -96,7 +103,7 @@ impl Snapshot {
 
     /// Returns the bytes that count towards the [limits](crate::Limits).
     pub fn size(&self) -> usize {
-        self.size
+        self.size as usize
     }
 
     /// Like [`prefix`](Self::prefix), but does not borrow the snapshot.
@@ -134,8 +141,9 @@ impl Snapshot {
             entries.extend(value.map(|value| Entry::new(key, value)));
         }
         entries.extend_from_slice(rest);
-        let size = entries.iter().map(Entry::size).sum();
-        Self { entries: entries.into(), version, size }
+        let size = entries.iter().map(Entry::size).sum::<usize>();
+        let size = size.try_into().unwrap_or(u32::MAX);
+        Self { entries: entries.into(), version, size, is_stale: false }
     }
 
     pub(crate) fn has_memory_of(&self, other: &Self) -> bool {

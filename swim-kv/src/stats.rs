@@ -20,6 +20,8 @@ pub struct Stats {
     pub members_behind: usize,
     /// How long the oldest of these versions has been missing.
     pub lag: Duration,
+    /// Live members whose copy [is stale](crate::Copies::is_stale).
+    pub members_stale: usize,
     /// Live members whose copy is old or missing because of a limit.
     pub members_over_limit: usize,
     /// Versions of other members that were applied.

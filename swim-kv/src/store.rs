@@ -6,7 +6,7 @@ use std::sync::Arc;
 use swim_node::extension::Context;
 use swim_node::swim_core::has_restarted;
 
-use crate::copies::Copies;
+use crate::copies::{Copies, Freshness};
 use crate::limits::{Limits, WriteError};
 use crate::replica::{Replica, Stamp};
 use crate::snapshot::{ChangeRef, Snapshot};
@@ -52,10 +52,11 @@ pub(crate) struct Store {
     hash: u64,
     pub(crate) copies: Copies,
     pub(crate) has_changed: bool,
+    pub(crate) has_new_freshness: bool,
     pub(crate) stats: Stats,
 }
 
-fn has_departed(cx: &Context<'_>, member: &str) -> bool {
+pub(crate) fn has_departed(cx: &Context<'_>, member: &str) -> bool {
     member != cx.name().as_str() && cx.member(member).is_none_or(|it| !it.state.is_live())
 }
 
@@ -176,9 +177,24 @@ impl Store {
 
     fn note_over_limit(&mut self, member: &str, size: usize, why: &dyn std::fmt::Display) {
         if self.over_limit.insert(member.into(), size).is_none() {
+            self.set_freshness(member, Freshness::Stale);
             let member = member.escape_debug();
             tracing::warn!(%member, "the copy of this member's keys is old or missing: {why}");
         }
+    }
+
+    fn end_over_limit(&mut self, member: &str) {
+        if self.over_limit.remove(member).is_some() {
+            self.set_freshness(member, Freshness::Current);
+        }
+    }
+
+    /// Marks a copy for its readers. One above a limit stays stale.
+    pub(crate) fn set_freshness(&mut self, member: &str, mut freshness: Freshness) {
+        if self.over_limit.contains_key(member) {
+            freshness = Freshness::Stale;
+        }
+        self.has_new_freshness |= self.copies.set_freshness(member, freshness);
     }
 
     /// Drops the copies that [`find_room`](Self::find_room) has returned.
@@ -207,7 +223,7 @@ impl Store {
             }
             debug_assert_eq!(replica.stamp, stamp, "`subtract` needs the hash of this stamp");
         });
-        self.over_limit.remove(member);
+        self.end_over_limit(member);
         self.hash = self.hash.wrapping_add(stamp.hash());
         self.stats.bytes += snapshot.size();
         self.stats.keys += snapshot.len();
@@ -270,7 +286,7 @@ impl Store {
         }
         let has_departed = has_departed(cx, member);
         if has_departed || !is_current {
-            self.over_limit.remove(member);
+            self.end_over_limit(member);
         }
         if has_departed != self.departed.contains(member) && self.get(member).is_some() {
             self.set_ranked(member, false);

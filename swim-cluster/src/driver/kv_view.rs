@@ -24,6 +24,13 @@ pub struct KvView {
 }
 
 impl KvView {
+    /// Returns the live members whose keys are stale, sorted by name.
+    pub fn stale_members(&self) -> impl Iterator<Item = &str> {
+        self.copies
+            .stale()
+            .filter(|name| self.members.get(name).is_some_and(|it| it.state.is_live()))
+    }
+
     /// Returns the members of the events since an older view in their order, or `None` if these
     /// events are no longer stored.
     pub fn members_with_events(&self, older: &Self) -> Option<Vec<String>> {

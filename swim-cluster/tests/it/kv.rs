@@ -183,11 +183,13 @@ async fn death_makes_room_for_a_refused_copy() {
         sleep(5 * SECOND).await;
     }
     assert_eq!(reader.kv().stats().await.unwrap().members_over_limit, 1);
+    assert_eq!(reader.kv().stale_members().len(), 1);
     writers[0].abort().await;
     alive(&reader, 2).await;
     sleep(10 * SECOND).await;
     assert!(reader.kv().of("n3").is_some() && reader.kv().of("n2").is_none());
     assert_eq!(reader.kv().stats().await.unwrap().members_over_limit, 0);
+    assert_eq!(reader.kv().stale_members().len(), 0);
 }
 
 #[tokio::test(start_paused = true)]

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use swim_cluster::kv::{MemberChangeKind, MemberWatch};
-use swim_cluster::{Node, Options};
+use swim_cluster::{MemberState, Node, Options};
 use swim_transport::Network;
 use tokio::time::{sleep, timeout};
 
-use crate::support::{builder, options, spawn};
+use crate::support::{addr, builder, cluster, options, spawn, state};
 
 /// Returns the items until none has come for half a minute.
 async fn read(watch: &mut MemberWatch) -> Vec<String> {
@@ -30,7 +30,7 @@ async fn life_of_a_member_comes_in_order() {
     let mut watch = reader.kv().watch_members("s/");
     assert_eq!(read(&mut watch).await, ["n1 Joined []"]);
     // The delay keeps the join and the keys apart.
-    network.set_delay(crate::support::addr(2), Duration::from_millis(5));
+    network.set_delay(addr(2), Duration::from_millis(5));
     let node = start(&network, 2, 1, "s/1").await;
     assert_eq!(read(&mut watch).await, ["n2 Joined []", r#"n2 Changed ["s/1": Some("v")]"#]);
     node.kv().set("other", "v").await.unwrap();
@@ -84,4 +84,55 @@ async fn many_unread_changes_are_no_restart() {
         sleep(Duration::from_millis(200)).await;
     }
     assert_eq!(read(&mut watch).await, ["n2 Changed []"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn departure_has_the_last_write() {
+    let network = Network::new();
+    let (mut nodes, mut readers) = (cluster(&network, 32).await, Vec::new());
+    (1..=32).for_each(|number| network.set_delay(addr(number), Duration::from_millis(40)));
+    sleep(Duration::from_secs(20)).await;
+    let worker = nodes.pop().unwrap();
+    for mut watch in nodes.iter().map(|node| node.kv().watch_members("")) {
+        readers.push(tokio::spawn(async move {
+            loop {
+                let item = watch.next().await.unwrap();
+                if item.kind == MemberChangeKind::Departed {
+                    return item.keys.len();
+                }
+            }
+        }));
+    }
+    worker.kv().set("checkpoint", vec![7; 30_000]).await.unwrap();
+    worker.leave().await.unwrap();
+    for reader in readers {
+        assert_eq!(reader.await.unwrap(), 1);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_the_leave_itself_waits() {
+    let nodes = cluster(&Network::new(), 3).await;
+    let mut watch = nodes[0].kv().watch_members("");
+    read(&mut watch).await;
+    let leaving = nodes[1].clone();
+    tokio::spawn(async move { leaving.leave().await });
+    state(&nodes[0], "n2", MemberState::Left).await;
+    nodes[0].update_metadata("role", "db").await.unwrap();
+    assert_eq!(read(&mut watch).await, ["n1 Changed []", "n2 Departed []"]);
+    nodes[2].abort().await;
+    state(&nodes[0], "n3", MemberState::Dead).await;
+    let death = timeout(Duration::ZERO, watch.next()).await.unwrap().unwrap();
+    assert_eq!(death.kind, MemberChangeKind::Departed);
+}
+
+#[tokio::test(start_paused = true)]
+async fn join_can_wait_for_the_first_keys() {
+    let network = Network::new();
+    let reader = start(&network, 1, 1, "s/1").await;
+    let mut watch = reader.kv().watch_members_with_keys("s/", Duration::from_secs(3));
+    read(&mut watch).await;
+    network.set_delay(addr(3), Duration::from_millis(5));
+    let _nodes = (start(&network, 2, 1, "other").await, start(&network, 3, 1, "s/3").await);
+    assert_eq!(read(&mut watch).await, [r#"n3 Joined ["s/3": Some("v")]"#, "n2 Joined []"]);
 }

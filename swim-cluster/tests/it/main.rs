@@ -48,6 +48,8 @@ mod links;
 mod mdns;
 mod own_thread;
 mod packets;
+#[cfg(feature = "kv")]
+mod paths;
 mod rate_limits;
 mod reachability;
 mod replay;

@@ -31,7 +31,7 @@ impl Extension for Pager {
 
     fn on_frame(&mut self, cx: &mut Context<'_>, from: &MemberId, frame: &[u8]) {
         let frame = match frames::shorten_page(frame, self.heads_per_page) {
-            Some(page) if cx.has_link(from) => page,
+            Some(page) if cx.revision(from) > swim_node::extension::Revision::First => page,
             _ => frame.to_vec(),
         };
         self.replicator.on_frame(cx, from, &frame);

@@ -1,0 +1,36 @@
+//! The items of the stream of members.
+
+use swim_kv::{Change, Snapshot};
+use swim_node::MemberInfo;
+
+/// One item of a [`MemberWatch`](super::MemberWatch).
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct MemberChange {
+    /// The kind of the change.
+    pub kind: MemberChangeKind,
+    /// The member, with its address and metadata.
+    pub member: MemberInfo,
+    /// All of its keys. They can arrive a moment after a join or a restart, and are empty until then.
+    /// With [`Kv::watch_members_with_keys`](super::Kv::watch_members_with_keys), a join waits for them.
+    pub keys: Snapshot,
+    /// The keys with the prefix that differ from the member's previous item, sorted. After a join,
+    /// these are all keys with the prefix.
+    pub changes: Vec<Change>,
+}
+
+/// The kind of a [`MemberChange`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum MemberChangeKind {
+    /// The member is live. This is its first item, and the first one after a departure.
+    Joined,
+    /// Its keys, its metadata or its address have changed, or whether the keys
+    /// [are stale](Snapshot::is_stale).
+    Changed,
+    /// A new process has replaced it, and no departure was reported. The former keys are gone.
+    Restarted,
+    /// It has left or died. A death is reported at once, with the keys that have arrived. A leave
+    /// waits half a second for a last write, and up to five seconds while that is on its way.
+    Departed,
+}

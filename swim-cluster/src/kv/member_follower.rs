@@ -1,0 +1,207 @@
+//! Finds the items of a [`MemberWatch`](super::MemberWatch).
+//!
+//! It compares the present state with the one that it has reported, so a slow reader needs no
+//! queue. Events and the differences of the copies name the members to compare.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use swim_core::MemberState;
+use swim_kv::Snapshot;
+use swim_node::MemberInfo;
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use super::member_change::{MemberChange, MemberChangeKind};
+use crate::driver::kv_view::KvView;
+use crate::node::Node;
+use crate::shared::NodeContext;
+use crate::tasks::sleep_until;
+
+/// Time after a leave in which this node learns of a last write. Gossip can overtake that.
+const LAST_WRITE_NOTICE: Duration = Duration::from_millis(500);
+/// Longest time after a leave for which such a write is awaited.
+const LAST_WRITE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A follower, and the changes that it has just found.
+pub(super) type Step = (Follower, Vec<MemberChange>);
+
+/// The departure of a member that has left, while its last keys may arrive.
+struct Departure {
+    item: MemberChange,
+    left_at: Instant,
+}
+
+impl Departure {
+    fn due(&self, view: &KvView) -> Instant {
+        let is_awaited = view.copies.awaits_last_version(&self.item.member.name);
+        self.left_at + if is_awaited { LAST_WRITE_TIMEOUT } else { LAST_WRITE_NOTICE }
+    }
+}
+
+pub(super) struct Follower {
+    node: Arc<NodeContext>,
+    views: watch::Receiver<KvView>,
+    prefix: String,
+    first_keys_timeout: Duration,
+    /// The view of the last comparison.
+    compared: Option<KvView>,
+    reported: BTreeMap<String, (MemberInfo, Snapshot)>,
+    /// The members whose joins wait for their first keys, each with the end of that wait.
+    joins: BTreeMap<String, Instant>,
+    departures: BTreeMap<String, Departure>,
+    found: Vec<MemberChange>,
+}
+
+impl Follower {
+    pub(super) fn new(node: &Node, prefix: String, first_keys_timeout: Duration) -> Self {
+        let (compared, reported, joins, departures, found) = Default::default();
+        let (views, node) = (node.outputs.kv_view.clone(), Arc::clone(&node.context));
+        Self {
+            node,
+            views,
+            prefix,
+            first_keys_timeout,
+            compared,
+            reported,
+            joins,
+            departures,
+            found,
+        }
+    }
+
+    /// Waits until something may have changed. Returns `None` when the node has stopped.
+    pub(super) async fn next(mut self) -> Option<Step> {
+        if self.wait().await.is_ok() {
+            self.compare_all();
+        } else if self.departures.is_empty() {
+            return None;
+        } else {
+            self.report_departures(|_| true);
+        }
+        let found = std::mem::take(&mut self.found);
+        Some((self, found))
+    }
+
+    async fn wait(&mut self) -> Result<(), watch::error::RecvError> {
+        let Some(view) = &self.compared else { return Ok(()) };
+        let departures = self.departures.values().map(|departure| departure.due(view));
+        let Some(due) = departures.chain(self.joins.values().copied()).min() else {
+            return self.views.changed().await;
+        };
+        tokio::select! {
+            biased;
+            changed = self.views.changed() => changed,
+            () = sleep_until(&self.node, due) => Ok(()),
+        }
+    }
+
+    fn compare_all(&mut self) {
+        let (view, now) = (self.views.borrow_and_update().clone(), Instant::now());
+        let mut names = self.touched_members(&view).unwrap_or_else(|| self.all_members(&view));
+        names.extend(
+            self.joins.iter().filter(|(_, due)| **due <= now).map(|(name, _)| name.clone()),
+        );
+        for name in names {
+            match view.members.get(&name).filter(|it| it.state.is_live()) {
+                Some(member) => self.compare_live(member, &view),
+                None => self.compare_departed(&name, &view),
+            }
+        }
+        self.report_departures(|departure| departure.due(&view) <= now);
+        self.compared = Some(view);
+    }
+
+    /// Returns the members of the new events in their order, and then those with other keys.
+    /// Returns `None` at first, and if events were missed.
+    fn touched_members(&self, view: &KvView) -> Option<Vec<String>> {
+        let older = self.compared.as_ref()?;
+        let mut names = view.members_with_events(older)?;
+        names.extend(view.copies.changed_since(&older.copies).map(str::to_owned));
+        for (one, other) in [(older, view), (view, older)] {
+            names.extend(
+                one.copies.stale().filter(|it| !other.copies.is_stale(it)).map(str::to_owned),
+            );
+        }
+        Some(names)
+    }
+
+    /// Returns the reported members first, so that a departure precedes the join of its successor.
+    fn all_members(&self, view: &KvView) -> Vec<String> {
+        let live = view.members.live().map(|member| &member.name);
+        self.reported.keys().chain(live).cloned().collect()
+    }
+
+    fn compare_live(&mut self, member: &MemberInfo, view: &KvView) {
+        let name = &member.name;
+        // A departure precedes the join of its successor.
+        self.report_departures(|Departure { item, .. }| {
+            item.member.name == *name || item.member.address == member.address
+        });
+        let keys = view.copies.of(name).cloned().unwrap_or_default();
+        if !self.reported.contains_key(name) && keys.prefix(&self.prefix).next().is_none() {
+            let (now, wait) =
+                (Instant::now(), self.first_keys_timeout.saturating_sub(member.live_for()));
+            if !wait.is_zero() && now < *self.joins.entry(name.clone()).or_insert(now + wait) {
+                return;
+            }
+        }
+        self.joins.remove(name);
+        let before = self.reported.insert(name.clone(), (member.clone(), keys.clone()));
+        let (former, former_keys) = before.unzip();
+        let former_keys = former_keys.unwrap_or_default();
+        let changes = keys.changes_since(&former_keys, &self.prefix);
+        let kind = match former {
+            None => MemberChangeKind::Joined,
+            Some(former) if member.has_restarted_since(former.incarnation) => {
+                MemberChangeKind::Restarted
+            }
+            Some(former) => {
+                let is_same =
+                    former.address == member.address && former.metadata == member.metadata;
+                if is_same && changes.is_empty() && keys.is_stale() == former_keys.is_stale() {
+                    return;
+                }
+                MemberChangeKind::Changed
+            }
+        };
+        self.found.push(MemberChange { kind, member: member.clone(), keys, changes });
+    }
+
+    fn compare_departed(&mut self, name: &str, view: &KvView) {
+        self.joins.remove(name);
+        let Some((former, former_keys)) = self.reported.get(name) else { return };
+        let listed =
+            view.members.get(name).filter(|it| !it.has_restarted_since(former.incarnation));
+        let waiting = self.departures.remove(name);
+        let last_keys = waiting.as_ref().map_or(former_keys, |it| &it.item.keys);
+        let keys = listed.and(view.copies.of(name)).unwrap_or(last_keys).clone();
+        let changes = keys.changes_since(former_keys, &self.prefix);
+        let member = listed.unwrap_or(former).clone();
+
+        let now = Instant::now();
+        let can_have_last_write =
+            member.state == MemberState::Left && name != view.members.local().name;
+        let left_at = waiting.map(|it| it.left_at).or_else(|| now.checked_sub(member.age()));
+        let item = MemberChange { kind: MemberChangeKind::Departed, member, keys, changes };
+        let departure = Departure { item, left_at: left_at.unwrap_or(now) };
+        if can_have_last_write && now < departure.due(view) {
+            self.departures.insert(name.to_owned(), departure);
+        } else {
+            self.reported.remove(name);
+            self.found.push(departure.item);
+        }
+    }
+
+    fn report_departures(&mut self, is_due: impl Fn(&Departure) -> bool) {
+        self.departures.retain(|name, departure| {
+            let is_due = is_due(departure);
+            if is_due {
+                self.reported.remove(name);
+                self.found.push(departure.item.clone());
+            }
+            !is_due
+        });
+    }
+}
