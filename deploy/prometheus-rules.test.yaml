@@ -216,6 +216,9 @@ tests:
       - {series: 'swim_services_stale{job="swim", instance="started-later"}', values: '0x60'}
       - {series: 'swim_services_lost{job="swim", instance="cut-off"}', values: '5x60'}
       - {series: 'swim_services_stale{job="swim", instance="cut-off"}', values: '1x60'}
+      - {series: 'swim_kv_members_stale{job="swim", instance="no-tcp"}', values: '0x58 1x2'}
+      - {series: 'swim_kv_members_over_limit{job="swim", instance="no-tcp"}', values: '0x60'}
+      - {series: 'swim_kv_members_stale{job="swim", instance="many-keys"}', values: '0x30 1x30'}
       - {series: 'swim_kv_members_over_limit{job="swim", instance="many-keys"}', values: '0x30 1x30'}
       - {series: 'swim_data_dir_hang_seconds{job="swim", instance="hanging-disk"}', values: '0x50 60+60x9'}
       - {series: 'swim_notices_missed_total{job="swim", instance="missed-events"}', values: '0x50 2x10'}
@@ -266,6 +269,7 @@ tests:
           - {labels: '{alertname="SwimServiceFailing", instance="failing-check"}', value: 1}
           - {labels: '{alertname="SwimServiceDown"}', value: 1}
           - {labels: '{alertname="SwimServiceLost"}', value: 1}
+          - {labels: '{alertname="SwimKeysStale", instance="no-tcp"}', value: 1}
           - {labels: '{alertname="SwimKeysOverLimit", instance="many-keys"}', value: 1}
           - {labels: '{alertname="SwimCertificateExpires", instance="old-certificate"}', value: 1}
           - {labels: '{alertname="SwimCertificateRejected", instance="revoked"}', value: 1}

@@ -293,6 +293,16 @@ groups:
             `swim services` on any agent names the service and its members. Start one of them, or
             the service on another host. If it is no longer needed, run `swim force-leave NAME`.
 
+      - alert: SwimKeysStale
+        # The agent has waited for ten seconds already. Copies above a limit have their own alert.
+        expr: swim_kv_members_stale > swim_kv_members_over_limit
+        labels: {severity: warning}
+        annotations:
+          summary: "Agent {{ or $labels.pod $labels.instance }} has old keys and services"
+          runbook: >-
+            `swim info` names the members whose latest keys do not arrive. Open the cluster's TCP
+            port between them and this host. Behind a proxy, upgrade both agents to 0.5.0.
+
       - alert: SwimKeysOverLimit
         expr: swim_kv_members_over_limit > 0
         for: 5m

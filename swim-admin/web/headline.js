@@ -5,9 +5,6 @@ import { byId, el, patch, printable, setAttribute } from './dom.js';
 import * as format from './format.js';
 import { shortened } from './table.js';
 
-/** Lag from which keys count as stuck. */
-const STUCK_LAG_MS = 30_000;
-
 /**
  * Lists the problems, failures first. Each has a `severity` and a `text`, and may have a `note`
  * that explains it and a `link` to its panel.
@@ -41,8 +38,10 @@ function findProblems(info, counts) {
     const note = `not seen since this agent restarted: ${firstNames(missing.names, missing.count)}`;
     warning(`${format.count(missing.count, 'member')} missing`, { note });
   }
-  if (info.kv_lag_ms >= STUCK_LAG_MS) {
-    warning('keys or services of a member do not arrive', { note: 'is TCP to this host blocked?' });
+  const stale = info.members_stale;
+  if (stale?.count > 0) {
+    const note = `is TCP blocked? ${firstNames(stale.names, stale.count)}`;
+    warning(`keys or services of ${format.count(stale.count, 'member')} do not arrive`, { note });
   }
   if (typeof info.maintenance === 'string') {
     warning('this host is in maintenance', { note: info.maintenance || null });

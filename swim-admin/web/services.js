@@ -66,13 +66,13 @@ export class Services {
     this.loadedFor = summaryText;
     try {
       const isEmpty = !summary?.services && !summary?.lost;
-      const { instances = [], other_instances: others = [], lost = [], stale } =
+      const { instances = [], other_instances: others = [], lost = [], stale, stale_members: staleMembers } =
         isEmpty ? {} : await getJson('/v1/services');
       // An isolated agent has a lost service also with its status from before.
       const lostNames = new Set(lost.map(({ service }) => service));
       const live = [...instances, ...others].filter(({ service }) => !lostNames.has(service));
       this.all = groupByService(worstFirst([...live, ...lost]));
-      this.stale = stale;
+      this.stale = stale && (staleMembers ? 'the services of some members do not arrive' : 'this agent is isolated');
       this.showPage(this.page);
       this.onChange();
     } catch {
@@ -95,7 +95,7 @@ export class Services {
 
     const total = this.all.reduce((sum, { instances }) => sum + instances.length, 0);
     const some = matching.length < this.all.length ? `${matching.length.toLocaleString('en')} of ` : '';
-    const old = this.stale ? '; outdated, because this agent is isolated' : '';
+    const old = this.stale ? `; outdated, because ${this.stale}` : '';
     setText(byId('service-count'), `${some}${format.count(this.all.length, 'service')}, ${format.count(total, 'instance')}${old}`);
     byId('services').hidden = this.all.length === 0;
     byId('to-services').hidden = this.all.length === 0;

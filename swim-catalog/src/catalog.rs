@@ -415,6 +415,20 @@ impl Catalog {
         Watch::new(self.subscribe())
     }
 
+    /// Returns the live members whose latest services do not arrive, sorted by name. Their instances
+    /// stay in the answers, with a status that may be old. With a `service`, only the members of its
+    /// instances count.
+    pub fn stale_members(&self, service: Option<&str>) -> Vec<String> {
+        let stale = self.index().stale_members.clone();
+        if service.is_none() || stale.is_empty() {
+            return stale.into_iter().collect();
+        }
+        let listings = self.listings(service).filter(|it| stale.contains(it.member()));
+        let mut members: Vec<String> = listings.map(|it| it.member().to_owned()).collect();
+        members.dedup();
+        members
+    }
+
     /// Counts the services and their instances.
     pub fn summary(&self) -> Summary {
         let storage_problems = self.storage_problems().len();
@@ -425,7 +439,7 @@ impl Catalog {
             instances: index.list.len(),
             failing: index.failing,
             synced: index.is_synced,
-            stale: index.is_stale,
+            stale: index.is_isolated,
             storage_problems,
             lost: 0,
         };

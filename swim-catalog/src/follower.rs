@@ -109,9 +109,9 @@ fn changed_members<'a>(
 impl Shown {
     /// Returns true while the last answers are better than membership: an isolated member takes all
     /// others for dead, and still does for a moment after its return.
-    fn keeps_answers(&mut self, members: &Members, was_stale: bool) -> bool {
+    fn keeps_answers(&mut self, members: &Members, was_isolated: bool) -> bool {
         let until = self.stale_until.take().unwrap_or(Instant::now() + RETURN_TIME);
-        if members.is_isolated() || !was_stale {
+        if members.is_isolated() || !was_isolated {
             return members.is_isolated();
         }
         let mut shown = self.hosts.iter();
@@ -130,20 +130,20 @@ impl Shown {
             Some(last) => changed_members(&last.members, members, with_events.as_deref()),
         };
         changed.iter().for_each(|member| index.dead.follow_member(member, members, copies));
-        let was_stale = index.is_stale;
-        index.is_stale = self.keeps_answers(members, was_stale);
-        if index.is_stale != was_stale {
+        let was_isolated = index.is_isolated;
+        index.is_isolated = self.keeps_answers(members, was_isolated);
+        if index.is_isolated != was_isolated {
             index.note_new_choices();
         }
-        if index.is_stale {
+        if index.is_isolated {
             self.follow(index, copies, &members.local().name);
             return index.set_aside(|host| !is_live(members, host));
         }
-        if was_stale {
+        if was_isolated {
             index.set_aside(|_| false);
         }
         let before = std::mem::replace(&mut index.members, members.clone());
-        if was_stale || last.is_none() {
+        if was_isolated || last.is_none() {
             changed = changed_members(&before, members, None);
         }
         for member in changed {
@@ -152,13 +152,27 @@ impl Shown {
             self.follow_choice(index, member, &before);
         }
         let before = std::mem::replace(&mut self.copies, copies.clone());
+        let mut has_new_stale = !view.stale_members().eq(&index.stale_members);
         for member in copies.changed_since(&before) {
+            has_new_stale |= copies.is_stale(member);
             self.follow(index, copies, member);
             // A reaped member loses its keys, and is still listed as failed.
             if copies.of(member).is_some() {
                 index.dead.follow_keys(member, copies);
             }
         }
+        if has_new_stale {
+            let listings = view.stale_members().flat_map(|member| self.listings_of(member));
+            let services = listings.map(|it| it.service().to_owned()).collect();
+            index.set_stale(view.stale_members().map(str::to_owned).collect(), services);
+        }
+    }
+
+    fn listings_of(&self, member: &str) -> impl Iterator<Item = Listing> + use<'_> {
+        let place = self.hosts.search(|(host, _)| (*host.name).cmp(member));
+        place.ok().and_then(|at| self.hosts.get(at)).into_iter().flat_map(|(host, keys)| {
+            keys.entries(KEY_PREFIX).filter_map(|it| Listing::read(host, &it))
+        })
     }
 
     /// Raises the versions of the services whose choice depends on a change of this member.
@@ -169,11 +183,8 @@ impl Shown {
         {
             return index.note_new_choices();
         }
-        if policy.impairment(before, member) != policy.impairment(now, member)
-            && let Ok(at) = self.hosts.search(|(host, _)| (*host.name).cmp(member))
-            && let Some((host, keys)) = self.hosts.get(at)
-        {
-            for listing in keys.entries(KEY_PREFIX).filter_map(|it| Listing::read(host, &it)) {
+        if policy.impairment(before, member) != policy.impairment(now, member) {
+            for listing in self.listings_of(member) {
                 index.note_new_choice(listing.service());
             }
         }

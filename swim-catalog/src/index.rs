@@ -3,6 +3,7 @@
 //! A service is a range of that list, and has no memory of its own. So a lookup takes time only for
 //! the instances of its service, and many small services cost no more than a large one.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -35,7 +36,10 @@ pub(crate) struct Index {
     pub(crate) members_version: u64,
     pub(crate) is_synced: bool,
     /// Whether this member is isolated, and keeps the instances from before.
-    pub(crate) is_stale: bool,
+    pub(crate) is_isolated: bool,
+    /// The live members whose latest keys do not arrive, and the services that they had before.
+    pub(crate) stale_members: BTreeSet<String>,
+    stale_services: BTreeSet<String>,
     pub(crate) members: Members,
     pub(crate) policy: Policy,
     pub(crate) names: MemberNames,
@@ -71,7 +75,9 @@ impl Index {
             names_version: version,
             members_version: version,
             is_synced: false,
-            is_stale: false,
+            is_isolated: false,
+            stale_members: BTreeSet::new(),
+            stale_services: BTreeSet::new(),
             members,
             policy: Policy::default(),
             names,
@@ -89,6 +95,23 @@ impl Index {
         if was_live != is_live {
             self.names.set_live(name, is_live);
         }
+    }
+
+    /// Replaces the stale members, and raises the versions of the answers whose mark changes.
+    pub(crate) fn set_stale(&mut self, members: BTreeSet<String>, services: BTreeSet<String>) {
+        self.version += 1;
+        let before = std::mem::take(&mut self.stale_services);
+        for service in before.symmetric_difference(&services) {
+            if self.first_of(service).is_some() {
+                self.note_change(service);
+            }
+        }
+        (self.stale_members, self.stale_services) = (members, services);
+    }
+
+    /// Returns true if the instances of a service may be old, by its name in lower case.
+    pub(crate) fn is_stale(&self, service: &str) -> bool {
+        self.is_isolated || self.stale_services.contains(service)
     }
 
     /// Returns the address of a live member, by its name in lower case.
@@ -117,7 +140,7 @@ impl Index {
     pub(crate) fn candidates(&self, service: &str) -> Candidates {
         let (listed, reserve) = (self.instances(service), Listings::of(&self.reserve, service));
         // An isolated member is itself the likely cause of any trouble.
-        let avoid_hosts = self.policy.avoid_hosts && !self.is_stale;
+        let avoid_hosts = self.policy.avoid_hosts && !self.is_isolated;
         let policy = Policy { avoid_hosts, ..self.policy };
         Candidates { listed, reserve, members: self.members.clone(), policy }
     }

@@ -152,9 +152,13 @@ pub struct InfoBody {
     #[serde(default)]
     pub members_missing: MissingBody,
     /// Longest time for which the agent has been waiting for the latest keys and services of a
-    /// member. If it keeps growing, TCP to this host may be blocked.
+    /// member.
     #[serde(default)]
     pub kv_lag_ms: u64,
+    /// Live members whose latest keys and services do not arrive. TCP between them and this host
+    /// may be blocked, or they are above a limit. The log has the reason.
+    #[serde(default)]
+    pub members_stale: MissingBody,
     /// Services, their instances on live members, those with a failing check, and the services
     /// whose last member has died. null without a catalog.
     #[cfg(feature = "catalog")]
@@ -269,6 +273,16 @@ pub(crate) fn describe() -> Operation {
         .json::<InfoBody>("The state of the agent.")
 }
 
+/// Returns the fields `kv_lag_ms` and `members_stale`.
+#[cfg(feature = "kv")]
+async fn late_keys(kv: &swim_cluster::kv::Kv) -> (u64, MissingBody) {
+    const MAX_NAMES: usize = 16;
+    let stale = kv.stale_members();
+    let stale =
+        MissingBody { count: stale.len(), names: stale.into_iter().take(MAX_NAMES).collect() };
+    (kv.stats().await.map_or(0, |stats| millis(stats.lag)), stale)
+}
+
 /// Responds with the state of the agent. `?explain=true` adds a description of each field.
 pub(crate) async fn info(
     State(admin): Shared,
@@ -277,9 +291,9 @@ pub(crate) async fn info(
     let info = admin.node.info().await?;
     let accusations = history::bodies(admin.node.accusations(MAX_ACCUSATIONS).await?);
     #[cfg(feature = "kv")]
-    let kv_lag_ms = admin.node.kv().stats().await.map_or(0, |stats| millis(stats.lag));
+    let (kv_lag_ms, members_stale) = late_keys(&admin.node.kv()).await;
     #[cfg(not(feature = "kv"))]
-    let kv_lag_ms = 0;
+    let (kv_lag_ms, members_stale) = (0, MissingBody::default());
     let counters = metrics::counters(&admin, &info);
     let glossary = explain.then(|| glossary(&counters));
     let members = info.counts;
@@ -358,6 +372,7 @@ pub(crate) async fn info(
         #[cfg(feature = "catalog")]
         maintenance: admin.catalog.as_ref().and_then(swim_catalog::Catalog::host_maintenance),
         kv_lag_ms,
+        members_stale,
         glossary,
         accusations,
         name: info.name,

@@ -62,6 +62,9 @@ pub struct EntriesBody {
     pub entries: Vec<EntryBody>,
     /// The number of entries without `limit`.
     pub total: usize,
+    /// The selected members whose latest keys do not arrive. Their entries are old or missing.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub stale_members: Vec<String>,
 }
 
 /// Body of `PUT /v1/kv`.
@@ -146,6 +149,8 @@ pub(crate) async fn list(
 fn entries(copies: &Copies, selection: Selection) -> JsonText {
     let selected = copies.iter().filter(|(member, _)| selection.has(member));
     let members: Vec<_> = selected.map(|(name, keys)| (name.to_owned(), keys.clone())).collect();
+    let stale = Vec::from_iter(copies.stale().filter(|it| selection.has(it)).map(str::to_owned));
+    let stale = (!stale.is_empty()).then(|| ("stale_members", json_list(stale.into_iter())));
     let Selection { prefix, limit, reserved, .. } = selection;
     let is_shown = move |key: &str| reserved != Some(false) || !key.starts_with(RESERVED);
     let all = members.iter().flat_map(|(_, keys)| keys.prefix(&prefix));
@@ -156,7 +161,9 @@ fn entries(copies: &Copies, selection: Selection) -> JsonText {
     });
     let entries = json_list(entries.take(limit.unwrap_or(usize::MAX)));
     JsonText::object(
-        [("entries", entries), ("total", JsonText::raw(total.to_string()))].into_iter(),
+        [("entries", entries), ("total", JsonText::raw(total.to_string()))]
+            .into_iter()
+            .chain(stale),
     )
 }
 

@@ -43,6 +43,9 @@ pub struct InstanceBody {
     /// `unreachable` or `flapping`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub avoided: Option<String>,
+    /// Whether its status may be old, because the latest services of its member do not arrive.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub stale: bool,
 }
 
 /// An instance with an IP address and a port.
@@ -67,6 +70,9 @@ struct ServiceInstance {
     /// `unreachable` or `flapping`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     avoided: Option<String>,
+    /// Whether its status may be old, because the latest services of its member do not arrive.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    stale: bool,
 }
 
 /// The number of instances of one service.
@@ -95,8 +101,12 @@ pub struct ServicesBody {
     pub lost: Vec<InstanceBody>,
     /// Whether the agent has fetched the services of the other members.
     pub synced: bool,
-    /// Whether the agent is isolated. The list is then the one from before.
+    /// Whether the list may be old: there are `stale_members`, or else the agent is isolated.
     pub stale: bool,
+    /// The members whose latest services do not arrive, so that their instances may be old or
+    /// missing. With `name`, only the members of that service count.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub stale_members: Vec<String>,
     /// The first 100 problems with the stored services of this agent.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub storage_problems: Vec<String>,
@@ -207,6 +217,7 @@ pub(crate) async fn list(State(admin): Shared, uri: Uri) -> Result<Response, Api
     let catalog = catalog(&admin)?.clone();
     let (summary, found) = (catalog.summary(), catalog.listings(name.as_deref()));
     let lost = catalog.lost_listings(name.as_deref());
+    let stale = if summary.stale { Vec::new() } else { catalog.stale_members(name.as_deref()) };
     let mut problems = catalog.storage_problems();
     problems.truncate(MAX_PROBLEMS);
     let count = |(name, all): (String, Listings)| ServiceCount {
@@ -229,11 +240,12 @@ pub(crate) async fn list(State(admin): Shared, uri: Uri) -> Result<Response, Api
         ("other_instances", list(Box::new(found.filter(|it| !it.has_socket_address())))),
         ("lost", list(Box::new(lost))),
         ("synced", JsonText::raw(summary.synced.to_string())),
-        ("stale", JsonText::raw(summary.stale.to_string())),
+        ("stale", JsonText::raw((summary.stale || !stale.is_empty()).to_string())),
     ];
-    let problems =
-        (!problems.is_empty()).then(|| ("storage_problems", json_list(problems.into_iter())));
-    chunked_json(JsonText::object(fields.into_iter().chain(problems))).await
+    let lists = [("stale_members", stale), ("storage_problems", problems)].into_iter();
+    let lists = lists.filter(|(_, list)| !list.is_empty());
+    let lists = lists.map(|(name, list)| (name, json_list(list.into_iter())));
+    chunked_json(JsonText::object(fields.into_iter().chain(lists))).await
 }
 
 /// Returns the function that makes the bodies for the instances of one service, or of all.
@@ -243,12 +255,14 @@ fn to_body(
     service: Option<&str>,
 ) -> impl Fn(Listing) -> InstanceBody + Clone + Send + use<> {
     let (agent, avoided) = (admin.node.name().to_owned(), catalog.avoided(service));
+    let stale_members = catalog.stale_members(None);
     move |listing| {
         let instance = listing.info();
         let is_own = instance.member == agent;
         let checks = if is_own { catalog.checks(&instance.id) } else { Vec::new() };
         let avoided = avoided.get(&(instance.member.clone(), instance.id.clone()));
-        InstanceBody { instance, checks, avoided: avoided.map(ToString::to_string) }
+        let stale = stale_members.binary_search(&instance.member).is_ok();
+        InstanceBody { instance, checks, avoided: avoided.map(ToString::to_string), stale }
     }
 }
 

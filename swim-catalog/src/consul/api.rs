@@ -55,11 +55,11 @@ impl Api {
         body: impl FnOnce(T, View) -> Result<JsonText, Refusal>,
     ) -> Answer {
         // The criteria may depend on the metadata of members and of instances.
-        let topic = if parameters.has_own_criteria() { Topic::Everything } else { topic };
+        let watched = if parameters.has_own_criteria() { &Topic::Everything } else { &topic };
         let known = parameters.index.map(Stamp);
         if let Some(known) = known {
             // After the time, the client gets the same answer again.
-            let _ = timeout(parameters.wait, self.watchers.changed(&topic, known)).await;
+            let _ = timeout(parameters.wait, self.watchers.changed(watched, known)).await;
         }
         let (stamp, is_stale, members, found) = {
             let index = self.catalog.index();
@@ -67,13 +67,13 @@ impl Api {
                 let why = "this agent has not fetched the services of the cluster yet";
                 return Err(Refusal::unavailable(why));
             }
-            let stamp = self.watchers.stamp(&topic, &index, known);
-            (stamp, index.is_stale, index.members.clone(), select(&index))
+            if index.is_isolated && parameters.is_consistent {
+                let why = "this agent reaches no other member, so it has no consistent answer";
+                return Err(Refusal::unavailable(why));
+            }
+            let stamp = self.watchers.stamp(watched, &index, known);
+            (stamp, topic.is_stale(&index), index.members.clone(), select(&index))
         };
-        if is_stale && parameters.is_consistent {
-            let why = "this agent reaches no other member, so it has no consistent answer";
-            return Err(Refusal::unavailable(why));
-        }
         let view = View {
             datacenter: self.catalog.node().cluster().into(),
             members,

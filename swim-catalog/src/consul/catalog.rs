@@ -63,7 +63,7 @@ async fn answer_node(
         let services = collect(Box::new(parameters.filter.apply(rows)?));
         Ok(JsonText::object([("Node", bodies::text(node)), ("Services", services)].into_iter()))
     };
-    api.answer(&parameters, Topic::Everything, Index::all, body).await
+    api.answer(&parameters, Topic::Member(name.to_owned()), Index::all, body).await
 }
 
 /// Lists each service with the tags of its instances.

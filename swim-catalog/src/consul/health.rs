@@ -30,7 +30,7 @@ pub(super) async fn node(State(api): State<Api>, Path(name): Path<String>, uri: 
         let members = Vec::from_iter(view.find_member(&name).map(|it| it.name.clone()));
         Ok(bodies::list(parameters.filter.apply(checks_of(&api, members, all, view, |_| true))?))
     };
-    api.answer(&parameters, Topic::Everything, Index::all, body).await
+    api.answer(&parameters, Topic::Member(name.clone()), Index::all, body).await
 }
 
 pub(super) async fn state(State(api): State<Api>, Path(state): Path<String>, uri: Uri) -> Answer {

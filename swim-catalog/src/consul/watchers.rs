@@ -25,16 +25,30 @@ pub(super) enum Topic {
     Members,
     /// All instances and members.
     Everything,
+    /// One member and its instances, by its name in any case.
+    Member(String),
     /// The instances of one service, by its name in lower case.
     Service(String),
 }
 
 impl Topic {
+    /// Returns true if the answer may be old.
+    pub(super) fn is_stale(&self, index: &Index) -> bool {
+        let mut stale = index.stale_members.iter();
+        index.is_isolated
+            || match self {
+                Self::Names | Self::Members => false,
+                Self::Everything => stale.next().is_some(),
+                Self::Member(name) => stale.any(|it| it.eq_ignore_ascii_case(name)),
+                Self::Service(name) => index.is_stale(name),
+            }
+    }
+
     fn stamp(&self, index: &Index) -> Stamp {
         let (version, is_missing) = match self {
             Self::Names => (index.names_version, false),
             Self::Members => (index.members_version, false),
-            Self::Everything => (index.version, false),
+            Self::Everything | Self::Member(_) => (index.version, false),
             Self::Service(name) => {
                 (index.version_of(name), index.instances(name).iter().next().is_none())
             }

@@ -106,7 +106,13 @@ impl Responder {
             }
             Carrier::Stream => u16::MAX.into(),
         };
-        let is_stale = self.catalog.index().is_stale;
+        let cluster = self.catalog.node().cluster();
+        let subject =
+            request.queries.first().and_then(|it| self.domain.subject(it.name(), cluster));
+        let is_stale = match &subject {
+            Some(Subject::Service { name, .. }) => self.catalog.index().is_stale(name),
+            _ => self.catalog.index().is_isolated,
+        };
         let options = if is_stale && !origin.is_over_rate { STALE } else { &[] };
         let mut reply = Reply::new(header, limit, request.edns.as_ref().map(|_| options));
         reply.is_dnssec_ok = request.edns.as_ref().is_some_and(|it| it.flags().dnssec_ok);
@@ -117,7 +123,7 @@ impl Responder {
         let kind = query.query_type();
         let is_transfer = matches!(kind, RecordType::AXFR | RecordType::IXFR);
         let is_internet = matches!(query.query_class(), DNSClass::IN | DNSClass::ANY);
-        let code = match self.domain.subject(query.name(), self.catalog.node().cluster()) {
+        let code = match subject {
             _ if request.metadata.op_code != OpCode::Query => ResponseCode::NotImp,
             _ if request.version() > 0 => ResponseCode::BADVERS,
             Some(subject) if is_internet && !is_transfer => {

@@ -15,5 +15,6 @@ mod removal;
 mod replication;
 mod reports;
 mod security;
+mod stale;
 mod storage;
 mod support;

@@ -157,6 +157,7 @@ fn fields(info: &InfoBody) -> Vec<(&'static str, &'static str, String)> {
         #[cfg(feature = "catalog")]
         ("maintenance", "maintenance", super::maintenance::state(info.maintenance.as_deref())),
         ("lag of keys", "kv_lag_ms", format!("{} ms", info.kv_lag_ms)),
+        ("stale keys", "members_stale", missing_members(&info.members_stale)),
         ("members in table", "members_held", info.members_held.to_string()),
         ("member limit", "max_members", member_limit(info)),
         ("allowed networks", "allow", list_or(&info.allow, ", ", "all")),

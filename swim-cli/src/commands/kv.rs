@@ -14,6 +14,7 @@ use crate::client::{Client, Format};
 use crate::commands::event;
 use crate::output;
 use crate::output::failure::{self, Failure};
+use crate::output::trouble::warn_of_stale;
 
 /// Set keys of this agent, and read the keys of all members.
 #[derive(clap::Args)]
@@ -142,6 +143,7 @@ fn read_value(argument: Option<&str>, file: Option<&Path>) -> Result<Vec<u8>, Fa
 fn get(client: &Client, member: &str, key: &str) -> Result<(), Failure> {
     let query = [("member", member.into()), ("prefix", key.into()), ("limit", "1".into())];
     let body: EntriesBody = client.get("/v1/kv", &query)?.parse()?;
+    warn_of_stale(&body.stale_members);
     let Some(entry) = body.entries.into_iter().find(|entry| entry.key == key) else {
         // The error of this route says whether the member or the key is unknown.
         client.get("/v1/kv/value", &[("member", member.into()), ("key", key.into())])?;
@@ -167,6 +169,7 @@ fn payload(entry: &EntryBody) -> PayloadBody {
 }
 
 fn table(body: &EntriesBody) -> String {
+    warn_of_stale(&body.stale_members);
     let row = |entry: &EntryBody| {
         let value = event::shortened_payload(&payload(entry));
         [output::printable(&entry.member).into(), output::printable(&entry.key).into(), value]

@@ -5,6 +5,7 @@ use swim_admin::routes::services::{IdBody, ServicesBody};
 use crate::client::Client;
 use crate::output::failure::{self, Failure};
 use crate::output::instance::{InstanceText, shortened_reason};
+use crate::output::trouble::warn_of_stale;
 use crate::output::{self, printable};
 
 /// List the instances of services on all members, with their health.
@@ -87,7 +88,9 @@ pub(crate) fn remove(id: &str, client: &Client) -> Result<(), Failure> {
 }
 
 fn to_text(body: &ServicesBody) -> String {
-    if body.stale {
+    if !body.stale_members.is_empty() {
+        warn_of_stale(&body.stale_members);
+    } else if body.stale {
         failure::print_stderr("warning: the agent is isolated, so the instances of others are old");
     } else if !body.synced {
         failure::print_stderr("warning: the agent has not fetched the services of the others yet");

@@ -95,9 +95,12 @@ fn name(service: &str, id: &str) -> String {
 }
 
 #[cfg(feature = "catalog")]
-fn reason(InstanceBody { instance, checks, avoided }: &InstanceBody) -> String {
+fn reason(InstanceBody { instance, checks, avoided, stale }: &InstanceBody) -> String {
     use swim_catalog::Status;
 
+    if *stale {
+        return "stale: the latest status does not arrive".to_owned();
+    }
     if instance.is_host_in_maintenance {
         return match &instance.reason {
             Some(reason) if !reason.is_empty() => format!("whole host: {reason}"),

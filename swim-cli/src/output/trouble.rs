@@ -4,10 +4,8 @@
 
 use swim_admin::routes::info::InfoBody;
 
+use crate::output::failure::print_stderr;
 use crate::output::{self, count};
-
-/// Lag from which keys count as stuck. A large fetch on a slow link may take 20 s.
-const STUCK_LAG_MS: u64 = 30_000;
 
 /// How serious a problem is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -59,8 +57,9 @@ pub(crate) fn problems(info: &InfoBody) -> Vec<Problem> {
     if info.members_missing.count > 0 {
         problems.push(warning(format!("{} missing", count(info.members_missing.count, "member"))));
     }
-    if info.kv_lag_ms >= STUCK_LAG_MS {
-        problems.push(warning("keys or services of a member do not arrive".to_owned()));
+    if info.members_stale.count > 0 {
+        let members = count(info.members_stale.count, "member");
+        problems.push(warning(format!("keys or services of {members} do not arrive")));
     }
     #[cfg(feature = "catalog")]
     if info.maintenance.is_some() {
@@ -72,6 +71,16 @@ pub(crate) fn problems(info: &InfoBody) -> Vec<Problem> {
         problems.push(warning("a member does not reach or accept this agent".to_owned()));
     }
     problems
+}
+
+/// Warns that the output has old keys or services of these members, if there are any.
+pub(crate) fn warn_of_stale(members: &[String]) {
+    let members = match members {
+        [] => return,
+        [one] => output::printable(one).into_owned(),
+        _ => count(members.len(), "member"),
+    };
+    print_stderr(&format!("warning: the latest keys and services of {members} do not arrive"));
 }
 
 /// Returns the position of a member's state in a table: dead, suspect, alive, left.
@@ -146,11 +155,9 @@ mod tests {
 
     #[test]
     fn keys_that_do_not_arrive_warn() {
-        let lagging = |kv_lag_ms| InfoBody { kv_lag_ms, ..cluster(0, 0, 0) };
-        assert_problems(&lagging(2_000), &[]);
-        assert_problems(
-            &lagging(70_000),
-            &[(Warning, "keys or services of a member do not arrive")],
-        );
+        let mut info = InfoBody { kv_lag_ms: 70_000, ..cluster(0, 0, 0) };
+        assert_problems(&info, &[]);
+        info.members_stale.count = 2;
+        assert_problems(&info, &[(Warning, "keys or services of 2 members do not arrive")]);
     }
 }

@@ -1,0 +1,61 @@
+//! Answers about a member whose latest services do not arrive. Virtual time.
+
+use axum::body::Body;
+use axum::http::Request;
+use hickory_proto::op::{Edns, Message, Query};
+use hickory_proto::rr::{Name, RecordType};
+use swim_catalog::dns::{Carrier, Responder};
+use swim_catalog::{Catalog, Service, consul};
+use swim_cluster::Node;
+use swim_cluster::swim_transport::{Direction, Faulty, Network, Protocol};
+use tokio::time::sleep;
+use tower_service::Service as _;
+
+use crate::support::{SECOND, address, cluster, healthy, until};
+
+/// Returns whether Consul's API marks an answer as stale, and the index of that answer.
+async fn ask_consul(catalog: &Catalog, path: &str) -> (bool, String) {
+    let request = Request::get(format!("/v1/health/{path}")).body(Body::empty()).unwrap();
+    let response = consul::router(catalog.clone()).call(request).await.unwrap();
+    let header = |name| response.headers()[name].to_str().unwrap();
+    (header("x-consul-knownleader") == "false", header("x-consul-index").to_owned())
+}
+
+fn is_stale_in_dns(catalog: &Catalog, service: &str) -> bool {
+    let (mut question, name) = (Message::query(), format!("{service}.service.consul."));
+    question.queries.push(Query::query(Name::from_ascii(name).unwrap(), RecordType::A));
+    question.edns = Some(Edns::new());
+    let mut responder = Responder::new(catalog.clone(), "consul".parse().unwrap());
+    let answer = responder.answer(&question.to_vec().unwrap(), Carrier::Datagram).unwrap();
+    answer.ends_with(&[0, 15, 0, 2, 0, 3])
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_answers_about_the_member_are_stale() {
+    let network = Network::new();
+    let (nodes, catalogs) = cluster(&network, 3).await;
+    let (asked, transport) = (&catalogs[0], Faulty::new(network.bind(address(4)).unwrap(), 1));
+    let faults = transport.faults();
+    let owner = Node::builder().name("n4").transport(transport).join([address(1).to_string()]);
+    let node = owner.spawn().await.unwrap();
+    let owner = Catalog::start(&node, None).await;
+    owner.register(Service::new("db", 5432)).await.unwrap();
+    sleep(40 * SECOND).await;
+    let (_, index) = ask_consul(asked, "service/db").await;
+
+    faults.block_protocol(Protocol::Tcp, Direction::Both);
+    node.kv().set("large", [7; 2_000]).await.unwrap();
+    let (is_stale, new) = ask_consul(asked, &format!("service/db?index={index}&wait=20s")).await;
+    assert!(is_stale && new != index && is_stale_in_dns(asked, "db"));
+    assert!(ask_consul(asked, "node/n4").await.0);
+    assert_eq!(asked.stale_members(Some("db")), ["n4"]);
+
+    assert!(asked.stale_members(Some("web")).is_empty() && !asked.summary().stale);
+    assert!(!ask_consul(asked, "service/web").await.0 && !is_stale_in_dns(asked, "web"));
+    assert!(!ask_consul(asked, "node/n2").await.0);
+    nodes[2].abort().await;
+    until(|| healthy(asked) == ["n1", "n2"]).await;
+
+    faults.clear();
+    until(|| !is_stale_in_dns(asked, "db")).await;
+}
