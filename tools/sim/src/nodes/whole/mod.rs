@@ -10,7 +10,7 @@ mod preload;
 mod streams;
 
 use std::cell::Cell;
-use std::collections::{VecDeque};
+use std::collections::VecDeque;
 use std::io::ErrorKind;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
