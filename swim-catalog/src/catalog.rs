@@ -417,10 +417,10 @@ impl Catalog {
 
     /// Returns the live members whose latest services do not arrive, sorted by name. Their instances
     /// stay in the answers, with a status that may be old. With a `service`, only the members of its
-    /// instances count.
+    /// instances count, unless it has none.
     pub fn stale_members(&self, service: Option<&str>) -> Vec<String> {
         let stale = self.index().stale_members.clone();
-        if service.is_none() || stale.is_empty() {
+        if service.is_none() || stale.is_empty() || self.listings(service).next().is_none() {
             return stale.into_iter().collect();
         }
         let listings = self.listings(service).filter(|it| stale.contains(it.member()));

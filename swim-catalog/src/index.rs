@@ -111,7 +111,9 @@ impl Index {
 
     /// Returns true if the instances of a service may be old, by its name in lower case.
     pub(crate) fn is_stale(&self, service: &str) -> bool {
-        self.is_isolated || self.stale_services.contains(service)
+        // A stale member may have added the service.
+        let may_be_missing = !self.stale_members.is_empty() && self.first_of(service).is_none();
+        self.is_isolated || may_be_missing || self.stale_services.contains(service)
     }
 
     /// Returns the address of a live member, by its name in lower case.

@@ -200,7 +200,7 @@ impl Kv {
 
     /// Like [`watch_members`](Self::watch_members), but the join of a member waits for its first key
     /// with this prefix. It waits until the member has been live for `timeout`, at most a day, and
-    /// delays no item of another member.
+    /// delays no item of another member. A member that departs meanwhile has no item.
     pub fn watch_members_with_keys(
         &self,
         prefix: impl Into<String>,

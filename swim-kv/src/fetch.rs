@@ -11,7 +11,7 @@ use swim_node::extension::{Context, Need};
 use swim_node::swim_core::MemberId;
 
 use crate::broadcast::Broadcast;
-use crate::frame::{Frame, Request};
+use crate::frame::{Frame, Item, Request};
 use crate::missing::Missing;
 use crate::replica::Stamp;
 use crate::store::{Age, Store, has_departed};
@@ -56,7 +56,6 @@ struct Want {
     asked: Option<(MemberId, Instant)>,
     /// Whether a part of a long frame of that member had arrived at the last check.
     is_arriving: bool,
-    is_announced: bool,
 }
 
 impl Want {
@@ -64,13 +63,9 @@ impl Want {
         self.size > DATAGRAM_BYTES
     }
 
-    /// Lets the head go ahead of a version that is late, or is the last one of its owner.
-    fn announce_if_urgent(&mut self, cx: &mut Context<'_>, broadcast: &Broadcast, member: &str) {
-        let is_late = self.tries >= if self.is_long() { LINK_TRIES } else { SILENT_TRIES };
-        if !self.is_announced && (is_late || has_departed(cx, member)) {
-            self.is_announced = true;
-            broadcast.announce(cx, member, &self.stamp.head(member, self.size));
-        }
+    /// Returns true at the try before which the version should have begun to arrive.
+    fn is_overdue(&self) -> bool {
+        self.tries == if self.is_long() { LINK_TRIES } else { SILENT_TRIES }
     }
 
     /// Returns the member to ask now, or `None` while the answer seems to arrive.
@@ -136,7 +131,6 @@ impl Fetcher {
                 tries: 0,
                 asked,
                 is_arriving: false,
-                is_announced: false,
             };
             self.wants.insert(member.into(), want);
             self.next = Some(now);
@@ -164,21 +158,22 @@ impl Fetcher {
         }
     }
 
-    /// Handles a head from the tree. If its sender has announced it before, it has the version now.
-    pub(crate) fn handle_repeated_head(
+    /// Asks the parent in the tree at once, if its head follows one that went ahead of the version:
+    /// its own, or that beside a leave.
+    pub(crate) fn handle_tree_head(
         &mut self,
+        cx: &Context<'_>,
         member: &str,
         from: &MemberId,
         stamp: Stamp,
-        now: Instant,
     ) {
         if let Some(want) = self.wants.get_mut(member)
             && want.stamp == stamp
-            && want.source == *from
-            && !want.is_arriving
+            && (want.source == *from || has_departed(cx, member))
+            && !want.asked.as_ref().is_some_and(|(asked, _)| cx.is_receiving_from(asked))
         {
-            want.tries = 0;
-            self.retry(member, true, now);
+            (want.source, want.tries) = (from.clone(), 0);
+            self.retry(member, true, cx.now());
         }
     }
 
@@ -192,23 +187,20 @@ impl Fetcher {
     }
 
     /// Handles a change of a member, after which its version may be known or outdated.
-    pub(crate) fn follow_member(
-        &mut self,
-        cx: &mut Context<'_>,
-        store: &Store,
-        broadcast: &Broadcast,
-        member: &str,
-    ) {
-        let Some(want) = self.wants.get_mut(member) else { return };
+    pub(crate) fn follow_member(&mut self, cx: &Context<'_>, store: &Store, member: &str) {
+        let Some(want) = self.wants.get(member) else { return };
         match store.age(cx, member, want.stamp) {
             Age::Old => self.give_up(member),
-            Age::New if want.tries > 0 => want.announce_if_urgent(cx, broadcast, member),
             _ => self.retry(member, true, cx.now()),
         }
     }
 
     pub(crate) fn give_up(&mut self, member: &str) {
         self.wants.remove(member);
+    }
+
+    pub(crate) fn wanted_head<'a>(&self, member: &'a str) -> Option<Item<'a>> {
+        self.wants.get(member).map(|want| want.stamp.head(member, want.size))
     }
 
     pub(crate) fn is_wanted(&self, member: &str) -> bool {
@@ -250,7 +242,9 @@ impl Fetcher {
         for (member, want) in self.wants.iter_mut().filter(|(_, want)| want.due <= now) {
             if let Some(source) = want.next_source(cx, member, &broadcast.tree) {
                 missing.add(cx, store, member, want.stamp, &source);
-                want.announce_if_urgent(cx, broadcast, member);
+                if want.is_overdue() {
+                    broadcast.announce(cx, member, &want.stamp.head(member, want.size));
+                }
                 due.entry(source).or_default().push((member, want));
             }
         }

@@ -57,6 +57,7 @@ mod first_fetch;
 mod frame;
 mod handover;
 mod hash;
+mod last_heads;
 mod limits;
 mod missing;
 mod owner;

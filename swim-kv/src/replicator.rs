@@ -16,6 +16,7 @@ use crate::fetch::Fetcher;
 use crate::first_fetch::FirstFetch;
 use crate::frame::{Body, Frame, Item};
 use crate::handover::Handover;
+use crate::last_heads::LastHeads;
 use crate::limits::{Limits, WriteError};
 use crate::missing::Missing;
 use crate::owner::Owner;
@@ -54,6 +55,7 @@ pub struct Replicator {
     repair: Repair,
     checks: Checks,
     handover: Handover,
+    last_heads: LastHeads,
     listener: Option<Listener>,
 }
 
@@ -156,6 +158,7 @@ impl Replicator {
         handover.run(cx, store, &broadcast.tree);
         is_news |= first_fetch.run(cx, &broadcast.tree, fetcher);
         is_news |= std::mem::take(&mut store.has_new_freshness);
+        self.last_heads.run(cx.now());
         let timeouts = [
             owner.next_timeout(),
             broadcast.next_timeout(),
@@ -165,6 +168,7 @@ impl Replicator {
             repair.next_timeout(),
             first_fetch.next_timeout(),
             handover.next_timeout(),
+            self.last_heads.next_timeout(),
         ];
         if let Some(at) = timeouts.into_iter().flatten().min() {
             cx.wake_at(at);
@@ -260,7 +264,7 @@ impl Replicator {
             return self.first_fetch.settle(member, stamp);
         }
         if item.range_end.is_some() {
-            self.fetcher.handle_repeated_head(member, from, stamp, cx.now());
+            self.fetcher.handle_tree_head(cx, member, from, stamp);
         }
         self.fetcher.want((member, from), (stamp, size, age), cx.now());
         match origin {
@@ -395,6 +399,9 @@ impl Extension for Replicator {
 
     fn on_member(&mut self, cx: &mut Context<'_>, event: &MemberEvent) {
         let (member, now) = (event.name.as_str(), cx.now());
+        if event.kind == EventKind::Left {
+            self.last_heads.add(member, now);
+        }
         let tree = &mut self.broadcast.tree;
         tree.set_own(cx.name().as_str(), zone(cx, cx.name().as_str()));
         if member == cx.name().as_str() {
@@ -407,8 +414,11 @@ impl Extension for Replicator {
         if !is_peer || event.reason == Reason::Restarted {
             self.handover.forget(&member.into());
         }
+        if event.reason == Reason::Restarted {
+            self.store.end_over_limit(member);
+        }
         self.store.follow_member(cx, member);
-        self.fetcher.follow_member(cx, &self.store, &self.broadcast, member);
+        self.fetcher.follow_member(cx, &self.store, member);
         self.missing.follow_member(cx, &mut self.store, member);
         self.first_fetch.follow_owner(cx, &self.store, member);
         if is_peer
@@ -441,12 +451,14 @@ impl Extension for Replicator {
     }
 
     fn has_fill(&self) -> bool {
-        self.repair.is_fill_due
+        self.repair.is_fill_due || self.last_heads.next_timeout().is_some()
     }
 
     fn fill(&mut self, to: &MemberId, room: usize, out: &mut BytesMut) {
-        let check = self.repair.fill((&self.store, &self.broadcast.tree), to, room);
-        out.extend_from_slice(&check.unwrap_or_default());
+        let heads = self.last_heads.fill(&self.store, &self.fetcher, room);
+        let frame =
+            heads.or_else(|| self.repair.fill((&self.store, &self.broadcast.tree), to, room));
+        out.extend_from_slice(&frame.unwrap_or_default());
     }
 
     fn on_timeout(&mut self, cx: &mut Context<'_>) -> Option<Instant> {

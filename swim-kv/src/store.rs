@@ -183,10 +183,10 @@ impl Store {
         }
     }
 
-    fn end_over_limit(&mut self, member: &str) {
-        if self.over_limit.remove(member).is_some() {
-            self.set_freshness(member, Freshness::Current);
-        }
+    /// Forgets that the data of a member was too large, because other data has replaced it.
+    pub(crate) fn end_over_limit(&mut self, member: &str) {
+        self.over_limit.remove(member);
+        self.set_freshness(member, Freshness::Current);
     }
 
     /// Marks a copy for its readers. One above a limit stays stale.
@@ -285,8 +285,11 @@ impl Store {
             self.remove(member);
         }
         let has_departed = has_departed(cx, member);
-        if has_departed || !is_current {
+        if !is_current {
             self.end_over_limit(member);
+        } else if has_departed {
+            // Its copy stays stale.
+            self.over_limit.remove(member);
         }
         if has_departed != self.departed.contains(member) && self.get(member).is_some() {
             self.set_ranked(member, false);

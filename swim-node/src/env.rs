@@ -85,8 +85,10 @@ impl Env {
         Kind::Ack(Seq::Cookie(self.ticket_number(to)), self.own_name()).write()
     }
 
+    /// The ticket is for one run of the receiver. Another process may have its address between two.
     pub(crate) fn ticket_number(&self, to: SocketAddr) -> u64 {
-        Seq::Cookie(self.tickets.hash(to)).write()
+        let run = self.protocol.member_at(&to).map(|it| (&it.id, it.incarnation >> u32::BITS));
+        Seq::Cookie(self.tickets.hash((to, run))).write()
     }
 
     pub(crate) fn has_joined_within(&self, time: Duration) -> bool {

@@ -37,8 +37,8 @@ impl Topic {
         let mut stale = index.stale_members.iter();
         index.is_isolated
             || match self {
-                Self::Names | Self::Members => false,
-                Self::Everything => stale.next().is_some(),
+                Self::Members => false,
+                Self::Names | Self::Everything => stale.next().is_some(),
                 Self::Member(name) => stale.any(|it| it.eq_ignore_ascii_case(name)),
                 Self::Service(name) => index.is_stale(name),
             }

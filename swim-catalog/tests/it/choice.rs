@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 use hickory_proto::rr::RecordType;
 use swim_catalog::{Catalog, Policy, Service};
 use swim_cluster::diagnostics::Impairment;
-use swim_cluster::swim_transport::Network;
+use swim_cluster::swim_transport::{Hooked, Network};
 use swim_cluster::{Node, Options, Query};
 use tokio::time::sleep;
 
 use crate::dns::records;
-use crate::faulty::{Faulty, Losses};
+use crate::faulty::Losses;
 use crate::support::{SECOND, address, healthy, until};
 
 /// Members with an instance of `web` each. The first one is asked.
@@ -40,7 +40,8 @@ impl Cluster {
 
     async fn start(&self, number: u8, boot_epoch: u32) -> (Node, Catalog) {
         let options = Options { seed: Some(number.into()), boot_epoch, ..Options::default() };
-        let transport = Faulty(self.network.bind(address(number)).unwrap(), self.losses.clone());
+        let transport =
+            Hooked::new(self.network.bind(address(number)).unwrap(), self.losses.clone());
         let builder = Node::builder().name(number.to_string()).options(options);
         let builder = builder.tolerate_pause(self.tolerate_pause * SECOND).transport(transport);
         let node =

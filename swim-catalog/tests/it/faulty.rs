@@ -1,13 +1,12 @@
-//! A transport that loses packets.
+//! Hooks that lose packets.
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex};
 
-use bytes::BytesMut;
 use rand::{RngExt as _, SeedableRng as _};
 use rand_pcg::Pcg64;
-use swim_cluster::swim_transport::{MemoryStream, MemoryTransport, Transport};
+use swim_cluster::swim_transport::{Connector, Hooks, Transport};
 use tokio::time::sleep;
 
 use crate::support::SECOND;
@@ -28,56 +27,40 @@ impl Losses {
     pub(crate) fn set(&self, shares: Shares) {
         self.0.lock().unwrap().0 = shares;
     }
-}
 
-pub(crate) struct Faulty(pub(crate) MemoryTransport, pub(crate) Losses);
-
-impl Faulty {
-    fn loses(&self, to: SocketAddr, is_stream: bool) -> bool {
-        let mut pair = [self.local_addr(), to].map(|address| match address {
+    fn loses(&self, ends: [SocketAddr; 2], is_stream: bool) -> bool {
+        let mut pair = ends.map(|address| match address {
             SocketAddr::V4(address) => address.ip().octets()[3],
             SocketAddr::V6(_) => unreachable!(),
         });
         pair.sort_unstable();
-        let (shares, random) = &mut *self.1.0.lock().unwrap();
+        let (shares, random) = &mut *self.0.lock().unwrap();
         let (datagrams, segments) = shares(pair);
         random.random_bool(if is_stream { segments } else { datagrams })
     }
 }
 
-impl Transport for Faulty {
-    type Stream = MemoryStream;
-
-    fn local_addr(&self) -> SocketAddr {
-        self.0.local_addr()
+impl<T: Transport> Hooks<T> for Losses {
+    fn send(
+        &self,
+        inner: &T,
+        _: Option<IpAddr>,
+        to: SocketAddr,
+        datagram: &[u8],
+    ) -> io::Result<()> {
+        if self.loses([inner.local_addr(), to], false) {
+            Ok(())
+        } else {
+            inner.send_to(to, datagram)
+        }
     }
 
-    fn max_datagram(&self) -> usize {
-        self.0.max_datagram()
-    }
-
-    fn reports_crashes(&self) -> bool {
-        true
-    }
-
-    fn send_to(&self, to: SocketAddr, datagram: &[u8]) -> io::Result<()> {
-        if self.loses(to, false) { Ok(()) } else { self.0.send_to(to, datagram) }
-    }
-
-    async fn recv_from(&self, buf: &mut BytesMut) -> io::Result<SocketAddr> {
-        self.0.recv_from(buf).await
-    }
-
-    async fn connect(&self, to: SocketAddr) -> io::Result<MemoryStream> {
+    async fn connect(&self, inner: &mut Connector<'_, T>, to: SocketAddr) -> io::Result<T::Stream> {
         // A handshake and an exchange take longer than a relay, and need four segments.
         sleep(SECOND / 100).await;
-        while (0..4).any(|_| self.loses(to, true)) {
+        while (0..4).any(|_| self.loses([inner.transport().local_addr(), to], true)) {
             sleep(SECOND).await;
         }
-        self.0.connect(to).await
-    }
-
-    async fn accept(&self) -> io::Result<(MemoryStream, SocketAddr)> {
-        self.0.accept().await
+        inner.connect(to).await
     }
 }

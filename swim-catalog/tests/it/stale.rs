@@ -47,7 +47,7 @@ async fn only_answers_about_the_member_are_stale() {
     node.kv().set("large", [7; 2_000]).await.unwrap();
     let (is_stale, new) = ask_consul(asked, &format!("service/db?index={index}&wait=20s")).await;
     assert!(is_stale && new != index && is_stale_in_dns(asked, "db"));
-    assert!(ask_consul(asked, "node/n4").await.0);
+    assert!(ask_consul(asked, "node/n4").await.0 && is_stale_in_dns(asked, "unknown"));
     assert_eq!(asked.stale_members(Some("db")), ["n4"]);
 
     assert!(asked.stale_members(Some("web")).is_empty() && !asked.summary().stale);

@@ -31,6 +31,7 @@ pub enum MemberChangeKind {
     /// A new process has replaced it, and no departure was reported. The former keys are gone.
     Restarted,
     /// It has left or died. A death is reported at once, with the keys that have arrived. A leave
-    /// waits half a second for a last write, and up to five seconds while that is on its way.
+    /// waits up to five seconds if the last write is on its way. This node may not know of that write
+    /// if UDP is blocked, or beside members before 0.5.0.
     Departed,
 }

@@ -19,24 +19,24 @@ use crate::node::Node;
 use crate::shared::NodeContext;
 use crate::tasks::sleep_until;
 
-/// Time after a leave in which this node learns of a last write. Gossip can overtake that.
-const LAST_WRITE_NOTICE: Duration = Duration::from_millis(500);
-/// Longest time after a leave for which such a write is awaited.
+/// Longest time after a leave for which a last write is awaited.
 const LAST_WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A follower, and the changes that it has just found.
 pub(super) type Step = (Follower, Vec<MemberChange>);
 
-/// The departure of a member that has left, while its last keys may arrive.
+/// The departure of a member that has left, while its last keys are on their way.
 struct Departure {
     item: MemberChange,
-    left_at: Instant,
+    deadline: Instant,
 }
 
 impl Departure {
-    fn due(&self, view: &KvView) -> Instant {
-        let is_awaited = view.copies.awaits_last_version(&self.item.member.name);
-        self.left_at + if is_awaited { LAST_WRITE_TIMEOUT } else { LAST_WRITE_NOTICE }
+    fn is_due(&self, view: &KvView, now: Instant) -> bool {
+        let member = &self.item.member;
+        member.state != MemberState::Left
+            || !view.copies.awaits_last_version(&member.name)
+            || self.deadline <= now
     }
 }
 
@@ -85,8 +85,10 @@ impl Follower {
     }
 
     async fn wait(&mut self) -> Result<(), watch::error::RecvError> {
-        let Some(view) = &self.compared else { return Ok(()) };
-        let departures = self.departures.values().map(|departure| departure.due(view));
+        if self.compared.is_none() {
+            return Ok(());
+        }
+        let departures = self.departures.values().map(|departure| departure.deadline);
         let Some(due) = departures.chain(self.joins.values().copied()).min() else {
             return self.views.changed().await;
         };
@@ -109,7 +111,7 @@ impl Follower {
                 None => self.compare_departed(&name, &view),
             }
         }
-        self.report_departures(|departure| departure.due(&view) <= now);
+        self.report_departures(|departure| departure.is_due(&view, now));
         self.compared = Some(view);
     }
 
@@ -181,16 +183,14 @@ impl Follower {
         let member = listed.unwrap_or(former).clone();
 
         let now = Instant::now();
-        let can_have_last_write =
-            member.state == MemberState::Left && name != view.members.local().name;
-        let left_at = waiting.map(|it| it.left_at).or_else(|| now.checked_sub(member.age()));
+        let deadline = now + LAST_WRITE_TIMEOUT.saturating_sub(member.age());
         let item = MemberChange { kind: MemberChangeKind::Departed, member, keys, changes };
-        let departure = Departure { item, left_at: left_at.unwrap_or(now) };
-        if can_have_last_write && now < departure.due(view) {
-            self.departures.insert(name.to_owned(), departure);
-        } else {
+        let departure = Departure { item, deadline: waiting.map_or(deadline, |it| it.deadline) };
+        if departure.is_due(view, now) {
             self.reported.remove(name);
             self.found.push(departure.item);
+        } else {
+            self.departures.insert(name.to_owned(), departure);
         }
     }
 

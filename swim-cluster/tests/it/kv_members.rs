@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use swim_cluster::kv::{MemberChangeKind, MemberWatch};
 use swim_cluster::{MemberState, Node, Options};
-use swim_transport::Network;
+use swim_transport::{Direction, Faulty, Network, Protocol};
 use tokio::time::{sleep, timeout};
 
-use crate::support::{addr, builder, cluster, options, spawn, state};
+use crate::support::{addr, builder, cluster, options, over, spawn, state};
 
 /// Returns the items until none has come for half a minute.
 async fn read(watch: &mut MemberWatch) -> Vec<String> {
@@ -111,19 +111,22 @@ async fn departure_has_the_last_write() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn only_the_leave_itself_waits() {
-    let nodes = cluster(&Network::new(), 3).await;
-    let mut watch = nodes[0].kv().watch_members("");
+async fn only_leave_with_missing_write_waits() {
+    let network = Network::new();
+    let nodes = cluster(&network, 3).await;
+    let transport = Faulty::new(network.bind(addr(4)).unwrap(), 1);
+    let (faults, reader) = (transport.faults(), over(transport, 4).spawn().await.unwrap());
+    let mut watch = reader.kv().watch_members("");
     read(&mut watch).await;
-    let leaving = nodes[1].clone();
-    tokio::spawn(async move { leaving.leave().await });
-    state(&nodes[0], "n2", MemberState::Left).await;
-    nodes[0].update_metadata("role", "db").await.unwrap();
-    assert_eq!(read(&mut watch).await, ["n1 Changed []", "n2 Departed []"]);
+    faults.block_protocol(Protocol::Tcp, Direction::Inbound);
+    for node in &nodes[1..] {
+        node.kv().set("checkpoint", vec![7; 3_000]).await.unwrap();
+    }
+    nodes[1].leave().await.unwrap();
     nodes[2].abort().await;
-    state(&nodes[0], "n3", MemberState::Dead).await;
-    let death = timeout(Duration::ZERO, watch.next()).await.unwrap().unwrap();
-    assert_eq!(death.kind, MemberChangeKind::Departed);
+    state(&reader, "n3", MemberState::Dead).await;
+    nodes[0].leave().await.unwrap();
+    assert_eq!(read(&mut watch).await, ["n3 Departed []", "n1 Departed []", "n2 Departed []"]);
 }
 
 #[tokio::test(start_paused = true)]

@@ -306,9 +306,9 @@ impl Context<'_> {
     }
 
     /// Returns when a part of a long frame has last arrived on the open [link](Self::has_link) of a
-    /// member, for any extension.
+    /// member, for this extension.
     pub fn last_progress_from(&self, member: &MemberId) -> Option<Instant> {
-        self.env.links.inbound.last_part(member)
+        self.env.links.inbound.last_part(member, self.slot.id.number)
     }
 
     /// Returns true if this node or the member has reported that it loses most datagrams.

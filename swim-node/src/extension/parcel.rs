@@ -7,11 +7,19 @@ use std::time::{Duration, Instant};
 
 use swim_core::MemberId;
 
-use super::path::{Need, Way};
+use super::path::Need;
 use super::{Context, SendError, Transfer};
 
 /// Shortest time between two copies by stream. Without a link, the first may have arrived unnoticed.
 pub(crate) const STREAM_PAUSE: Duration = Duration::from_secs(1);
+
+/// Sends a short frame about a parcel. It is not worth a connection of its own.
+pub(crate) fn send_note(cx: &mut Context<'_>, to: &MemberId, frame: &[u8], need: Need) {
+    let _ = cx.send(to, frame);
+    if cx.path(to).adds_cheap_copy(need) {
+        let _ = cx.send_by_stream(to, frame);
+    }
+}
 
 /// The last copy of a frame that went by stream.
 #[derive(Default)]
@@ -26,13 +34,27 @@ pub(crate) enum Parcel {
 impl Parcel {
     /// Sends the frame, or sends it again. After an error, the next repetition tries again.
     pub(crate) fn send(&mut self, cx: &mut Context<'_>, to: &MemberId, frame: &[u8], need: Need) {
-        let is_sent = cx.send(to, frame).is_ok();
+        self.send_with(cx, to, frame.len(), need, |_| frame);
+    }
+
+    /// Like [`send`](Self::send), for a frame of up to `len` bytes that names the need of its answer.
+    /// A datagram that arrives asks for no stream.
+    pub(crate) fn send_with<F: AsRef<[u8]>>(
+        &mut self,
+        cx: &mut Context<'_>,
+        to: &MemberId,
+        len: usize,
+        need: Need,
+        encode: impl Fn(Need) -> F,
+    ) {
+        let is_sent =
+            cx.path(to).is_short(len) && cx.send(to, encode(Need::BestEffort).as_ref()).is_ok();
         let is_recent = matches!(self, Self::Sent(_, at) if cx.now() - *at < STREAM_PAUSE);
         if is_recent || self.is_under_way() || self.has_arrived() {
             return;
         }
-        if !is_sent || cx.path(to).way(frame.len(), need) != Way::Datagram {
-            self.send_copy(cx, to, frame);
+        if !is_sent || need == Need::Reliable || cx.path(to).adds_cheap_copy(need) {
+            self.send_copy(cx, to, encode(need).as_ref());
         }
     }
 

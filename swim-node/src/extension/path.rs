@@ -1,4 +1,4 @@
-//! The way to one peer. No other module chooses between datagram, stream and link.
+//! The way to one peer: chooses between datagram, stream and link for all extensions.
 //!
 //! Extensions say what a frame [needs](Need), and report their silent peers. So all of them learn
 //! that UDP is blocked when one does.
@@ -26,7 +26,8 @@ const RECENT_ANSWER: Duration = Duration::from_millis(100);
 pub enum Need {
     /// The frame is sent once, in the cheapest way that seems to work.
     BestEffort,
-    /// The frame is repeated until it arrives, for up to 30 s without progress.
+    /// The frame goes by stream, if one is free. A [link](super::Context::has_link) repeats it until
+    /// it arrives, or until 30 s have passed without progress.
     Reliable,
 }
 
@@ -173,6 +174,11 @@ impl Path<'_> {
             Datagrams::Lost | Datagrams::Unanswered => Need::Reliable,
             Datagrams::Arrive | Datagrams::TooEarly => Need::BestEffort,
         }
+    }
+
+    /// Returns true if a datagram gets a copy on the link. Without one, each would open a connection.
+    pub(super) fn adds_cheap_copy(&self, need: Need) -> bool {
+        self.way(0, need) != Way::Datagram && self.has_link()
     }
 
     /// Chooses the carriers for a frame of `len` bytes.

@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use swim_core::{Kind, Member, MemberId, Seq};
+use swim_core::{Incarnation, Kind, Member, MemberId, Seq, has_restarted};
 use swim_wire::Messages;
 
 use crate::env::Env;
@@ -27,15 +27,29 @@ use crate::random::Secret;
 
 /// Shortest time between two questions to one member.
 const PAUSE: Duration = Duration::from_millis(200);
+const COOKIE_LIFETIME: Duration = Duration::from_secs(5);
 /// Members that are no longer live are removed when there are this many more.
 const SLACK: usize = 64;
 
-#[derive(Clone, Copy)]
+/// One run of a member. Another process may have its address before or after that.
 struct Sender {
-    /// The digest of its ticket, and the address at which it has answered.
-    digest: Option<(u64, SocketAddr)>,
-    asked: Instant,
-    has_answered: bool,
+    address: SocketAddr,
+    incarnation: Incarnation,
+    digest: Option<u64>,
+    next_question: Instant,
+    /// The cookie of the open question, and when it expires.
+    cookie: Option<(u64, Instant)>,
+}
+
+impl Sender {
+    fn new(member: &Member, now: Instant) -> Self {
+        let Member { address, incarnation, .. } = *member;
+        Self { address, incarnation, digest: None, next_question: now, cookie: None }
+    }
+
+    fn is_run_of(&self, member: &Member) -> bool {
+        self.address == member.address && !has_restarted(self.incarnation, member.incarnation)
+    }
 }
 
 /// The members whose streams have come from another host than their own.
@@ -77,44 +91,47 @@ impl StreamSenders {
         Self { senders: BTreeMap::new(), cookies }
     }
 
-    fn cookie(&self, member: &Member) -> u64 {
-        Seq::Cookie(self.cookies.hash((&member.id, member.address))).write()
-    }
-
     pub(super) fn is_valid(&self, member: &Member, ticket: u64) -> bool {
-        let known = self.senders.get(&member.id).and_then(|sender| sender.digest);
-        known == Some((digest(ticket), member.address))
+        let sender = self.senders.get(&member.id);
+        sender.is_some_and(|it| it.is_run_of(member) && it.digest == Some(digest(ticket)))
     }
 
-    /// Asks a member for the digest of its ticket. It has a new one after each restart.
+    /// Asks a member for the digest of its ticket.
     pub(super) fn ask(&mut self, env: &Env, outbox: &mut Outbox, member: &Member) {
-        let last = self.senders.get(&member.id).copied();
-        if last.is_some_and(|it| env.now - it.asked < PAUSE) {
-            return;
-        }
         if self.senders.len() > 2 * env.protocol.held_count() + SLACK {
             self.senders.retain(|name, _| env.is_live(name.as_str()));
         }
-        let digest = last.and_then(|it| it.digest);
-        self.senders
-            .insert(member.id.clone(), Sender { digest, asked: env.now, has_answered: false });
-        let question = Kind::Ping(Seq::Cookie(self.cookie(member)), env.own_name()).write();
+        let now = env.now;
+        let sender = self.senders.entry(member.id.clone()).or_insert(Sender::new(member, now));
+        if !sender.is_run_of(member) {
+            *sender = Sender::new(member, now);
+        }
+        if now < sender.next_question {
+            return;
+        }
+        sender.next_question = now + PAUSE;
+        let is_unanswered = sender.cookie.is_some();
+        sender.cookie.take_if(|(_, expiry)| *expiry <= now);
+        let fresh = Seq::Cookie(self.cookies.hash((&member.id, env.time.0))).write();
+        let (cookie, _) = *sender.cookie.get_or_insert((fresh, now + COOKIE_LIFETIME));
+        let question = Kind::Ping(Seq::Cookie(cookie), env.own_name()).write();
         outbox.send(member.address, question);
-        if last.is_some_and(|it| !it.has_answered) || env.protocol.only_streams_reach(&member.id) {
+        if is_unanswered || env.protocol.only_streams_reach(&member.id) {
             outbox.ask_by_stream(member.address, &[question], Purpose::Validate);
         }
     }
 
-    /// Stores the digest in a packet, if the packet also has the cookie of its member.
+    /// Stores the digest in a packet, if the packet also has the cookie of the open question.
     pub(crate) fn handle_answer(&mut self, env: &Env, messages: &Messages<'_>) {
         let mut numbers = numbers(messages);
         if let Some(((digest, _), (cookie, name))) = numbers.next().zip(numbers.next())
-            && let Some(member) = env.protocol.member_named(name)
-            && cookie == self.cookie(member)
-            && let Some(sender) = self.senders.get_mut(&member.id)
+            && let Some(sender) = self.senders.get_mut(&MemberId::from(name))
+            && sender
+                .cookie
+                .take_if(|(open, expiry)| *open == cookie && env.now < *expiry)
+                .is_some()
         {
-            sender.digest = Some((digest, member.address));
-            sender.has_answered = true;
+            sender.digest = Some(digest);
         }
     }
 

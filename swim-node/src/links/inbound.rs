@@ -37,8 +37,8 @@ pub(crate) struct Receiver {
     pub(crate) chain: Carrier,
     incomplete: BTreeMap<LaneId, Incomplete>,
     last_packet: Instant,
-    /// When a packet has last left a frame incomplete.
-    last_part: Option<Instant>,
+    /// When a packet has last left a frame incomplete, by extension.
+    last_parts: BTreeMap<u32, Instant>,
     deadline: Instant,
 }
 
@@ -80,7 +80,10 @@ impl Receiver {
         }
         (self.last_packet, self.deadline) = (now, now + PROGRESS_TIMEOUT);
         if self.incomplete.contains_key(&lane) {
-            self.last_part = Some(now);
+            self.last_parts.insert(lane.extension, now);
+            if self.last_parts.len() > MAX_LANES {
+                return None;
+            }
         }
         if !was_idle && !self.incomplete.is_empty() {
             self.deadline = self.deadline.min(earned);
@@ -131,7 +134,7 @@ impl InboundLinks {
             chain,
             incomplete,
             last_packet: now,
-            last_part: None,
+            last_parts: BTreeMap::new(),
             deadline,
         };
         self.receivers.insert(id, receiver);
@@ -172,8 +175,8 @@ impl InboundLinks {
         receiver.is_some_and(|it| it.incomplete.keys().any(|lane| lane.extension == extension))
     }
 
-    pub(crate) fn last_part(&self, from: &MemberId) -> Option<Instant> {
-        self.receivers.values().find(|it| it.member == *from)?.last_part
+    pub(crate) fn last_part(&self, from: &MemberId, extension: u32) -> Option<Instant> {
+        self.receivers.values().find(|it| it.member == *from)?.last_parts.get(&extension).copied()
     }
 
     pub(crate) fn close(&mut self, id: LinkId) {

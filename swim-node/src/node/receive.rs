@@ -1,6 +1,6 @@
 //! The one pipeline of received packets: datagrams, requests on streams, and answers on streams.
 
-use swim_core::{GossipMessage, Kind, MessageRef, Reachability, Seq, Updates};
+use swim_core::{GossipMessage, Kind, MemberState, MessageRef, Reachability, Seq, Updates};
 use swim_wire::Messages;
 
 use crate::encryption::{Carrier, Plaintext};
@@ -8,7 +8,7 @@ use crate::guard::challenge::address::PendingUpdate;
 use crate::guard::decoder::PacketError;
 use crate::guard::identification::Identified;
 use crate::guard::packet::{Packet, Via};
-use crate::guard::rules::is_probe;
+use crate::guard::rules::{all_updates, is_probe};
 use crate::guard::{self, Response, stream_senders};
 use crate::join::referral::Referral;
 use crate::join::view_check;
@@ -34,11 +34,26 @@ impl NodeCore {
         let has_messages = !messages.is_empty();
         if decoded.is_ok() && self.check_sender(packet, &mut messages) {
             self.report_packet(packet.from);
+            // Only a live member sends frames, so they follow its join and precede its leave.
+            let is_leave = self.has_leave_of_sender(packet, &messages);
+            if is_leave {
+                self.handle_frames(packet, plaintext, has_messages);
+            }
             self.apply(packet, &mut messages);
-            self.handle_frames(packet, plaintext, has_messages);
+            if !is_leave {
+                self.handle_frames(packet, plaintext, has_messages);
+            }
         }
         self.messages = messages.recycle();
         Ok(decoded?)
+    }
+
+    fn has_leave_of_sender(&self, packet: &Packet, messages: &Messages<'_>) -> bool {
+        messages.update_count() > 0
+            && packet.via == Via::Datagram
+            && all_updates(messages).any(|it| {
+                it.state == MemberState::Left && self.env.live_address(it.id) == Some(packet.from)
+            })
     }
 
     /// Finds out who has sent a packet, and removes what that peer must not send. Returns false if

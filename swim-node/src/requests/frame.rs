@@ -54,7 +54,7 @@ pub(super) fn encode(id: u64, body: Body<'_>) -> Vec<u8> {
     encode_after(&[], id, body)
 }
 
-fn encode_after(prefix: &[u8], id: u64, body: Body<'_>) -> Vec<u8> {
+pub(super) fn encode_after(prefix: &[u8], id: u64, body: Body<'_>) -> Vec<u8> {
     let head =
         |kind: u8, rest: &[&[u8]]| [&[prefix, &[kind], &id.to_be_bytes()], rest].concat().concat();
     match body {
@@ -76,19 +76,12 @@ fn encode_after(prefix: &[u8], id: u64, body: Body<'_>) -> Vec<u8> {
     }
 }
 
-fn hash_names(from: &MemberId, to: &MemberId) -> [u8; 4] {
-    (hash_name(from.as_str()).rotate_left(16) ^ hash_name(to.as_str())).to_be_bytes()
-}
-
-pub(super) fn encode_with_names(
-    from: &MemberId,
-    to: &MemberId,
-    id: u64,
-    body: Body<'_>,
-) -> Vec<u8> {
+/// Returns the bytes before a request.
+pub(super) fn names(from: &MemberId, to: &MemberId) -> [u8; NAMES_HEADER] {
+    let hash = hash_name(from.as_str()).rotate_left(16) ^ hash_name(to.as_str());
     let mut names = [NAMES; NAMES_HEADER];
-    names[1..].copy_from_slice(&hash_names(from, to));
-    encode_after(&names, id, body)
+    names[1..].copy_from_slice(&hash.to_be_bytes());
+    names
 }
 
 /// Returns a frame without its names, or `None` if they are those of other members.
@@ -98,7 +91,7 @@ pub(super) fn without_names<'a>(
     frame: &'a [u8],
 ) -> Option<&'a [u8]> {
     match frame {
-        [NAMES, rest @ ..] => rest.strip_prefix(&hash_names(from, to)),
+        [NAMES, ..] => frame.strip_prefix(&names(from, to)),
         _ => Some(frame),
     }
 }

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use swim_core::MemberId;
 
 use super::frame::{self, Body, NAMES_HEADER, REQUEST_HEADER};
-use crate::extension::parcel::{Parcel, STREAM_PAUSE};
+use crate::extension::parcel::{Parcel, STREAM_PAUSE, send_note};
 use crate::extension::{Context, Need, Revision};
 
 /// Time until the first repetition, unless each copy is costly. Each further one waits twice as
@@ -103,18 +103,18 @@ impl Open {
     }
 
     fn send(&mut self, cx: &mut Context<'_>, id: u64, need: Need) {
-        let Self { to, name, payload, deadline, parcel, .. } = self;
+        let len = self.len();
+        let Self { ref to, ref name, ref payload, deadline, ref mut parcel, .. } = *self;
         let timeout = deadline.saturating_duration_since(cx.now());
-        let body = Body::Request { need, timeout, name, payload };
-        let frame = match cx.revision(to) {
-            Revision::First => frame::encode(id, body),
-            Revision::Second => frame::encode_with_names(cx.name(), to, id, body),
-        };
-        parcel.send(cx, to, &frame, need);
+        let names = (cx.revision(to) > Revision::First).then(|| frame::names(cx.name(), to));
+        parcel.send_with(cx, to, len, need, |need| {
+            let body = Body::Request { need, timeout, name, payload };
+            frame::encode_after(names.as_slice().as_flattened(), id, body)
+        });
     }
 
     fn ask_for_result(&self, cx: &mut Context<'_>, id: u64, need: Need) {
-        Parcel::default().send(cx, &self.to, &frame::encode(id, Body::Repetition { need }), need);
+        send_note(cx, &self.to, &frame::encode(id, Body::Repetition { need }), need);
     }
 
     /// Counts a transmission. Returns the time of the next one, if no confirmation arrives.

@@ -11,7 +11,7 @@ use super::frame::{self, Body};
 use super::seen::SeenIds;
 use super::types::IncomingRequest;
 use crate::event::Event;
-use crate::extension::parcel::Parcel;
+use crate::extension::parcel::{Parcel, send_note};
 use crate::extension::{Context, Need};
 
 /// Limits of the requests without a result, and of their payloads in bytes.
@@ -52,7 +52,7 @@ impl Stored {
 
 /// Confirms that a result will come. The member asks again if this is lost.
 fn confirm(cx: &mut Context<'_>, (member, id): &Key, need: Need) {
-    Parcel::default().send(cx, member, &frame::encode(*id, Body::Running), need);
+    send_note(cx, member, &frame::encode(*id, Body::Running), need);
 }
 
 #[derive(Default)]

@@ -103,7 +103,11 @@ fn frames_of_unknown_peers_are_dropped() {
     let mut cluster = Cluster::new((0..2).map(|number| with_probe(number, Habit::Quiet)));
     let list = &cluster.nodes[1].protocol().local_member().metadata["swim.ext"];
     let mut frame = packet(&[]);
-    let forged = ExtensionFrame::new(u32::from_str_radix(list, 16).unwrap(), "n1", b"x");
+    let forged = ExtensionFrame::new(
+        u32::from_str_radix(list.split(',').next().unwrap(), 16).unwrap(),
+        "n1",
+        b"x",
+    );
     ProtobufCodec::new("swim").unwrap().append_frame(forged, &mut frame);
     for (from, accepted) in [(addr(9), 0), (addr(1), 2)] {
         cluster.nodes[0].handle_datagram(cluster.now, from, &mut frame.clone());

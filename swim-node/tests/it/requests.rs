@@ -9,7 +9,11 @@ use crate::support::{Cluster, SECOND, addr, config, packet};
 fn send_request(cluster: &mut Cluster, id: u64, timeout: u32) {
     let list = &cluster.nodes[1].protocol().local_member().metadata["swim.ext"];
     let request = [&[0][..], &id.to_be_bytes(), &timeout.to_be_bytes(), b"\x03get"].concat();
-    let frame = ExtensionFrame::new(u32::from_str_radix(list, 16).unwrap(), "n1", &request);
+    let frame = ExtensionFrame::new(
+        u32::from_str_radix(list.split(',').next().unwrap(), 16).unwrap(),
+        "n1",
+        &request,
+    );
     let mut packet = packet(&[]);
     ProtobufCodec::new("swim").unwrap().append_frame(frame, &mut packet);
     cluster.nodes[0].handle_datagram(cluster.now, addr(1), &mut packet);

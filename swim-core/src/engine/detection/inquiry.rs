@@ -127,7 +127,10 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
 
     /// Ends an inquiry without an ack, in which this node has sent so many `pings` itself.
     pub(super) fn inquiry_failed(&mut self, now: Time, probe: &Probe, pings: usize) {
-        let is_conclusive = if pings > 0 && !probe.lacks_stream {
+        let is_conclusive = if probe.lacks_stream {
+            // The member was not asked in a way that reaches it, and monitors may have no way.
+            false
+        } else if pings > 0 {
             // Relays that have reaped the member never report a failure.
             let is_retry =
                 self.detection.suspicions.get(probe.member).is_some_and(|it| it.retries() > 0);
