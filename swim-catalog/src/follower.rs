@@ -15,6 +15,8 @@ use crate::listing::{Host, Listing};
 use crate::record::KEY_PREFIX;
 use crate::selection::Policy;
 
+/// Operators filter by this name, so it does not follow the module.
+const LOG_TARGET: &str = "swim_catalog::follower";
 /// Time after the join after which the catalog answers with the services that it has. The members
 /// that had the others may be gone for good.
 const MAX_FIRST_FETCH: Duration = Duration::from_secs(300);
@@ -55,7 +57,7 @@ pub(crate) async fn run(
                 if shown.stale_until.is_some() => {}
             result = &mut synced, if !is_synced => match result {
                 Ok(()) => is_synced = true,
-                Err(error) => return tracing::debug!("the catalog ends: {error}"),
+                Err(error) => return tracing::debug!(target: LOG_TARGET, "the catalog ends: {error}"),
             },
             changed = policy.changed() => if changed.is_err() { return },
             changed = views.changed() => if changed.is_err() { return },

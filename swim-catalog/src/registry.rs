@@ -20,6 +20,8 @@ use crate::service::Service;
 use crate::status::Status;
 use crate::storage::{Report, Reports};
 
+/// Operators filter by this name, so it does not follow the module.
+const LOG_TARGET: &str = "swim_catalog::registry";
 /// A new output without a new status is published only this often, because some outputs differ in
 /// each run.
 const REASON_INTERVAL: Duration = Duration::from_secs(60);
@@ -271,9 +273,13 @@ impl Registry {
         let listener = move |status, output: &str| {
             let (service, why) = (id.escape_debug(), output.escape_debug());
             match status {
-                Status::Passing => tracing::info!(%service, check, "check passes"),
-                Status::Warning => tracing::warn!(%service, check, "check warns: {why}"),
-                _ => tracing::warn!(%service, check, "check fails: {why}"),
+                Status::Passing => {
+                    tracing::info!(target: LOG_TARGET, %service, check, "check passes")
+                }
+                Status::Warning => {
+                    tracing::warn!(target: LOG_TARGET, %service, check, "check warns: {why}")
+                }
+                _ => tracing::warn!(target: LOG_TARGET, %service, check, "check fails: {why}"),
             }
             outdated.add(&id);
             if may_remove {
@@ -331,7 +337,7 @@ impl Registry {
             if !updates.is_empty()
                 && let Err(error) = publisher.write(&updates).await
             {
-                tracing::debug!("the status of a service is not published: {error}");
+                tracing::debug!(target: LOG_TARGET, "the status of a service is not published: {error}");
             }
         }
     }

@@ -20,6 +20,8 @@ use crate::registry::{Registry, Wanted};
 use crate::service::Service;
 use crate::storage::{Disk, Entry, Stored, Turn};
 
+/// Operators filter by this name, so it does not follow the module.
+const LOG_TARGET: &str = "swim_catalog::sources";
 /// Maximum number of services of one member, of each source.
 const MAX_SERVICES: usize = 4_096;
 /// Pause before the disk is tried again, or a service that did not fit.
@@ -232,7 +234,7 @@ impl Sources {
                     Ok(false) => {}
                     Ok(true) => {
                         let service = id.escape_debug();
-                        tracing::warn!(%service, "service removed: it was critical for too long");
+                        tracing::warn!(target: LOG_TARGET, %service, "service removed: it was critical for too long");
                     }
                     // The service stays critical meanwhile, so no client gets it.
                     Err(_) => sleep(RETRY_PAUSE).await,
@@ -349,8 +351,12 @@ impl Sources {
         let written = turn.write(stored).await.map_err(|error| error.to_string());
         let before = std::mem::replace(&mut lock(&self.lists).unwritten, written.clone().err());
         match (&written, before) {
-            (Err(why), None) => tracing::error!("changes of services are not stored yet: {why}"),
-            (Ok(()), Some(_)) => tracing::info!("all changes of services are stored now"),
+            (Err(why), None) => {
+                tracing::error!(target: LOG_TARGET, "changes of services are not stored yet: {why}")
+            }
+            (Ok(()), Some(_)) => {
+                tracing::info!(target: LOG_TARGET, "all changes of services are stored now")
+            }
             _ => {}
         }
         written
@@ -366,7 +372,7 @@ impl Sources {
             Ok(read) => read,
             Err(error) => {
                 if lock(&self.lists).unread.replace(error.to_string()) != Some(error.to_string()) {
-                    tracing::error!("the stored services are not restored yet: {error}");
+                    tracing::error!(target: LOG_TARGET, "the stored services are not restored yet: {error}");
                 }
                 return;
             }
@@ -389,7 +395,9 @@ impl Sources {
         // The configuration gets its room first. `configure` reports if it has none.
         let _ = self.registry.apply(&self.changes_for(&configuration, Hidden::Waits)).await;
         self.admit().await;
-        self.problems().iter().for_each(|it| tracing::error!("{}", it.escape_debug()));
+        self.problems()
+            .iter()
+            .for_each(|it| tracing::error!(target: LOG_TARGET, "{}", it.escape_debug()));
     }
 
     /// Runs as many of the unfit services as the limits allow, the smallest first.

@@ -21,6 +21,8 @@ use tokio::time::{sleep, timeout};
 
 use crate::status::Status;
 
+/// Operators filter by this name, so it does not follow the module.
+const LOG_TARGET: &str = "swim_catalog::storage::reports";
 /// Size limit of the file, in MiB. It holds the longest outputs of one check for each service.
 const MAX_MEBIBYTES: u64 = 64;
 /// Bytes by which the file may exceed twice its compacted size.
@@ -154,7 +156,9 @@ impl Reports {
                 *latest = reports;
             }
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-            Err(error) => tracing::warn!("{} is ignored: {error}", log.path.display()),
+            Err(error) => {
+                tracing::warn!(target: LOG_TARGET, "{} is ignored: {error}", log.path.display())
+            }
         }
         log.is_read = true;
     }
@@ -173,7 +177,7 @@ impl Reports {
                 }
                 Err(error) => {
                     if !std::mem::replace(&mut has_failed, true) {
-                        tracing::warn!("the reports to TTL checks are not stored: {error}");
+                        tracing::warn!(target: LOG_TARGET, "the reports to TTL checks are not stored: {error}");
                     }
                     sleep(PAUSE).await;
                     let _ = timeout(RETRY_PAUSE, self.status_changed.notified()).await;
