@@ -14,19 +14,19 @@ use tokio::sync::{oneshot, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout, timeout_at};
 
-use crate::checks::{Capacity, Check};
 use crate::error::CatalogError;
 use crate::follower;
 use crate::index::Index;
 use crate::instance::{Instance, InstanceInfo};
 use crate::listing::{Listing, Listings};
+use crate::local::checks::{Capacity, Check};
+use crate::local::registry::{CheckState, OwnService, Registry};
+use crate::local::sources::{Sources, check_count};
+use crate::local::storage::{Disk, Reports};
 use crate::record::{encode_plain, key};
-use crate::registry::{CheckState, OwnService, Registry};
 use crate::selection::{Policy, Selection};
 use crate::service::Service;
-use crate::sources::{Sources, check_count};
 use crate::status::Status;
-use crate::storage::{Disk, Reports};
 use crate::watch::Watch;
 
 /// Maximum bytes of the reason of a maintenance.

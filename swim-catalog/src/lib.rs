@@ -32,7 +32,6 @@
 #![forbid(unsafe_code)]
 
 mod catalog;
-mod checks;
 pub mod consul;
 mod dead;
 pub mod dns;
@@ -42,28 +41,24 @@ mod index;
 mod instance;
 mod labels;
 mod listing;
+mod local;
 mod location;
 mod member_names;
-mod monitor;
 pub mod prometheus;
-mod publisher;
 mod record;
-mod registry;
 mod selection;
 mod service;
-mod sources;
 mod status;
-mod storage;
 mod time;
 mod watch;
 
 pub use catalog::{Catalog, Summary};
-pub use checks::Check;
 pub use error::CatalogError;
 pub use instance::{Instance, InstanceInfo};
+pub use local::checks::Check;
+pub use local::registry::{CheckState, OwnService};
 pub use location::Location;
 pub use record::KEY_PREFIX;
-pub use registry::{CheckState, OwnService};
 pub use selection::Policy;
 pub use service::Service;
 pub use status::Status;

@@ -5,8 +5,8 @@ use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
-use crate::checks::Check;
 use crate::error::CatalogError;
+use crate::local::checks::Check;
 
 /// Maximum bytes of an ID. With the prefix, it fits into a key.
 const MAX_ID: usize = 240;

@@ -11,7 +11,7 @@ use swim_cluster::{MemberInfo, MemberState};
 use super::api::{self, Answer, Api};
 use super::bodies::{self, CheckRow};
 use super::refusal::Refusal;
-use crate::registry::OwnService;
+use crate::local::registry::OwnService;
 use crate::service::Service;
 use crate::status::Status;
 

@@ -9,7 +9,7 @@ use serde_json::{Map, Value};
 
 use super::fields::Fields;
 use super::refusal::Refusal;
-use crate::checks::Check;
+use crate::local::checks::Check;
 use crate::service::Service;
 use crate::status::Status;
 

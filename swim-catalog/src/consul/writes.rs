@@ -12,11 +12,11 @@ use super::api::Api;
 use super::definitions;
 use super::fields::Fields;
 use super::refusal::Refusal;
-use crate::checks::Check;
 use crate::error::CatalogError;
 use crate::index::Index;
 use crate::instance::InstanceInfo;
-use crate::registry::OwnService;
+use crate::local::checks::Check;
+use crate::local::registry::OwnService;
 use crate::service::Service;
 use crate::status::Status;
 

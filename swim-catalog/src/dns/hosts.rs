@@ -13,7 +13,7 @@ use swim_cluster::internal::lock;
 use tokio::runtime::Handle;
 use tokio::time::{Instant, timeout};
 
-use crate::checks::{Lookup, Lookups};
+use crate::local::checks::{Lookup, Lookups};
 
 /// Least time between two lookups of a name.
 const REFRESH_TIME: Duration = Duration::from_secs(5);
@@ -111,8 +111,8 @@ mod tests {
     use tokio::net::UdpSocket;
 
     use super::*;
-    use crate::checks::Failure;
     use crate::dns::{Domain, Responder, Server};
+    use crate::local::checks::Failure;
     use crate::{Catalog, Service};
 
     /// Lookups of `silent.example` last while this is locked.

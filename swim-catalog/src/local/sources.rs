@@ -15,10 +15,10 @@ use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
 use crate::error::CatalogError;
+use crate::local::registry::{Registry, Wanted};
+use crate::local::storage::{Disk, Entry, Stored, Turn};
 use crate::record::encode_plain;
-use crate::registry::{Registry, Wanted};
 use crate::service::Service;
-use crate::storage::{Disk, Entry, Stored, Turn};
 
 /// Operators filter by this name, so it does not follow the module.
 const LOG_TARGET: &str = "swim_catalog::sources";

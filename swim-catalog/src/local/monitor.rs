@@ -7,9 +7,9 @@ use swim_cluster::internal::lock;
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use crate::checks::{Capacity, Check, LastRun, Runner, Verdict};
+use crate::local::checks::{Capacity, Check, LastRun, Runner, Verdict};
+use crate::local::storage::Report;
 use crate::status::Status;
-use crate::storage::Report;
 
 /// A timer that is this late shows that the agent did not run. Waiting reports then get this long.
 pub(crate) const STANDSTILL: Duration = Duration::from_secs(1);

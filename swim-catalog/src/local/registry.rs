@@ -11,14 +11,14 @@ use swim_cluster::kv::KvError;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::checks::{Capacity, Check, Verdict};
 use crate::error::CatalogError;
-use crate::monitor::{Monitor, STANDSTILL};
-use crate::publisher::{Publication, Publisher, Update};
+use crate::local::checks::{Capacity, Check, Verdict};
+use crate::local::monitor::{Monitor, STANDSTILL};
+use crate::local::publisher::{Publication, Publisher, Update};
+use crate::local::storage::{Report, Reports};
 use crate::record::Reason;
 use crate::service::Service;
 use crate::status::Status;
-use crate::storage::{Report, Reports};
 
 /// Operators filter by this name, so it does not follow the module.
 const LOG_TARGET: &str = "swim_catalog::registry";

@@ -1,0 +1,8 @@
+//! This host's services, their checks and their storage. Nothing here imports from `view`.
+
+pub(crate) mod checks;
+mod monitor;
+mod publisher;
+pub(crate) mod registry;
+pub(crate) mod sources;
+pub(crate) mod storage;
