@@ -15,19 +15,19 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::error::CatalogError;
-use crate::follower;
-use crate::index::Index;
 use crate::instance::{Instance, InstanceInfo};
-use crate::listing::{Listing, Listings};
 use crate::local::checks::{Capacity, Check};
 use crate::local::registry::{CheckState, OwnService, Registry};
 use crate::local::sources::{Sources, check_count};
 use crate::local::storage::{Disk, Reports};
 use crate::record::{encode_plain, key};
-use crate::selection::{Policy, Selection};
 use crate::service::Service;
 use crate::status::Status;
-use crate::watch::Watch;
+use crate::view::follower;
+use crate::view::index::Index;
+use crate::view::listing::{Listing, Listings};
+use crate::view::selection::{Policy, Selection};
+use crate::view::watch::Watch;
 
 /// Maximum bytes of the reason of a maintenance.
 const MAX_REASON: usize = 512;

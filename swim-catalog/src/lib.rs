@@ -33,24 +33,19 @@
 
 mod catalog;
 pub mod consul;
-mod dead;
 pub mod dns;
 mod error;
-mod follower;
-mod index;
 mod instance;
 mod labels;
-mod listing;
 mod local;
 mod location;
 mod member_names;
 pub mod prometheus;
 mod record;
-mod selection;
 mod service;
 mod status;
 mod time;
-mod watch;
+mod view;
 
 pub use catalog::{Catalog, Summary};
 pub use error::CatalogError;
@@ -59,13 +54,13 @@ pub use local::checks::Check;
 pub use local::registry::{CheckState, OwnService};
 pub use location::Location;
 pub use record::KEY_PREFIX;
-pub use selection::Policy;
 pub use service::Service;
 pub use status::Status;
-pub use watch::{Change, InfoChange, Watch};
+pub use view::selection::Policy;
+pub use view::watch::{Change, InfoChange, Watch};
 
 /// For the other crates of swim only. This module is not part of the public API.
 #[doc(hidden)]
 pub mod internal {
-    pub use crate::listing::{Listing, Listings};
+    pub use crate::view::listing::{Listing, Listings};
 }

@@ -18,10 +18,10 @@ use super::parameters::Parameters;
 use super::refusal::Refusal;
 use super::watchers::{Stamp, Topic, Watchers};
 use crate::catalog::Catalog;
-use crate::index::Index;
 use crate::instance::InstanceInfo;
-use crate::listing::Listing;
-use crate::selection::{Candidates, Policy};
+use crate::view::index::Index;
+use crate::view::listing::Listing;
+use crate::view::selection::{Candidates, Policy};
 
 pub(super) type Answer = Result<Response, Refusal>;
 

@@ -10,8 +10,8 @@ use swim_cluster::internal::json::JsonText;
 use super::api::{self, Answer, Api};
 use super::bodies::{self, View};
 use super::watchers::Topic;
-use crate::index::Index;
-use crate::listing::{Listing, Listings};
+use crate::view::index::Index;
+use crate::view::listing::{Listing, Listings};
 
 pub(super) async fn datacenters(State(api): State<Api>, uri: Uri) -> Answer {
     api.parameters(&uri, &[])?;

@@ -10,9 +10,9 @@ use super::api::{Answer, Api};
 use super::bodies::{self, View};
 use super::refusal::Refusal;
 use super::watchers::Topic;
-use crate::index::Index;
-use crate::listing::Listings;
 use crate::status::Status;
+use crate::view::index::Index;
+use crate::view::listing::Listings;
 
 pub(super) async fn service(State(api): State<Api>, Path(name): Path<String>, uri: Uri) -> Answer {
     let parameters = api.parameters(&uri, &["passing", "tag", "near", "node-meta", "filter"])?;

@@ -8,7 +8,7 @@ use axum::http::Uri;
 use super::duration;
 use super::filter::Filter;
 use super::refusal::Refusal;
-use crate::selection::Selection;
+use crate::view::selection::Selection;
 
 /// Longest wait of a blocking query. Consul allows ten minutes, but may answer earlier too, and
 /// proxies close a connection that is silent for a minute.

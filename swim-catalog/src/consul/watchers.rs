@@ -11,7 +11,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use crate::index::Index;
+use crate::view::index::Index;
 
 /// Time between two looks at all topics. Changes in this time cost one look together.
 const PAUSE: Duration = Duration::from_millis(10);

@@ -13,12 +13,12 @@ use super::definitions;
 use super::fields::Fields;
 use super::refusal::Refusal;
 use crate::error::CatalogError;
-use crate::index::Index;
 use crate::instance::InstanceInfo;
 use crate::local::checks::Check;
 use crate::local::registry::OwnService;
 use crate::service::Service;
 use crate::status::Status;
+use crate::view::index::Index;
 
 /// Longest wait until the index shows a change. The change applies in any case.
 const MAX_LAG: Duration = Duration::from_secs(1);

@@ -16,8 +16,8 @@ use rand_pcg::Pcg64;
 
 use super::names::{Domain, encode};
 use super::reply::{POINTER_RANGE, QUESTION, RECORD, Reply, Section, pointer};
-use crate::listing::Listing;
-use crate::selection::Family;
+use crate::view::listing::Listing;
+use crate::view::selection::Family;
 
 /// Bytes of the priority, the weight and the port in an SRV record.
 const SRV_NUMBERS: usize = 6;

@@ -7,8 +7,8 @@ use std::str::FromStr;
 use hickory_proto::rr::Name;
 
 use crate::error::CatalogError;
-use crate::listing::Listing;
 use crate::service::is_label;
+use crate::view::listing::Listing;
 
 /// Maximum bytes of a domain, and of a member's name in a target. Both fit into one DNS name.
 const MAX_DOMAIN: usize = 100;

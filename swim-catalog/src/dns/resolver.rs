@@ -13,8 +13,8 @@ use super::hosts::{Awaited, Hosts};
 use super::instances::Resolved;
 use super::names::{Domain, Subject};
 use crate::catalog::Catalog;
-use crate::listing::Listing;
-use crate::selection::{Candidates, Family, Selection};
+use crate::view::listing::Listing;
+use crate::view::selection::{Candidates, Family, Selection};
 
 /// Length limit of a chain of services that name each other.
 const MAX_DEPTH: usize = 4;

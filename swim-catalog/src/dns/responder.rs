@@ -17,9 +17,9 @@ use super::names::{Domain, NAME_SERVER, Subject, is_below};
 use super::reply::{HEADER, QUESTION, RESPONSE, Reply, Section, address_type, pointer};
 use super::resolver::Resolver;
 use crate::catalog::Catalog;
-use crate::listing::Listing;
 use crate::local::checks::Lookups;
-use crate::selection::{Candidates, Family, Selection};
+use crate::view::listing::Listing;
+use crate::view::selection::{Candidates, Family, Selection};
 
 /// Size limit of an answer by UDP: without EDNS, and the most that IPv4 carries.
 const UDP_LIMITS: (usize, usize) = (512, 65_507);

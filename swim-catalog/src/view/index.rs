@@ -10,11 +10,11 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use swim_cluster::{MemberInfo, MemberState, Members};
 use swim_kv::internal::{Position, SharedList};
 
-use crate::dead::Dead;
-use crate::listing::{Host, Listing, Listings};
 use crate::member_names::MemberNames;
-use crate::selection::{Candidates, Policy};
 use crate::status::Status;
+use crate::view::dead::Dead;
+use crate::view::listing::{Host, Listing, Listings};
+use crate::view::selection::{Candidates, Policy};
 
 /// All that lookups read.
 #[derive(Debug)]

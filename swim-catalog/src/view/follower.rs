@@ -10,10 +10,10 @@ use swim_kv::internal::{SharedList, pairs};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
-use crate::index::Index;
-use crate::listing::{Host, Listing};
 use crate::record::KEY_PREFIX;
-use crate::selection::Policy;
+use crate::view::index::Index;
+use crate::view::listing::{Host, Listing};
+use crate::view::selection::Policy;
 
 /// Operators filter by this name, so it does not follow the module.
 const LOG_TARGET: &str = "swim_catalog::follower";

@@ -7,10 +7,10 @@ use swim_kv::internal::{Comparison, SharedList};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use crate::index::Index;
 use crate::instance::{Instance, InstanceInfo};
-use crate::listing::Listing;
 use crate::status::Status;
+use crate::view::index::Index;
+use crate::view::listing::Listing;
 
 /// A watch [without the join](Watch::without_join) lets a join of more instances than this go on
 /// for so long. Otherwise the index would copy most of its list for each frame that arrives.

@@ -9,8 +9,8 @@ use swim_cluster::kv::{Copies, Snapshot};
 use swim_cluster::{MemberState, Members};
 use swim_kv::internal::SharedList;
 
-use crate::listing::{Host, Listing, Listings};
 use crate::record::KEY_PREFIX;
+use crate::view::listing::{Host, Listing, Listings};
 
 /// The instances on dead members.
 #[derive(Debug, Default)]

@@ -10,8 +10,8 @@ use std::net::IpAddr;
 use swim_cluster::diagnostics::Impairment;
 use swim_cluster::{MemberInfo, Members};
 
-use crate::listing::{Host, Listing, Listings};
 use crate::status::Status;
+use crate::view::listing::{Host, Listing, Listings};
 
 /// How a catalog chooses among the healthy instances; for
 /// [`Catalog::set_policy`](crate::Catalog::set_policy).

@@ -1,0 +1,8 @@
+//! The instances of the cluster, and the choice among them. Nothing here imports from `local`.
+
+pub(crate) mod dead;
+pub(crate) mod follower;
+pub(crate) mod index;
+pub(crate) mod listing;
+pub(crate) mod selection;
+pub(crate) mod watch;
