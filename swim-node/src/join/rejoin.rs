@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use crate::clock::earliest;
 use crate::env::Env;
+use crate::join::expected_members::ExpectedMembers;
 use crate::join::has_live_member;
 use crate::random::Random;
 use crate::stored::{Place, Standing};
@@ -151,16 +152,18 @@ impl Rejoin {
     }
 
     /// Chooses the next remembered members, if an attempt is due, and returns whether it was. A
-    /// member that was given up is stored as dead. Otherwise the stored state would collect such
-    /// members from restart to restart.
-    pub(super) fn handle_timeout(&mut self, env: &mut Env) -> bool {
+    /// live member that was given up is stored as dead. Otherwise the stored state would collect such
+    /// members from restart to restart. The others keep their standing.
+    pub(super) fn handle_timeout(&mut self, env: &mut Env, expected: &ExpectedMembers) -> bool {
         self.ready_delay_end.take_if(|end| *end <= env.now);
         let is_member = |address: &SocketAddr| has_live_member(&env.protocol, address);
         if !self.start_attempt(env.now, env.is_single_node, is_member) {
             return false;
         }
         for (name, address) in self.take_done() {
-            if env.protocol.member_named(&name).is_none() {
+            if expected.missing_address(&name).is_some()
+                && env.protocol.member_named(&name).is_none()
+            {
                 env.store_member(&name, address, Standing::Dead);
             }
         }

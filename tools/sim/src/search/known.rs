@@ -83,12 +83,6 @@ pub(super) const KNOWN: &[Known] = &[
         applies: |case| !case.paths.schedule.cluster.skew.is_zero() && case.is_straggler(),
     },
     Known {
-        name: "a restart stores a member that left as dead",
-        example: "members=3; 5s leave 2; 310s+1s leave 1; 340s+1s leave 1",
-        kind: Kind::DeadAfterLeave,
-        applies: |case| case.reason().is_none(),
-    },
-    Known {
         name: "a member that has missed a leave brings the former one back",
         example: "seed=2600 members=3; 34.72s+338.02s pause 0; 71.52s leave 2",
         kind: Kind::DeadAfterLeave,
