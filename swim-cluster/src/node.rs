@@ -287,14 +287,38 @@ impl Node {
     /// The node stopped before it had left.
     pub async fn leave(&self) -> Result<(), Stopped> {
         if handler_call::note_leave(&self.context) == Some(handler_call::OnLeave::Answer) {
-            self.call(NodeCore::leave).await?;
-            // The handler may drop the last handle.
-            let node = self.clone();
-            self.context.runtime.spawn(async move { node.stopped().await });
-            return Ok(());
+            return self.start_stop(NodeCore::leave).await;
         }
         self.send_command(Command::Leave).await?;
         self.stopped().await;
+        Ok(())
+    }
+
+    /// Stops the node without a leave and without a sign of a crash, because it will start again soon
+    /// under the same name. It first finishes its work, like [`leave`](Self::leave). In a handler, it
+    /// also returns at the same time as that.
+    ///
+    /// The other members take the stop for a pause: they suspect the node, and keep its services.
+    /// They report it dead if it stays away for the [tolerated pause](NodeBuilder::tolerate_pause).
+    /// Its other keys end with the restart.
+    ///
+    /// # Errors
+    /// The node has already stopped.
+    pub async fn stop_for_restart(&self) -> Result<(), Stopped> {
+        let is_in_handler =
+            handler_call::note_leave(&self.context) == Some(handler_call::OnLeave::Answer);
+        self.start_stop(NodeCore::stop_for_restart).await?;
+        if !is_in_handler {
+            self.stopped().await;
+        }
+        Ok(())
+    }
+
+    /// Starts a stop that goes on even if the caller drops the last handle.
+    async fn start_stop(&self, start: fn(&mut NodeCore, Instant)) -> Result<(), Stopped> {
+        self.call(start).await?;
+        let node = self.clone();
+        self.context.runtime.spawn(async move { node.stopped().await });
         Ok(())
     }
 

@@ -4,6 +4,8 @@
 //! The work comes first, because members accept no frame of a node that has left, and end their
 //! requests and queries to it. A node that leaves while it joins also waits for the answer. A seed
 //! may already list the node, and would report it as failed.
+//!
+//! A stop for a restart finishes the same work, and sends no message.
 
 use std::time::{Duration, Instant};
 
@@ -36,12 +38,21 @@ enum Step {
     Finishing {
         since: Instant,
         next_check: Instant,
+        ending: Ending,
     },
     /// The node waits for confirmations, at most until this time.
     Sent(Instant),
     /// The node needs no further confirmation, and stops at this time.
     Confirmed(Instant),
     Stopped,
+    StoppedForRestart,
+}
+
+/// The step after the work.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Ending {
+    Leave,
+    Restart,
 }
 
 /// Progress of a leave.
@@ -66,21 +77,29 @@ impl Leave {
         matches!(self.step, Step::Confirmed(_) | Step::Stopped)
     }
 
+    pub(crate) fn has_stopped_for_restart(&self) -> bool {
+        self.step == Step::StoppedForRestart
+    }
+
     /// Returns when the next step is due.
     pub(crate) fn next_timeout(&self) -> Option<Instant> {
         match self.step {
             Step::Finishing { next_check: at, .. } | Step::Sent(at) | Step::Confirmed(at) => {
                 Some(at)
             }
-            Step::NotAsked | Step::Stopped => None,
+            Step::NotAsked | Step::Stopped | Step::StoppedForRestart => None,
         }
     }
 
-    /// Returns false if the leave has started before.
-    pub(crate) fn start(&mut self, env: &mut Env) -> bool {
+    /// Returns false if the leave has started before. A leave overrides a restart.
+    pub(crate) fn start(&mut self, env: &mut Env, ending: Ending) -> bool {
         let is_first = !std::mem::replace(&mut env.is_leaving, true);
         if is_first {
-            self.step = Step::Finishing { since: env.now, next_check: env.now };
+            self.step = Step::Finishing { since: env.now, next_check: env.now, ending };
+        } else if let (Step::Finishing { ending: planned, .. }, Ending::Leave) =
+            (&mut self.step, ending)
+        {
+            *planned = ending;
         }
         is_first
     }
@@ -92,7 +111,7 @@ impl Leave {
         joiner: &mut Joiner,
         has_work: bool,
     ) {
-        let Step::Finishing { since, next_check } = &mut self.step else { return };
+        let Step::Finishing { since, next_check, ending } = &mut self.step else { return };
         let (now, end) = (env.now, *since + self.work_time);
         // The last writes need time to reach other members, also while a handler hangs.
         env.is_closing |= now + self.work_time / 4 >= end;
@@ -107,12 +126,17 @@ impl Leave {
         if has_work {
             log!(WARN, "leaving with unfinished work: a handler or a member has not answered");
         }
-        self.send(env, joiner);
+        if *ending == Ending::Leave {
+            return self.send(env, joiner);
+        }
+        (self.step, env.is_closing) = (Step::StoppedForRestart, true);
+        joiner.leave(env);
+        env.events.push_back(Event::Stopped);
     }
 
     /// Sends the events that waited for the join, and the leave message, unless that is done.
     pub(crate) fn send(&mut self, env: &mut Env, joiner: &mut Joiner) {
-        self.start(env);
+        self.start(env, Ending::Leave);
         if let Step::Finishing { since, .. } = self.step {
             self.step = Step::Sent(env.now.max(since + self.work_time) + MESSAGE_TIME);
             env.is_closing = true;

@@ -52,6 +52,8 @@ type PlainStream<S> = io::Result<(QuicStream<S>, SocketAddr)>;
 /// The task that serves the port. Dropping this closes all its connections.
 pub(crate) struct TcpPort<S> {
     task: AbortHandle,
+    /// Ends the task in order. The channel closes when that is done.
+    release: mpsc::Sender<()>,
     plain: Mutex<mpsc::Receiver<PlainStream<S>>>,
     is_watched: Arc<AtomicBool>,
 }
@@ -82,13 +84,20 @@ impl<S: AsyncRead + AsyncWrite + Send + Unpin + 'static> TcpPort<S> {
             is_watched: Arc::clone(&is_watched),
             turn: Mutex::default(),
         };
-        let task = tokio::spawn(Arc::new(server).accept(inner)).abort_handle();
-        Self { task, plain: Mutex::new(plain), is_watched }
+        let (release, released) = mpsc::channel(1);
+        let task = tokio::spawn(Arc::new(server).accept(inner, released)).abort_handle();
+        Self { task, release, plain: Mutex::new(plain), is_watched }
     }
 
     /// Waits for the next stream without TLS. This is cancel safe.
     pub(crate) async fn accept_plain(&self) -> PlainStream<S> {
         self.plain.lock().await.recv().await.ok_or(io::ErrorKind::BrokenPipe)?
+    }
+
+    pub(crate) async fn release_watches(&self) {
+        // An error means that they are released already.
+        let _ = self.release.send(()).await;
+        self.release.closed().await;
     }
 
     pub(crate) fn is_watched(&self) -> bool {
@@ -103,7 +112,11 @@ impl<S> Drop for TcpPort<S> {
 }
 
 impl<S: AsyncRead + AsyncWrite + Send + Unpin + 'static> Server<S> {
-    async fn accept(self: Arc<Self>, inner: Arc<impl Transport<Stream = S>>) {
+    async fn accept(
+        self: Arc<Self>,
+        inner: Arc<impl Transport<Stream = S>>,
+        mut released: mpsc::Receiver<()>,
+    ) {
         let mut new: VecDeque<NewConnection> = VecDeque::new();
         let mut evictions: VecDeque<oneshot::Sender<()>> = VecDeque::new();
         // Dropped first, so that the end of this node is no eviction.
@@ -126,6 +139,7 @@ impl<S: AsyncRead + AsyncWrite + Send + Unpin + 'static> Server<S> {
                     }
                 }
                 Some(_) = watches.join_next() => {}
+                Some(()) = released.recv() => break,
                 () = sleep_until(room_at), if replaced.is_some() => {
                     if let Some(connection) = replaced.and_then(|(at, _)| new.remove(at)) {
                         connection.task.abort();
@@ -142,6 +156,8 @@ impl<S: AsyncRead + AsyncWrite + Send + Unpin + 'static> Server<S> {
                 },
             }
         }
+        drop((handshakes, evictions));
+        while watches.join_next().await.is_some() {}
     }
 
     /// Passes a plain stream on, or makes the handshake of a watch and returns that.

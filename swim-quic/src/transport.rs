@@ -275,6 +275,10 @@ impl<T: Transport> Transport for QuicTransport<T> {
         }
     }
 
+    async fn release_watches(&self) {
+        self.tcp_port.release_watches().await;
+    }
+
     fn watch_port(&self) -> Option<WatchPort> {
         Some(match &self.why_unwatched {
             Some(why) => WatchPort::Closed(why.clone()),

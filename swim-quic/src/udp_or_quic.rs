@@ -107,6 +107,10 @@ impl Transport for UdpOrQuic {
         forward!(self, transport => transport.reports_crashes())
     }
 
+    async fn release_watches(&self) {
+        forward!(self, transport => transport.release_watches().await);
+    }
+
     fn watch_port(&self) -> Option<WatchPort> {
         forward!(self, transport => transport.watch_port())
     }

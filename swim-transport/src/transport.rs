@@ -285,6 +285,14 @@ pub trait Transport: Send + Sync + 'static {
         async { Err(io::ErrorKind::Unsupported.into()) }
     }
 
+    /// Closes the watches at this transport's [own port](Self::watch_port) so that no peer takes that
+    /// for a crash, and grants no further ones. A node calls it before it stops for a restart.
+    ///
+    /// The default does nothing: this transport has no such port.
+    fn release_watches(&self) -> impl Future<Output = ()> + Send {
+        async {}
+    }
+
     /// Returns counters of the network traffic. The default returns `None`: nothing is counted.
     fn net_stats(&self) -> Option<NetStats> {
         None
@@ -413,6 +421,10 @@ impl<T: Transport> Transport for Arc<T> {
         to: SocketAddr,
     ) -> impl Future<Output = io::Result<(Self::Stream, Arc<[String]>)>> + Send {
         (**self).open_watch(to)
+    }
+
+    fn release_watches(&self) -> impl Future<Output = ()> + Send {
+        (**self).release_watches()
     }
 
     fn net_stats(&self) -> Option<NetStats> {

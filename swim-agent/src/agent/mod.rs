@@ -22,7 +22,7 @@ use swim_cluster::swim_core::ConfigError;
 use swim_cluster::swim_transport::blocking;
 use swim_cluster::{Node, SpawnError, state};
 use swim_handlers::{Handlers, Surroundings};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 use tokio::{runtime, time};
 use tracing::{info, warn};
 
@@ -36,7 +36,6 @@ use shares::{BLOCKING_THREADS, Shares};
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(7);
 /// Time after which a stop no longer waits for the disk. With the checks and the log, it then takes
 /// less than 10 s.
-#[cfg(feature = "catalog")]
 const STOP_TIMEOUT: Duration = Duration::from_millis(8_700);
 
 /// Time at the start of a stop in which signals are ignored. `timeout` sends its signal twice: to
@@ -170,18 +169,28 @@ async fn serve(
     };
     let reloading = tokio::spawn(Reload::new(flags, &settings, targets).run(hangups, reloads));
     let supervision = tokio::spawn(systemd::supervise(handle.clone()));
-    let request = wait_for_stop(&handle, &mut signals, &mut leave).await;
-    #[cfg(feature = "catalog")]
+    let ending = wait_for_stop(&handle, &settings, &mut signals, &mut leave).await;
     let deadline = time::Instant::now() + STOP_TIMEOUT;
     supervision.abort();
     systemd::report_stop();
     reloading.abort();
     renewal.abort();
     ready.abort();
-    let commands_ended = handlers.stop();
+    let (commands, (ended, has_no_commands)) = (handlers.stop(), oneshot::channel::<()>());
+    let commands_ended = async move {
+        commands.await;
+        drop(ended);
+    };
     let has_left = Cell::new(false);
     let leaving = async {
-        leave_cluster(&handle, request?, leave).await;
+        match ending? {
+            Ending::Leave(request) => leave_cluster(&handle, request, leave).await,
+            Ending::Restart => {
+                // Running commands delay the exit, and that time must not count as the pause.
+                let _ = has_no_commands.await;
+                let _ = time::timeout_at(deadline, handle.stop_for_restart()).await;
+            }
+        }
         has_left.set(true);
         Ok(())
     };
@@ -275,20 +284,32 @@ fn spawn_failure(error: SpawnError) -> Failure {
     }
 }
 
-/// Waits for a signal or a request to leave. Returns the request.
+/// The way in which the agent stops.
+enum Ending {
+    /// With the request, unless a signal was the cause.
+    Leave(Option<LeaveRequest>),
+    Restart,
+}
+
+/// Waits for a signal or a request to leave.
 async fn wait_for_stop(
     handle: &Node,
+    settings: &Settings,
     signals: &mut Signals,
     leave: &mut mpsc::Receiver<LeaveRequest>,
-) -> Result<Option<LeaveRequest>, Failure> {
+) -> Result<Ending, Failure> {
     tokio::select! {
         signal = signals.next() => {
+            if !settings.leave_on_stop {
+                info!("{signal}: stopping without a leave");
+                return Ok(Ending::Restart);
+            }
             info!("{signal}: leaving the cluster");
-            Ok(None)
+            Ok(Ending::Leave(None))
         }
         Some(request) = leave.recv() => {
             info!("asked to leave the cluster");
-            Ok(Some(request))
+            Ok(Ending::Leave(Some(request)))
         }
         () = handle.stopped() => {
             Err(Failure::Failed("the agent has stopped: its sockets failed".to_owned()))

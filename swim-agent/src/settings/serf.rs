@@ -8,7 +8,7 @@ use crate::settings::setting::About;
 const NO_SETTING: &str = "leave it out, because there is no such setting";
 const DATA: &str = "use data_dir, which keeps the state across restarts";
 const RETRIES: &str = "leave it out, because join retries without end";
-const LEAVES: &str = "leave it out, because SIGINT and SIGTERM always leave the cluster";
+const LEAVES: &str = "use leave_on_stop, which applies to SIGINT and SIGTERM";
 const LOG: &str = "leave it out, and redirect standard error";
 const METRICS: &str = "leave it out, and let Prometheus read /metrics";
 const SIZE: &str = "leave it out, because events and answers may have 64 KiB";

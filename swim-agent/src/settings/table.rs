@@ -77,6 +77,9 @@ settings! {
             optional(time("0s"..="24h"), "five probe intervals, 5s with the profile lan");
         /// Keep a TCP connection to another member, to report its crash at once.
         crash_evidence: bool = value(boolean(), "true");
+        /// Leave the cluster at SIGINT and SIGTERM. With false, the others take the stop for a pause,
+        /// so a restart within `tolerate_pause` keeps the services of this host in their answers.
+        leave_on_stop: bool = value(boolean(), "true");
         /// How long a member that died stays listed as dead. With 0s, it is listed for some
         /// minutes.
         failed_retention: Duration = value(time("0s"..="720h"), "24h");

@@ -44,3 +44,19 @@ fn crash_without_evidence_is_silence() {
     a.until_states("a:alive b:dead");
     assert!(a.ok(&["info", "b"]).contains("it went silent"));
 }
+
+#[test]
+fn stop_without_a_leave_is_silence() {
+    let [a, b] = pair(&["--leave-on-stop", "false", "--tolerate-pause", "2s"]);
+    until("b is watched", || b.json(&["info"])["watch"]["watched"] == true);
+    b.process.signal(Signal::TERM);
+    a.until_states("a:alive b:dead");
+    assert!(a.ok(&["info", "b"]).contains("it went silent"));
+}
+
+#[test]
+fn command_leaves_whatever_a_signal_does() {
+    let [a, b] = pair(&["--leave-on-stop", "false"]);
+    b.ok(&["leave"]);
+    a.until_states("a:alive b:left");
+}

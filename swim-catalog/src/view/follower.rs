@@ -1,6 +1,6 @@
 //! Keeps the index equal to the keys of the live members.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -24,6 +24,10 @@ const MAX_FIRST_FETCH: Duration = Duration::from_secs(300);
 /// Time after an isolation in which the others can refute the deaths that this member has declared.
 const RETURN_TIME: Duration = Duration::from_secs(3);
 
+/// Time for which a member that restarts without a leave keeps its instances, until it publishes the
+/// new ones. A run without services publishes nothing.
+const RESTART_TIME: Duration = Duration::from_secs(5);
+
 /// The keys and addresses that the index shows.
 #[derive(Default)]
 struct Shown {
@@ -34,6 +38,8 @@ struct Shown {
     hosts: SharedList<(Arc<Host>, Snapshot)>,
     /// When the old answers end at the latest, after an isolation.
     stale_until: Option<Instant>,
+    /// The hosts that have the keys of their former run, each with the end of that.
+    restarts: BTreeMap<String, Instant>,
 }
 
 /// Follows the node until it stops.
@@ -50,11 +56,11 @@ pub(crate) async fn run(
         tokio::time::timeout(MAX_FIRST_FETCH, kv.synced()).await.unwrap_or(Ok(()))
     });
     loop {
+        let due = shown.restarts.values().copied().chain(shown.stale_until).min();
         tokio::select! {
             // In a fixed order, so that equal seeds give equal runs.
             biased;
-            () = sleep_until(shown.stale_until.unwrap_or_else(Instant::now)),
-                if shown.stale_until.is_some() => {}
+            () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => {}
             result = &mut synced, if !is_synced => match result {
                 Ok(()) => is_synced = true,
                 Err(error) => return tracing::debug!(target: LOG_TARGET, "the catalog ends: {error}"),
@@ -77,6 +83,12 @@ pub(crate) async fn run(
 
 fn is_live(members: &Members, host: &Host) -> bool {
     members.get(&host.name).is_some_and(|it| it.state.is_live())
+}
+
+fn has_restarted_in_place(member: &str, before: &Members, now: &Members) -> bool {
+    before.get(member).zip(now.get(member)).is_some_and(|(old, new)| {
+        new.has_restarted_since(old.incarnation) && old.address == new.address
+    })
 }
 
 /// Returns the names of the members that differ between two sorted lists.
@@ -132,6 +144,7 @@ impl Shown {
             Some(last) => changed_members(&last.members, members, with_events.as_deref()),
         };
         changed.iter().for_each(|member| index.dead.follow_member(member, members, copies));
+        self.end_restarts(index);
         let was_isolated = index.is_isolated;
         index.is_isolated = self.keeps_answers(members, was_isolated);
         if index.is_isolated != was_isolated {
@@ -150,6 +163,9 @@ impl Shown {
         }
         for member in changed {
             index.follow_member(member, &before);
+            if has_restarted_in_place(member, &before, members) {
+                self.restarts.entry(member.to_owned()).or_insert(Instant::now() + RESTART_TIME);
+            }
             self.follow(index, copies, member);
             self.follow_choice(index, member, &before);
         }
@@ -167,6 +183,15 @@ impl Shown {
             let listings = view.stale_members().flat_map(|member| self.listings_of(member));
             let services = listings.map(|it| it.service().to_owned()).collect();
             index.set_stale(view.stale_members().map(str::to_owned).collect(), services);
+        }
+    }
+
+    /// Removes the instances of former runs whose time is over.
+    fn end_restarts(&mut self, index: &mut Index) {
+        let over = self.restarts.iter().filter(|(_, end)| **end <= Instant::now());
+        for member in Vec::from_iter(over.map(|(member, _)| member.clone())) {
+            self.restarts.remove(&member);
+            self.follow(index, &self.copies.clone(), &member);
         }
     }
 
@@ -198,6 +223,11 @@ impl Shown {
         let old = place.ok().and_then(|at| self.hosts.get(at)).cloned();
         let keys =
             copies.with_name(member).filter(|(_, keys)| keys.prefix(KEY_PREFIX).next().is_some());
+        let is_shown = old.as_ref().is_some_and(|(host, _)| is_live(&index.members, host));
+        if keys.is_none() && is_shown && self.restarts.contains_key(member) {
+            return;
+        }
+        self.restarts.remove(member);
         let new = keys.and_then(|(name, keys)| {
             let live = index.members.get(member).filter(|it| it.state.is_live())?;
             let host = Host::new(Arc::clone(name), live);

@@ -10,6 +10,7 @@ mod edits;
 mod faulty;
 mod index;
 mod kinds;
+mod quiet_restarts;
 mod reasons;
 mod removal;
 mod replication;

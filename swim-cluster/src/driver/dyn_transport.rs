@@ -31,6 +31,7 @@ pub(crate) trait DynTransport: TransportInfo {
     fn connect(&self, to: SocketAddr) -> BoxFuture<'_, io::Result<BoxStream>>;
     fn accept(&self) -> BoxFuture<'_, io::Result<(BoxStream, SocketAddr)>>;
     fn open_watch(&self, to: SocketAddr) -> BoxFuture<'_, io::Result<(BoxStream, Arc<[String]>)>>;
+    fn release_watches(&self) -> BoxFuture<'_, ()>;
     fn disconnect(&self, peer: SocketAddr);
     fn reset_connections(&self);
     fn watch_port(&self) -> Option<WatchPort>;
@@ -67,6 +68,10 @@ impl<T: Transport> DynTransport for Erased<T> {
             let (stream, names) = self.0.open_watch(to).await?;
             Ok((Box::new(stream) as BoxStream, names))
         })
+    }
+
+    fn release_watches(&self) -> BoxFuture<'_, ()> {
+        Box::pin(self.0.release_watches())
     }
 
     fn disconnect(&self, peer: SocketAddr) {

@@ -29,7 +29,7 @@ use swim_node::{Event, NodeCore};
 use swim_transport::Transport;
 use tokio::sync::{broadcast, mpsc, watch};
 use tokio::task::JoinHandle;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 use tracing::Instrument as _;
 
 pub(crate) use command::Command;
@@ -63,6 +63,8 @@ use streams::links::Links;
 const MAX_COMMANDS: usize = 64;
 /// Maximum queued packets from streams. When the queue is full, streams wait.
 const MAX_INPUTS: usize = 64;
+/// Time limit for one byte on each watch, before a restart.
+const RELEASE_TIMEOUT: Duration = Duration::from_millis(400);
 /// Sleep time when no timer is set.
 const IDLE_SLEEP: Duration = Duration::from_secs(3600);
 /// Maximum datagrams handled in a row before other inputs get their turn. Handling that many takes
@@ -521,12 +523,18 @@ impl Driver {
     /// Ends all tasks and frees the address before the callers of `leave` get their replies.
     async fn close(mut self, mut channels: Channels) {
         let has_left = self.core.has_left();
+        let is_restart = self.core.has_stopped_for_restart();
         self.publisher.ready.send_replace(false);
         // The last snapshot stays readable.
         self.publisher.members.send_replace(self.core.into_members());
-        channels.accepting.abort();
-        // An error means that the task was aborted.
-        let _ = channels.accepting.await;
+        if is_restart {
+            self.streams.exchange.release_watches.notify_one();
+        }
+        if !is_restart || timeout(RELEASE_TIMEOUT, &mut channels.accepting).await.is_err() {
+            channels.accepting.abort();
+            // An error means that the task was aborted.
+            let _ = channels.accepting.await;
+        }
         drop((self.transport, channels.inputs));
         self.streams.close().await;
         self.links.close().await;

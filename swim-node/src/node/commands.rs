@@ -13,6 +13,7 @@ use crate::error::RespondError;
 use crate::event::{IncomingQuery, JoinId};
 use crate::extension::{Context, Extension};
 use crate::join::lookup::Lookup;
+use crate::leave::Ending;
 use crate::node::NodeCore;
 use crate::queries;
 use crate::requests::Requests;
@@ -72,8 +73,19 @@ impl NodeCore {
     /// [has unfinished work](Extension::has_unfinished_work). New requests and queries are declined
     /// as [busy](Decline::Busy). During a join, the node waits at most a second for the answer.
     pub fn leave(&mut self, now: Instant) {
+        self.finish_work(now, Ending::Leave);
+    }
+
+    /// Like [`leave`](Self::leave), but sends no leave message. The other members take the stop for
+    /// a pause. After [`Event::Stopped`](crate::Event::Stopped), write one byte on each
+    /// [watch](crate::Answer::watch) before you close it, or they take it for a crash.
+    pub fn stop_for_restart(&mut self, now: Instant) {
+        self.finish_work(now, Ending::Restart);
+    }
+
+    fn finish_work(&mut self, now: Instant, ending: Ending) {
         self.input(now, |Self { env, outbox, view, extensions, leave, .. }| {
-            if leave.start(env) {
+            if leave.start(env, ending) {
                 extensions.handle_leave((env, outbox, view.members()));
             }
         });

@@ -51,6 +51,11 @@ impl NodeCore {
         self.leave.is_confirmed()
     }
 
+    /// Returns whether [`stop_for_restart`](Self::stop_for_restart) has ended.
+    pub fn has_stopped_for_restart(&self) -> bool {
+        self.leave.has_stopped_for_restart()
+    }
+
     /// Returns the progress of the join, the counters, and more.
     pub fn status(&self, now: Instant) -> Status {
         let Self { env, joiner, outbox, view, .. } = self;

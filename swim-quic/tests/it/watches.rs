@@ -34,6 +34,17 @@ async fn crash_is_known_within_a_second_in_each_mode() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn stop_for_a_restart_is_no_crash() {
+    let mut nodes = cluster(&Network::new(), &Authority::new(), &[Mode::Require; 4]).await;
+    sleep(20 * SECOND).await;
+    nodes.remove(3).stop_for_restart().await.unwrap();
+    sleep(2 * SECOND).await;
+    assert_eq!(count_dead(&nodes), [0; 3]);
+    sleep(8 * SECOND).await;
+    assert_eq!(count_dead(&nodes), [1; 3]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn crash_of_most_members_is_known_within_seconds() {
     let mut nodes = cluster(&Network::new(), &Authority::new(), &[Mode::Require; 7]).await;
     sleep(5 * SECOND).await;

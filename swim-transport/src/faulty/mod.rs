@@ -147,6 +147,10 @@ impl<T: Transport> Transport for Faulty<T> {
         self.inner.open_watch(to).await
     }
 
+    async fn release_watches(&self) {
+        self.inner.release_watches().await;
+    }
+
     fn watch_port(&self) -> Option<WatchPort> {
         self.inner.watch_port()
     }

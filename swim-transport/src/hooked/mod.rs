@@ -181,6 +181,10 @@ where
         self.hooks.reports_crashes(&self.inner)
     }
 
+    async fn release_watches(&self) {
+        self.inner.release_watches().await;
+    }
+
     fn watch_port(&self) -> Option<WatchPort> {
         self.hooks.watch_port(&self.inner)
     }

@@ -9,7 +9,7 @@ use bytes::BytesMut;
 use swim_node::{FailureKind, StreamFailure};
 use swim_transport::{BacklogFull, Shortage};
 use tokio::io::AsyncWriteExt as _;
-use tokio::sync::{Semaphore, mpsc, oneshot};
+use tokio::sync::{Notify, Semaphore, mpsc, oneshot};
 use tokio::time::timeout;
 
 use crate::diagnostics::meter::Meter;
@@ -31,6 +31,8 @@ pub(crate) struct Exchange {
     /// Permits to read large answers to this node. They are separate, so that unknown peers cannot
     /// delay this node's joins.
     pub(super) large_answers: Semaphore,
+    /// Makes the task that accepts streams evict all watches, and end.
+    pub(crate) release_watches: Notify,
 }
 
 impl Exchange {
@@ -40,7 +42,14 @@ impl Exchange {
         inputs: mpsc::Sender<Input>,
     ) -> Self {
         let [large_requests, large_answers] = [frame::MAX_LARGE_READS; 2].map(Semaphore::new);
-        Self { meter, shortages, inputs, large_requests, large_answers }
+        Self {
+            meter,
+            shortages,
+            inputs,
+            large_requests,
+            large_answers,
+            release_watches: Notify::new(),
+        }
     }
 
     /// Opens a stream. It drops `transport`, whose address must be free as soon as the driver ends.

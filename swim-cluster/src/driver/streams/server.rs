@@ -101,7 +101,8 @@ async fn stay_open((mut stream, lifetime): Watch, evicted: oneshot::Receiver<()>
     None
 }
 
-/// Accepts streams until it is aborted. Each stream gets a task of its own once a slot is free.
+/// Accepts streams until it is aborted, or has released its watches. Each stream gets a task of its
+/// own once a slot is free.
 pub(crate) async fn accept(
     transport: Arc<dyn DynTransport>,
     exchange: Arc<Exchange>,
@@ -116,6 +117,7 @@ pub(crate) async fn accept(
         tokio::select! {
             // In a fixed order, so that equal seeds give equal runs.
             biased;
+            () = exchange.release_watches.notified() => break,
             accepted = transport.accept(), if queue.has_room(now()) => match accepted {
                 Ok((stream, from)) => {
                     pause = first;
@@ -149,4 +151,12 @@ pub(crate) async fn accept(
         });
         exchange.meter.streams_dropped.add(queue.take_closed());
     }
+    drop(queue);
+    while let Some(task) = tasks.join_next().await {
+        if let Ok(Some(watch)) = task {
+            let (_, evicted) = oneshot::channel();
+            tasks.spawn(stay_open(watch, evicted));
+        }
+    }
+    transport.release_watches().await;
 }

@@ -1,0 +1,42 @@
+//! The instances of a member that stops for a restart. Virtual time.
+
+use swim_catalog::{Catalog, Service};
+use swim_cluster::swim_transport::Network;
+use tokio::time::sleep;
+
+use crate::support::{SECOND, cluster, healthy, node, until};
+
+#[tokio::test(start_paused = true)]
+async fn instance_stays_until_its_new_keys_arrive() {
+    let network = Network::new();
+    let (nodes, catalogs) = cluster(&network, 3).await;
+    let restarts = async {
+        let mut run = (nodes[2].clone(), catalogs[2].clone());
+        for _ in 0..3 {
+            run.0.stop_for_restart().await.unwrap();
+            sleep(3 * SECOND).await;
+            run.0 = node(&network, 3, "n3").await;
+            run.0.kv().set("user's key", "").await.unwrap();
+            sleep(2 * SECOND).await;
+            run.1 = Catalog::start(&run.0, None).await;
+            run.1.register(Service::new("web", 80)).await.unwrap();
+            sleep(6 * SECOND).await;
+        }
+    };
+    tokio::select! {
+        () = restarts => {}
+        after = until(|| catalogs[0].choose("web").len() < 3) => panic!("a gap after {after:?}"),
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn instance_ends_unless_it_is_published_again() {
+    let network = Network::new();
+    let (nodes, catalogs) = cluster(&network, 3).await;
+    nodes[2].stop_for_restart().await.unwrap();
+    let _without_services = node(&network, 3, "n3").await;
+    assert!(until(|| healthy(&catalogs[0]) == ["n1", "n2"]).await < 6 * SECOND);
+    nodes[1].stop_for_restart().await.unwrap();
+    let until_death = until(|| healthy(&catalogs[0]) == ["n1"]).await;
+    assert!((5 * SECOND..7 * SECOND).contains(&until_death), "{until_death:?}");
+}
