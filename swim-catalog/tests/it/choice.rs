@@ -110,16 +110,24 @@ fn all_if(is_lossy: bool, share: f64) -> (f64, f64) {
 
 #[tokio::test(start_paused = true)]
 async fn lossy_host_is_avoided_until_it_recovers() {
-    let cluster = Cluster::new(5).await;
-    cluster.losses.set(|[_, high]| all_if(high == 5, 0.6));
-    sleep(20 * SECOND).await;
-    assert!(cluster.count(100, &[1, 2, 3, 4]).await >= 80);
-    assert_eq!((cluster.reasons(), healthy(cluster.asked()).len()), (vec![Impairment::Lossy], 5));
-    cluster.change_policy(|policy| policy.avoid_hosts = false).await;
-    assert_eq!((cluster.chosen().len(), cluster.reasons()), (5, vec![]));
-    cluster.change_policy(|_| {}).await;
-    cluster.losses.set(|_| (0.0, 0.0));
-    assert!(until(|| cluster.chosen().len() == 5).await < 30 * SECOND);
+    let mut avoided = 0;
+    for seed in 1..=4 {
+        let cluster = Cluster::new(5).await;
+        cluster.losses.set_seed(seed);
+        cluster.losses.set(|[_, high]| all_if(high == 5, 0.6));
+        sleep(20 * SECOND).await;
+        avoided += cluster.count(100, &[1, 2, 3, 4]).await;
+        assert_eq!(
+            (cluster.reasons(), healthy(cluster.asked()).len()),
+            (vec![Impairment::Lossy], 5)
+        );
+        cluster.change_policy(|policy| policy.avoid_hosts = false).await;
+        assert_eq!((cluster.chosen().len(), cluster.reasons()), (5, vec![]));
+        cluster.change_policy(|_| {}).await;
+        cluster.losses.set(|_| (0.0, 0.0));
+        assert!(until(|| cluster.chosen().len() == 5).await < 30 * SECOND);
+    }
+    assert!(avoided >= 340, "{avoided} of 400 s");
 }
 
 #[tokio::test(start_paused = true)]

@@ -23,6 +23,10 @@ impl Losses {
         Self(Arc::new(Mutex::new((|_| (0.0, 0.0), Pcg64::seed_from_u64(1)))))
     }
 
+    pub(crate) fn set_seed(&self, seed: u64) {
+        self.0.lock().unwrap().1 = Pcg64::seed_from_u64(seed);
+    }
+
     /// `shares` gets the lower number first.
     pub(crate) fn set(&self, shares: Shares) {
         self.0.lock().unwrap().0 = shares;
