@@ -138,12 +138,12 @@ impl Case<'_> {
             && schedule.cluster.hosts().filter(is_apart).count() >= 2
     }
 
-    /// Returns true if a host needs 30 ms or more for a packet, or did so a moment ago.
+    /// Returns true if a host needs 30 ms or more for a packet, or did so when the pause began.
     fn is_slow(&self, host: MemberIdx) -> bool {
-        let at = self.violation.at;
+        let (at, pause) = (self.violation.at, self.paths.schedule.cluster.tolerate_pause);
         self.steps().any(|step| {
-            let is_recent =
-                step.at < at && step.end().is_none_or(|end| at.since(end).as_secs() < 10);
+            let is_recent = step.at < at
+                && step.end().is_none_or(|end| at.since(end).as_secs() < pause.as_secs() + 5);
             matches!(step.action, Action::Slow(time) if time.as_millis() >= 30)
                 && is_recent
                 && step.hosts.contains(&host)
