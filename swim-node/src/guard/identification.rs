@@ -32,7 +32,7 @@ pub(crate) enum Identified {
     /// It joins through the agent, which knows all other members and the clock of user events.
     JoinThrough(SocketAddr),
     /// It handles the messages that the agent has sent before.
-    Receive(Packet, Vec<GossipMessage>),
+    Receive(Box<Packet>, Vec<GossipMessage>),
 }
 
 /// Finds out which agents send from unknown addresses, and which are at those of former members.
@@ -222,7 +222,7 @@ impl Identification<'_> {
             self.sources.add_answer(self.env, source, name);
             packet.from = self.sources.advertised(self.env, &source).unwrap_or(source);
         }
-        Identified::Receive(packet, self.sources.take_waiting(&source, self.env.now))
+        Identified::Receive(Box::new(packet), self.sources.take_waiting(&source, self.env.now))
     }
 }
 
