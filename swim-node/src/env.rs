@@ -12,7 +12,7 @@ use crate::clock::NodeClock;
 use crate::diagnostics::counters::Counters;
 use crate::encryption::Encryption;
 use crate::event::Event;
-use crate::extension::path::Experiences;
+use crate::extension::experience::Experiences;
 use crate::guard::member_hosts::Hosts;
 use crate::links::Links;
 use crate::random::{Random, Secret};

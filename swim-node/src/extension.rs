@@ -20,6 +20,7 @@
 
 pub(crate) mod announcement;
 mod context;
+pub(crate) mod experience;
 pub(crate) mod parcel;
 pub(crate) mod path;
 pub(crate) mod path_delay;

@@ -3,22 +3,16 @@
 //! Extensions say what a frame [needs](Need), and report their silent peers. So all of them learn
 //! that UDP is blocked when one does.
 
-use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use swim_core::MemberId;
 
-use super::path_delay::PathDelay;
 use super::{ExtensionId, LINKS, REVISION, announcement};
 use crate::env::Env;
 use crate::links::outbound::Streams;
 
 /// Time after which gossip has made a new member known to all others.
 const JOIN_TIME: Duration = Duration::from_secs(1);
-/// Time for which a silence counts against datagrams. Probes have then shown whether UDP is blocked.
-const SILENCE_LIFETIME: Duration = Duration::from_secs(60);
-/// A silence this soon after another answer shows congestion, which further copies would add to.
-const RECENT_ANSWER: Duration = Duration::from_millis(100);
 
 /// The effort that a frame is worth; for [`Context::deliver`](super::Context::deliver).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -60,33 +54,6 @@ pub(super) enum Datagrams {
     /// One of the two members is degraded, or probes pass only by stream.
     Lost,
 }
-
-/// The experience of all extensions with one peer.
-#[derive(Default)]
-pub(crate) struct Experience {
-    pub(crate) delay: PathDelay,
-    last_answer: Option<Instant>,
-    silent_until: Option<Instant>,
-}
-
-impl Experience {
-    pub(crate) fn record_answer(&mut self, now: Instant) {
-        self.last_answer = Some(now);
-    }
-
-    pub(super) fn record_silence(&mut self, now: Instant) {
-        if !self.was_silent(now) && self.last_answer.is_none_or(|at| now - at >= RECENT_ANSWER) {
-            self.silent_until = Some(now + SILENCE_LIFETIME);
-        }
-    }
-
-    fn was_silent(&self, now: Instant) -> bool {
-        self.silent_until.is_some_and(|until| now < until)
-    }
-}
-
-/// Has only the live members that have answered a request or were silent.
-pub(crate) type Experiences = BTreeMap<MemberId, Experience>;
 
 /// All that this node knows about the way to one peer.
 pub(crate) struct Path<'a> {

@@ -28,7 +28,7 @@ use crate::encryption::Carrier;
 use crate::encryption::session_renewal::SessionRenewal;
 use crate::env::Env;
 use crate::event::Event;
-use crate::extension::path::Experiences;
+use crate::extension::experience::Experiences;
 use crate::extension::runner::Extensions;
 use crate::extension::{Context, LINKS, announcement};
 use crate::guard::Guard;
