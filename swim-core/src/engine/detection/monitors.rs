@@ -71,7 +71,9 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
             self.suspector().confirm(now, member, &own);
         }
         let seq = self.detection.probes.next_seqs();
-        let is_first = !self.detection.recent_pings.has_ping(now, member);
+        let suspicion = self.detection.suspicions.get(member);
+        let is_first =
+            suspicion.is_some_and(|it| now.since(it.started) < self.cx.config.probe_interval);
         self.ping_suspect(now, member, seq, share > if is_first { 1 } else { STREAM });
     }
 
