@@ -228,14 +228,14 @@ impl Catalog {
         self.0.sources.registry.host_maintenance()
     }
 
-    /// Stores the latest reports, and a maintenance that is not stored yet. The catalog does that
+    /// Stores the status of the checks, and all else that is not stored yet. The catalog does that
     /// by itself a moment later, so call this only before the program ends.
     ///
     /// # Errors
     /// The disk fails, or does not respond for three seconds.
     pub async fn save(&self) -> Result<(), CatalogError> {
         self.complete(|sources| async move {
-            let reports = timeout(Disk::HANG, sources.registry.reports.write());
+            let reports = timeout(Disk::HANG, sources.registry.save_reports());
             let (services, reports) = tokio::join!(Arc::clone(&sources).save(), reports);
             let reports = reports.unwrap_or_else(|late| Err(late.into()));
             services.map_err(CatalogError::Storage)?;

@@ -4,5 +4,6 @@ pub(crate) mod checks;
 mod monitor;
 mod publisher;
 pub(crate) mod registry;
+mod restored;
 pub(crate) mod sources;
 pub(crate) mod storage;

@@ -14,8 +14,8 @@ use crate::status::Status;
 /// A timer that is this late shows that the agent did not run. Waiting reports then get this long.
 pub(crate) const STANDSTILL: Duration = Duration::from_secs(1);
 
-/// Receives each result that changes the status of a check.
-pub(crate) type Listener = Box<dyn Fn(Status, &str) + Send + Sync>;
+/// Is called when a check has a new state to store. It gets the verdict if the status has changed.
+pub(crate) type Listener = Box<dyn Fn(Option<Verdict>) + Send + Sync>;
 
 /// One check of a service. It runs from [`start`](Self::start) until it is dropped.
 pub(crate) struct Monitor {
@@ -35,7 +35,7 @@ struct Health {
     last_run: LastRun,
     /// The start of the time that counts for `remove_after`.
     critical_since: Instant,
-    /// The report from which a TTL check continues after a restart.
+    /// The report from which the check continues after a restart.
     report: Option<Report>,
 }
 
@@ -51,23 +51,46 @@ impl Health {
             report: None,
         }
     }
+
+    /// Makes the report agree with the verdict and the deadline.
+    fn renew_report(&mut self, ttl: Option<Duration>) -> &Report {
+        let time_left = self.deadline.saturating_duration_since(Instant::now());
+        let age = ttl.unwrap_or_default().saturating_sub(time_left);
+        self.report.insert(Report::new(self.verdict.clone(), ttl).older_by(age))
+    }
+
+    /// Moves the end of a TTL, also for the time after a restart.
+    fn set_deadline(&mut self, deadline: Instant, ttl: Duration) {
+        self.deadline = deadline;
+        if self.verdict.status.is_healthy() {
+            self.renew_report(Some(ttl));
+        }
+    }
 }
 
 impl Monitor {
-    /// Creates a check without a result. A TTL check continues a report that is still valid.
-    pub(crate) fn new(check: &Check, report: Option<&Report>) -> Arc<Self> {
-        let (mut verdict, mut time_left) = (Verdict::default(), check.ttl.unwrap_or_default());
-        if let Some((report, age)) = report.map(|report| (report, report.age()))
-            && age < time_left
-        {
-            (verdict.status, verdict.output) = (report.status, report.output.clone());
-            time_left -= age;
+    /// Creates a check without a result. It continues from a report that is still valid.
+    pub(crate) fn new(check: &Check, report: Option<Report>) -> Arc<Self> {
+        let mut health = Health::new(Verdict::default(), check.ttl.unwrap_or_default(), false);
+        match (report, check.ttl) {
+            (None, _) => {
+                health.verdict.status = check.initial_status.unwrap_or(Status::Starting);
+                health.is_borrowed = check.initial_status.is_some();
+            }
+            (Some(report), _) if !report.status.is_healthy() => {
+                health.verdict = report.verdict();
+                health.report = Some(report);
+            }
+            // Only a result of this run may pass to the next one.
+            (Some(report), None) => health.verdict = report.verdict(),
+            (Some(report), Some(ttl)) if report.age() < ttl.min(report.ttl.unwrap_or(ttl)) => {
+                health.verdict = report.verdict();
+                health.set_deadline(Instant::now() + ttl.saturating_sub(report.age()), ttl);
+            }
+            // The initial status must not bring back a service that has stopped reporting.
+            (Some(report), Some(_)) => health.report = Some(report.expired()),
         }
-        // The initial status must not bring back a service that has stopped reporting.
-        let initial = check.initial_status.filter(|_| report.is_none());
-        verdict.status = initial.unwrap_or(verdict.status);
-        let health = Health::new(verdict, time_left, initial.is_some());
-        Self::with_health(check, Health { report: report.cloned(), ..health })
+        Self::with_health(check, health)
     }
 
     fn with_health(check: &Check, health: Health) -> Arc<Self> {
@@ -118,15 +141,19 @@ impl Monitor {
         let mut health = lock(&self.health).clone();
         if let (Some(old), Some(new)) = (self.check.ttl, check.ttl) {
             // A shorter TTL counts from now, because the service could not know it before.
-            health.deadline = (health.deadline + new.saturating_sub(old)).min(Instant::now() + new);
+            let deadline = (health.deadline + new.saturating_sub(old)).min(Instant::now() + new);
+            health.set_deadline(deadline, new);
         }
         Self::with_health(check, health)
     }
 
     fn borrowing(check: &Check, status: Status) -> Arc<Self> {
-        let mut verdict = Verdict::default();
-        (verdict.status, verdict.output) = (status, "no result since the edit".to_owned());
-        Self::with_health(check, Health::new(verdict, check.ttl.unwrap_or_default(), true))
+        let verdict = Verdict { status, output: "no result since the edit".to_owned(), streak: 0 };
+        let mut health = Health::new(verdict, check.ttl.unwrap_or_default(), true);
+        if status == Status::Critical || status.is_healthy() && check.ttl.is_some() {
+            health.renew_report(check.ttl);
+        }
+        Self::with_health(check, health)
     }
 
     /// Runs the check on the current runtime, unless it runs already.
@@ -167,7 +194,9 @@ impl Monitor {
 
     /// Gives the service a whole TTL for its next report. The status stays.
     pub(crate) fn restart_ttl(&self) {
-        lock(&self.health).deadline = Instant::now() + self.check.ttl.unwrap_or_default();
+        if let Some(ttl) = self.check.ttl {
+            lock(&self.health).set_deadline(Instant::now() + ttl, ttl);
+        }
     }
 
     /// Lets the time for `remove_after` begin anew.
@@ -183,9 +212,7 @@ impl Monitor {
     /// Counts a report to a TTL check, and returns it with the status after the thresholds.
     pub(crate) fn report(&self, status: Status, output: &str) -> Report {
         self.record(status, output);
-        let mut health = lock(&self.health);
-        let report = Report::new(health.verdict.status, health.verdict.output.clone());
-        health.report.insert(report).clone()
+        lock(&self.health).renew_report(self.check.ttl).clone()
     }
 
     /// Counts a result. For a TTL check, the time begins anew.
@@ -204,14 +231,17 @@ impl Monitor {
         }
         health.deadline = Instant::now() + self.check.ttl.unwrap_or_default();
         let has_changed = health.verdict.record(&self.check, status, output);
-        if self.check.ttl.is_some() && health.report.is_none() && !status.is_healthy() {
-            // Otherwise a restart would give the check its initial status again.
-            health.report = Some(Report::new(status, health.verdict.output.clone()));
+        let Verdict { status, streak, .. } = health.verdict;
+        let is_stored =
+            health.report.as_ref().is_some_and(|it| it.status == status && it.streak == streak);
+        if is_stored && !has_changed {
+            return;
         }
-        let output = has_changed.then(|| health.verdict.output.clone());
+        health.renew_report(self.check.ttl);
+        let changed = has_changed.then(|| health.verdict.clone());
         drop(health);
-        if let (Some(output), Some((_, listener))) = (output, self.running.get()) {
-            listener(status, &output);
+        if let Some((_, listener)) = self.running.get() {
+            listener(changed);
         }
     }
 }

@@ -15,7 +15,8 @@ use crate::error::CatalogError;
 use crate::local::checks::{Capacity, Check, Verdict};
 use crate::local::monitor::{Monitor, STANDSTILL};
 use crate::local::publisher::{Publication, Publisher, Update};
-use crate::local::storage::{Report, Reports};
+use crate::local::restored::reports_for;
+use crate::local::storage::{Report, Reports, report_keys};
 use crate::record::Reason;
 use crate::service::Service;
 use crate::status::Status;
@@ -140,9 +141,10 @@ impl Running {
         self.monitors.iter().enumerate().map(describe).collect()
     }
 
-    /// Returns the last report to each TTL check, by the key under which it is stored.
+    /// Returns the last report of each check, by the key under which it is stored.
     fn reports(&self) -> BTreeMap<String, Option<Report>> {
-        report_keys(&self.service).map(|(at, key)| (key, self.monitors[at].last_report())).collect()
+        let reports = self.monitors.iter().map(|it| it.last_report());
+        report_keys(&self.service).into_iter().zip(reports).collect()
     }
 
     fn removal_time(&self) -> Option<Instant> {
@@ -151,16 +153,6 @@ impl Running {
         }
         self.monitors.iter().filter_map(|monitor| monitor.removal_time()).min()
     }
-}
-
-/// Returns the place of each TTL check, and the key of its stored report. No ID has a line break.
-fn report_keys(service: &Service) -> impl Iterator<Item = (usize, String)> {
-    let ttl_checks = service.checks.iter().enumerate().filter(|(_, check)| check.ttl.is_some());
-    ttl_checks.enumerate().map(|(number, (at, check))| match (&check.id, number) {
-        (Some(id), _) => (at, format!("{}\n\n{id}", service.id())),
-        (None, 0) => (at, service.id().to_owned()),
-        (None, _) => (at, format!("{}\n{number}", service.id())),
-    })
 }
 
 impl Outdated {
@@ -217,7 +209,11 @@ impl Registry {
 
     /// Stores the reports of a service. An edit may have moved its checks to other keys.
     fn store_reports(&self, old: Option<&Running>, new: Option<&Running>) {
+        let stored = new.map(|it| self.reports.of_service(it.service.id())).unwrap_or_default();
         let [old, new] = [old, new].map(|it| it.map(Running::reports).unwrap_or_default());
+        for key in stored.keys().filter(|key| !new.contains_key(*key)) {
+            self.reports.remove(key);
+        }
         for (key, former) in old {
             // A key that never had a report may have one in a file that is not read yet.
             if new.get(&key).is_none_or(|report| report.is_none() && former.is_some()) {
@@ -229,6 +225,12 @@ impl Registry {
                 self.reports.record(&key, report);
             }
         }
+    }
+
+    /// Stores the state of all checks, also if it is not published yet.
+    pub(crate) async fn save_reports(&self) -> std::io::Result<usize> {
+        lock(&self.running).values().for_each(|it| self.store_reports(None, Some(it)));
+        self.reports.write().await
     }
 
     fn planned_updates(&self, changes: &[Wanted]) -> Vec<Update> {
@@ -256,12 +258,8 @@ impl Registry {
         let monitors = match old {
             Some(old) => Monitor::inherit(&service.checks, &old.monitors),
             None => {
-                let keys = BTreeMap::from_iter(report_keys(&service));
-                let monitor = |(at, check): (usize, &Check)| {
-                    let report = keys.get(&at).and_then(|key| self.reports.latest(key));
-                    Monitor::new(check, report.as_ref())
-                };
-                service.checks.iter().enumerate().map(monitor).collect()
+                let checks = service.checks.iter().zip(reports_for(&service, &self.reports));
+                checks.map(|(check, report)| Monitor::new(check, report)).collect()
             }
         };
         Some(Running { service, maintenance: wanted.maintenance.clone(), monitors })
@@ -270,7 +268,9 @@ impl Registry {
     fn start(&self, id: &str, monitor: &Arc<Monitor>) {
         let (id, check, outdated) = (id.to_owned(), monitor.check.kind(), self.outdated.clone());
         let may_remove = monitor.check.remove_after.is_some();
-        let listener = move |status, output: &str| {
+        let listener = move |changed| {
+            outdated.add(&id);
+            let Some(Verdict { status, output, .. }) = changed else { return };
             let (service, why) = (id.escape_debug(), output.escape_debug());
             match status {
                 Status::Passing => {
@@ -281,7 +281,6 @@ impl Registry {
                 }
                 _ => tracing::warn!(target: LOG_TARGET, %service, check, "check fails: {why}"),
             }
-            outdated.add(&id);
             if may_remove {
                 outdated.removals.notify_one();
             }
@@ -325,7 +324,6 @@ impl Registry {
             let _ = timeout_at(next_refresh, self.outdated.added.notified()).await;
             let mut publisher = self.publisher.lock().await;
             let mut ids = Some(std::mem::take(&mut *lock(&self.outdated.ids)));
-            // A TTL may have expired.
             for id in ids.iter().flatten() {
                 self.store_reports(None, lock(&self.running).get(id));
             }
@@ -377,11 +375,9 @@ impl Registry {
         self.reports.read().await;
         let _publisher = self.publisher.lock().await;
         for (id, Running { service, monitors, .. }) in lock(&self.running).iter_mut() {
-            for (at, key) in report_keys(service) {
-                if let Some(report) = self.reports.latest(&key)
-                    && !monitors[at].has_result()
-                {
-                    monitors[at] = Monitor::new(&service.checks[at], Some(&report));
+            for (at, report) in reports_for(service, &self.reports).into_iter().enumerate() {
+                if report.is_some() && !monitors[at].has_result() {
+                    monitors[at] = Monitor::new(&service.checks[at], report);
                     self.start(id, &monitors[at]);
                     self.outdated.add(id);
                 }
@@ -442,9 +438,12 @@ impl Registry {
         is_selected: impl Fn(usize) -> bool,
     ) -> usize {
         let mut count = 0;
-        for (at, key) in report_keys(&running.service).filter(|(at, _)| is_selected(*at)) {
-            self.reports.record(&key, running.monitors[at].report(status, output));
-            count += 1;
+        for (at, key) in report_keys(&running.service).iter().enumerate() {
+            let monitor = &running.monitors[at];
+            if monitor.check.ttl.is_some() && is_selected(at) {
+                self.reports.record(key, monitor.report(status, output));
+                count += 1;
+            }
         }
         count
     }

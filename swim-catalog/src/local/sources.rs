@@ -157,7 +157,7 @@ impl Sources {
                 self.needs_repair.notify_one();
             }
         }
-        self.admit().await;
+        self.admit(Vec::new()).await;
         Ok(former.into_iter().map(Arc::unwrap_or_clone).collect())
     }
 
@@ -393,33 +393,43 @@ impl Sources {
         // This fails only if the node has stopped.
         let _ = self.registry.set_host_maintenance(host_maintenance).await;
         // The configuration gets its room first. `configure` reports if it has none.
-        let _ = self.registry.apply(&self.changes_for(&configuration, Hidden::Waits)).await;
-        self.admit().await;
+        self.admit(self.changes_for(&configuration, Hidden::Waits)).await;
+        self.registry.reports.end_restore();
         self.problems()
             .iter()
             .for_each(|it| tracing::error!(target: LOG_TARGET, "{}", it.escape_debug()));
     }
 
-    /// Runs as many of the unfit services as the limits allow, the smallest first.
-    async fn admit(&self) {
+    /// Runs as many of the unfit services as the limits allow, the smallest first. They are
+    /// published in one write with `changes`, so that no member sees only a part after a restart.
+    async fn admit(&self, mut changes: Vec<Wanted>) {
         let mut waiting: Vec<Wanted> = {
             let lists = lock(&self.lists);
             lists.unfit.iter().map(|id| lists.wanted(id)).collect()
         };
         let size = |it: &Service| encode_plain(it).len() + it.id().len();
         waiting.sort_by_cached_key(|wanted| wanted.service.as_deref().map(size));
-        let (mut rest, mut step) = (&waiting[..], waiting.len());
-        while step > 0 && !rest.is_empty() {
-            let (next, after) = rest.split_at(step.min(rest.len()));
-            let applied = self.registry.apply(next).await;
-            let mut lists = lock(&self.lists);
-            match applied {
-                Ok(()) => {
-                    next.iter().for_each(|wanted| _ = lists.unfit.remove(&wanted.id));
-                    rest = after;
+        if self.registry.check(&changes).await.is_err() {
+            changes.clear();
+        }
+        let (mut fitting, mut step) = (changes.len(), waiting.len());
+        changes.append(&mut waiting);
+        while step > 0 {
+            match self.registry.check(&changes[..fitting + step]).await {
+                Ok(()) => fitting += step,
+                Err(error) => {
+                    lock(&self.lists).limit = error.to_string();
+                    step /= 2;
                 }
-                Err(error) => (step, lists.limit) = (next.len() / 2, error.to_string()),
             }
+            step = step.min(changes.len() - fitting);
+        }
+        changes.truncate(fitting);
+        let applied = self.registry.apply(&changes).await;
+        let mut lists = lock(&self.lists);
+        match applied {
+            Ok(()) => changes.iter().for_each(|wanted| _ = lists.unfit.remove(&wanted.id)),
+            Err(error) => lists.limit = error.to_string(),
         }
     }
 
@@ -428,7 +438,7 @@ impl Sources {
         loop {
             {
                 let _applying = self.applying.lock().await;
-                self.admit().await;
+                self.admit(Vec::new()).await;
             }
             let is_written = self.write(&mut self.disk.turn().await).await.is_ok();
             if is_written && lock(&self.lists).unfit.is_empty() {

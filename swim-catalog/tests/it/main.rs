@@ -15,6 +15,7 @@ mod reasons;
 mod removal;
 mod replication;
 mod reports;
+mod restored_health;
 mod security;
 mod stale;
 mod storage;

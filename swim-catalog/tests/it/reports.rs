@@ -6,10 +6,11 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use serde_json::json;
 use swim_catalog::{Catalog, Check, Service, Status};
+use swim_cluster::swim_transport::Network;
 use tokio::time::sleep;
 
 use crate::storage::{directory, shown, start};
-use crate::support::{SECOND, until};
+use crate::support::{SECOND, node, until};
 
 fn worker(id: &str) -> Service {
     let mut worker = Service::new(id, 1);
@@ -138,4 +139,45 @@ async fn initial_status_revives_no_expired_check() {
         sleep(61 * SECOND).await;
         catalog.save().await.unwrap();
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_edit_revives_an_expired_check() {
+    let edits: [fn(&mut Check); 2] = [
+        |check| check.ttl = Some(3_600 * SECOND),
+        |check| {
+            check.id = Some("renamed".to_owned());
+            check.initial_status = Some(Status::Passing);
+        },
+    ];
+    for edit in edits {
+        let (directory, mut web) = (directory("revived"), worker("web"));
+        let first = with_workers(&directory, &["web"]).await;
+        first.report("web", Ok(String::new())).unwrap();
+        // The wall clock does not follow, as if it were set back.
+        sleep(62 * SECOND).await;
+        drop(first);
+        edit(&mut web.checks[0]);
+        let next = start(&directory).await;
+        next.configure(vec![web]).await.unwrap();
+        assert_eq!(next.checks("web")[0].status, Status::Critical);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn first_write_has_all_services_with_status() {
+    let (directory, configured) = (directory("first-write"), [worker("file")]);
+    let first = with_workers(&directory, &["file"]).await;
+    first.register(worker("stored")).await.unwrap();
+    for id in ["file", "stored"] {
+        first.report(id, Ok(String::new())).unwrap();
+    }
+    first.save().await.unwrap();
+    drop(first);
+    let node = node(&Network::new(), 1, "n1").await;
+    let next = Catalog::start_before(&node, Some(&directory), &configured).await;
+    next.configure(configured.to_vec()).await.unwrap();
+    sleep(SECOND).await;
+    assert_eq!(shown(&next), ["file passing", "stored passing"]);
+    assert_eq!(node.kv().of("n1").unwrap().version(), 1);
 }

@@ -352,7 +352,7 @@ pub(crate) struct Verdict {
     pub(crate) status: Status,
     pub(crate) output: String,
     /// Results in a row that contradict the status.
-    streak: u8,
+    pub(crate) streak: u8,
 }
 
 impl Default for Verdict {
@@ -371,7 +371,7 @@ impl Verdict {
             _ => None,
         };
         self.output = output.trim().chars().take(MAX_OUTPUT).collect();
-        self.streak = if status == self.status { 0 } else { self.streak + 1 };
+        self.streak = if status == self.status { 0 } else { self.streak.saturating_add(1) };
         let has_changed = self.streak >= needed.unwrap_or(1);
         if has_changed {
             (self.status, self.streak) = (status, 0);

@@ -4,14 +4,17 @@
 //! |---|---|---|
 //! | `services.json` | `services` | registered services and maintenance, as 0.3.0 accepts them |
 //! | `services.extended.json` | `services` | the services and maintenance that 0.3.0 would refuse |
-//! | `reports.jsonl` | `reports` | the last report to each TTL check |
+//! | `reports.jsonl` | `reports` | the last status of each check |
 
 mod disk;
 mod document;
 mod format1;
+mod report_keys;
 mod reports;
 mod services;
+mod stamp;
 
 pub(crate) use disk::{Disk, Turn};
+pub(crate) use report_keys::report_keys;
 pub(crate) use reports::{Report, Reports};
 pub(crate) use services::{Entry, Stored};

@@ -1,15 +1,19 @@
-//! Keeps the last report to each TTL check in `reports.jsonl`, so that it survives a restart.
+//! Keeps the last status of each check in `reports.jsonl`, so that it survives a restart.
 //!
 //! A report only marks its check in memory. A task appends a line of JSON for each marked
 //! check, and the last line of a check counts. So reports never wait for the disk, and merge
 //! while it is slow.
+//!
+//! A healthy result of a check that the agent runs counts only if the file ends with a recent
+//! [`Stamp`]. A run stamps only its own results, and release 0.4.0 drops the stamps when it writes
+//! the file. An empty file means that a failure could not be stored.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use swim_cluster::internal::file::{self, Readers};
@@ -17,8 +21,11 @@ use swim_cluster::internal::lock;
 use swim_cluster::swim_transport::blocking;
 use tokio::runtime::Handle;
 use tokio::sync::Notify;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
+use super::report_keys::{is_run_by_agent, service_of};
+use super::stamp::{Stamp, unix_millis as now};
+use crate::local::checks::Verdict;
 use crate::status::Status;
 
 /// Operators filter by this name, so it does not follow the module.
@@ -39,7 +46,7 @@ const MAX_AGE: Duration = Duration::from_secs(86_400);
 /// Number of older reports that are kept. They show that a check must not get its initial status.
 const MAX_EXPIRED: usize = 8_192;
 
-/// The last report to a TTL check.
+/// The stored state of a check.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Report {
     /// Begins with the ID of the service.
@@ -50,20 +57,40 @@ pub(crate) struct Report {
     pub(crate) status: Status,
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub(crate) output: String,
+    /// See [`Verdict`].
+    #[serde(default)]
+    pub(crate) streak: u8,
+    /// The TTL at that time. Release 0.4.0 stores none.
+    #[serde(default, with = "crate::time", skip_serializing_if = "Option::is_none")]
+    pub(crate) ttl: Option<Duration>,
 }
 
 impl Report {
-    pub(crate) fn new(status: Status, output: String) -> Self {
-        Self { id: String::new(), at: now(), status, output }
+    pub(crate) fn new(verdict: Verdict, ttl: Option<Duration>) -> Self {
+        let Verdict { status, output, streak } = verdict;
+        Self { id: String::new(), at: now(), status, output, streak, ttl }
+    }
+
+    pub(crate) fn verdict(&self) -> Verdict {
+        Verdict { status: self.status, output: self.output.clone(), streak: self.streak }
+    }
+
+    pub(crate) fn older_by(self, time: Duration) -> Self {
+        Self { at: self.at.saturating_sub(time.as_millis() as u64), ..self }
+    }
+
+    /// Returns a report that no clock and no TTL makes valid again.
+    pub(crate) fn expired(self) -> Self {
+        Self { at: 0, ..self }
+    }
+
+    fn needs_stamp(&self) -> bool {
+        self.status.is_healthy() && is_run_by_agent(&self.id)
     }
 
     pub(crate) fn age(&self) -> Duration {
         Duration::from_millis(now().saturating_sub(self.at))
     }
-}
-
-fn now() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |time| time.as_millis() as u64)
 }
 
 /// The first line of the file.
@@ -86,6 +113,11 @@ pub(crate) struct Reports {
 #[derive(Debug, Default)]
 struct Pending {
     latest: BTreeMap<String, Report>,
+    /// The healthy results of the run before. They are never written again.
+    former: BTreeMap<String, Report>,
+    read_at: Option<Instant>,
+    /// Whether the file may have lacked a failure of the services that are being restored.
+    is_incomplete: bool,
     unwritten: BTreeSet<String>,
     /// Whether one of those has a new status.
     has_change: bool,
@@ -114,8 +146,24 @@ impl Reports {
         Self { pending, log, renewed, status_changed }
     }
 
-    pub(crate) fn latest(&self, id: &str) -> Option<Report> {
-        lock(&self.pending).latest.get(id).filter(|it| it.status != Status::Starting).cloned()
+    /// Returns the reports of a service by their keys.
+    pub(crate) fn of_service(&self, id: &str) -> BTreeMap<String, Report> {
+        let pending = lock(&self.pending);
+        let is_recent = pending.read_at.is_some_and(|it| it.elapsed() <= Stamp::MAX_AGE);
+        let maps = is_recent.then_some(&pending.former).into_iter().chain([&pending.latest]);
+        let near = maps.flat_map(|map| map.range(id.to_owned()..format!("{id} ")));
+        let own = near.filter(|(key, it)| service_of(key) == id && it.status != Status::Starting);
+        own.map(|(key, report)| (key.clone(), report.clone())).collect()
+    }
+
+    /// Returns true if a check without a report may have failed in the run before.
+    pub(crate) fn is_incomplete(&self) -> bool {
+        lock(&self.pending).is_incomplete
+    }
+
+    /// Notes that the services of the run before are restored. Later ones are new.
+    pub(crate) fn end_restore(&self) {
+        lock(&self.pending).is_incomplete = false;
     }
 
     pub(crate) fn record(&self, id: &str, report: Report) {
@@ -127,7 +175,8 @@ impl Reports {
         if pending.latest.get(id) == Some(&report) {
             return;
         }
-        let before = pending.latest.insert(id.to_owned(), report).map(|it| it.status);
+        let former = pending.former.remove(id);
+        let before = pending.latest.insert(id.to_owned(), report).or(former).map(|it| it.status);
         pending.unwritten.insert(id.to_owned());
         if before != Some(status) {
             pending.has_change = true;
@@ -140,7 +189,7 @@ impl Reports {
 
     /// Removes the report of a check, so that a later one with its ID does not inherit it.
     pub(crate) fn remove(&self, id: &str) {
-        self.record(id, Report::new(Status::Starting, String::new()));
+        self.record(id, Report::new(Verdict::default(), None));
     }
 
     /// Reads the file. Reports that have arrived since the start override it.
@@ -150,14 +199,22 @@ impl Reports {
         let (path, header) = (log.path.clone(), Header { series: log.series });
         let read = blocking::spawn(&Handle::current(), move || read(&path, &header)).await;
         match read.map_err(io::Error::from).and_then(|read| read) {
-            Ok(mut reports) => {
-                let latest = &mut lock(&self.pending).latest;
-                reports.append(latest);
-                *latest = reports;
+            Ok(reports) => {
+                let pending = &mut *lock(&self.pending);
+                pending.read_at = Some(Instant::now());
+                for (key, report) in reports {
+                    if report.needs_stamp() && !pending.latest.contains_key(&key) {
+                        pending.former.insert(key, report);
+                        self.renewed.notify_one();
+                    } else {
+                        pending.latest.entry(key).or_insert(report);
+                    }
+                }
             }
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             Err(error) => {
-                tracing::warn!(target: LOG_TARGET, "{} is ignored: {error}", log.path.display())
+                lock(&self.pending).is_incomplete = true;
+                tracing::warn!(target: LOG_TARGET, "{} is ignored: {error}", log.path.display());
             }
         }
         log.is_read = true;
@@ -167,7 +224,12 @@ impl Reports {
     pub(crate) async fn run(&self) {
         let mut has_failed = false;
         loop {
-            self.renewed.notified().await;
+            let needs_stamp = lock(&self.pending).latest.values().any(Report::needs_stamp);
+            tokio::select! {
+                biased;
+                () = self.renewed.notified() => {}
+                () = sleep(Stamp::INTERVAL), if needs_stamp => {}
+            }
             match self.write().await {
                 Ok(bytes) => {
                     has_failed = false;
@@ -177,7 +239,7 @@ impl Reports {
                 }
                 Err(error) => {
                     if !std::mem::replace(&mut has_failed, true) {
-                        tracing::warn!(target: LOG_TARGET, "the reports to TTL checks are not stored: {error}");
+                        tracing::warn!(target: LOG_TARGET, "the results of checks are not stored: {error}");
                     }
                     sleep(PAUSE).await;
                     let _ = timeout(RETRY_PAUSE, self.status_changed.notified()).await;
@@ -191,9 +253,11 @@ impl Reports {
     pub(crate) async fn write(&self) -> io::Result<usize> {
         let Some(log) = &self.log else { return Ok(0) };
         let mut log = Arc::clone(log).lock_owned().await;
-        let (reports, is_whole, has_change, has_revocation) = {
+        let (reports, is_whole, has_change, has_revocation, needs_stamp) = {
             let mut pending = lock(&self.pending);
-            if pending.unwritten.is_empty() && log.room > 0 || pending.latest.is_empty() {
+            let needs_stamp = pending.latest.values().any(Report::needs_stamp);
+            let is_current = pending.unwritten.is_empty() && log.room > 0 && !needs_stamp;
+            if is_current || pending.latest.is_empty() && pending.former.is_empty() {
                 return Ok(0);
             }
             if !log.is_read {
@@ -202,18 +266,22 @@ impl Reports {
             let is_whole = log.room == 0;
             let has_change = std::mem::take(&mut pending.has_change);
             let has_revocation = std::mem::take(&mut pending.has_revocation);
-            (pending.take(is_whole), is_whole, has_change, has_revocation)
+            (pending.take(is_whole), is_whole, has_change, has_revocation, needs_stamp)
         };
         let written = blocking::spawn(&Handle::current(), move || {
+            let mut bytes = lines(&reports)?;
+            if needs_stamp {
+                bytes.append(&mut lines(Stamp::now().as_slice())?);
+            }
             let written = match is_whole {
-                true => log.replace(&reports),
-                false => log.append(&reports, has_change),
+                true => log.replace(&bytes),
+                false => log.append(&bytes, has_change),
             };
             written.inspect_err(|_| {
                 log.room = 0;
                 // A restart must not bring back an instance that has failed. This needs no room.
                 if has_revocation {
-                    let _ = fs::remove_file(&log.path);
+                    log.revoke();
                 }
             })
         });
@@ -234,18 +302,27 @@ impl Pending {
 }
 
 impl Log {
-    fn replace(&mut self, reports: &[Report]) -> io::Result<usize> {
+    /// Empties the file. A removal also works without a descriptor.
+    fn revoke(&self) {
+        let emptied = File::options().write(true).truncate(true).open(&self.path);
+        match emptied {
+            Ok(file) => drop(file.sync_all()),
+            Err(_) => drop(fs::remove_file(&self.path)),
+        }
+    }
+
+    fn replace(&mut self, reports: &[u8]) -> io::Result<usize> {
         let mut bytes = lines(&[Header { series: self.series }])?;
-        bytes.append(&mut lines(reports)?);
+        bytes.extend_from_slice(reports);
         file::replace(&self.path, &bytes, Readers::Owner)?;
         self.room = bytes.len() + SLACK;
         Ok(bytes.len())
     }
 
     /// A renewal is not synced. A loss of power then only shortens the time of a report.
-    fn append(&mut self, reports: &[Report], needs_sync: bool) -> io::Result<usize> {
-        let (bytes, mut file) = (lines(reports)?, File::options().append(true).open(&self.path)?);
-        file.write_all(&bytes)?;
+    fn append(&mut self, bytes: &[u8], needs_sync: bool) -> io::Result<usize> {
+        let mut file = File::options().append(true).open(&self.path)?;
+        file.write_all(bytes)?;
         if needs_sync {
             file.sync_data()?;
         }
@@ -263,10 +340,16 @@ fn lines(values: &[impl Serialize]) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// Returns the last report of each check. A damaged line costs only itself.
+/// Returns the last report of each check. A damaged line costs itself, and the results that need a
+/// stamp.
 fn read(path: &Path, own: &Header) -> io::Result<BTreeMap<String, Report>> {
     let (bytes, mut reports) = (file::read(path, MAX_MEBIBYTES)?, BTreeMap::new());
-    for line in bytes.split(|byte| *byte == b'\n') {
+    if bytes.is_empty() {
+        return Err(io::Error::other("the run before could not store a failure"));
+    }
+    let (mut stamp, mut is_damaged) = (None, false);
+    for (number, line) in bytes.trim_ascii_end().split(|byte| *byte == b'\n').enumerate() {
+        stamp = serde_json::from_slice::<Stamp>(line).ok();
         if let Ok(report) = serde_json::from_slice::<Report>(line) {
             // A clock that was set back must not make a report last longer than its TTL.
             reports.insert(report.id.clone(), Report { at: report.at.min(now()), ..report });
@@ -274,7 +357,12 @@ fn read(path: &Path, own: &Header) -> io::Result<BTreeMap<String, Report>> {
             && own.series.is_some_and(|own| own != series)
         {
             return Err(io::Error::other("an older release has run since, and stored no reports"));
+        } else {
+            is_damaged |= number > 0 && stamp.is_none();
         }
+    }
+    if is_damaged || !stamp.is_some_and(|it| it.is_recent()) {
+        reports.retain(|_, it| !it.needs_stamp());
     }
     let expired = reports.values().filter(|it| it.age() >= MAX_AGE);
     let mut expired = Vec::from_iter(expired.map(|it| (it.age(), it.id.clone())));

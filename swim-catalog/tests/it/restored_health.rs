@@ -1,0 +1,103 @@
+//! The status of the checks that the agent runs, across restarts.
+#![cfg(target_os = "linux")]
+
+use std::fs;
+use std::net::TcpListener;
+use std::path::{Path, PathBuf};
+
+use serde_json::{Value, json};
+use swim_catalog::{Catalog, Check, Service, Status};
+use swim_cluster::swim_transport::Network;
+
+use crate::storage::{directory, start};
+use crate::support::{SECOND, node, until};
+
+/// Returns a data directory in which the check of `web` passes, and the server for that check.
+async fn passing(name: &str, edit: fn(&mut Check)) -> (PathBuf, TcpListener) {
+    let (directory, server) = (directory(name), TcpListener::bind("127.0.0.1:0").unwrap());
+    let mut web = Service::new("web", 1);
+    web.checks.push(Check::tcp(server.local_addr().unwrap().to_string()));
+    web.checks[0].interval = Some(3_600 * SECOND);
+    edit(&mut web.checks[0]);
+    let catalog = start(&directory).await;
+    catalog.register(web).await.unwrap();
+    until(|| !catalog.checks("web")[0].output.is_empty()).await;
+    catalog.save().await.unwrap();
+    (directory, server)
+}
+
+/// Returns the status in a run that gets no result.
+async fn restored(directory: &Path) -> Status {
+    let node = node(&Network::new(), 1, "n1").await;
+    let catalog = Catalog::start_offline(&node, Some(directory)).await;
+    catalog.save().await.unwrap();
+    catalog.checks("web")[0].status
+}
+
+#[tokio::test]
+async fn passing_returns_only_in_the_next_run() {
+    let (directory, _server) = passing("next-run", |_| {}).await;
+    assert_eq!(restored(&directory).await, Status::Passing);
+    assert_eq!(restored(&directory).await, Status::Starting);
+}
+
+#[tokio::test]
+async fn passing_needs_recent_stamp_of_this_boot() {
+    let (directory, _server) = passing("stamps", |_| {}).await;
+    let path = directory.join("reports.jsonl");
+    let text = fs::read_to_string(&path).unwrap();
+    let stamp: Value = serde_json::from_str(text.lines().last().unwrap()).unwrap();
+    let at = stamp["at"].as_u64().unwrap();
+    let with = |field: &str, value: Value| {
+        let mut stamp = stamp.clone();
+        stamp[field] = value;
+        format!("{text}{stamp}\n")
+    };
+    let after_rollback = text.split_inclusive('\n').filter(|it| !it.contains("boot")).collect();
+    for contents in [
+        with("boot", json!("another")),
+        with("uptime", json!(u64::MAX)),
+        with("at", json!(at - 61_000)),
+        with("at", json!(at + 600_000)),
+        format!("{text}{{damaged\n{stamp}\n"),
+        after_rollback,
+    ] {
+        fs::write(&path, &contents).unwrap();
+        assert_eq!(restored(&directory).await, Status::Starting, "{contents}");
+    }
+    fs::write(&path, with("at", json!(at - 1))).unwrap();
+    assert_eq!(restored(&directory).await, Status::Passing);
+}
+
+#[tokio::test]
+async fn failures_count_across_restarts() {
+    let (directory, server) = passing("streak", |check| check.failures = Some(2)).await;
+    drop(server);
+    let second = start(&directory).await;
+    until(|| second.checks("web")[0].output.contains("refused")).await;
+    assert_eq!(second.checks("web")[0].status, Status::Passing);
+    second.save().await.unwrap();
+    drop(second);
+    let third = start(&directory).await;
+    until(|| third.checks("web")[0].status == Status::Critical).await;
+    third.save().await.unwrap();
+    drop(third);
+    for _ in 0..2 {
+        assert_eq!(restored(&directory).await, Status::Critical);
+    }
+}
+
+#[tokio::test]
+async fn unstored_failure_overrides_the_initial_status() {
+    let (directory, server) =
+        passing("unstored", |it| it.initial_status = Some(Status::Passing)).await;
+    drop(server);
+    let blocked = directory.join(".reports.jsonl.new");
+    fs::create_dir(&blocked).unwrap();
+    let second = start(&directory).await;
+    until(|| second.checks("web")[0].status == Status::Critical).await;
+    second.save().await.unwrap_err();
+    drop(second);
+    fs::remove_dir(blocked).unwrap();
+    assert_eq!(restored(&directory).await, Status::Critical);
+}
