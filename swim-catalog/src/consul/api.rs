@@ -9,11 +9,11 @@ use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
 use futures_util::{StreamExt as _, stream};
 use swim_cluster::internal::json::JsonText;
-use tokio::sync::Mutex;
 use tokio::task::yield_now;
 use tokio::time::timeout;
 
 use super::bodies::{self, View};
+use super::locks::Locks;
 use super::parameters::Parameters;
 use super::refusal::Refusal;
 use super::watchers::{Stamp, Topic, Watchers};
@@ -31,7 +31,7 @@ pub(super) struct Api {
     pub(super) has_writes: bool,
     /// Held from reading a service until its edited form is registered. Reads and reports never
     /// take it, so they do not wait for the disk.
-    pub(super) editing: Arc<Mutex<()>>,
+    pub(super) editing: Arc<Locks>,
     watchers: Arc<Watchers>,
 }
 

@@ -12,6 +12,7 @@ mod duration;
 mod fields;
 mod filter;
 mod health;
+mod locks;
 mod parameters;
 mod refusal;
 mod watchers;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use axum::body::Bytes;
 use axum::extract::{Path, State};
 use axum::http::{StatusCode, Uri};
-use tokio::sync::MutexGuard;
+use tokio::sync::OwnedMutexGuard;
 use tokio::time::timeout;
 
 use super::api::Api;
@@ -28,7 +28,7 @@ type Done = Result<(), Refusal>;
 pub(super) async fn register(State(api): State<Api>, uri: Uri, body: Bytes) -> Done {
     let parameters = api.parameters(&uri, &["replace-existing-checks"])?;
     let mut service = definitions::service(Fields::parse(&body)?)?;
-    let editing = api.editing.lock().await;
+    let editing = api.editing.lock(service.id()).await;
     if let Some(old) = api.catalog.own_service(service.id()) {
         // An application that has restarted sends its first report only after a while.
         api.catalog.restart_ttls(service.id(), &service.checks);
@@ -44,7 +44,7 @@ pub(super) async fn register(State(api): State<Api>, uri: Uri, body: Bytes) -> D
 /// As in Consul, an unknown ID is no error, so that a client can repeat the request.
 pub(super) async fn deregister(State(api): State<Api>, Path(id): Path<String>, uri: Uri) -> Done {
     api.parameters(&uri, &[])?;
-    let editing = api.editing.lock().await;
+    let editing = api.editing.lock(&id).await;
     let old = api.catalog.own_service(&id);
     match api.catalog.deregister(&id).await {
         Ok(()) | Err(CatalogError::Unknown(_)) => drop(editing),
@@ -59,7 +59,7 @@ pub(super) async fn deregister(State(api): State<Api>, Path(id): Path<String>, u
 pub(super) async fn register_check(State(api): State<Api>, uri: Uri, body: Bytes) -> Done {
     api.parameters(&uri, &[])?;
     let (id, check) = definitions::added_check(Fields::parse(&body)?)?;
-    let editing = api.editing.lock().await;
+    let editing = api.editing.lock(&id).await;
     let unknown = || lost(format!("ServiceID {id:?} does not exist"));
     let mut service = with_check_ids(&api.catalog.own_service(&id).ok_or_else(unknown)?);
     let checks = vec![check];
@@ -83,7 +83,7 @@ pub(super) async fn deregister_check(
     // Several services may have a check with this ID.
     let has_check = |own: &OwnService| own.checks.iter().any(|check| check.id == id);
     for found in api.catalog.own_services().into_iter().filter(has_check) {
-        let editing = api.editing.lock().await;
+        let editing = api.editing.lock(found.service.id()).await;
         let Some(own) = api.catalog.own_service(found.service.id()) else { continue };
         let mut service = with_check_ids(&own);
         service.checks.retain(|check| check.id.as_ref() != Some(&id));
@@ -92,7 +92,7 @@ pub(super) async fn deregister_check(
     Ok(())
 }
 
-async fn store(api: &Api, service: Service, editing: MutexGuard<'_, ()>) -> Done {
+async fn store(api: &Api, service: Service, editing: OwnedMutexGuard<()>) -> Done {
     api.catalog.register(service.clone()).await?;
     drop(editing);
     wait_until_listed(api, &service).await;
@@ -219,8 +219,9 @@ async fn wait_until_listed(api: &Api, service: &Service) {
     let (id, name, member) =
         (service.id(), service.name.to_ascii_lowercase(), api.catalog.node().name());
     let is_listed = |index: &Index| {
-        let mut own = index.instances(&name).filter(|it| it.member() == member).map(|it| it.info());
-        match (own.find(|it| it.id == id), api.catalog.own_service(id)) {
+        let all = index.instances(&name);
+        let listed = all.iter().find(|it| it.member() == member && it.id() == id);
+        match (listed.map(|it| it.info()), api.catalog.own_service(id)) {
             (Some(listed), Some(own)) => is_same(&listed, &own),
             (listed, own) => listed.is_none() && own.is_none(),
         }

@@ -1,6 +1,7 @@
 //! This host's services, their checks and their storage. Nothing here imports from `view`.
 
 pub(crate) mod checks;
+mod edits;
 mod monitor;
 mod publisher;
 pub(crate) mod registry;

@@ -2,7 +2,7 @@
 //!
 //! A registration is tested against the limits, then stored, and only then applied. So a refusal
 //! has nothing to undo. Maintenance is applied first, because operators need it most when the disk
-//! fails. Only the storing waits for the disk.
+//! fails. Only the storing waits for the disk. Changes that wait together are stored together.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -15,6 +15,7 @@ use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
 use crate::error::CatalogError;
+use crate::local::edits::{Edit, Edits};
 use crate::local::registry::{Registry, Wanted};
 use crate::local::storage::{Disk, Entry, Stored, Turn};
 use crate::record::encode_plain;
@@ -26,6 +27,8 @@ const LOG_TARGET: &str = "swim_catalog::sources";
 const MAX_SERVICES: usize = 4_096;
 /// Pause before the disk is tried again, or a service that did not fit.
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
+/// Time in which a burst of changes can grow. A fast disk would write all services for each few.
+const GATHER_TIME: Duration = Duration::from_millis(10);
 const NO_RESPONSE: &str = "the data directory does not respond";
 
 pub(crate) fn check_count(services: usize) -> Result<(), CatalogError> {
@@ -41,6 +44,7 @@ pub(crate) struct Sources {
     pub(crate) registry: Registry,
     disk: Disk,
     lists: Mutex<Lists>,
+    waiting: Mutex<Edits>,
     /// Held while the lists and the registry change. Never held during an access to the disk.
     applying: tokio::sync::Mutex<()>,
     needs_repair: Notify,
@@ -81,19 +85,21 @@ impl Lists {
         std::mem::replace(&mut self.configuration, services)
     }
 
-    /// Adds, replaces or removes a registered service in a copy of the stored ones.
-    fn edited(&self, id: &str, entry: Option<&Arc<Entry>>) -> Stored {
+    /// Adds, replaces or removes registered services in a copy of the stored ones.
+    fn edited(&self, edits: &[Edit]) -> Stored {
         let mut stored = self.stored.clone();
-        let is_replaced = match entry {
-            Some(entry) => stored.services.insert(id.to_owned(), Arc::clone(entry)).is_some(),
-            None => {
-                stored.services.remove(id);
-                false
+        for Edit { id, entry, .. } in edits {
+            let is_replaced = match entry {
+                Some(entry) => stored.services.insert(id.to_owned(), Arc::clone(entry)).is_some(),
+                None => {
+                    stored.services.remove(id);
+                    false
+                }
+            };
+            // A new service does not inherit the maintenance of one that is no longer configured.
+            if !is_replaced && !self.configured.contains_key(id) {
+                stored.maintenance.remove(id);
             }
-        };
-        // A new service does not inherit the maintenance of one that is no longer configured.
-        if !is_replaced && !self.configured.contains_key(id) {
-            stored.maintenance.remove(id);
         }
         stored
     }
@@ -110,13 +116,25 @@ fn wanted(id: &str, configured: Option<&Arc<Service>>, stored: &Stored) -> Wante
     Wanted { id: id.to_owned(), service, maintenance: stored.maintenance.get(id).cloned() }
 }
 
+fn log_removal(id: &str) {
+    let service = id.escape_debug();
+    tracing::warn!(target: LOG_TARGET, %service, "service removed: it was critical for too long");
+}
+
 impl Sources {
     /// Nothing runs until the files are read, or until [`configure`](Self::configure).
     pub(crate) fn new(registry: Registry, data_dir: Option<&Path>, services: &[Service]) -> Self {
         let mut lists = Lists { unread: Some(NO_RESPONSE.to_owned()), ..Lists::default() };
         lists.set_configuration(services.iter().cloned().map(Arc::new).collect());
         let (lists, (applying, needs_repair)) = (Mutex::new(lists), Default::default());
-        Self { registry, disk: Disk::new(data_dir), lists, applying, needs_repair }
+        Self {
+            registry,
+            disk: Disk::new(data_dir),
+            lists,
+            waiting: Mutex::default(),
+            applying,
+            needs_repair,
+        }
     }
 
     /// Returns the changes that lead to another configuration.
@@ -171,108 +189,172 @@ impl Sources {
             return Err(CatalogError::Configured(id));
         }
         let entry = service.map(|service| Arc::new(Entry::new(service)));
-        let turn = self.disk.unless_hanging(self.disk.turn()).await;
-        let turn = turn.ok_or_else(|| CatalogError::Storage(NO_RESPONSE.to_owned()))?;
-        // The task goes on when the disk answers, so that memory then agrees with it.
-        let sources = Arc::clone(&self);
-        let commit = tokio::spawn(async move {
-            let committed = sources.commit(turn, &id, entry.as_ref()).await;
-            sources.needs_repair.notify_one();
-            committed
-        });
-        match self.disk.unless_hanging(commit).await {
-            Some(Ok(result)) => result,
-            _ => Err(CatalogError::OutcomeOpen(NO_RESPONSE.to_owned())),
+        let mut outcome = lock(&self.waiting).push(id, entry);
+        let decided = async {
+            loop {
+                let turn = tokio::select! {
+                    biased;
+                    result = &mut outcome => return result,
+                    turn = self.disk.turn() => turn,
+                };
+                // The task goes on when the disk answers, so that memory then agrees with it.
+                tokio::spawn(Arc::clone(&self).commit_waiting(turn));
+            }
+        };
+        if let Some(Ok(result)) = self.disk.unless_hanging(decided).await {
+            return result;
+        }
+        match lock(&self.waiting).withdraw(outcome) {
+            true => Err(CatalogError::Storage(NO_RESPONSE.to_owned())),
+            false => Err(CatalogError::OutcomeOpen(NO_RESPONSE.to_owned())),
         }
     }
 
-    async fn commit(
-        &self,
-        mut turn: Turn,
-        id: &str,
-        entry: Option<&Arc<Entry>>,
-    ) -> Result<(), CatalogError> {
-        let next = {
-            let lists = lock(&self.lists);
-            if let Some(why) = &lists.unread {
-                return Err(CatalogError::Storage(why.clone()));
-            }
-            if !lists.stored.services.contains_key(id) {
-                entry.ok_or_else(|| CatalogError::Unknown(id.to_owned()))?;
-                check_count(lists.stored.services.len() + 1)?;
-            }
-            lists.edited(id, entry)
-        };
-        self.registry.check(&[wanted(id, None, &next)]).await?;
-        turn.write(next).await.map_err(|error| match is_unconfirmed(&error) {
+    async fn commit_waiting(self: Arc<Self>, turn: Turn) {
+        if lock(&self.waiting).has_several() {
+            sleep(GATHER_TIME).await;
+        }
+        let group = lock(&self.waiting).take_group(&lock(&self.lists).stored);
+        self.commit(turn, group).await;
+    }
+
+    /// Stores and applies the edits that are within the limits, and refuses the others.
+    async fn commit(&self, mut turn: Turn, group: Vec<Edit>) {
+        let group = self.refuse_oversized(self.refuse_invalid(group)).await;
+        if group.is_empty() {
+            return;
+        }
+        let next = lock(&self.lists).edited(&group);
+        let written = turn.write(next).await.map_err(|error| match is_unconfirmed(&error) {
             true => CatalogError::OutcomeOpen(error.to_string()),
             false => CatalogError::Storage(error.to_string()),
-        })?;
+        });
+        if written.is_ok() {
+            self.apply_stored(&group).await;
+        }
+        group.into_iter().for_each(|edit| edit.finish(written.clone()));
+        self.needs_repair.notify_one();
+    }
+
+    /// Returns the edits that the list of stored services allows.
+    fn refuse_invalid(&self, group: Vec<Edit>) -> Vec<Edit> {
+        let Lists { stored, unread, .. } = &*lock(&self.lists);
+        let (mut accepted, mut count) = (Vec::new(), stored.services.len());
+        for edit in group {
+            let checked = match (unread, &edit.entry) {
+                (Some(why), _) => Err(CatalogError::Storage(why.clone())),
+                _ if stored.services.contains_key(&edit.id) => Ok(()),
+                (None, None) => Err(CatalogError::Unknown(edit.id.clone())),
+                (None, Some(_)) => {
+                    count += 1;
+                    check_count(count)
+                }
+            };
+            match checked {
+                Ok(()) => accepted.push(edit),
+                refusal => edit.finish(refusal),
+            }
+        }
+        accepted
+    }
+
+    /// Returns the edits that fit into this member's keys. Earlier ones get the room first.
+    async fn refuse_oversized(&self, group: Vec<Edit>) -> Vec<Edit> {
+        let next = lock(&self.lists).edited(&group);
+        let changes = Vec::from_iter(group.iter().map(|edit| wanted(&edit.id, None, &next)));
+        if self.registry.check(&changes).await.is_ok() {
+            return group;
+        }
+        let (mut accepted, mut fitting) = (Vec::new(), Vec::new());
+        for (edit, change) in group.into_iter().zip(changes) {
+            fitting.push(change);
+            match self.registry.check(&fitting).await {
+                Ok(()) => accepted.push(edit),
+                Err(error) => {
+                    fitting.pop();
+                    edit.finish(Err(error.into()));
+                }
+            }
+        }
+        accepted
+    }
+
+    async fn apply_stored(&self, group: &[Edit]) {
         let _applying = self.applying.lock().await;
-        let wanted = {
+        let changes = {
             // Edited again, because maintenance may have changed during the write.
             let mut lists = lock(&self.lists);
-            lists.stored = lists.edited(id, entry);
-            lists.unfit.remove(id);
-            lists.wanted(id)
+            lists.stored = lists.edited(group);
+            group.iter().for_each(|edit| _ = lists.unfit.remove(&edit.id));
+            Vec::from_iter(group.iter().map(|edit| lists.wanted(&edit.id)))
         };
-        // Other keys may have taken the room meanwhile. The service is stored, so it waits.
-        if let Err(error) = self.registry.apply(&[wanted]).await {
+        // Other keys may have taken the room meanwhile. The services are stored, so they wait.
+        if let Err(error) = self.registry.apply(&changes).await {
             let mut lists = lock(&self.lists);
-            lists.unfit.insert(id.to_owned());
+            lists.unfit.extend(changes.into_iter().map(|it| it.id));
             lists.limit = error.to_string();
         }
-        Ok(())
     }
 
     /// Removes each service with a check that has been critical for its `remove_after`. Never
     /// returns.
     pub(crate) async fn remove_critical(&self) {
         loop {
-            for id in self.registry.next_removals().await {
-                match self.remove_if_due(&id).await {
-                    Ok(false) => {}
-                    Ok(true) => {
-                        let service = id.escape_debug();
-                        tracing::warn!(target: LOG_TARGET, %service, "service removed: it was critical for too long");
-                    }
-                    // The service stays critical meanwhile, so no client gets it.
-                    Err(_) => sleep(RETRY_PAUSE).await,
-                }
+            let ids = self.registry.next_removals().await;
+            // The services stay critical meanwhile, so no client gets them.
+            if self.remove_due(ids).await.is_err() {
+                sleep(RETRY_PAUSE).await;
             }
         }
     }
 
-    async fn remove_if_due(&self, id: &str) -> Result<bool, CatalogError> {
-        if !self.registry.is_due_for_removal(id) {
-            return Ok(false);
-        }
-        if lock(&self.lists).configured.contains_key(id) {
-            let _applying = self.applying.lock().await;
-            let is_due = self.registry.is_due_for_removal(id);
-            if is_due {
-                let without_it = {
-                    let mut lists = lock(&self.lists);
-                    lists.configured.remove(id);
-                    lists.configuration.retain(|service| service.id() != id);
-                    // A stored service that it has hidden runs if there is room.
-                    if lists.stored.services.contains_key(id) {
-                        lists.unfit.insert(id.to_owned());
-                        self.needs_repair.notify_one();
-                    }
-                    wanted(id, None, &Stored::default())
-                };
-                self.registry.apply(&[without_it]).await?;
+    async fn remove_due(&self, ids: Vec<String>) -> Result<(), CatalogError> {
+        let (is_due, mut registered) =
+            (|id: &String| self.registry.is_due_for_removal(id), Vec::new());
+        for id in ids.into_iter().filter(is_due) {
+            if lock(&self.lists).configured.contains_key(&id) {
+                self.remove_configured_if_due(&id).await?;
+            } else {
+                registered.push(id);
             }
-            return Ok(is_due);
         }
-        // Checked again, because the service may have been registered anew during the wait.
-        let turn = self.disk.turn().await;
-        let is_due = self.registry.is_due_for_removal(id);
-        if is_due {
-            self.commit(turn, id, None).await?;
+        if registered.is_empty() {
+            return Ok(());
         }
-        Ok(is_due)
+        let (turn, mut edits) = (self.disk.turn().await, Edits::default());
+        // Checked again, because a service may have been registered anew during the wait.
+        registered.retain(is_due);
+        let outcomes = Vec::from_iter(registered.iter().map(|id| edits.push(id.clone(), None)));
+        let group = edits.take_group(&lock(&self.lists).stored);
+        self.commit(turn, group).await;
+        for (id, mut outcome) in registered.iter().zip(outcomes) {
+            // The services outside the group are still due in the next round.
+            if let Ok(result) = outcome.try_recv() {
+                result?;
+                log_removal(id);
+            }
+        }
+        Ok(())
+    }
+
+    async fn remove_configured_if_due(&self, id: &str) -> Result<(), CatalogError> {
+        let _applying = self.applying.lock().await;
+        if !self.registry.is_due_for_removal(id) {
+            return Ok(());
+        }
+        {
+            let mut lists = lock(&self.lists);
+            lists.configured.remove(id);
+            lists.configuration.retain(|service| service.id() != id);
+            // A stored service that it has hidden runs if there is room.
+            if lists.stored.services.contains_key(id) {
+                lists.unfit.insert(id.to_owned());
+                self.needs_repair.notify_one();
+            }
+        }
+        self.registry.apply(&[wanted(id, None, &Stored::default())]).await?;
+        log_removal(id);
+        Ok(())
     }
 
     /// Starts or ends the maintenance of the whole host, and then stores that.

@@ -102,6 +102,10 @@ impl Listing {
         &self.host.name
     }
 
+    pub(crate) fn id(&self) -> &str {
+        &self.entry.key()[record::KEY_PREFIX.len()..]
+    }
+
     /// Returns the status.
     pub fn status(&self) -> Status {
         self.status

@@ -10,7 +10,7 @@ use swim_catalog::{Catalog, CatalogError, Check, Service, Status};
 use swim_cluster::Node;
 use swim_cluster::kv::Limits;
 use swim_cluster::swim_transport::Network;
-use tokio::task::{spawn_blocking, yield_now};
+use tokio::task::{JoinSet, spawn_blocking, yield_now};
 use tokio::time::{advance, sleep};
 
 use crate::support::{SECOND, address, node, until};
@@ -393,4 +393,41 @@ async fn each_ttl_check_keeps_its_own_report() {
     first.report_to_check("disk", Status::Critical, "full").unwrap();
     first.save().await.unwrap();
     assert_eq!(start(&directory).await.checks("web"), first.checks("web"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn waiting_changes_share_a_write() {
+    let (directory, node) = (directory("together"), node(&Network::new(), 1, "n1").await);
+    let (catalog, mut changes) = (Catalog::start(&node, Some(&directory)).await, JoinSet::new());
+    for number in 0..100 {
+        let (catalog, mut web) = (catalog.clone(), Service::new(format!("web{number}"), 1));
+        if number == 50 {
+            web.metadata = (0..64).map(|key| (format!("{key:512}"), "x".repeat(512))).collect();
+        }
+        let file = directory.join("services.json");
+        changes.spawn(async move {
+            let is_accepted = catalog.register(web.clone()).await.is_ok();
+            assert_eq!(is_accepted, number != 50);
+            assert!(!is_accepted || read(file)["services"][web.id()] == json!(web));
+        });
+    }
+    changes.join_all().await;
+    assert!(node.kv().of("n1").unwrap().version() <= 2);
+    assert_eq!(restarted(&directory).await.len(), 99);
+}
+
+#[tokio::test(start_paused = true)]
+async fn simultaneous_changes_get_their_true_outcomes() {
+    let directory = directory("outcomes");
+    let catalog = start(&directory).await;
+    fs::create_dir(directory.join(".services.extended.json.new")).unwrap();
+    let results = tokio::join!(
+        catalog.register(Service::new("kept", 1)),
+        catalog.register(Service::new("removed", 1)),
+        catalog.register(Service::without_port("extended")),
+        catalog.deregister("removed"),
+        catalog.deregister("removed"),
+    );
+    assert_eq!(<[_; 5]>::from(results).map(|it| it.is_ok()), [true, true, false, true, false]);
+    assert_eq!(restarted(&directory).await, ["kept passing"]);
 }

@@ -115,7 +115,23 @@ fn parse(id: &str, json: &Value) -> Result<Service, String> {
     Ok(service)
 }
 
+/// The file whose rename decides a change.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum DecidingFile {
+    Main,
+    Extended,
+}
+
 impl Stored {
+    /// Returns `None` if this entry, or this removal, changes nothing.
+    pub(crate) fn deciding_file(&self, id: &str, entry: Option<&Entry>) -> Option<DecidingFile> {
+        if self.form(id) != json!(entry.and_then(Entry::form)) {
+            return Some(DecidingFile::Main);
+        }
+        let extension = entry.and_then(|it| it.extension.as_ref());
+        (self.extension(id) != extension).then_some(DecidingFile::Extended)
+    }
+
     fn extension(&self, id: &str) -> Option<&Extension> {
         self.services.get(id)?.extension.as_ref()
     }
