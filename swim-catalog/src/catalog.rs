@@ -23,6 +23,7 @@ use crate::local::storage::{Disk, Reports};
 use crate::record::{encode_plain, key};
 use crate::service::Service;
 use crate::status::Status;
+use crate::view::dead_file::DeadFile;
 use crate::view::follower;
 use crate::view::index::Index;
 use crate::view::listing::{Listing, Listings};
@@ -44,6 +45,8 @@ struct Shared {
     index: watch::Receiver<Index>,
     policy: watch::Sender<Policy>,
     sources: Arc<Sources>,
+    /// `None` without a data directory.
+    dead_file: Option<Arc<DeadFile>>,
     _tasks: JoinSet<()>,
 }
 
@@ -106,7 +109,22 @@ impl Catalog {
         let (sender, index) = watch::channel(Index::new(node.members()));
         let (mut tasks, deadline) = (JoinSet::new(), Instant::now() + Disk::HANG);
         let policy = watch::Sender::new(Policy::default());
-        tasks.spawn(follower::run(node.clone(), sender, policy.subscribe()));
+        let follow = follower::run(node.clone(), sender.clone(), policy.subscribe());
+        let dead_file = data_dir.map(|it| Arc::new(DeadFile::new(it)));
+        let (done, dead_restored) = oneshot::channel::<()>();
+        let keep_dead = dead_file.clone().map(|file| {
+            let node = node.clone();
+            async move { file.run(&node, &sender, || drop(done)).await }
+        });
+        // One task, because watches end only when both have dropped their sender.
+        tasks.spawn(async move {
+            let Some(keep_dead) = keep_dead else { return follow.await };
+            tokio::select! {
+                biased;
+                () = keep_dead => {}
+                () = follow => {}
+            }
+        });
         let registry = Registry::new(node.clone(), Reports::new(data_dir, node.series()), capacity);
         let sources = Arc::new(Sources::new(registry, data_dir, services));
 
@@ -129,9 +147,10 @@ impl Catalog {
             shared.repair().await;
         });
         let _ = timeout_at(deadline, restored).await;
+        let _ = timeout_at(deadline, dead_restored).await;
 
         let (node, runtime) = (node.clone(), Handle::current());
-        Self(Arc::new(Shared { node, runtime, index, policy, sources, _tasks: tasks }))
+        Self(Arc::new(Shared { node, runtime, index, policy, sources, dead_file, _tasks: tasks }))
     }
 
     /// Checks a list for [`configure`](Self::configure).
@@ -234,12 +253,19 @@ impl Catalog {
     /// # Errors
     /// The disk fails, or does not respond for three seconds.
     pub async fn save(&self) -> Result<(), CatalogError> {
+        let (dead_file, index) = (self.0.dead_file.clone(), self.subscribe());
         self.complete(|sources| async move {
-            let reports = timeout(Disk::HANG, sources.registry.save_reports());
-            let (services, reports) = tokio::join!(Arc::clone(&sources).save(), reports);
-            let reports = reports.unwrap_or_else(|late| Err(late.into()));
+            let others = timeout(Disk::HANG, async {
+                sources.registry.save_reports().await?;
+                match dead_file {
+                    Some(file) => file.save(index).await,
+                    None => Ok(()),
+                }
+            });
+            let (services, others) = tokio::join!(Arc::clone(&sources).save(), others);
+            let others = others.unwrap_or_else(|late| Err(late.into()));
             services.map_err(CatalogError::Storage)?;
-            reports.map(drop).map_err(|error| CatalogError::Storage(error.to_string()))
+            others.map_err(|error| CatalogError::Storage(error.to_string()))
         })
         .await
     }

@@ -6,7 +6,7 @@ use std::fs;
 use rustix::process::Signal;
 use serde_json::json;
 
-use crate::common::{Agent, assert_fails, directory, file, until};
+use crate::common::{Agent, assert_fails, directory, file, text, until};
 use crate::services::statuses;
 
 #[test]
@@ -72,4 +72,27 @@ fn refused_reload_keeps_reports_and_metadata() {
     assert_fails(&agent.run(&["reload"]), 1, "nothing was changed");
     assert_eq!(agent.get("/v1/services")["instances"][0]["checks"][0]["status"], "passing");
     assert_eq!(agent.members()["a"]["metadata"]["role"], "web");
+}
+
+#[test]
+fn lost_service_stays_lost_after_restarts() {
+    let (place, seed) = (directory("lost-restart"), Agent::start("seed", &[]));
+    let address = text(&seed.members()["seed"]["address"]);
+    let args = ["--data-dir", place.to_str().unwrap(), "--join", &address];
+    let (mut agent, mut host) = (Agent::start("a", &args), Agent::join("host", &seed));
+    host.ok(&["service", "add", "db", "--port=1", "--tag=main"]);
+    until("it is listed", || statuses(&agent) == ["db passing"]);
+    host.process.kill();
+    let lost = |agent: &Agent| agent.get("/v1/services")["lost"].clone();
+    until("it is lost", || lost(&agent) != json!([]));
+    let before = lost(&agent);
+    for _ in 0..2 {
+        agent.process.signal(Signal::TERM);
+        assert!(agent.process.wait().success());
+        agent = Agent::start("a", &args);
+        until("it is still lost", || lost(&agent) == before);
+    }
+    let _without_it = Agent::join("host", &seed);
+    until("it is gone", || lost(&agent) == json!([]));
+    until("that is stored", || fs::read(place.join("dead-instances.jsonl")).unwrap().is_empty());
 }

@@ -1,6 +1,7 @@
 //! The instances on dead members. No client gets them, but they show operators what is missing.
 //!
 //! The listings share their memory with the member's keys, and keep these after it is reaped.
+//! The cluster does not send the keys of a dead member, so after a restart they come from a file.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,8 +9,10 @@ use std::sync::Arc;
 use swim_cluster::kv::{Copies, Snapshot};
 use swim_cluster::{MemberState, Members};
 use swim_kv::internal::SharedList;
+use tokio::sync::watch;
 
 use crate::record::KEY_PREFIX;
+use crate::view::key::{Key, StoredKey};
 use crate::view::listing::{Host, Listing, Listings};
 
 /// The instances on dead members.
@@ -19,6 +22,10 @@ pub(crate) struct Dead {
     list: SharedList<Listing>,
     /// All dead members, with the keys that `list` shows.
     hosts: BTreeMap<String, (Arc<Host>, Snapshot)>,
+    /// The keys from before the restart, by member. `list` shows those of the members in `hosts`.
+    restored: BTreeMap<String, Vec<Arc<StoredKey>>>,
+    /// Is marked when the keys to store change.
+    pub(super) changes: watch::Sender<()>,
 }
 
 impl Dead {
@@ -29,31 +36,95 @@ impl Dead {
             (Some(member), false) => {
                 let host = Arc::new(Host::new(name.into(), member));
                 self.hosts.insert(name.to_owned(), (host, Snapshot::default()));
+                self.show_restored(name);
                 self.follow_keys(name, copies);
             }
             (None, true) => {
+                self.drop_restored(name);
                 self.follow_keys(name, &Copies::default());
                 self.hosts.remove(name);
             }
+            (None, false) if member.is_some() => self.drop_restored(name),
             _ => {}
         }
     }
 
     /// Follows the keys of a member, if it is dead.
     pub(crate) fn follow_keys(&mut self, member: &str, copies: &Copies) {
+        if copies.of(member).is_some_and(|keys| !keys.is_empty()) {
+            self.drop_restored(member);
+        }
         let Some((host, keys)) = self.hosts.get_mut(member) else { return };
-        let former = std::mem::replace(keys, copies.of(member).cloned().unwrap_or_default());
-        for (old, new) in keys.written_since(&former, KEY_PREFIX) {
-            let [old, new] = [old, new].map(|entry| Listing::read(host, entry?));
-            if let Some(Ok(at)) = old.map(|old| self.list.search(|it| it.compare(&old))) {
-                self.list.remove(at);
-            }
-            if let Some(new) = new
-                && let Err(at) = self.list.search(|it| it.compare(&new))
-            {
-                self.list.insert(at, new.on_dead_member());
+        let (host, latest) = (Arc::clone(host), copies.of(member).cloned().unwrap_or_default());
+        let former = std::mem::replace(keys, latest.clone());
+        for (old, new) in latest.written_since(&former, KEY_PREFIX) {
+            let [old, new] = [old, new].map(|entry| Listing::read(&host, entry?));
+            self.replace(old, new);
+        }
+    }
+
+    fn replace(&mut self, old: Option<Listing>, new: Option<Listing>) {
+        if let Some(Ok(at)) = old.map(|old| self.list.search(|it| it.compare(&old))) {
+            self.list.remove(at);
+        }
+        if let Some(new) = new
+            && let Err(at) = self.list.search(|it| it.compare(&new))
+        {
+            self.list.insert(at, new.on_dead_member());
+        }
+        self.changes.send_replace(());
+    }
+
+    /// Adds the keys from before the restart, unless this run knows more about their member.
+    pub(super) fn restore(&mut self, keys: Vec<StoredKey>, members: &Members) {
+        for key in keys {
+            let is_outdated =
+                members.get(&key.member).is_some_and(|it| it.state != MemberState::Dead)
+                    || self.hosts.get(&key.member).is_some_and(|(_, keys)| !keys.is_empty());
+            if is_outdated {
+                self.changes.send_replace(());
+            } else {
+                self.restored.entry(key.member.clone()).or_default().push(Arc::new(key));
             }
         }
+        for member in Vec::from_iter(self.restored.keys().cloned()) {
+            self.show_restored(&member);
+        }
+    }
+
+    fn restored_listings(&self, member: &str) -> Vec<Listing> {
+        let Some((host, _)) = self.hosts.get(member) else { return Vec::new() };
+        let keys = self.restored.get(member).into_iter().flatten().cloned();
+        keys.filter_map(|key| Listing::from_key(host, Key::Stored(key))).collect()
+    }
+
+    fn show_restored(&mut self, member: &str) {
+        self.restored_listings(member).into_iter().for_each(|it| self.replace(None, Some(it)));
+    }
+
+    fn drop_restored(&mut self, member: &str) {
+        self.restored_listings(member).into_iter().for_each(|it| self.replace(Some(it), None));
+        if self.restored.remove(member).is_some() {
+            self.changes.send_replace(());
+        }
+    }
+
+    /// Drops the restored keys of the members that this run does not list.
+    pub(super) fn drop_unlisted(&mut self) {
+        if self.unlisted().next().is_some() {
+            self.restored.retain(|member, _| self.hosts.contains_key(member));
+            self.changes.send_replace(());
+        }
+    }
+
+    fn unlisted(&self) -> impl Iterator<Item = &Arc<StoredKey>> {
+        self.restored.values().flatten().filter(|it| !self.hosts.contains_key(&it.member))
+    }
+
+    /// Returns the keys that the next run needs.
+    pub(super) fn to_stored(&self) -> impl Iterator<Item = Arc<StoredKey>> + use<> {
+        let unlisted = Vec::from_iter(self.unlisted().cloned());
+        self.listings(None).map(|it| Arc::new(it.to_stored())).chain(unlisted)
     }
 
     /// Returns the instances of one service by its name in lower case, or of all.

@@ -16,6 +16,7 @@ use crate::instance::{Instance, InstanceInfo};
 use crate::labels::{self, Labels};
 use crate::record;
 use crate::status::Status;
+use crate::view::key::{Key, StoredKey};
 
 /// A member with instances.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -42,7 +43,7 @@ impl Host {
 /// One instance. It is cheap to clone.
 #[derive(Debug, Clone)]
 pub struct Listing {
-    entry: Entry,
+    entry: Key,
     pub(crate) host: Arc<Host>,
     pub(crate) labels: Labels,
     /// `None` for a host name. A `SocketAddr` would take 13 bytes more than this and the port.
@@ -58,9 +59,13 @@ pub struct Listing {
 impl Listing {
     /// Reads a key of a member. Returns `None` unless it is a valid service.
     pub(crate) fn read(host: &Arc<Host>, entry: &Entry) -> Option<Self> {
-        let InstanceInfo { service, location, tags, weight, status, .. } = decode(host, entry)?;
+        Self::from_key(host, Key::Received(entry.clone()))
+    }
+
+    pub(super) fn from_key(host: &Arc<Host>, entry: Key) -> Option<Self> {
+        let InstanceInfo { service, location, tags, weight, status, .. } = decode(host, &entry)?;
         Some(Self {
-            entry: entry.clone(),
+            entry,
             host: Arc::clone(host),
             labels: Labels::new(&service, tags),
             ip: location.ip(),
@@ -75,6 +80,11 @@ impl Listing {
     /// Returns the listing as it is shown after the death of its member.
     pub(crate) fn on_dead_member(self) -> Self {
         Self { status: Status::Critical, is_on_dead_member: true, ..self }
+    }
+
+    pub(super) fn to_stored(&self) -> StoredKey {
+        let value = String::from_utf8_lossy(self.entry.value()).into_owned();
+        StoredKey { member: self.member().to_owned(), key: self.entry.key().to_owned(), value }
     }
 
     /// Decodes all fields.
@@ -147,7 +157,7 @@ impl Listing {
     }
 }
 
-fn decode(host: &Host, entry: &Entry) -> Option<InstanceInfo> {
+fn decode(host: &Host, entry: &Key) -> Option<InstanceInfo> {
     record::decode((&host.name, host.address), entry.key(), entry.value())
 }
 

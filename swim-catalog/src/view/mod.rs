@@ -1,8 +1,10 @@
 //! The instances of the cluster, and the choice among them. Nothing here imports from `local`.
 
 pub(crate) mod dead;
+pub(crate) mod dead_file;
 pub(crate) mod follower;
 pub(crate) mod index;
+mod key;
 pub(crate) mod listing;
 pub(crate) mod selection;
 pub(crate) mod watch;
