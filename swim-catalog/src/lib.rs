@@ -62,5 +62,6 @@ pub use view::watch::{Change, InfoChange, Watch};
 /// For the other crates of swim only. This module is not part of the public API.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::record::find_instance;
     pub use crate::view::listing::{Listing, Listings};
 }

@@ -8,6 +8,8 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
+use swim_cluster::MemberInfo;
+use swim_cluster::kv::Snapshot;
 
 use crate::instance::InstanceInfo;
 use crate::location::Location;
@@ -140,4 +142,10 @@ pub(crate) fn decode(
         reason: (!reason.is_empty()).then(|| short_line(&reason)),
         is_host_in_maintenance: host_maintenance,
     })
+}
+
+/// Returns the instance with this ID in the keys of a member.
+pub fn find_instance(member: &MemberInfo, keys: &Snapshot, id: &str) -> Option<InstanceInfo> {
+    let key = key(id);
+    decode((&member.name, member.address.ip()), &key, keys.get(&key)?)
 }

@@ -16,6 +16,7 @@ use crate::command::{self, Surroundings};
 use crate::filter::{Handler, Input};
 use crate::missed::MissedEvents;
 use crate::queue::{Queue, max_commands};
+use crate::removals::{KnownItems, keys_fetched};
 use crate::restart::KnownMembers;
 use crate::script;
 use crate::stderr::{MAX_BACKGROUND, Quota};
@@ -27,7 +28,7 @@ const DRAIN_TIME: Duration = Duration::from_secs(2);
 const FINISH_TIME: Duration = Duration::from_secs(3);
 /// Time from SIGTERM to SIGKILL.
 const TERMINATE_TIME: Duration = Duration::from_secs(2);
-/// Pause between two writes of the members that handlers know.
+/// Pause between two writes of what handlers know.
 const SAVE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// A handler with its queue.
@@ -65,6 +66,7 @@ pub(super) struct Dispatcher {
     runners: Vec<Runner>,
     removed: Vec<Removed>,
     known: KnownMembers,
+    items: KnownItems,
     /// The keys as they were last sent to the runners.
     keys: Copies,
     subscriptions: mpsc::UnboundedSender<Subscription>,
@@ -97,6 +99,7 @@ impl Dispatcher {
     ) -> Self {
         let (runners, keys, commands, terminate) = Default::default();
         let known = KnownMembers::new(surroundings.data_dir.as_deref());
+        let items = KnownItems::new(surroundings.data_dir.as_deref());
         let surroundings = Arc::new(surroundings);
         Self {
             surroundings,
@@ -104,6 +107,7 @@ impl Dispatcher {
             runners,
             removed: Vec::new(),
             known,
+            items,
             keys,
             subscriptions,
             commands,
@@ -118,6 +122,8 @@ impl Dispatcher {
         let Sources { mut events, mut queries, mut lists } = sources;
         let node = self.surroundings.node.clone();
         let mut former = std::pin::pin!(self.known.former(node.clone()));
+        let mut former_items = std::pin::pin!(self.items.read());
+        let (mut fetched, mut is_fetched) = (std::pin::pin!(keys_fetched(node.clone())), false);
         let mut keys = node.kv().watch("");
         let mut saves = interval(SAVE_INTERVAL);
         self.replace(lists.borrow_and_update().clone());
@@ -147,16 +153,32 @@ impl Dispatcher {
                     Some(_) => {}
                     None => return,
                 },
+                stored = &mut former_items, if !self.items.is_restored() => {
+                    let runners = &self.runners;
+                    self.items.restore(stored, |it| runners.iter().any(|r| r.handler.matches(it)));
+                }
+                () = &mut fetched, if !is_fetched => {
+                    is_fetched = true;
+                    saves.reset_immediately();
+                }
                 Some(_) = keys.next(), if self.wants("kv") => self.pass_keys(None),
                 (id, change) = poll_fn(|cx| poll_services(&mut self.runners, cx)) => {
-                    self.dispatch_to(Trigger::Service(Box::new(change)), |it| it.id == id);
+                    let trigger = Trigger::Service(Box::new(change));
+                    if let Some(removal) = self.items.removal_before(&trigger) {
+                        self.dispatch(removal);
+                    }
+                    self.dispatch_to(trigger, |it| it.id == id);
                 }
                 former = &mut former, if !self.known.is_compared() => {
                     self.known.compare(former).into_iter().for_each(|it| self.dispatch(it));
                 }
                 _ = saves.tick(), if !self.runners.is_empty() => {
+                    if is_fetched {
+                        self.items.removals(&node).into_iter().for_each(|it| self.dispatch(it));
+                    }
                     self.settle();
                     self.known.save();
+                    self.items.save();
                 }
             }
         }
@@ -266,12 +288,18 @@ impl Dispatcher {
     fn settle(&mut self) {
         if self.runners.iter().all(|runner| runner.queue.turn().is_none()) {
             self.known.settle();
+            self.items.settle();
         }
     }
 
     /// Passes a trigger to the handlers that match it. A query without a matching handler is
     /// declined when the trigger is dropped.
     fn dispatch_to(&mut self, trigger: Trigger, is_wanted: impl Fn(&Runner) -> bool) {
+        let is_handled =
+            self.runners.iter().any(|it| is_wanted(it) && it.handler.matches(&trigger));
+        if is_handled || trigger.is_removal() {
+            self.items.add(&trigger);
+        }
         let trigger = Arc::new(trigger);
         self.last_number += 1;
         for Runner { handler, queue, missed, .. } in
@@ -359,6 +387,7 @@ impl Dispatcher {
             self.settle();
         }
         self.known.save();
+        self.items.save();
         for (Runner { handler, queue, missed, .. }, dropped) in self.runners.iter().zip(dropped) {
             missed.add(dropped);
             if dropped > 0 || queue.running() > 0 {
@@ -373,6 +402,6 @@ impl Dispatcher {
         self.terminate.send_replace(true);
         self.run_remaining(TERMINATE_TIME).await;
         self.commands.shutdown().await;
-        self.known.flush().await;
+        tokio::join!(self.known.flush(), self.items.flush());
     }
 }

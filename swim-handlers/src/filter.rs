@@ -114,7 +114,7 @@ impl EventFilter {
     fn matches(&self, trigger: &Trigger) -> bool {
         let is_kind = self.kind == trigger.kind();
         let is_name = match (&self.name, trigger) {
-            (Some(prefix), Trigger::Key(key)) => key.change.key().starts_with(prefix),
+            (Some(prefix), Trigger::Key(key)) => key.key.starts_with(prefix),
             (Some(name), Trigger::Service(it)) => it.service.eq_ignore_ascii_case(name),
             (Some(name), _) => trigger.user_event().is_some_and(|event| event.name == *name),
             (None, _) => true,

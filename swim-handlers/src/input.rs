@@ -30,9 +30,9 @@ pub(super) fn environment(
     }
     if let Trigger::Key(key) = trigger {
         set("SWIM_KV_MEMBER", &key.member);
-        set("SWIM_KV_KEY", key.change.key());
+        set("SWIM_KV_KEY", &key.key);
         set("SWIM_KV_VERSION", &key.version.to_string());
-        set("SWIM_KV_ACTION", if key.change.value().is_some() { "set" } else { "remove" });
+        set("SWIM_KV_ACTION", if key.value().is_some() { "set" } else { "remove" });
     }
     if let Trigger::Service(instance) = trigger {
         set("SWIM_SERVICE_NAME", &instance.service);
@@ -66,7 +66,7 @@ pub(super) fn stdin(trigger: &Trigger, input: Input) -> Vec<u8> {
         (Input::Json, trigger) => to_json(trigger),
         (Input::Plain, Trigger::Member(change)) => member_line(change).into_bytes(),
         (Input::Serf, Trigger::Member(change)) => serf_line(change).into_bytes(),
-        (_, Trigger::Key(key)) => key.change.value().unwrap_or_default().to_vec(),
+        (_, Trigger::Key(key)) => key.value().unwrap_or_default().to_vec(),
         (_, Trigger::Service(instance)) => format!("{}\n", instance.json).into_bytes(),
         (_, trigger) => trigger.user_event().map(|it| it.payload.clone()).unwrap_or_default(),
     };
@@ -79,7 +79,9 @@ pub(super) fn stdin(trigger: &Trigger, input: Input) -> Vec<u8> {
 fn to_json(trigger: &Trigger) -> Vec<u8> {
     let text = match trigger {
         Trigger::Member(change) => serde_json::to_vec(&change.body),
-        Trigger::Key(key) => serde_json::to_vec(&json::key(&key.member, key.version, &key.change)),
+        Trigger::Key(key) => {
+            serde_json::to_vec(&json::key(&key.member, key.version, &key.key, key.value()))
+        }
         Trigger::Service(instance) => Ok(instance.json.clone().into_bytes()),
         Trigger::User(event) => serde_json::to_vec(&json::user_event("user", event)),
         Trigger::Query(query) => serde_json::to_vec(&json::user_event("query", query.event())),

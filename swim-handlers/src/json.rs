@@ -8,7 +8,6 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use jiff::Timestamp;
 use serde::Serialize;
-use swim_cluster::kv::Change;
 use swim_cluster::{MemberEvent, UserEvent};
 
 /// An event of a member.
@@ -70,7 +69,12 @@ pub(crate) fn user_event<'a>(kind: &'a str, event: &'a UserEvent) -> impl Serial
 }
 
 /// Returns a key of a member that was set or removed.
-pub(crate) fn key<'a>(member: &'a str, version: u64, change: &'a Change) -> impl Serialize + 'a {
+pub(crate) fn key<'a>(
+    member: &'a str,
+    version: u64,
+    key: &'a str,
+    value: Option<&'a [u8]>,
+) -> impl Serialize + 'a {
     #[derive(Serialize)]
     struct Json<'a> {
         member: &'a str,
@@ -81,8 +85,8 @@ pub(crate) fn key<'a>(member: &'a str, version: u64, change: &'a Change) -> impl
         #[serde(skip_serializing_if = "std::ops::Not::not")]
         removed: bool,
     }
-    let value = change.value().map(|value| bytes("value", value));
-    Json { member, key: change.key(), version, removed: value.is_none(), value }
+    let value = value.map(|value| bytes("value", value));
+    Json { member, key, version, removed: value.is_none(), value }
 }
 
 /// One field: `NAME` for text, or else `NAME_base64`.

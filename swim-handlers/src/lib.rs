@@ -18,6 +18,7 @@ mod input;
 mod json;
 mod missed;
 mod queue;
+mod removals;
 mod restart;
 pub mod script;
 #[cfg(feature = "catalog")]
@@ -25,6 +26,7 @@ pub mod services;
 mod shell;
 pub mod stderr;
 mod trigger;
+mod writer;
 
 use std::path::Path;
 use std::sync::Arc;

@@ -40,7 +40,7 @@ pub(super) struct Queue {
 fn key(trigger: &Trigger) -> Option<(String, String)> {
     match trigger {
         Trigger::Member(change) => Some((change.body.name.clone(), change.kind.to_owned())),
-        Trigger::Key(it) => Some((it.member.clone(), format!("kv:{}", it.change.key()))),
+        Trigger::Key(it) => Some((it.member.clone(), format!("kv:{}", it.key))),
         Trigger::Service(it) => {
             Some((it.member.clone(), format!("service:{}/{}", it.service, it.id)))
         }

@@ -7,8 +7,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -16,10 +14,10 @@ use swim_cluster::internal::file::{self, Readers};
 use swim_cluster::swim_transport::{blocking, is_shortage};
 use swim_cluster::{MemberState, Node};
 use tokio::runtime::Handle;
-use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
 use crate::trigger::{MemberChange, Trigger};
+use crate::writer::Writer;
 
 const FILE: &str = "handlers.json";
 /// Size limit of the file, in MiB.
@@ -27,9 +25,9 @@ const MAX_MEBIBYTES: u64 = 256;
 /// Longest wait for the join. All seeds may be among the members that went.
 const JOIN_TIME: Duration = Duration::from_secs(15);
 /// Time after the join in which further members may appear. The seed may have just started too.
-const SETTLE_TIME: Duration = Duration::from_secs(2);
+pub(super) const SETTLE_TIME: Duration = Duration::from_secs(2);
 /// Pause before the file is read again, if the process had no resources for that.
-const SHORTAGE_PAUSE: Duration = Duration::from_secs(1);
+pub(super) const SHORTAGE_PAUSE: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Member {
@@ -50,9 +48,7 @@ pub(super) struct KnownMembers {
     gone: BTreeSet<String>,
     /// The members that have caused an event, until the former ones are compared with them.
     seen: Option<BTreeSet<String>>,
-    /// A write that fails sets it again.
-    has_changed: Arc<AtomicBool>,
-    writing: Option<JoinHandle<()>>,
+    writer: Writer,
 }
 
 impl KnownMembers {
@@ -74,7 +70,7 @@ impl KnownMembers {
         }
         let member = Member { address: change.address, metadata: change.metadata.clone() };
         self.members.insert(name.clone(), member);
-        self.has_changed.store(true, Relaxed);
+        self.writer.mark_outdated();
     }
 
     /// Returns the metadata in the last event of a member.
@@ -86,7 +82,7 @@ impl KnownMembers {
     pub(super) fn settle(&mut self) {
         for name in std::mem::take(&mut self.gone) {
             self.members.remove(&name);
-            self.has_changed.store(true, Relaxed);
+            self.writer.mark_outdated();
         }
     }
 
@@ -146,14 +142,8 @@ impl KnownMembers {
 
     /// Starts to write the file, unless it is current, still needed, or the last write hangs.
     pub(super) fn save(&mut self) {
-        let is_busy = self.writing.as_ref().is_some_and(|task| !task.is_finished());
-        let Some(path) = self.path.clone().filter(|_| !is_busy) else { return };
-        if !self.has_changed.load(Relaxed) {
-            return;
-        }
+        let Some(path) = self.path.clone().filter(|_| self.writer.is_due()) else { return };
         let (mut members, is_compared) = (self.members.clone(), self.is_compared());
-        let has_changed = Arc::clone(&self.has_changed);
-        has_changed.store(!is_compared, Relaxed);
         let write = move || {
             if !is_compared {
                 members = read(&path)?.into_iter().chain(members).collect();
@@ -161,21 +151,17 @@ impl KnownMembers {
             let text = serde_json::to_vec(&members).unwrap_or_default();
             file::replace(&path, &text, Readers::ByUmask)
         };
-        self.writing = Some(blocking::spawn(&Handle::current(), move || {
-            // The node reports a disk that cannot be written.
-            if write().is_err() {
-                has_changed.store(true, Relaxed);
-            }
-        }));
+        self.writer.start(write);
+        if !is_compared {
+            self.writer.mark_outdated();
+        }
     }
 
     /// Writes the file, and waits for that.
     pub(super) async fn flush(&mut self) {
         for _ in 0..2 {
             self.save();
-            if let Some(task) = self.writing.take() {
-                let _ = task.await;
-            }
+            self.writer.wait().await;
         }
     }
 }

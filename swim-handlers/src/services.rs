@@ -24,7 +24,7 @@ async fn send_changes(mut watch: Watch, changes: &Subscription) {
     while let Ok(permit) = changes.reserve().await
         && let Some(InfoChange { instance, is_gone, .. }) = watch.next_with_port().await
     {
-        let status = if is_gone { "gone" } else { instance.status.as_str() };
+        let status = if is_gone { ServiceChange::GONE } else { instance.status.as_str() };
         // This cannot fail: `serde_json` rejects only maps whose keys are not text.
         let mut json = serde_json::to_value(&instance).unwrap_or_default();
         json["status"] = status.into();

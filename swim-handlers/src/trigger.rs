@@ -36,7 +36,16 @@ pub(crate) struct MemberChange {
 pub(crate) struct KeyChange {
     pub(super) member: String,
     pub(super) version: u64,
-    pub(super) change: Change,
+    pub(super) key: String,
+    /// `None` if the key was removed while this agent was down.
+    pub(super) change: Option<Change>,
+}
+
+impl KeyChange {
+    /// Returns `None` if the key was removed.
+    pub(super) fn value(&self) -> Option<&[u8]> {
+        self.change.as_ref()?.value()
+    }
 }
 
 /// An instance of a service that is new, has changed or is gone.
@@ -51,6 +60,10 @@ pub struct ServiceChange {
     pub(crate) status: &'static str,
     /// All of the instance.
     pub(crate) json: String,
+}
+
+impl ServiceChange {
+    pub(crate) const GONE: &str = "gone";
 }
 
 /// The channel on which one handler receives the instances and their changes.
@@ -100,7 +113,12 @@ impl Trigger {
     pub(super) fn of_update(
         Update { member, version, changes, .. }: Update,
     ) -> impl Iterator<Item = Self> {
-        let trigger = move |change| KeyChange { member: member.clone(), version, change };
+        let trigger = move |change: Change| KeyChange {
+            member: member.clone(),
+            version,
+            key: change.key().to_owned(),
+            change: Some(change),
+        };
         changes.into_iter().map(move |change| Self::Key(Box::new(trigger(change))))
     }
 
@@ -139,6 +157,15 @@ impl Trigger {
             Self::Service(_) => "service",
             Self::User(_) => "user",
             Self::Query(_) => "query",
+        }
+    }
+
+    /// Returns true if a key or an instance is gone.
+    pub(super) fn is_removal(&self) -> bool {
+        match self {
+            Self::Key(key) => key.value().is_none(),
+            Self::Service(instance) => instance.status == ServiceChange::GONE,
+            _ => false,
         }
     }
 

@@ -96,3 +96,32 @@ fn lost_service_stays_lost_after_restarts() {
     until("it is gone", || lost(&agent) == json!([]));
     until("that is stored", || fs::read(place.join("dead-instances.jsonl")).unwrap().is_empty());
 }
+
+#[test]
+fn handlers_get_removals_from_during_a_restart() {
+    let (place, seed) = (directory("removed-meanwhile"), Agent::start("seed", &[]));
+    let (log, address) = (place.join("log"), text(&seed.members()["seed"]["address"]));
+    let words = "$SWIM_SERVICE_NAME $SWIM_SERVICE_STATUS $SWIM_KV_KEY $SWIM_KV_ACTION";
+    let handler = format!("--event-handler=service,kv:key=echo {words} >> {log:?}");
+    let args = ["--data-dir", place.to_str().unwrap(), "--join", &address, &handler];
+    let run_for = |expected: &[&str]| {
+        fs::write(&log, "").unwrap();
+        let (mut agent, read) = (Agent::start("a", &args), || fs::read_to_string(&log).unwrap());
+        until("the handler has run", || expected.iter().all(|line| read().contains(line)));
+        agent.process.signal(Signal::TERM);
+        assert!(agent.process.wait().success());
+        assert_eq!(read().lines().count(), expected.len(), "{}", read());
+        read()
+    };
+    for name in ["db", "old", "web"] {
+        seed.ok(&["service", "add", name, "--port=1"]);
+    }
+    seed.ok(&["kv", "set", "key", "value"]);
+    run_for(&["db passing", "old passing", "web passing", "key set"]);
+    seed.ok(&["service", "rm", "db"]);
+    seed.ok(&["service", "add", "new", "--id=old", "--port=1"]);
+    let handled = run_for(&["db gone", "old gone", "new passing", "web passing", "key set"]);
+    assert!(handled.find("old gone") < handled.find("new passing"), "{handled}");
+    seed.ok(&["kv", "rm", "key"]);
+    run_for(&["new passing", "web passing", "key remove"]);
+}
