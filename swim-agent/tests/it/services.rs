@@ -281,3 +281,18 @@ fn check_without_descriptors_keeps_its_status() {
     prlimit(Some(agent.process.pid()), Resource::Nofile, before).unwrap();
     until("both pass again", both_pass);
 }
+
+#[test]
+fn ready_can_wait_for_own_checks() {
+    let [a, b] = Agent::group(["a", "b"], &[]);
+    for name in ["db", "web"] {
+        a.ok(&["service", "add", name, "--port=1", "--check-ttl=1h"]);
+    }
+    until("they are listed", || statuses(&a).len() == 2 && statuses(&b).len() == 2);
+    a.ok(&["ready", "--wait=20s"]);
+    b.ok(&["ready", "--checks", "--wait=20s"]);
+    assert_fails(&a.run(&["ready", "--checks"]), 1, "is starting (and 1 more");
+    a.ok(&["service", "maintenance", "db", "on"]);
+    a.ok(&["service", "pass", "web"]);
+    a.ok(&["ready", "--checks", "--wait=20s"]);
+}

@@ -4,6 +4,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use swim_admin::routes::health::HealthBody;
+#[cfg(feature = "catalog")]
+use swim_admin::routes::services::ServicesBody;
 use swim_cluster::internal::duration;
 
 use crate::client::{Client, GET_TIMEOUT};
@@ -20,24 +22,50 @@ pub struct Args {
     /// Wait this long for the agent to start and to join, at most 1h [default: do not wait].
     #[arg(long, value_name = "TIME", value_parser = duration::parse_timeout)]
     wait: Option<Duration>,
+    /// Also require that the checks of the agent's services pass or warn, except in maintenance.
+    #[cfg(feature = "catalog")]
+    #[arg(long)]
+    checks: bool,
     #[command(flatten)]
     client: Client,
 }
 
 /// Requests `/readyz` until it succeeds or the time is up.
 pub(crate) fn run(args: &Args) -> Result<(), Failure> {
-    let client = &args.client;
     let deadline = Instant::now() + args.wait.unwrap_or_default();
     let body = loop {
         let time_left = match args.wait {
             Some(_) => deadline.saturating_duration_since(Instant::now()),
             None => GET_TIMEOUT,
         };
-        match client.within(time_left.clamp(MIN_REQUEST_TIME, GET_TIMEOUT)).get("/readyz", &[]) {
+        let client = args.client.within(time_left.clamp(MIN_REQUEST_TIME, GET_TIMEOUT));
+        let ready = client.get("/readyz", &[]);
+        #[cfg(feature = "catalog")]
+        let ready = match ready {
+            Ok(body) if args.checks => require_healthy_checks(&client).map(|()| body),
+            other => other,
+        };
+        match ready {
             Ok(body) => break body,
             Err(failure) if Instant::now() >= deadline => return Err(failure),
             Err(_) => thread::sleep(RETRY_INTERVAL),
         }
     };
     body.print(|body: &HealthBody| body.status.clone())
+}
+
+/// Uses a route that agents of 0.3.0 have too, so that the command also serves a rollback.
+#[cfg(feature = "catalog")]
+fn require_healthy_checks(client: &Client) -> Result<(), Failure> {
+    let body: ServicesBody =
+        client.get("/v1/services", &[("healthy", "false".to_owned())])?.parse()?;
+    // Only the agent's own instances show their checks.
+    let own = body.instances.iter().chain(&body.other_instances).filter(|it| !it.checks.is_empty());
+    let mut awaited = own.filter(|it| it.instance.status != swim_catalog::Status::Maintenance);
+    let Some(first) = awaited.next().map(|it| &it.instance) else { return Ok(()) };
+    let more = match awaited.count() {
+        0 => String::new(),
+        count => format!(" (and {count} more: see `swim services`)"),
+    };
+    Err(Failure::Failed(format!("the service {:?} is {}{more}", first.id, first.status)))
 }
