@@ -1,7 +1,7 @@
 //! Decides from which stored report each check continues after a restart.
 //!
 //! The checks may have been edited while the agent was down. No such edit may turn a failure into a
-//! healthy status, so the failure of a check that is gone passes to those that may have replaced it.
+//! healthy status, so the failure of a check that is gone passes to those that may replace it.
 
 use crate::local::checks::{Check, Verdict};
 use crate::local::storage::{Report, Reports, report_keys};
@@ -15,7 +15,9 @@ pub(super) fn reports_for(service: &Service, reports: &Reports) -> Vec<Option<Re
     let failure = stored.into_values().find(|it| it.status == Status::Critical);
     let choose = |(check, own): (&Check, Option<Report>)| match own {
         // The key of a TTL check without an ID is only its position.
-        Some(own) if check.id.is_none() && own.ttl != check.ttl => failure.clone().or(Some(own)),
+        Some(own) if check.id.is_none() && own.ttl.is_some() && own.ttl != check.ttl => {
+            failure.clone().or(Some(own))
+        }
         Some(own) => Some(own),
         None if reports.is_incomplete() && check.initial_status.is_some_and(Status::is_healthy) => {
             let output = "the status from before the restart is lost".to_owned();

@@ -1,4 +1,4 @@
-//! The files of the catalog in the data directory.
+//! The files of this host's services in the data directory.
 //!
 //! | file | module | contents |
 //! |---|---|---|
