@@ -145,6 +145,17 @@ class View:
 
 
 @dataclass(frozen=True)
+class Restart:
+    """The status of an agent's own instances by ID, before its end and just after its start."""
+
+    at: float
+    until: float
+    agent: str
+    before: dict[str, str]
+    after: dict[str, str]
+
+
+@dataclass(frozen=True)
 class Resources:
     """An agent's threads, descriptors and MiB of memory before the first fault, and at the end."""
 
@@ -184,7 +195,7 @@ class Skipped:
 
 
 Record = (Fault | Down | Exit | Answer | Request | Report | Change) | (
-    Event | Delivery | Query | Reading | View | Resources | Logged | Stall | Skipped
+    Event | Delivery | Query | Reading | View | Restart | Resources | Logged | Stall | Skipped
 )
 R = TypeVar("R", bound=Record)
 TYPES = {it.__name__: it for it in Record.__args__}

@@ -13,11 +13,12 @@ from pathlib import Path
 
 from lab import Failure, Host, host_faults, network_faults
 from lab.strain.applications import Application
-from lab.strain.history import Recorder, Skipped
+from lab.strain.history import Recorder, Restart, Skipped
 from lab.strain.machines import Machine
 from lab.strain.plan import SERVICE_FAULTS, Fault
 from lab.strain.schedule import resource
 from lab.strain.tasks import Tasks
+from lab.strain.views import own_statuses
 
 Effect = AbstractContextManager[object]
 # These need root or a module of the kernel.
@@ -87,9 +88,14 @@ class Injector:
                 time.sleep(fault.until - fault.at)
 
     def _restart(self, machine: Machine, fault: Fault) -> None:
+        at = self._recorder.now()
+        # An older release may store no results.
+        before = own_statuses(machine) if machine.agent.program == self._new_program else None
         if fault.kind == "upgrade":
             machine.agent.program = self._new_program
         machine.restart(fault)
+        if before and (after := own_statuses(machine)) is not None:
+            self._recorder.add(Restart(at, self._recorder.now(), machine.name, before, after))
         machine.write_keys()
 
     def _effects(self, fault: Fault, machine: Machine) -> list[Effect]:

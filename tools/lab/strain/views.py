@@ -30,6 +30,15 @@ def view(machine: Machine) -> dict[str, str]:
     return entries
 
 
+def own_statuses(machine: Machine) -> dict[str, str] | None:
+    """Returns the status of the agent's instances by ID, or None if it does not answer soon."""
+    try:
+        instances = machine.agent.get("/v1/services", limit=1)["instances"]
+    except (OSError, Failure):
+        return None
+    return {it["id"]: it["status"] for it in instances if it["member"] == machine.name}
+
+
 def usage(machine: Machine) -> dict[str, int]:
     if not machine.agent.is_running():
         return {}

@@ -21,6 +21,7 @@ from lab.strain.history import (
     Report,
     Request,
     Resources,
+    Restart,
     Stall,
     View,
 )
@@ -67,6 +68,17 @@ def change(at: float, value: str | None, outcome: str, subject: str = "meta m") 
 
 def reading(at: float, value: str | None, subject: str = "meta m") -> Reading:
     return Reading(at, at, "a", {subject: value} if value else {})
+
+
+class Restarts(unittest.TestCase):
+    def test_short_restart_keeps_the_status(self) -> None:
+        lost = Restart(30, 32, "a", {"web-1": "passing"}, {"web-1": "starting"})
+        self.assertEqual(kinds(lost), ["status lost"])
+        self.assertEqual(kinds(dataclasses.replace(lost, after={})), ["status lost"])
+        self.assertEqual(kinds(dataclasses.replace(lost, after=lost.before)), [])
+        self.assertEqual(kinds(dataclasses.replace(lost, until=95)), [])
+        self.assertEqual(kinds(lost, Fault(20, 31, "full disk", ["a"])), [])
+        self.assertEqual(kinds(lost, down(25, 29)), [])
 
 
 class WholeHistory(unittest.TestCase):
