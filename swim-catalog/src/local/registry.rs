@@ -274,10 +274,10 @@ impl Registry {
             let (service, why) = (id.escape_debug(), output.escape_debug());
             match status {
                 Status::Passing => {
-                    tracing::info!(target: LOG_TARGET, %service, check, "check passes")
+                    tracing::info!(target: LOG_TARGET, %service, check, "check passes");
                 }
                 Status::Warning => {
-                    tracing::warn!(target: LOG_TARGET, %service, check, "check warns: {why}")
+                    tracing::warn!(target: LOG_TARGET, %service, check, "check warns: {why}");
                 }
                 _ => tracing::warn!(target: LOG_TARGET, %service, check, "check fails: {why}"),
             }
@@ -335,7 +335,10 @@ impl Registry {
             if !updates.is_empty()
                 && let Err(error) = publisher.write(&updates).await
             {
-                tracing::debug!(target: LOG_TARGET, "the status of a service is not published: {error}");
+                tracing::debug!(
+                    target: LOG_TARGET,
+                    "the status of a service is not published: {error}"
+                );
             }
         }
     }

@@ -434,10 +434,10 @@ impl Sources {
         let before = std::mem::replace(&mut lock(&self.lists).unwritten, written.clone().err());
         match (&written, before) {
             (Err(why), None) => {
-                tracing::error!(target: LOG_TARGET, "changes of services are not stored yet: {why}")
+                tracing::error!(target: LOG_TARGET, "changes of services are not stored yet: {why}");
             }
             (Ok(()), Some(_)) => {
-                tracing::info!(target: LOG_TARGET, "all changes of services are stored now")
+                tracing::info!(target: LOG_TARGET, "all changes of services are stored now");
             }
             _ => {}
         }
@@ -454,7 +454,10 @@ impl Sources {
             Ok(read) => read,
             Err(error) => {
                 if lock(&self.lists).unread.replace(error.to_string()) != Some(error.to_string()) {
-                    tracing::error!(target: LOG_TARGET, "the stored services are not restored yet: {error}");
+                    tracing::error!(
+                        target: LOG_TARGET,
+                        "the stored services are not restored yet: {error}"
+                    );
                 }
                 return;
             }

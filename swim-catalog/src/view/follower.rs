@@ -63,7 +63,9 @@ pub(crate) async fn run(
             () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => {}
             result = &mut synced, if !is_synced => match result {
                 Ok(()) => is_synced = true,
-                Err(error) => return tracing::debug!(target: LOG_TARGET, "the catalog ends: {error}"),
+                Err(error) => {
+                    return tracing::debug!(target: LOG_TARGET, "the catalog ends: {error}");
+                }
             },
             changed = policy.changed() => if changed.is_err() { return },
             changed = views.changed() => if changed.is_err() { return },

@@ -89,7 +89,10 @@ impl Capacity {
         if warned.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
             *warned = Some(Instant::now());
             let why = why.escape_debug();
-            tracing::warn!(target: LOG_TARGET, "some checks cannot run, and keep their status for a while: {why}");
+            tracing::warn!(
+                target: LOG_TARGET,
+                "some checks cannot run, and keep their status for a while: {why}"
+            );
         }
         Arc::clone(&self.not_run)
     }

@@ -239,7 +239,10 @@ impl Reports {
                 }
                 Err(error) => {
                     if !std::mem::replace(&mut has_failed, true) {
-                        tracing::warn!(target: LOG_TARGET, "the results of checks are not stored: {error}");
+                        tracing::warn!(
+                            target: LOG_TARGET,
+                            "the results of checks are not stored: {error}"
+                        );
                     }
                     sleep(PAUSE).await;
                     let _ = timeout(RETRY_PAUSE, self.status_changed.notified()).await;
