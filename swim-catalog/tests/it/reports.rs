@@ -181,3 +181,22 @@ async fn first_write_has_all_services_with_status() {
     assert_eq!(shown(&next), ["file passing", "stored passing"]);
     assert_eq!(node.kv().of("n1").unwrap().version(), 1);
 }
+
+#[tokio::test(start_paused = true)]
+async fn moved_expired_or_torn_failure_revives_nothing() {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis() as u64;
+    let line = |id, at, status| json!({"id": id, "at": at, "status": status, "ttl": "1m"});
+    let passing = line("web", now, "passing");
+    for lines in [
+        format!("{passing}\n{}", line("web\n1", now, "critical")),
+        line("web\n\nformer-id", now - 61_000, "passing").to_string(),
+        format!("{passing}\n{}", r#"{"id":"web","at":1"#),
+    ] {
+        let (directory, mut web) = (directory("doubtful"), worker("web"));
+        web.checks[0].initial_status = Some(Status::Passing);
+        fs::write(directory.join("reports.jsonl"), &lines).unwrap();
+        let catalog = start(&directory).await;
+        catalog.configure(vec![web]).await.unwrap();
+        assert!(!catalog.checks("web")[0].status.is_healthy(), "{lines}");
+    }
+}

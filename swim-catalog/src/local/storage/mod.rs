@@ -15,6 +15,6 @@ mod services;
 mod stamp;
 
 pub(crate) use disk::{Disk, Turn};
-pub(crate) use report_keys::report_keys;
+pub(crate) use report_keys::{is_position, report_keys};
 pub(crate) use reports::{Report, Reports};
 pub(crate) use services::{Entry, Stored};

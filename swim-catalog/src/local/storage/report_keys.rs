@@ -25,6 +25,11 @@ pub(crate) fn report_keys(service: &Service) -> Vec<String> {
     service.checks.iter().map(key).collect()
 }
 
+/// Returns true for the key of a TTL check without an ID.
+pub(crate) fn is_position(key: &str) -> bool {
+    !key.contains("\n\n")
+}
+
 pub(super) fn is_run_by_agent(key: &str) -> bool {
     key.contains(RUN_BY_AGENT)
 }

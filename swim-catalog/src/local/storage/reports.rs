@@ -67,7 +67,11 @@ pub(crate) struct Report {
 
 impl Report {
     pub(crate) fn new(verdict: Verdict, ttl: Option<Duration>) -> Self {
-        let Verdict { status, output, streak } = verdict;
+        let Verdict { status, mut output, streak } = verdict;
+        if status == Status::Passing && ttl.is_none() {
+            // It may have secrets, and the next run fetches a new one at once.
+            output.clear();
+        }
         Self { id: String::new(), at: now(), status, output, streak, ttl }
     }
 
@@ -82,6 +86,13 @@ impl Report {
     /// Returns a report that no clock and no TTL makes valid again.
     pub(crate) fn expired(self) -> Self {
         Self { at: 0, ..self }
+    }
+
+    /// Returns the report for a check that replaces this one, if this one has failed or expired.
+    pub(crate) fn to_failure(&self) -> Option<Self> {
+        let has_failed =
+            self.status == Status::Critical || self.ttl.is_some_and(|ttl| self.age() >= ttl);
+        has_failed.then(|| Self { status: Status::Critical, streak: 0, ..self.clone() })
     }
 
     fn needs_stamp(&self) -> bool {
@@ -343,8 +354,13 @@ fn lines(values: &[impl Serialize]) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// Returns the last report of each check. A damaged line costs itself, and the results that need a
-/// stamp.
+fn id_in_damaged(line: &[u8]) -> Option<String> {
+    let rest = line.strip_prefix(br#"{"id":"#)?;
+    serde_json::Deserializer::from_slice(rest).into_iter().next()?.ok()
+}
+
+/// Returns the last report of each check. A damaged line costs the healthy report of its check, and
+/// the results that need a stamp.
 fn read(path: &Path, own: &Header) -> io::Result<BTreeMap<String, Report>> {
     let (bytes, mut reports) = (file::read(path, MAX_MEBIBYTES)?, BTreeMap::new());
     if bytes.is_empty() {
@@ -362,10 +378,20 @@ fn read(path: &Path, own: &Header) -> io::Result<BTreeMap<String, Report>> {
             return Err(io::Error::other("an older release has run since, and stored no reports"));
         } else {
             is_damaged |= number > 0 && stamp.is_none();
+            // The line may have been a failure.
+            if let Some(earlier) = id_in_damaged(line).and_then(|id| reports.get_mut(&id)) {
+                *earlier = earlier.clone().expired();
+            }
         }
     }
     if is_damaged || !stamp.is_some_and(|it| it.is_recent()) {
         reports.retain(|_, it| !it.needs_stamp());
+    }
+    // Successes count only in a row.
+    for report in reports.values_mut().filter(|it| it.status == Status::Critical) {
+        if report.age() > Stamp::MAX_AGE {
+            report.streak = 0;
+        }
     }
     let expired = reports.values().filter(|it| it.age() >= MAX_AGE);
     let mut expired = Vec::from_iter(expired.map(|it| (it.age(), it.id.clone())));
