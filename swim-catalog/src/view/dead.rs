@@ -127,6 +127,10 @@ impl Dead {
         self.listings(None).map(|it| Arc::new(it.to_stored())).chain(unlisted)
     }
 
+    pub(super) fn len(&self) -> usize {
+        self.list.len()
+    }
+
     /// Returns the instances of one service by its name in lower case, or of all.
     pub(crate) fn listings(&self, service: Option<&str>) -> Listings {
         service.map_or_else(|| Listings::all(&self.list), |name| Listings::of(&self.list, name))

@@ -20,6 +20,8 @@ use crate::view::key::StoredKey;
 const MAX_MEBIBYTES: u64 = 16;
 /// Least pause between two accesses.
 const PAUSE: Duration = Duration::from_secs(1);
+/// Further pause for each dead instance, so that a mass failure writes about 100 kB a second.
+const PAUSE_PER_INSTANCE: Duration = Duration::from_millis(2);
 /// Time after the join in which the cluster can still report a stored member as dead.
 const LISTING_TIME: Duration = Duration::from_secs(300);
 
@@ -58,7 +60,8 @@ impl DeadFile {
                 if self.save(index.subscribe()).await.is_err() {
                     changes.mark_changed();
                 }
-                sleep(PAUSE).await;
+                let instances = index.borrow().dead.len();
+                sleep(PAUSE + PAUSE_PER_INSTANCE * instances as u32).await;
             }
         };
         tokio::join!(expire, store);
@@ -70,6 +73,10 @@ impl DeadFile {
             match blocking::spawn(&Handle::current(), move || read(&path)).await {
                 Ok(Ok(keys)) => return keys,
                 Ok(Err(error)) if is_shortage(&error) => sleep(PAUSE).await,
+                Ok(Err(error)) if error.kind() != io::ErrorKind::NotFound => {
+                    tracing::warn!("{} is ignored: {error}", self.path.display());
+                    return Vec::new();
+                }
                 _ => return Vec::new(),
             }
         }

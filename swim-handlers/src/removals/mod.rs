@@ -16,7 +16,7 @@ use swim_cluster::internal::file::{self, Readers};
 use swim_cluster::kv::Copies;
 use swim_cluster::swim_transport::{blocking, is_shortage};
 use tokio::runtime::Handle;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use self::item::{Item, Name};
 use crate::restart::{SETTLE_TIME, SHORTAGE_PAUSE};
@@ -28,6 +28,8 @@ const FILE: &str = "handlers.items.jsonl";
 const MAX_BYTES: usize = 16 << 20;
 /// Size limit of the file, in MiB. JSON can take three times the size of an item.
 const MAX_MEBIBYTES: u64 = 64;
+/// Pause after a write for each byte of the items, so that steady changes write about 100 kB a second.
+const PAUSE_PER_BYTE: Duration = Duration::from_micros(10);
 /// Longest wait for the keys after the join. The members that had them may be gone for good.
 const MAX_FETCH_TIME: Duration = Duration::from_secs(300);
 
@@ -46,6 +48,7 @@ pub(super) struct KnownItems {
     /// The items whose removal may not have been handled yet.
     gone: BTreeSet<Name>,
     writer: Writer,
+    next_write: Option<Instant>,
 }
 
 /// Waits until a missing key means that the key was removed.
@@ -72,6 +75,10 @@ impl KnownItems {
                 match blocking::spawn(&Handle::current(), move || read(&path)).await {
                     Ok(Ok(items)) => return FormerItems(items),
                     Ok(Err(error)) if is_shortage(&error) => sleep(SHORTAGE_PAUSE).await,
+                    Ok(Err(error)) if error.kind() != io::ErrorKind::NotFound => {
+                        tracing::warn!("{FILE} in the data directory is ignored: {error}");
+                        break;
+                    }
                     _ => break,
                 }
             }
@@ -155,12 +162,15 @@ impl KnownItems {
         }
     }
 
-    /// Starts to write the file, unless it is current, not read yet, or the last write hangs.
+    /// Starts to write the file, unless it is current, not read yet, or the last write hangs or was
+    /// too recent.
     pub(super) fn save(&mut self) {
         if let Some(path) = self.path.clone()
             && self.is_restored()
             && self.writer.is_due()
+            && self.next_write.is_none_or(|due| due <= Instant::now())
         {
+            self.next_write = Some(Instant::now() + PAUSE_PER_BYTE * self.bytes as u32);
             let items = Vec::from_iter(self.items.values().cloned());
             self.writer.start(move || write(&path, &items));
         }
@@ -169,6 +179,7 @@ impl KnownItems {
     /// Writes the file, and waits for that.
     pub(super) async fn flush(&mut self) {
         self.writer.wait().await;
+        self.next_write = None;
         self.save();
         self.writer.wait().await;
     }
