@@ -34,6 +34,9 @@ use shares::{BLOCKING_THREADS, Shares};
 
 /// Time limit for the leave, which takes at most 5 s unless the disk hangs.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(7);
+/// Time before a restart in which the node waits for the commands of handlers. They delay the exit,
+/// which would lengthen the pause. The stop of the node still fits into the time of the whole stop.
+const COMMANDS_TIME: Duration = Duration::from_secs(3);
 /// Time after which a stop no longer waits for the disk. With the checks and the log, it then takes
 /// less than 10 s.
 const STOP_TIMEOUT: Duration = Duration::from_millis(8_700);
@@ -183,13 +186,16 @@ async fn serve(
     };
     let has_left = Cell::new(false);
     let leaving = async {
-        match ending? {
-            Ending::Leave(request) => leave_cluster(&handle, request, leave).await,
-            Ending::Restart => {
-                // Running commands delay the exit, and that time must not count as the pause.
-                let _ = has_no_commands.await;
-                let _ = time::timeout_at(deadline, handle.stop_for_restart()).await;
+        let mut ending = ending?;
+        if matches!(ending, Ending::Restart) {
+            tokio::select! {
+                _ = time::timeout(COMMANDS_TIME, has_no_commands) => {}
+                Some(request) = leave.recv() => ending = Ending::Leave(Some(request)),
             }
+        }
+        match ending {
+            Ending::Leave(request) => leave_cluster(&handle, request, leave).await,
+            Ending::Restart => drop(time::timeout_at(deadline, handle.stop_for_restart()).await),
         }
         has_left.set(true);
         Ok(())
