@@ -170,6 +170,7 @@ async fn serve(app: Router, address: SocketAddr) -> io::Result<HttpTransport> {
 
     let listener = TcpListener::bind(address).await?;
     let local = listener.local_addr()?;
+    // The test imitates a crash by dropping the transport. Your own server needs no such shutdown.
     let dropped = async move { transport_end.closed().await };
     tokio::spawn(axum::serve(listener, app).with_graceful_shutdown(dropped).into_future());
     let peers = Default::default();

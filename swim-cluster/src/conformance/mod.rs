@@ -128,7 +128,9 @@ async fn check_all(
         nodes.push(start(NODES).await?);
         membership::join(nodes).await?;
         membership::restarted(nodes, victim.name(), victim.members().local().incarnation).await?;
-        delivery::requests(nodes, 16).await
+        delivery::keys(nodes, 50_000).await?;
+        delivery::requests(nodes, 16).await?;
+        delivery::requests(nodes, 300_000).await
     };
     report.add(Check::Restart, restarted.await);
     report
