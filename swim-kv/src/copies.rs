@@ -18,10 +18,10 @@ pub struct Copies {
 /// The relation of a copy to the latest known version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Freshness {
-    /// A fetch from a live member counts as that, as long as it makes progress.
+    /// Any other fetch counts as that, as long as it makes progress.
     Current,
-    /// The member has departed, and its last version is on its way.
-    LastVersionAwaited,
+    /// See [`Copies::is_awaited`].
+    Awaited,
     Stale,
 }
 
@@ -67,9 +67,10 @@ impl Copies {
         self.behind.iter().filter(|(_, it)| *it == Freshness::Stale).map(|(member, _)| &**member)
     }
 
-    /// Returns true if a member has died or left, and its last version is still on its way.
-    pub fn awaits_last_version(&self, member: &str) -> bool {
-        self.freshness(member) == Freshness::LastVersionAwaited
+    /// Returns true if the last version of a member that has died or left is on its way, or the first
+    /// one after its restart.
+    pub fn is_awaited(&self, member: &str) -> bool {
+        self.freshness(member) == Freshness::Awaited
     }
 
     fn freshness(&self, member: &str) -> Freshness {

@@ -73,8 +73,8 @@ impl Missing {
             self.remove(store, member);
         } else if version.deadline.is_none() {
             store.set_freshness(member, Freshness::Stale);
-        } else if has_departed(cx, member) {
-            store.set_freshness(member, Freshness::LastVersionAwaited);
+        } else if has_departed(cx, member) || store.has_dropped(member) {
+            store.set_freshness(member, Freshness::Awaited);
         }
     }
 

@@ -74,6 +74,11 @@ impl Store {
         self.replicas.get(member).map(|row| &row.replica)
     }
 
+    /// Returns true if this node had a copy of a member, and has none now.
+    pub(crate) fn has_dropped(&self, member: &str) -> bool {
+        self.floors.0.contains_key(member) && self.get(member).is_none()
+    }
+
     pub(crate) fn table(&self) -> &Table {
         &self.replicas
     }

@@ -188,10 +188,14 @@ impl Shown {
         }
     }
 
-    /// Removes the instances of former runs whose time is over.
+    /// Removes the instances of former runs whose time is over, unless new keys are known to exist.
     fn end_restarts(&mut self, index: &mut Index) {
         let over = self.restarts.iter().filter(|(_, end)| **end <= Instant::now());
         for member in Vec::from_iter(over.map(|(member, _)| member.clone())) {
+            if self.copies.is_awaited(&member) || self.copies.is_stale(&member) {
+                self.restarts.insert(member, Instant::now() + RESTART_TIME);
+                continue;
+            }
             self.restarts.remove(&member);
             self.follow(index, &self.copies.clone(), &member);
         }

@@ -4,7 +4,7 @@ use swim_catalog::{Catalog, Service};
 use swim_cluster::swim_transport::Network;
 use tokio::time::sleep;
 
-use crate::support::{SECOND, cluster, healthy, node, until};
+use crate::support::{SECOND, address, cluster, healthy, node, until};
 
 #[tokio::test(start_paused = true)]
 async fn instance_stays_until_its_new_keys_arrive() {
@@ -39,4 +39,18 @@ async fn instance_ends_unless_it_is_published_again() {
     nodes[1].stop_for_restart().await.unwrap();
     let until_death = until(|| healthy(&catalogs[0]) == ["n1"]).await;
     assert!((5 * SECOND..7 * SECOND).contains(&until_death), "{until_death:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn instance_outlasts_slow_transfer_of_new_keys() {
+    let network = Network::new();
+    let (nodes, catalogs) = cluster(&network, 2).await;
+    nodes[1].stop_for_restart().await.unwrap();
+    network.set_rate(address(2), Some(32_000));
+    let next = node(&network, 2, "n2").await;
+    next.kv().set("large", vec![7; 60_000]).await.unwrap();
+    let catalog = Catalog::start(&next, None).await;
+    catalog.register(Service::new("web", 81)).await.unwrap();
+    let took = until(|| catalogs[0].instances("web")[1].address.port() == 81).await;
+    assert!(took > 10 * SECOND, "{took:?}");
 }

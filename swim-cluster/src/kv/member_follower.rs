@@ -35,7 +35,7 @@ impl Departure {
     fn is_due(&self, view: &KvView, now: Instant) -> bool {
         let member = &self.item.member;
         member.state != MemberState::Left
-            || !view.copies.awaits_last_version(&member.name)
+            || !view.copies.is_awaited(&member.name)
             || self.deadline <= now
     }
 }
