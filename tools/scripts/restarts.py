@@ -104,7 +104,9 @@ def is_served(service: str) -> bool:
         return False
 
 
-def measure(lab: Lab, start: Callable[[Lab, str], Process], is_ready: Callable[[str], bool]) -> None:
+def measure(
+    lab: Lab, start: Callable[[Lab, str], Process], is_ready: Callable[[str], bool]
+) -> None:
     agents = {host: start(lab, host) for host in HOSTS}
     start_haproxy(lab)
     wait("HAProxy has both services", lambda: all(map(is_served, PROXY_PORTS)))
