@@ -125,7 +125,7 @@ impl Catalog {
                 () = follow => {}
             }
         });
-        let registry = Registry::new(node.clone(), Reports::new(data_dir, node.series()), capacity);
+        let registry = Registry::new(node.clone(), Reports::new(data_dir, node.run()), capacity);
         let sources = Arc::new(Sources::new(registry, data_dir, services));
 
         let shared = Arc::clone(&sources);

@@ -118,7 +118,13 @@ impl Node {
     /// Returns `None` if the node has started without its stored state.
     #[doc(hidden)]
     pub fn series(&self) -> Option<u32> {
-        self.context.series
+        self.context.run.series
+    }
+
+    /// Returns the place of this start in the history of the data directory.
+    #[doc(hidden)]
+    pub fn run(&self) -> crate::internal::run::Run {
+        self.context.run
     }
 
     /// Returns a snapshot of all members. Until the node has [joined](Self::joined), it knows only

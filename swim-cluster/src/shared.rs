@@ -10,6 +10,7 @@ use tokio::time::Instant;
 use crate::access::Subnet;
 use crate::diagnostics::shortage::ShortageLog;
 use crate::discovery::Resolver;
+use crate::internal::run::Run;
 use crate::keys::Keyholder;
 use crate::queries::Patterns;
 
@@ -24,7 +25,7 @@ pub(crate) struct NodeContext {
     #[cfg(feature = "kv")]
     pub(crate) copies: tokio::sync::watch::Receiver<swim_kv::Copies>,
     pub(crate) stored_members: Mutex<Vec<(String, SocketAddr)>>,
-    pub(crate) series: Option<u32>,
+    pub(crate) run: Run,
     pub(crate) allow: Vec<Subnet>,
     pub(crate) max_members: usize,
     pub(crate) started_at: Instant,

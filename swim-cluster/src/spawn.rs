@@ -86,7 +86,7 @@ async fn start(
         Some(path) => Some(restore(path, &mut config, has_default_name, Arc::clone(&meter)).await?),
         None => None,
     };
-    let series = opening.as_ref().and_then(|opening| opening.series);
+    let run = opening.as_ref().map(|opening| opening.run).unwrap_or_default();
 
     let found_seeds = match settings.bind {
         Some(bind) if !bind.ip().is_unspecified() || settings.advertise.is_some() => Vec::new(),
@@ -139,7 +139,7 @@ async fn start(
         stored_members: Mutex::new(stored_members(config.stored.as_ref())),
         #[cfg(feature = "kv")]
         copies,
-        series,
+        run,
         allow: config.allow.clone(),
         max_members: config.max_members,
         started_at: Instant::now(),

@@ -56,6 +56,7 @@ async fn passing_needs_recent_stamp_of_this_boot() {
     let after_rollback = text.split_inclusive('\n').filter(|it| !it.contains("boot")).collect();
     for contents in [
         with("boot", json!("another")),
+        with("epoch", json!(7)),
         with("uptime", json!(u64::MAX)),
         with("at", json!(at - 61_000)),
         with("at", json!(at + 600_000)),

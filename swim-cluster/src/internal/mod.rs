@@ -4,6 +4,7 @@ pub mod duration;
 pub mod file;
 pub mod home;
 pub mod json;
+pub mod run;
 #[cfg(feature = "_shell")]
 pub mod shell;
 

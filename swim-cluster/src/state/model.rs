@@ -22,6 +22,8 @@ pub struct State {
     pub members: BTreeMap<String, Place>,
     /// Boot epoch of the first start since a release before 0.4.0 has run. Those drop this record.
     pub(crate) series: Option<u32>,
+    /// Boot epoch of the start before this one. It is not stored.
+    pub(crate) former_epoch: u32,
     /// Members that are not live, the oldest first.
     gone: BTreeSet<(u64, String)>,
 }

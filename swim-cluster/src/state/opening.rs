@@ -14,6 +14,7 @@ use swim_transport::blocking;
 use tokio::runtime::Handle;
 
 use crate::diagnostics::meter::Meter;
+use crate::internal::run::Run;
 use crate::state::error::StateError;
 use crate::state::model::State;
 use crate::state::store::{Owner, Store};
@@ -61,7 +62,7 @@ pub(crate) struct Opening {
     writer: StateWriter,
     path: PathBuf,
     has_state: bool,
-    pub(crate) series: Option<u32>,
+    pub(crate) run: Run,
 }
 
 impl Opening {
@@ -78,10 +79,12 @@ impl Opening {
         let open = move |disk: &Disk| open(&request, disk, &progress, &claims);
         let writer = StateWriter::start(&path, meter, open)?;
         let mut opening =
-            Self { claim, steps: Some(steps), writer, path, has_state: false, series: None };
+            Self { claim, steps: Some(steps), writer, path, has_state: false, run: Run::default() };
         let state = opening.wait().await?;
         opening.has_state = state.is_some();
-        opening.series = state.as_ref().and_then(|state| state.series);
+        if let Some(State { series, epoch, former_epoch, .. }) = state {
+            opening.run = Run { series, epoch: Some(epoch), former_epoch: Some(former_epoch) };
+        }
         Ok((opening, state))
     }
 

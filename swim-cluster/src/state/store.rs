@@ -86,10 +86,13 @@ impl Store {
             );
             state.epoch = 0;
         }
+        let former_epoch = state.epoch;
         let epoch = state.epoch.saturating_add(1).max(epoch).min(MAX_EPOCH);
         state.apply(Record::Epoch(epoch));
         state.series.get_or_insert(epoch);
-        on_read(&state);
+        let mut opened = state.clone();
+        opened.former_epoch = former_epoch;
+        on_read(&opened);
         let (new, file, length) = write_new_file(&path, &state).map_err(failed(path.clone()))?;
         new.rename().and_then(|()| sync_directory_of(&path)).map_err(failed(path))?;
         Ok(Self {

@@ -5,8 +5,8 @@
 //! while it is slow.
 //!
 //! A healthy result of a check that the agent runs counts only if the file ends with a recent
-//! [`Stamp`]. A run stamps only its own results, and release 0.4.0 drops the stamps when it writes
-//! the file. An empty file means that a failure could not be stored.
+//! [`Stamp`] of the run just before. A run stamps only its own results. An empty file means that a
+//! failure could not be stored.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -18,6 +18,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use swim_cluster::internal::file::{self, Readers};
 use swim_cluster::internal::lock;
+use swim_cluster::internal::run::Run;
 use swim_cluster::swim_transport::blocking;
 use tokio::runtime::Handle;
 use tokio::sync::Notify;
@@ -107,7 +108,7 @@ impl Report {
 /// The first line of the file.
 #[derive(PartialEq, Serialize, Deserialize)]
 struct Header {
-    /// Shows whether a release that stores no reports has run since: see `Node::series`.
+    /// Shows whether a release that stores no reports has run since: see [`Run`].
     series: Option<u32>,
 }
 
@@ -139,7 +140,7 @@ struct Pending {
 #[derive(Debug)]
 struct Log {
     path: PathBuf,
-    series: Option<u32>,
+    run: Run,
     /// Whether the file was read. It must not be replaced before.
     is_read: bool,
     /// Bytes that may be appended until the file is compacted.
@@ -147,10 +148,9 @@ struct Log {
 }
 
 impl Reports {
-    pub(crate) fn new(data_dir: Option<&Path>, series: Option<u32>) -> Self {
+    pub(crate) fn new(data_dir: Option<&Path>, run: Run) -> Self {
         let log = data_dir.map(|directory| {
-            let log =
-                Log { path: directory.join("reports.jsonl"), series, is_read: false, room: 0 };
+            let log = Log { path: directory.join("reports.jsonl"), run, is_read: false, room: 0 };
             Arc::new(tokio::sync::Mutex::new(log))
         });
         let (pending, renewed, status_changed) = Default::default();
@@ -207,8 +207,8 @@ impl Reports {
     pub(crate) async fn read(&self) {
         let Some(log) = &self.log else { return };
         let mut log = log.lock().await;
-        let (path, header) = (log.path.clone(), Header { series: log.series });
-        let read = blocking::spawn(&Handle::current(), move || read(&path, &header)).await;
+        let (path, run) = (log.path.clone(), log.run);
+        let read = blocking::spawn(&Handle::current(), move || read(&path, run)).await;
         match read.map_err(io::Error::from).and_then(|read| read) {
             Ok(reports) => {
                 let pending = &mut *lock(&self.pending);
@@ -285,7 +285,7 @@ impl Reports {
         let written = blocking::spawn(&Handle::current(), move || {
             let mut bytes = lines(&reports)?;
             if needs_stamp {
-                bytes.append(&mut lines(Stamp::now().as_slice())?);
+                bytes.append(&mut lines(Stamp::now(log.run.epoch).as_slice())?);
             }
             let written = match is_whole {
                 true => log.replace(&bytes),
@@ -326,7 +326,7 @@ impl Log {
     }
 
     fn replace(&mut self, reports: &[u8]) -> io::Result<usize> {
-        let mut bytes = lines(&[Header { series: self.series }])?;
+        let mut bytes = lines(&[Header { series: self.run.series }])?;
         bytes.extend_from_slice(reports);
         file::replace(&self.path, &bytes, Readers::Owner)?;
         self.room = bytes.len() + SLACK;
@@ -361,7 +361,7 @@ fn id_in_damaged(line: &[u8]) -> Option<String> {
 
 /// Returns the last report of each check. A damaged line costs the healthy report of its check, and
 /// the results that need a stamp.
-fn read(path: &Path, own: &Header) -> io::Result<BTreeMap<String, Report>> {
+fn read(path: &Path, own: Run) -> io::Result<BTreeMap<String, Report>> {
     let (bytes, mut reports) = (file::read(path, MAX_MEBIBYTES)?, BTreeMap::new());
     if bytes.is_empty() {
         return Err(io::Error::other("the run before could not store a failure"));
@@ -384,7 +384,7 @@ fn read(path: &Path, own: &Header) -> io::Result<BTreeMap<String, Report>> {
             }
         }
     }
-    if is_damaged || !stamp.is_some_and(|it| it.is_recent()) {
+    if is_damaged || !stamp.is_some_and(|it| it.is_recent_of(own.former_epoch)) {
         reports.retain(|_, it| !it.needs_stamp());
     }
     // Successes count only in a row.

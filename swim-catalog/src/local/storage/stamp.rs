@@ -10,6 +10,8 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Stamp {
     boot: String,
+    /// The boot epoch of the agent.
+    epoch: Option<u32>,
     /// In seconds.
     uptime: u64,
     /// Unix time in milliseconds.
@@ -23,19 +25,22 @@ impl Stamp {
     pub(super) const INTERVAL: Duration = Duration::from_secs(10);
 
     /// Returns `None` if the system does not identify its boots.
-    pub(super) fn now() -> Option<Self> {
+    pub(super) fn now(epoch: Option<u32>) -> Option<Self> {
         let boot = fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?.trim().to_owned();
         let uptime = fs::read_to_string("/proc/uptime").ok()?.split('.').next()?.parse().ok()?;
-        Some(Self { boot, uptime, at: unix_millis() })
+        Some(Self { boot, epoch, uptime, at: unix_millis() })
     }
 
-    pub(super) fn is_recent(&self) -> bool {
-        let Some(now) = Self::now() else { return false };
+    /// Returns true if the run with this epoch has made the stamp a moment ago.
+    pub(super) fn is_recent_of(&self, epoch: Option<u32>) -> bool {
+        let Some(now) = Self::now(epoch) else { return false };
         let ages = [
             now.uptime.checked_sub(self.uptime).map(Duration::from_secs),
             now.at.checked_sub(self.at).map(Duration::from_millis),
         ];
-        now.boot == self.boot && ages.iter().all(|age| age.is_some_and(|it| it <= Self::MAX_AGE))
+        now.boot == self.boot
+            && now.epoch == self.epoch
+            && ages.iter().all(|age| age.is_some_and(|it| it <= Self::MAX_AGE))
     }
 }
 

@@ -1,0 +1,14 @@
+//! The place of a start among those that have used one data directory.
+
+/// Shows whether another run may have outdated a file. All fields are `None` if the node has started
+/// without its stored state.
+#[derive(Debug, Clone, Copy, Default)]
+#[non_exhaustive]
+pub struct Run {
+    /// Stays across restarts, but changes after a release before 0.4.0 has used the directory.
+    pub series: Option<u32>,
+    /// The boot epoch of this start.
+    pub epoch: Option<u32>,
+    /// That of the start before it, by any release.
+    pub former_epoch: Option<u32>,
+}
