@@ -161,6 +161,7 @@ async fn no_edit_revives_an_expired_check() {
         let next = start(&directory).await;
         next.configure(vec![web]).await.unwrap();
         assert_eq!(next.checks("web")[0].status, Status::Critical);
+        next.save().await.unwrap();
     }
 }
 
@@ -198,5 +199,6 @@ async fn moved_expired_or_torn_failure_revives_nothing() {
         let catalog = start(&directory).await;
         catalog.configure(vec![web]).await.unwrap();
         assert!(!catalog.checks("web")[0].status.is_healthy(), "{lines}");
+        catalog.save().await.unwrap();
     }
 }

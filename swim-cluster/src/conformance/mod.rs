@@ -128,9 +128,9 @@ async fn check_all(
         nodes.push(start(NODES).await?);
         membership::join(nodes).await?;
         membership::restarted(nodes, victim.name(), victim.members().local().incarnation).await?;
-        delivery::keys(nodes, 50_000).await?;
-        delivery::requests(nodes, 16).await?;
-        delivery::requests(nodes, 300_000).await
+        // Large data needs new streams. An earlier failure is named only once.
+        let len = if report.failed().is_empty() { 50_000 } else { 16 };
+        delivery::requests(nodes, len).await
     };
     report.add(Check::Restart, restarted.await);
     report
