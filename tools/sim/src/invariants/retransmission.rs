@@ -11,11 +11,13 @@
 //! Only gossip datagrams to random members count. The limit does not apply to updates sent to the
 //! member that they are about, nor to a node's own Alive next to a view hash, which is a reconnect
 //! attempt. Nor does it apply to a node's own leave, which is gossiped until members have confirmed
-//! it, nor to a suspicion that goes with a ping. Direct answers are no gossip either: a leave for
-//! an outdated Alive, a refutation for a suspicion, and the record of a member that is to be
-//! pinged. The limit uses the largest n since the update was new, because it follows the view.
+//! it, nor to a suspicion that goes with a ping, or at the same time to a relay that has passed on
+//! an ack. Direct answers are no gossip either: a leave for an outdated Alive, a refutation for a
+//! suspicion, and the record of a member that is to be pinged.
+//!
+//! The limit uses the largest n since the update was new, because it follows the view.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use swim_core::MemberState::{self, Alive, Dead, Left, Suspect};
 use swim_core::{Accusers, Change, Incarnation, MemberIdx, Rumor};
@@ -47,6 +49,8 @@ pub struct Retransmission {
     sent_updates: PerNode<BTreeMap<MemberIdx, Transmissions>>,
     /// Number of live members in each node's view after its last call.
     live: PerNode<usize>,
+    /// The relays that have passed on an ack to each node.
+    bridges: PerNode<BTreeSet<MemberIdx>>,
     /// The direct answers that the packet at hand may get: their receiver, member and state.
     answers: Vec<(MemberIdx, MemberIdx, MemberState)>,
     violations: Violations,
@@ -60,6 +64,7 @@ impl Retransmission {
             fanout,
             sent_updates: PerNode::default(),
             live: PerNode::default(),
+            bridges: PerNode::default(),
             answers: Vec::new(),
             violations: Violations::default(),
         }
@@ -135,6 +140,9 @@ impl<N: Observed> Observer<N> for Retransmission {
             }
         }
         for item in &arrival.packet.items {
+            if matches!(*item, Item::Ack { member, .. } if member != Some(arrival.from)) {
+                self.bridges.of(arrival.at).insert(arrival.from);
+            }
             if let Item::PingReq { target: Some(target), .. } = *item {
                 [Alive, Suspect, Dead, Left].into_iter().for_each(|state| allow(target, state));
             }
@@ -153,8 +161,10 @@ impl<N: Observed> Observer<N> for Retransmission {
         };
         let pinged = Vec::from_iter(io.sent.iter().filter(has_ping).map(|sent| sent.to));
         for sent in &io.sent {
+            let is_bridge = !pinged.is_empty() && self.bridges.of(at).contains(&sent.to);
             for rumor in gossiped_updates(at, sent) {
-                let goes_with_ping = rumor.state == Suspect && pinged.contains(&sent.to);
+                let goes_with_ping =
+                    rumor.state == Suspect && (pinged.contains(&sent.to) || is_bridge);
                 if !goes_with_ping && !answers.contains(&(sent.to, rumor.member, rumor.state)) {
                     self.count_update(moment, (at, node), n, rumor);
                 }

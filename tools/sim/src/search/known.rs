@@ -173,7 +173,7 @@ impl Case<'_> {
         since_leave.any(|it| it.state == Some(MemberState::Alive))
     }
 
-    /// Returns true if nine in ten members had dropped the subject a second before the observer.
+    /// Returns true if nine in ten other members had dropped the subject a second before the observer.
     fn is_straggler(&self) -> bool {
         let Violation { at, subject, .. } = *self.violation;
         let running = || self.history.processes().filter(|process| process.is_running(at));
@@ -183,6 +183,6 @@ impl Case<'_> {
             let entry = process.listings.iter().rfind(is_earlier);
             entry.is_some_and(|it| !it.state.is_some_and(MemberState::is_live))
         });
-        10 * sooner.count() >= 9 * running().count()
+        10 * sooner.count() >= 9 * running().count().saturating_sub(1).max(1)
     }
 }
