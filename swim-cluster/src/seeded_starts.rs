@@ -1,6 +1,7 @@
 //! Raises the boot epoch of a node that a test restarts with the same seed and epoch.
 //!
-//! Such a node would repeat the bytes of its previous run, so no member could tell the runs apart.
+//! Such a node would repeat the bytes of its previous run, so no member could distinguish the
+//! runs.
 //! A clock or a random number would make the test unrepeatable. Therefore the starts are recorded
 //! for each thread: a repeatable test has one thread, but turmoil gives each run a new runtime.
 //!

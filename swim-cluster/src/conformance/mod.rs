@@ -64,7 +64,7 @@ pub async fn run<T: Transport, E: Into<Box<dyn Error>>>(
 pub async fn run_with(
     mut start: impl AsyncFnMut(u8, NodeBuilder) -> Result<Node, Box<dyn Error>>,
 ) -> Report {
-    // The system time would not tell two starts apart while the runtime's time is paused.
+    // The system time would not distinguish two starts while the runtime's time is paused.
     let mut boot_epoch = 0;
     let start = async |number: u8| {
         boot_epoch += 1;

@@ -9,8 +9,8 @@
 //! ```
 //!
 //! A *ticket* is a secret of the sender for one receiver. Anybody may ask for its digest, which does
-//! not reveal it. A stranger who names a member causes only that question, and cannot replace the
-//! digest. XMPP's server dialback (XEP-0220) works in the same way.
+//! not reveal it. An unknown peer that names a member causes only that question, and cannot replace
+//! the digest. XMPP's server dialback (XEP-0220) works in the same way.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
