@@ -230,6 +230,17 @@ impl Node {
         self.join_through(addresses, true).await
     }
 
+    /// Replaces the seeds of [`NodeBuilder::join`](crate::NodeBuilder::join). The node asks the new
+    /// ones until one answers, and keeps the members that it has. This does not wait for an answer.
+    ///
+    /// # Errors
+    /// The node has stopped. A seed that is invalid only counts as one that does not answer.
+    pub async fn set_seeds(&self, mut seeds: Vec<String>) -> Result<(), Stopped> {
+        seeds.extend(self.context.discovery_seed.clone());
+        self.context.seeds.send_replace(seeds.clone());
+        self.call(|core, now| core.set_seeds(now, seeds)).await
+    }
+
     async fn join_through(&self, addresses: Vec<String>, all: bool) -> Result<Joined, JoinError> {
         if addresses.is_empty() {
             return Err(JoinError::NoAddress);

@@ -21,9 +21,9 @@ pub(crate) struct NodeContext {
     pub(crate) cluster: String,
     /// Changes if the node follows its host to another address.
     pub(crate) local_addr: Mutex<SocketAddr>,
-    /// The members that were live before the restart, until a handle takes them.
     #[cfg(feature = "kv")]
     pub(crate) copies: tokio::sync::watch::Receiver<swim_kv::Copies>,
+    /// The members that were live before the restart, until a handle takes them.
     pub(crate) stored_members: Mutex<Vec<(String, SocketAddr)>>,
     pub(crate) run: Run,
     pub(crate) allow: Vec<Subnet>,
@@ -32,6 +32,9 @@ pub(crate) struct NodeContext {
     pub(crate) runtime: tokio::runtime::Handle,
     /// Whether that runtime serves only the node.
     pub(crate) has_own_thread: bool,
+    /// The seeds, which include the one for multicast DNS.
+    pub(crate) seeds: tokio::sync::watch::Sender<Vec<String>>,
+    pub(crate) discovery_seed: Option<String>,
     /// Resolves the names of seeds.
     pub(crate) resolver: Resolver,
     pub(crate) shortages: ShortageLog,

@@ -114,7 +114,9 @@ async fn start(
     config.system_clock = Some(SystemTime::now);
 
     let announcement = settings.discovery.start((local_addr, config.address), &resolver)?;
-    config.seeds.extend(settings.discovery.seed());
+    let discovery_seed = settings.discovery.seed();
+    config.seeds.extend(discovery_seed.clone());
+    let seeds = tokio::sync::watch::Sender::new(config.seeds.clone());
     // The last step that can fail. Until here, an error unlocks the data directory at once.
     let writer = match opening {
         Some(opening) => Some(opening.claim(&config.name).await?),
@@ -125,7 +127,7 @@ async fn start(
         advertised: config.address,
         is_bind_given: settings.bind.is_some(),
         advertise: settings.advertise,
-        seeds: config.seeds.clone(),
+        seeds: seeds.subscribe(),
         resolver: resolver.clone(),
         discovery: settings.discovery,
         rebind,
@@ -146,6 +148,8 @@ async fn start(
         runtime,
         has_own_thread: settings.has_own_thread,
         shortages: resolver.shortages.clone(),
+        seeds,
+        discovery_seed,
         resolver,
         patterns: settings.patterns,
         keys,

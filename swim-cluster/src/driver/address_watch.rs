@@ -36,7 +36,7 @@ pub(crate) struct AddressWatch {
     pub(crate) advertised: SocketAddr,
     pub(crate) is_bind_given: bool,
     pub(crate) advertise: Option<String>,
-    pub(crate) seeds: Vec<String>,
+    pub(crate) seeds: watch::Receiver<Vec<String>>,
     pub(crate) resolver: Resolver,
     pub(crate) discovery: Discovery,
     pub(crate) rebind: Rebind,
@@ -163,7 +163,8 @@ impl AddressWatch {
     }
 
     async fn seed_addresses(&self) -> Result<Vec<SocketAddr>, Shortage> {
-        let seeds = advertised_address::look_up_seeds(&self.seeds, &self.resolver).await;
+        let seeds = self.seeds.borrow().clone();
+        let seeds = advertised_address::look_up_seeds(&seeds, &self.resolver).await;
         advertised_address::known_addresses(&seeds)
     }
 

@@ -4,6 +4,7 @@ pub mod duration;
 pub mod file;
 pub mod home;
 pub mod json;
+mod right;
 pub mod run;
 #[cfg(feature = "_shell")]
 pub mod shell;
@@ -11,6 +12,7 @@ pub mod shell;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 pub use crate::discovery::host::host_name;
+pub use right::Right;
 
 /// Default port for datagrams and streams.
 pub const DEFAULT_PORT: u16 = 7946;

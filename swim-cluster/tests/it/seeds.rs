@@ -207,3 +207,23 @@ async fn own_resolver_finds_seeds_or_names_the_reason() {
     }
     assert_eq!(node.join(vec!["seed:7946".to_owned()]).await, Ok(1));
 }
+
+#[tokio::test(start_paused = true)]
+async fn new_seeds_replace_the_former_ones() {
+    for (former, delay) in [(&[][..], 30), (&[4], 0), (&[4], 30), (&[2, 4], 30)] {
+        let network = Network::new();
+        let start = async |number: u8, seeds: &[u8]| {
+            let node = Node::builder().name(format!("n{number}")).options(lan(number));
+            let node = node.join(seeds.iter().map(|it| addr(*it).to_string()));
+            node.transport(network.bind(addr(number)).unwrap()).spawn().await.unwrap()
+        };
+        let (_new, agent) = (start(2, &[]).await, start(3, former).await);
+        sleep(Duration::from_secs(delay)).await;
+        agent.set_seeds(vec![addr(2).to_string()]).await.unwrap();
+        sleep(Duration::from_secs(10)).await;
+        assert!(is_ready(&agent).await && agent.members().live().count() == 2);
+        let removed = start(4, &[]).await;
+        sleep(Duration::from_secs(300)).await;
+        assert_eq!(removed.members().live().count(), 1, "{former:?}");
+    }
+}

@@ -191,6 +191,12 @@ impl GossipProtocol {
         self.drive(|engine, now, out| engine.join(now, &seeds, out))
     }
 
+    /// Stops contacting the seeds that did not answer an earlier [`bootstrap`](Self::bootstrap).
+    /// Otherwise they are tried without end, because they may have started another cluster.
+    pub fn forget_seeds(&mut self) {
+        self.engine.forget_seeds();
+    }
+
     /// Starts one protocol period. With named timers, call it every
     /// [`probe_interval`](Self::probe_interval).
     pub fn tick(&mut self) -> Vec<GossipAction> {

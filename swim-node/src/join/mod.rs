@@ -61,6 +61,8 @@ pub(crate) struct Joiner {
     /// Whether the protocol delays user events until the join is over.
     delays_events: bool,
     pub(crate) seeds: SeedJoin,
+    /// Seeds that replace the present ones when the lookup of those has ended.
+    next_seeds: Option<Vec<String>>,
     pub(crate) calls: PendingCalls,
     rejoin: Rejoin,
     pub(crate) expected: ExpectedMembers,
@@ -90,6 +92,7 @@ impl Joiner {
             rejoin: Rejoin::new(remembered, !config.seeds.is_empty(), env.now),
             calls: PendingCalls::new(own_address.clone(), env.random.fork()),
             seeds: SeedJoin::new(own_address, config.seeds.clone(), env.random.fork(), env.now),
+            next_seeds: None,
             expected: ExpectedMembers::new(stored),
             reachability: ReachabilityQuestion::new(),
             referrer: Referrer::default(),
@@ -212,6 +215,17 @@ impl Joiner {
         id
     }
 
+    /// Replaces the configured seeds, and stops asking the former ones.
+    pub(crate) fn set_seeds(&mut self, env: &mut Env, seeds: Vec<String>) {
+        if self.seeds.is_resolving {
+            self.next_seeds = Some(seeds);
+        } else if !env.is_leaving {
+            env.protocol.forget_seeds();
+            self.seeds.replace(seeds, env.now);
+            self.send_requests(env, None);
+        }
+    }
+
     /// Handles the addresses of some seeds. `is_last` ends the lookup.
     pub(crate) fn handle_lookup(
         &mut self,
@@ -220,6 +234,10 @@ impl Joiner {
         is_last: bool,
         is_alone: bool,
     ) {
+        if let Some(seeds) = self.next_seeds.take() {
+            self.seeds.is_resolving = !is_last;
+            return self.set_seeds(env, seeds);
+        }
         found.iter_mut().for_each(|lookup| lookup.remove_forbidden(&env.allowed));
         let is_member = |address: &SocketAddr| has_live_member(&env.protocol, address);
         self.seeds.live_members = env.protocol.cluster_size();

@@ -79,7 +79,7 @@ pub(crate) struct SeedJoin {
     /// Addresses that answered although no member has them, such as a load balancer's. They answer
     /// every time, so only some members ask them again.
     answered: VecDeque<SocketAddr>,
-    is_resolving: bool,
+    pub(super) is_resolving: bool,
     next_lookup: Option<Instant>,
     /// Whether the lookup after a join is still to be scheduled, because another one was under way.
     has_just_joined: bool,
@@ -142,6 +142,16 @@ impl SeedJoin {
             failed_attempts: 0,
             counted_attempts: 0,
         }
+    }
+
+    /// Starts again with other seeds. A node that has joined stays joined.
+    pub(super) fn replace(&mut self, seeds: Vec<String>, now: Instant) {
+        let mut next = Self::new(self.own_address.clone(), seeds, self.random.fork(), now);
+        if self.has_joined() {
+            next.progress = Progress::Joined;
+            next.was_alone = self.was_alone;
+        }
+        *self = next;
     }
 
     /// Returns when to call [`handle_timeout`](Self::handle_timeout) next.

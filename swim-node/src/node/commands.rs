@@ -48,6 +48,12 @@ impl NodeCore {
         self.input(now, |node| node.joiner.calls.cancel(id, now));
     }
 
+    /// Replaces [`Config::seeds`](crate::Config::seeds). The node asks the new seeds that are not
+    /// members, and keeps the members that it has.
+    pub fn set_seeds(&mut self, now: Instant, seeds: Vec<String>) {
+        self.input(now, |node| node.joiner.set_seeds(&mut node.env, seeds));
+    }
+
     /// Changes the advertised address, because the host has got another one.
     pub fn set_address(&mut self, now: Instant, address: SocketAddr) {
         self.input(now, |Self { env, joiner, .. }| {

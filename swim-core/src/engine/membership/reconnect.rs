@@ -18,6 +18,8 @@ struct LostAddress<A> {
     address: A,
     /// True if only streams reached the member.
     by_stream: bool,
+    /// True for a seed that has not answered, and false for a failed member.
+    is_seed: bool,
     tries: u32,
     /// The reconnect round of the next attempt.
     due: u64,
@@ -56,6 +58,10 @@ impl<A: Copy + PartialEq> Reconnect<A> {
     }
 
     fn add(&mut self, address: A, by_stream: bool) {
+        self.insert(address, by_stream, false);
+    }
+
+    fn insert(&mut self, address: A, by_stream: bool, is_seed: bool) {
         if self.is_lost(address) {
             return;
         }
@@ -64,7 +70,7 @@ impl<A: Copy + PartialEq> Reconnect<A> {
         {
             self.lost.swap_remove(most_tried);
         }
-        self.lost.push(LostAddress { address, by_stream, tries: 0, due: self.round + 1 });
+        self.lost.push(LostAddress { address, by_stream, is_seed, tries: 0, due: self.round + 1 });
     }
 
     /// The next round in which an address is due; at the earliest, the round after this one.
@@ -136,9 +142,14 @@ impl<P: Profile> Engine<P> {
         let mut silent = seeds.to_vec();
         silent.retain(|&seed| !self.has_live_member_at(seed));
         for seed in silent.into_iter().take(MAX_LOST_SEEDS) {
-            self.membership.reconnect.add(seed, false);
+            self.membership.reconnect.insert(seed, false, true);
         }
         self.records(out).arm_reconnect(now);
+    }
+
+    /// Stops attempts at the seeds that have not answered.
+    pub(crate) fn forget_seeds(&mut self) {
+        self.membership.reconnect.lost.retain(|lost| !lost.is_seed);
     }
 
     /// Returns true if a live member has this address. O(n).
