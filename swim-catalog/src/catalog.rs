@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use swim_cluster::diagnostics::{Impairment, Metric};
+use swim_cluster::internal::Right;
 use swim_cluster::kv::{KvError, Limits};
 use swim_cluster::{Node, Stopped};
 use tokio::runtime::Handle;
@@ -17,7 +18,8 @@ use tokio::time::{Instant, timeout, timeout_at};
 use crate::error::CatalogError;
 use crate::instance::{Instance, InstanceInfo};
 use crate::local::checks::{Capacity, Check};
-use crate::local::registry::{CheckState, OwnService, Registry};
+use crate::local::registry::Registry;
+use crate::local::running::{CheckState, OwnService};
 use crate::local::sources::{Sources, check_count};
 use crate::local::storage::{Disk, Reports};
 use crate::record::{encode_plain, key};
@@ -93,6 +95,16 @@ impl Catalog {
         Self::start_with(node, data_dir, services, Arc::default()).await
     }
 
+    /// Like [`start_before`](Self::start_before), but other members get no output of checks.
+    #[doc(hidden)]
+    pub async fn start_with_local_output(
+        node: &Node,
+        data_dir: Option<&Path>,
+        services: &[Service],
+    ) -> Self {
+        Self::start_with(node, data_dir, services, Capacity::with_local_output().into()).await
+    }
+
     /// Like [`start`](Self::start), but only TTL checks run, and DNS looks up no host name. For
     /// fuzzers, whose services name arbitrary hosts.
     #[doc(hidden)]
@@ -109,7 +121,9 @@ impl Catalog {
         let (sender, index) = watch::channel(Index::new(node.members()));
         let (mut tasks, deadline) = (JoinSet::new(), Instant::now() + Disk::HANG);
         let policy = watch::Sender::new(Policy::default());
-        let follow = follower::run(node.clone(), sender.clone(), policy.subscribe());
+        let registry = Registry::new(node.clone(), Reports::new(data_dir, node.run()), capacity);
+        let maintenance = registry.host_maintenance.subscribe();
+        let follow = follower::run(node.clone(), sender.clone(), policy.subscribe(), maintenance);
         let dead_file = data_dir.map(|it| Arc::new(DeadFile::new(it)));
         let (done, dead_restored) = oneshot::channel::<()>();
         let keep_dead = dead_file.clone().map(|file| {
@@ -125,7 +139,6 @@ impl Catalog {
                 () = follow => {}
             }
         });
-        let registry = Registry::new(node.clone(), Reports::new(data_dir, node.run()), capacity);
         let sources = Arc::new(Sources::new(registry, data_dir, services));
 
         let shared = Arc::clone(&sources);
@@ -328,12 +341,24 @@ impl Catalog {
 
     /// Returns the running services of this member, sorted by ID.
     pub fn own_services(&self) -> Vec<OwnService> {
-        self.0.sources.registry.own_services(None)
+        self.own_services_for(None, Right::Full)
     }
 
     /// Returns a running service of this member.
     pub fn own_service(&self, id: &str) -> Option<OwnService> {
-        self.0.sources.registry.own_services(Some(id)).pop()
+        self.own_services_for(Some(id), Right::Full).pop()
+    }
+
+    /// Returns the service with this ID or all, with the outputs that such a client may see.
+    #[doc(hidden)]
+    pub fn own_services_for(&self, id: Option<&str>, right: Right) -> Vec<OwnService> {
+        self.0.sources.registry.own_services(id, right)
+    }
+
+    /// Returns the right that the maintenance of this service needs.
+    #[doc(hidden)]
+    pub fn right_to_change(&self, id: &str) -> Right {
+        if self.0.sources.is_configured(id) { Right::Full } else { Right::Services }
     }
 
     pub(crate) fn restart_ttls(&self, id: &str, checks: &[Check]) {
@@ -342,7 +367,7 @@ impl Catalog {
 
     /// Returns the checks of a service of this member.
     pub fn checks(&self, id: &str) -> Vec<CheckState> {
-        self.0.sources.registry.checks(id)
+        self.own_service(id).map(|own| own.checks).unwrap_or_default()
     }
 
     /// Describes each problem with this member's stored services: a disk that fails, a damaged

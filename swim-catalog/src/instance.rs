@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::location::Location;
 use crate::status::Status;
+use crate::tagged_address::TaggedAddress;
 
 /// A service on one live member, at an IP address and a port.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -74,6 +75,9 @@ pub struct InstanceInfo {
     /// The name of the service as it was registered, if that has capital letters.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub spelling: Option<String>,
+    /// Further addresses for clients, by a name such as `wan` or `grpc`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub tagged_addresses: BTreeMap<String, TaggedAddress>,
 }
 
 impl InstanceInfo {

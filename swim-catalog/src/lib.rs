@@ -44,6 +44,7 @@ pub mod prometheus;
 mod record;
 mod service;
 mod status;
+mod tagged_address;
 mod time;
 mod view;
 
@@ -51,17 +52,20 @@ pub use catalog::{Catalog, Summary};
 pub use error::CatalogError;
 pub use instance::{Instance, InstanceInfo};
 pub use local::checks::Check;
-pub use local::registry::{CheckState, OwnService};
+pub use local::running::{CheckState, OwnService};
 pub use location::Location;
 pub use record::KEY_PREFIX;
 pub use service::Service;
 pub use status::Status;
+pub use tagged_address::TaggedAddress;
 pub use view::selection::Policy;
 pub use view::watch::{Change, InfoChange, Watch};
 
 /// For the other crates of swim only. This module is not part of the public API.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::consul::routes::declared_rights;
+    pub use crate::local::checks::tls_client;
     pub use crate::record::find_instance;
     pub use crate::view::listing::{Listing, Listings};
 }

@@ -3,6 +3,9 @@
 //! Release 0.3.0 skips unknown fields, and skips a record that lacks a port or whose `address` is
 //! no IP address. So a host name stands in `address`: in a new field, that release would send
 //! clients to the member's own address.
+//!
+//! Releases before 0.5.0 also skip a record with more than 64 tags, or with one above 512 bytes. So
+//! all tags stay in one field: a client must not get an instance with only some of them.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -15,6 +18,7 @@ use crate::instance::InstanceInfo;
 use crate::location::Location;
 use crate::service::Service;
 use crate::status::Status;
+use crate::tagged_address::TaggedAddress;
 
 /// Begins the keys of instances. The ID follows, and the value is JSON.
 pub const KEY_PREFIX: &str = "swim.service/";
@@ -39,6 +43,8 @@ struct Record {
     reason: String,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     host_maintenance: bool,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    tagged_addresses: BTreeMap<String, TaggedAddress>,
 }
 
 /// Why an instance does not pass. The default takes no room in a record.
@@ -89,6 +95,7 @@ pub(crate) fn encode(service: &Service, status: Status, reason: &Reason) -> Vec<
         metadata: service.metadata.clone(),
         reason: reason.text.clone(),
         host_maintenance: reason.is_host_in_maintenance,
+        tagged_addresses: service.tagged_addresses.clone(),
     };
     let mut value = serde_json::to_vec(&record).expect("all keys are text");
     value.resize(value.len() + Status::Maintenance.as_str().len() - status.as_str().len(), b' ');
@@ -111,11 +118,22 @@ pub(crate) fn decode(
     if !value.trim_ascii_start().starts_with(b"{") {
         return None;
     }
-    let Record { name, port, status, weight, address, tags, metadata, reason, host_maintenance } =
-        serde_json::from_slice(value).ok()?;
+    let Record {
+        name,
+        port,
+        status,
+        weight,
+        address,
+        tags,
+        metadata,
+        reason,
+        host_maintenance,
+        tagged_addresses,
+    } = serde_json::from_slice(value).ok()?;
     let mut service = Service::with_port(name, port);
     (service.id, service.weight) = (Some(id), weight);
     (service.tags, service.metadata) = (tags, metadata);
+    service.tagged_addresses = tagged_addresses;
     if let Some(address) = address {
         service.set_address(&address);
     }
@@ -141,6 +159,7 @@ pub(crate) fn decode(
         status,
         reason: (!reason.is_empty()).then(|| short_line(&reason)),
         is_host_in_maintenance: host_maintenance,
+        tagged_addresses: service.tagged_addresses,
     })
 }
 

@@ -7,12 +7,17 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::CatalogError;
 use crate::local::checks::Check;
+use crate::tagged_address::TaggedAddress;
 
 /// Maximum bytes of an ID. With the prefix, it fits into a key.
 const MAX_ID: usize = 240;
-/// Maximum number of tags, and of metadata keys.
+/// Maximum number of metadata keys, and of tagged addresses.
 const MAX_ENTRIES: usize = 64;
-/// Maximum bytes of a tag, of a metadata key and of its value.
+/// Maximum number of tags, and of their bytes together. That leaves a quarter of a key's value to
+/// the other fields.
+const MAX_TAGS: usize = 1_024;
+const MAX_TAG_BYTES: usize = 48 << 10;
+/// Maximum bytes of a metadata key and of its value, and of a tagged address and of its name.
 const MAX_TEXT: usize = 512;
 const MAX_CHECKS: usize = 8;
 /// Maximum bytes of the name of a service, and of a host name.
@@ -46,6 +51,8 @@ pub struct Service {
     /// The instance is healthy while none of them fails. Without checks, it is while its member
     /// lives.
     pub checks: Vec<Check>,
+    /// Further addresses for clients, by a name such as `wan` or `grpc`.
+    pub tagged_addresses: BTreeMap<String, TaggedAddress>,
     /// Without this, the port 0 is a mistake, such as that of a listener that is not bound yet.
     pub(crate) may_lack_port: bool,
 }
@@ -71,10 +78,10 @@ struct Definition {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "_schemas", schemars(length(min = 1)))]
     address: Option<String>,
-    /// Texts by which clients select instances.
+    /// Texts by which clients select instances, of at most 48 KiB together.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[cfg_attr(feature = "_schemas", schemars(length(max = MAX_ENTRIES)))]
-    #[cfg_attr(feature = "_schemas", schemars(inner(length(min = 1, max = MAX_TEXT))))]
+    #[cfg_attr(feature = "_schemas", schemars(length(max = MAX_TAGS)))]
+    #[cfg_attr(feature = "_schemas", schemars(inner(length(min = 1, max = MAX_TAG_BYTES))))]
     tags: Vec<String>,
     /// Further facts for clients.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -93,6 +100,13 @@ struct Definition {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[cfg_attr(feature = "_schemas", schemars(length(max = MAX_CHECKS)))]
     checks: Vec<Check>,
+    /// Further addresses for clients, by a name such as `wan` or `grpc`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[cfg_attr(feature = "_schemas", schemars(extend(
+        "maxProperties" = MAX_ENTRIES,
+        "propertyNames" = { "minLength": 1, "maxLength": MAX_TEXT },
+    )))]
+    tagged_addresses: BTreeMap<String, TaggedAddress>,
 }
 
 #[cfg(feature = "_schemas")]
@@ -108,9 +122,26 @@ impl schemars::JsonSchema for Service {
 
 impl From<Definition> for Service {
     fn from(definition: Definition) -> Self {
-        let Definition { name, id, port, address, tags, metadata, weight, checks } = definition;
-        let mut service =
-            Self { id, tags, metadata, weight, checks, ..Self::with_port(name, port) };
+        let Definition {
+            name,
+            id,
+            port,
+            address,
+            tags,
+            metadata,
+            weight,
+            checks,
+            tagged_addresses,
+        } = definition;
+        let mut service = Self {
+            id,
+            tags,
+            metadata,
+            weight,
+            checks,
+            tagged_addresses,
+            ..Self::with_port(name, port)
+        };
         if let Some(address) = address {
             service.set_address(&address);
         }
@@ -121,8 +152,8 @@ impl From<Definition> for Service {
 impl From<Service> for Definition {
     fn from(service: Service) -> Self {
         let (port, address) = (service.port(), service.address_text());
-        let Service { name, id, tags, metadata, weight, checks, .. } = service;
-        Self { name, id, port, address, tags, metadata, weight, checks }
+        let Service { name, id, tags, metadata, weight, checks, tagged_addresses, .. } = service;
+        Self { name, id, port, address, tags, metadata, weight, checks, tagged_addresses }
     }
 }
 
@@ -157,8 +188,17 @@ fn is_host_name(text: &str) -> bool {
 impl Service {
     /// The keys of a service, for the messages of the program.
     #[doc(hidden)]
-    pub const KEYS: &[&str] =
-        &["name", "id", "port", "address", "tags", "metadata", "weight", "checks"];
+    pub const KEYS: &[&str] = &[
+        "name",
+        "id",
+        "port",
+        "address",
+        "tags",
+        "metadata",
+        "weight",
+        "checks",
+        "tagged_addresses",
+    ];
 
     /// Creates a service without checks.
     pub fn new(name: impl Into<String>, port: u16) -> Self {
@@ -182,6 +222,7 @@ impl Service {
             metadata: BTreeMap::new(),
             weight: 1,
             checks: Vec::new(),
+            tagged_addresses: BTreeMap::new(),
             may_lack_port: port.is_none(),
         }
     }
@@ -247,6 +288,8 @@ impl Service {
             |text: &str, max| (1..=max).contains(&text.len()) && !text.contains(char::is_control);
         let is_pair =
             |(key, value): (&String, &String)| is_text(key, MAX_TEXT) && value.len() <= MAX_TEXT;
+        let is_address = |(name, it): (&String, &TaggedAddress)| is_pair((name, &it.address));
+        let tag_bytes: usize = self.tags.iter().map(String::len).sum();
         let check_ids = || BTreeSet::from_iter((0..self.checks.len()).map(|at| self.check_id(at)));
         let why = if !is_name(&self.name) {
             let name: String = self.name.chars().take(80).collect();
@@ -264,10 +307,16 @@ impl Service {
             "the address must be an IP address or a host name, without a port".to_owned()
         } else if self.host_name.is_some() && self.address.is_some() {
             "a service has either an IP address or a host name".to_owned()
-        } else if self.tags.len() > MAX_ENTRIES || !self.tags.iter().all(|it| is_text(it, MAX_TEXT))
+        } else if self.tags.len() > MAX_TAGS || tag_bytes > MAX_TAG_BYTES {
+            format!("a service has at most {MAX_TAGS} tags, with {MAX_TAG_BYTES} bytes in all")
+        } else if !self.tags.iter().all(|it| is_text(it, MAX_TAG_BYTES)) {
+            "tags must not be empty, and have no control characters".to_owned()
+        } else if self.tagged_addresses.len() > MAX_ENTRIES
+            || !self.tagged_addresses.iter().all(is_address)
         {
             format!(
-                "there are at most {MAX_ENTRIES} tags of 1 to {MAX_TEXT} bytes of printable text"
+                "a service has at most {MAX_ENTRIES} tagged addresses, each with a name. Names \
+                 and addresses have at most {MAX_TEXT} bytes"
             )
         } else if self.metadata.len() > MAX_ENTRIES || !self.metadata.iter().all(is_pair) {
             format!(

@@ -11,12 +11,14 @@ use swim_cluster::{MemberInfo, MemberState};
 use super::api::{self, Answer, Api};
 use super::bodies::{self, CheckRow};
 use super::refusal::Refusal;
-use crate::local::registry::OwnService;
+use super::rights::Granted;
+use crate::local::running::OwnService;
 use crate::service::Service;
 use crate::status::Status;
 
-/// The release of Consul whose API this one is compared with. Clients choose features by it.
-const API_VERSION: &str = "1.7.3";
+/// Clients choose features by this release of Consul. It is the oldest on which Nomad places a job
+/// with services.
+const API_VERSION: &str = "1.8.0";
 
 fn json(value: Value) -> Response {
     api::json(bodies::text(value))
@@ -100,17 +102,21 @@ pub(super) async fn service(State(api): State<Api>, Path(id): Path<String>, uri:
 
 /// Returns a service as it was registered.
 fn definition(it: &Service) -> Value {
-    json!({
+    let mut row = json!({
         "Kind": "", "ID": it.id(), "Service": it.name, "Tags": it.tags, "Meta": it.metadata,
         "Address": it.address_text().unwrap_or_default(), "Port": it.port().unwrap_or(0),
         "Weights": {"Passing": it.weight, "Warning": it.weight}, "EnableTagOverride": false,
-    })
+    });
+    if let Some(addresses) = bodies::tagged_addresses(&it.tagged_addresses) {
+        row["TaggedAddresses"] = addresses;
+    }
+    row
 }
 
-pub(super) async fn checks(State(api): State<Api>, uri: Uri) -> Answer {
+pub(super) async fn checks(State(api): State<Api>, Granted(right): Granted, uri: Uri) -> Answer {
     let parameters = api.parameters(&uri, &["filter"])?;
     let (of_host, member) = (host_maintenance(&api), api.catalog.node().name().to_owned());
-    let services = api.catalog.own_services().into_iter();
+    let services = api.catalog.own_services_for(None, right).into_iter();
     let rows = services.flat_map(move |own| checks_of(&member, &own)).chain(of_host);
     Ok(api::json(bodies::object("CheckID", parameters.filter.apply(rows)?)))
 }
@@ -144,30 +150,33 @@ fn checks_of(member: &str, own: &OwnService) -> Vec<Value> {
 }
 
 pub(super) async fn health_by_id(
+    Granted(right): Granted,
     State(api): State<Api>,
     Path(id): Path<String>,
     uri: Uri,
     headers: HeaderMap,
 ) -> Answer {
-    let found = Vec::from_iter(api.catalog.own_service(&id));
-    answer_health(&api, (&uri, &headers), &found, |mut rows| rows.swap_remove(0))
+    let found = api.catalog.own_services_for(Some(&id), right);
+    answer_health(&api, &uri, &headers, &found, |mut rows| rows.swap_remove(0))
 }
 
 pub(super) async fn health_by_name(
+    Granted(right): Granted,
     State(api): State<Api>,
     Path(name): Path<String>,
     uri: Uri,
     headers: HeaderMap,
 ) -> Answer {
-    let mut found = api.catalog.own_services();
+    let mut found = api.catalog.own_services_for(None, right);
     found.retain(|own| own.service.name.eq_ignore_ascii_case(&name));
-    answer_health(&api, (&uri, &headers), &found, Value::Array)
+    answer_health(&api, &uri, &headers, &found, Value::Array)
 }
 
 /// Answers with the worst health as the status of the response, which load balancers can test.
 fn answer_health(
     api: &Api,
-    (uri, headers): (&Uri, &HeaderMap),
+    uri: &Uri,
+    headers: &HeaderMap,
     found: &[OwnService],
     body: fn(Vec<Value>) -> Value,
 ) -> Answer {

@@ -14,14 +14,18 @@ use swim_cluster::{MemberInfo, MemberState, Members};
 
 use crate::instance::InstanceInfo;
 use crate::status::Status;
+use crate::tagged_address::TaggedAddress;
 
 /// Like `json!` for one object, but builds no tree, which takes several times as long as its text.
 macro_rules! object {
-    ($($field:ident: $value:expr),* $(,)?) => {{
+    ($($field:ident: $value:expr),* $(; optional $last:ident: $option:expr)? $(,)?) => {{
         #[derive(Serialize)]
         #[allow(non_snake_case, reason = "the names are those of Consul")]
-        struct Object<$($field),*> { $($field: $field),* }
-        Object { $($field: $value),* }
+        struct Object<$($field),*> {
+            $($field: $field,)*
+            $(#[serde(skip_serializing_if = "Option::is_none")] $last: Option<Value>,)?
+        }
+        Object { $($field: $value,)* $($last: $option,)? }
     }};
 }
 
@@ -67,6 +71,12 @@ pub(super) fn status(status: Status) -> &'static str {
         Status::Passing | Status::Warning => status.as_str(),
         _ => "critical",
     }
+}
+
+/// Returns `None` if there are none. Consul then leaves out the field.
+pub(super) fn tagged_addresses(all: &BTreeMap<String, TaggedAddress>) -> Option<Value> {
+    let row = |it: &TaggedAddress| json!({"Address": it.address, "Port": it.port});
+    (!all.is_empty()).then(|| all.iter().map(|(name, it)| (name, row(it))).collect())
 }
 
 /// One check, of a member unless it has a service.
@@ -178,7 +188,8 @@ impl View {
             Address: it.location.host(), CreateIndex: 0, EnableTagOverride: false, ID: &it.id,
             Kind: "", Meta: &it.metadata, ModifyIndex: 0, Port: it.location.port().unwrap_or(0),
             Service: self.name(it), Tags: &it.tags,
-            Weights: object! { Passing: it.weight, Warning: it.weight },
+            Weights: object! { Passing: it.weight, Warning: it.weight };
+            optional TaggedAddresses: tagged_addresses(&it.tagged_addresses),
         }
     }
 
@@ -192,6 +203,9 @@ impl View {
             ["Kind", "ID", "Tags", "Address", "Port", "Meta", "Weights", "EnableTagOverride"]
         {
             entry[format!("Service{field}")] = service[field].take();
+        }
+        if let Some(addresses) = service.get_mut("TaggedAddresses") {
+            entry["ServiceTaggedAddresses"] = addresses.take();
         }
         entry
     }

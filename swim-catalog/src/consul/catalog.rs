@@ -89,7 +89,7 @@ pub(super) async fn services(State(api): State<Api>, uri: Uri) -> Answer {
         };
         Ok(JsonText::object(all.by_service().filter_map(field)))
     };
-    api.answer(&parameters, Topic::Names, Index::all, body).await
+    api.answer(&parameters, Topic::Definitions, Index::all, body).await
 }
 
 pub(super) async fn service(State(api): State<Api>, Path(name): Path<String>, uri: Uri) -> Answer {

@@ -12,6 +12,7 @@ use super::refusal::Refusal;
 use crate::local::checks::Check;
 use crate::service::Service;
 use crate::status::Status;
+use crate::tagged_address::TaggedAddress;
 
 /// Consul raises shorter times to these. Programs rely on that: many ask for a removal after five
 /// seconds, and take longer to start.
@@ -44,7 +45,7 @@ pub(super) fn service(mut fields: Fields) -> Result<Service, Refusal> {
         weights.finish("Weights")?;
     }
     service.checks = checks(&mut fields, service.id())?;
-    take_tagged_addresses(&mut fields, &service)?;
+    service.tagged_addresses = tagged_addresses(&mut fields)?;
     take_scope(&mut fields)?;
     if let Some(mut connect) = fields.object("Connect")? {
         // An empty object asks for a sidecar too.
@@ -101,23 +102,18 @@ fn take_scope(fields: &mut Fields) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// Accepts the tagged addresses that Consul would derive by itself.
-fn take_tagged_addresses(fields: &mut Fields, service: &Service) -> Result<(), Refusal> {
-    let tagged: Option<BTreeMap<String, Map<String, Value>>> =
+fn tagged_addresses(fields: &mut Fields) -> Result<BTreeMap<String, TaggedAddress>, Refusal> {
+    let given: Option<BTreeMap<String, Option<Map<String, Value>>>> =
         fields.take("TaggedAddresses", "an object with addresses")?;
-    for (tag, address) in tagged.into_iter().flatten() {
-        let mut address = Fields::new(address);
-        let is_derived = matches!(tag.split('_').next(), Some("lan" | "wan"))
-            && address.text("Address")? == service.address_text()
-            && address.number("Port", "a number from 0 to 65535")? == service.port();
-        if !is_derived {
-            let why = format!(
-                "swim does not support {tag:?} in TaggedAddresses: a service has one address"
-            );
-            return Err(Refusal::invalid(why));
-        }
+    let mut all = BTreeMap::new();
+    for (name, fields) in given.into_iter().flatten() {
+        let mut fields = Fields::new(fields.unwrap_or_default());
+        let address = fields.text("Address")?.unwrap_or_default();
+        let port = fields.number("Port", "a number from 0 to 65535")?.unwrap_or(0);
+        fields.finish("TaggedAddresses")?;
+        all.insert(name, TaggedAddress { address, port });
     }
-    Ok(())
+    Ok(all)
 }
 
 fn checks(fields: &mut Fields, service: &str) -> Result<Vec<Check>, Refusal> {
@@ -156,23 +152,30 @@ fn check(mut fields: Fields) -> Result<Check, Refusal> {
         ttl: fields.duration("TTL")?,
         http: fields.text("HTTP")?.map(url_with_host),
         tcp: fields.text("TCP")?.map(|address| with_host(&address)),
+        grpc: fields.text("GRPC")?.map(|target| with_host(&target)),
         ..Check::default()
     };
     if check.http.is_some() {
         take_request(&mut fields, &mut check)?;
     }
-    if check.http.is_some() || check.tcp.is_some() {
+    check.grpc_use_tls = fields.flag("GRPCUseTLS")? && check.grpc.is_some();
+    if check.http.is_some() || check.grpc_use_tls {
+        check.tls_skip_verify = fields.flag("TLSSkipVerify")?;
+        check.tls_server_name = fields.text("TLSServerName")?;
+    }
+    if check.http.is_some() || check.tcp.is_some() || check.grpc.is_some() {
         take_schedule(&mut fields, &mut check)?;
     }
     // These are left only in a kind of check on which they have no effect.
     fields.ignore(&["Method", "Header", "Body", "DisableRedirects", "TLSSkipVerify"]);
     fields.ignore(&["TLSServerName", "Interval", "Timeout", "SuccessBeforePassing"]);
     fields.ignore(&["FailuresBeforeWarning", "FailuresBeforeCritical", "OutputMaxSize", "Shell"]);
-    fields.ignore(&["GRPCUseTLS", "H2PingUseTLS"]);
-    fields.finish("a check. It has checks by HTTP, TCP and TTL.")?;
-    let kinds = [check.http.is_some(), check.tcp.is_some(), check.ttl.is_some()];
+    fields.ignore(&["H2PingUseTLS"]);
+    fields.finish("a check. It has checks by HTTP, TCP, gRPC and TTL.")?;
+    let kinds =
+        [check.http.is_some(), check.tcp.is_some(), check.grpc.is_some(), check.ttl.is_some()];
     if kinds.into_iter().filter(|is_set| *is_set).count() != 1 {
-        return Err(Refusal::invalid("a check has exactly one of HTTP, TCP and TTL"));
+        return Err(Refusal::invalid("a check has exactly one of HTTP, TCP, GRPC and TTL"));
     }
     Ok(check)
 }
@@ -201,8 +204,6 @@ fn take_request(fields: &mut Fields, check: &mut Check) -> Result<(), Refusal> {
         return Err(Refusal::invalid(why));
     }
     check.follow_redirects = true;
-    check.tls_skip_verify = fields.flag("TLSSkipVerify")?;
-    check.tls_server_name = fields.text("TLSServerName")?;
     check.warning_statuses = vec![TOO_MANY_REQUESTS];
     Ok(())
 }

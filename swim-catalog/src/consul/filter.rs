@@ -116,6 +116,8 @@ fn has_field(value: &Value, selector: &[String]) -> bool {
     match (value, selector) {
         (_, []) => true,
         (Value::Array(elements), _) => elements.iter().any(|it| has_field(it, selector)),
+        // Only some instances have this field.
+        (_, [name, ..]) if name.ends_with("TaggedAddresses") => true,
         // Metadata may have any key.
         (_, [map, _]) if map.ends_with("Meta") => value[map].is_object(),
         (_, [name, rest @ ..]) => value.get(name).is_some_and(|it| has_field(it, rest)),

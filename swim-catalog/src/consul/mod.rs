@@ -15,13 +15,14 @@ mod health;
 mod locks;
 mod parameters;
 mod refusal;
+mod rights;
+pub(crate) mod routes;
 mod watchers;
 mod writes;
 
 use axum::Router;
 use axum::extract::Query;
 use axum::http::{HeaderMap, Uri};
-use axum::routing::{MethodRouter, get, put};
 
 use crate::catalog::Catalog;
 use api::Api;
@@ -29,52 +30,13 @@ use api::Api;
 /// Returns the routes that change nothing. A change can wake many blocking queries at once, so
 /// serve them on another thread than DNS.
 pub fn router(catalog: Catalog) -> Router {
-    routes(Api::new(catalog, false))
+    routes::router(Api::new(catalog, false))
 }
 
 /// Like [`router`], and clients can also change the services of this member. The names of services
 /// are then spelled as they were registered, and not in lower case.
 pub fn router_with_writes(catalog: Catalog) -> Router {
-    routes(Api::new(catalog, true))
-}
-
-/// An ID or a name is the rest of the path, because some clients do not escape its slashes.
-fn routes(api: Api) -> Router {
-    let has_writes = api.has_writes;
-    let write = |route: MethodRouter<Api>| if has_writes { route } else { put(refusal::read_only) };
-    Router::new()
-        .route("/v1/status/leader", get(agent::leader))
-        .route("/v1/status/peers", get(agent::peers))
-        .route("/v1/agent/self", get(agent::describe))
-        .route("/v1/agent/members", get(agent::members))
-        .route("/v1/agent/services", get(agent::services))
-        .route("/v1/agent/service/{*id}", get(agent::service))
-        .route("/v1/agent/checks", get(agent::checks))
-        .route("/v1/agent/health/service/id/{*id}", get(agent::health_by_id))
-        .route("/v1/agent/health/service/name/{*name}", get(agent::health_by_name))
-        .route("/v1/catalog/datacenters", get(catalog::datacenters))
-        .route("/v1/catalog/nodes", get(catalog::nodes))
-        .route("/v1/catalog/node/{*name}", get(catalog::node))
-        .route("/v1/catalog/node-services/{*name}", get(catalog::node_services))
-        .route("/v1/catalog/services", get(catalog::services))
-        .route("/v1/catalog/service/{*name}", get(catalog::service))
-        .route("/v1/health/service/{*name}", get(health::service))
-        .route("/v1/health/checks/{*name}", get(health::checks))
-        .route("/v1/health/node/{*name}", get(health::node))
-        .route("/v1/health/state/{state}", get(health::state))
-        .route("/v1/agent/service/register", write(put(writes::register)))
-        .route("/v1/agent/service/deregister/{*id}", write(put(writes::deregister)))
-        .route("/v1/agent/service/maintenance/{*id}", write(put(writes::service_maintenance)))
-        .route("/v1/agent/maintenance", write(put(writes::host_maintenance)))
-        .route("/v1/agent/check/register", write(put(writes::register_check)))
-        .route("/v1/agent/check/deregister/{*id}", write(put(writes::deregister_check)))
-        .route("/v1/agent/check/pass/{*id}", write(put(writes::pass)))
-        .route("/v1/agent/check/warn/{*id}", write(put(writes::warn)))
-        .route("/v1/agent/check/fail/{*id}", write(put(writes::fail)))
-        .route("/v1/agent/check/update/{*id}", write(put(writes::update)))
-        .method_not_allowed_fallback(refusal::wrong_method)
-        .fallback(refusal::unknown_route)
-        .with_state(api)
+    routes::router(Api::new(catalog, true))
 }
 
 /// Returns the token in the header `X-Consul-Token` or in the parameter `token`. Clients may also

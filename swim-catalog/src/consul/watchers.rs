@@ -19,8 +19,8 @@ const PAUSE: Duration = Duration::from_millis(10);
 /// The data of an answer.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) enum Topic {
-    /// The names and tags of all services.
-    Names,
+    /// All instances without their health. Gateways read them again when their names are answered.
+    Definitions,
     /// The names, addresses and metadata of the members, and whether they live.
     Members,
     /// All instances and members.
@@ -38,7 +38,7 @@ impl Topic {
         index.is_isolated
             || match self {
                 Self::Members => false,
-                Self::Names | Self::Everything => stale.next().is_some(),
+                Self::Definitions | Self::Everything => stale.next().is_some(),
                 Self::Member(name) => stale.any(|it| it.eq_ignore_ascii_case(name)),
                 Self::Service(name) => index.is_stale(name),
             }
@@ -46,7 +46,7 @@ impl Topic {
 
     fn stamp(&self, index: &Index) -> Stamp {
         let (version, is_missing) = match self {
-            Self::Names => (index.names_version, false),
+            Self::Definitions => (index.definitions_version, false),
             Self::Members => (index.members_version, false),
             Self::Everything | Self::Member(_) => (index.version, false),
             Self::Service(name) => {

@@ -5,6 +5,7 @@ use std::time::Duration;
 use axum::body::Bytes;
 use axum::extract::{Path, State};
 use axum::http::{StatusCode, Uri};
+use swim_cluster::internal::Right;
 use tokio::sync::OwnedMutexGuard;
 use tokio::time::timeout;
 
@@ -12,10 +13,11 @@ use super::api::Api;
 use super::definitions;
 use super::fields::Fields;
 use super::refusal::Refusal;
+use super::rights::Granted;
 use crate::error::CatalogError;
 use crate::instance::InstanceInfo;
 use crate::local::checks::Check;
-use crate::local::registry::OwnService;
+use crate::local::running::OwnService;
 use crate::service::Service;
 use crate::status::Status;
 use crate::view::index::Index;
@@ -69,6 +71,7 @@ pub(super) async fn register_check(State(api): State<Api>, uri: Uri, body: Bytes
 }
 
 pub(super) async fn deregister_check(
+    granted: Granted,
     State(api): State<Api>,
     Path(id): Path<String>,
     uri: Uri,
@@ -76,8 +79,9 @@ pub(super) async fn deregister_check(
     api.parameters(&uri, &[])?;
     // A maintenance is a check in Consul, and ends with it.
     if let Some(service) = id.strip_prefix("_service_maintenance:") {
-        return set_service_maintenance(&api, service, None).await;
+        return set_service_maintenance(&api, granted, service, None).await;
     } else if id == "_node_maintenance" {
+        granted.require(Right::Full)?;
         return set_host_maintenance(&api, None).await;
     }
     // Several services may have a check with this ID.
@@ -124,11 +128,12 @@ fn merged(mut checks: Vec<Check>, mut new: Vec<Check>) -> Vec<Check> {
 }
 
 pub(super) async fn service_maintenance(
+    granted: Granted,
     State(api): State<Api>,
     Path(id): Path<String>,
     uri: Uri,
 ) -> Done {
-    set_service_maintenance(&api, &id, maintenance_reason(&api, &uri)?.as_deref()).await
+    set_service_maintenance(&api, granted, &id, maintenance_reason(&api, &uri)?.as_deref()).await
 }
 
 pub(super) async fn host_maintenance(State(api): State<Api>, uri: Uri) -> Done {
@@ -142,7 +147,13 @@ fn maintenance_reason(api: &Api, uri: &Uri) -> Result<Option<String>, Refusal> {
     Ok(parameters.enable.ok_or_else(missing)?.then_some(parameters.note))
 }
 
-async fn set_service_maintenance(api: &Api, id: &str, reason: Option<&str>) -> Done {
+async fn set_service_maintenance(
+    api: &Api,
+    granted: Granted,
+    id: &str,
+    reason: Option<&str>,
+) -> Done {
+    granted.require(api.catalog.right_to_change(id))?;
     applied(match reason {
         Some(reason) => api.catalog.start_maintenance(id, reason).await,
         None => api.catalog.set_maintenance(id, false).await,
@@ -232,5 +243,6 @@ async fn wait_until_listed(api: &Api, service: &Service) {
 fn is_same(listed: &InstanceInfo, OwnService { service, status, .. }: &OwnService) -> bool {
     (listed.status, &listed.tags, &listed.metadata, listed.weight, listed.location.port())
         == (*status, &service.tags, &service.metadata, service.weight, service.port())
+        && listed.tagged_addresses == service.tagged_addresses
         && service.address_text().is_none_or(|it| it.eq_ignore_ascii_case(&listed.location.host()))
 }

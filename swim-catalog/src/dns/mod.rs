@@ -1,4 +1,4 @@
-//! A DNS server for the catalog, by UDP and TCP. It does not recurse, and all TTLs are zero.
+//! A DNS server for the catalog, by UDP and TCP. It does not recurse.
 //!
 //! | name | records |
 //! |---|---|

@@ -55,6 +55,8 @@ pub(super) struct Reply {
     options: Option<&'static [u8]>,
     /// The DO bit of the question, which the reply repeats (RFC 3225).
     pub(super) is_dnssec_ok: bool,
+    /// Seconds for which clients may keep the records.
+    pub(super) ttl: u32,
 }
 
 impl Reply {
@@ -65,7 +67,7 @@ impl Reply {
         bytes.push(to[3] & CHECKING_DISABLED);
         bytes.resize(HEADER, 0);
         let limit = limit - options.map_or(0, |options| 1 + RECORD + options.len());
-        Self { bytes, limit, options, is_dnssec_ok: false }
+        Self { bytes, limit, options, is_dnssec_ok: false, ttl: 0 }
     }
 
     /// Repeats the question. Returns the place at which its name ends.
@@ -81,7 +83,7 @@ impl Reply {
         end
     }
 
-    /// Adds a record of the class IN with a TTL of zero. Returns false if it does not fit.
+    /// Adds a record of the class IN. Returns false if it does not fit.
     pub(super) fn add(
         &mut self,
         section: Section,
@@ -91,7 +93,9 @@ impl Reply {
     ) -> bool {
         let fits = name.len() + RECORD + data.len() <= self.room();
         if fits {
-            self.write(section, name, [kind.into(), 1, 0, 0], data);
+            // The SOA record says how long an empty answer holds. A new service must show at once.
+            let ttl = if kind == RecordType::SOA { 0 } else { self.ttl };
+            self.write(section, name, [kind.into(), 1, (ttl >> 16) as u16, ttl as u16], data);
         }
         fits
     }

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hash as _};
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use hickory_proto::op::{Message, OpCode, ResponseCode};
 use hickory_proto::rr::{DNSClass, RecordType};
@@ -63,6 +63,8 @@ impl Origin {
 pub struct Responder {
     catalog: Catalog,
     domain: Domain,
+    /// In seconds.
+    ttl: u32,
     random: Pcg64,
     hosts: Arc<Hosts>,
     /// The lookups of host names that would improve the last answer.
@@ -78,7 +80,15 @@ impl Responder {
     pub(super) fn with_lookups(catalog: Catalog, domain: Domain, lookups: Lookups) -> Self {
         let random = Pcg64::seed_from_u64(catalog.index().version);
         let hosts = Arc::new(Hosts::new(lookups, catalog.runtime().clone()));
-        Self { catalog, domain, random, hosts, awaited: Awaited::default() }
+        Self { catalog, domain, ttl: 0, random, hosts, awaited: Awaited::default() }
+    }
+
+    /// Lets clients cache the records for this time, in whole seconds. The default is zero. Empty
+    /// answers are never cached.
+    #[must_use]
+    pub fn ttl(self, ttl: Duration) -> Self {
+        // The maximum of RFC 2181, section 8.
+        Self { ttl: ttl.as_secs().min(i32::MAX as u64) as u32, ..self }
     }
 
     /// Returns a responder that shuffles in another order.
@@ -115,6 +125,7 @@ impl Responder {
         };
         let options = if is_stale && !origin.is_over_rate { STALE } else { &[] };
         let mut reply = Reply::new(header, limit, request.edns.as_ref().map(|_| options));
+        reply.ttl = self.ttl;
         reply.is_dnssec_ok = request.edns.as_ref().is_some_and(|it| it.flags().dnssec_ok);
         let [query] = &request.queries[..] else {
             return Some(reply.finish(ResponseCode::FormErr));

@@ -6,5 +6,6 @@ mod monitor;
 mod publisher;
 pub(crate) mod registry;
 mod restored;
+pub(crate) mod running;
 pub(crate) mod sources;
 pub(crate) mod storage;

@@ -139,6 +139,9 @@ impl Monitor {
 
     fn with_settings_of(&self, check: &Check) -> Arc<Self> {
         let mut health = lock(&self.health).clone();
+        // The edited check may no longer show that the output can have a secret.
+        health.verdict.output = self.check.without_secrets(&health.verdict.output).to_owned();
+        health.report = health.report.map(|it| self.without_secrets(it));
         if let (Some(old), Some(new)) = (self.check.ttl, check.ttl) {
             // A shorter TTL counts from now, because the service could not know it before.
             let deadline = (health.deadline + new.saturating_sub(old)).min(Instant::now() + new);
@@ -206,7 +209,12 @@ impl Monitor {
     }
 
     pub(crate) fn last_report(&self) -> Option<Report> {
-        lock(&self.health).report.clone()
+        lock(&self.health).report.clone().map(|it| self.without_secrets(it))
+    }
+
+    fn without_secrets(&self, mut report: Report) -> Report {
+        report.output = self.check.without_secrets(&report.output).to_owned();
+        report
     }
 
     /// Counts a report to a TTL check, and returns it with the status after the thresholds.
@@ -255,7 +263,8 @@ impl Drop for Monitor {
 }
 
 fn has_same_target(a: &Check, b: &Check) -> bool {
-    (a.kind(), &a.http, &a.tcp, &a.command) == (b.kind(), &b.http, &b.tcp, &b.command)
+    (a.kind(), &a.http, &a.tcp, &a.grpc, &a.command)
+        == (b.kind(), &b.http, &b.tcp, &b.grpc, &b.command)
 }
 
 async fn probe(monitor: Weak<Monitor>, mut runner: Runner) {

@@ -4,11 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
 use swim_cluster::Node;
-use swim_cluster::internal::lock;
+use swim_cluster::internal::{Right, lock};
 use swim_cluster::kv::KvError;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::error::CatalogError;
@@ -16,8 +15,8 @@ use crate::local::checks::{Capacity, Check, Verdict};
 use crate::local::monitor::{Monitor, STANDSTILL};
 use crate::local::publisher::{Publication, Publisher, Update};
 use crate::local::restored::reports_for;
-use crate::local::storage::{Report, Reports, report_keys};
-use crate::record::Reason;
+use crate::local::running::{OwnService, Running};
+use crate::local::storage::{Reports, report_keys};
 use crate::service::Service;
 use crate::status::Status;
 
@@ -27,42 +26,6 @@ const LOG_TARGET: &str = "swim_catalog::registry";
 /// each run.
 const REASON_INTERVAL: Duration = Duration::from_secs(60);
 
-/// One check of a service of this member. Only this member knows it.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "_schemas", derive(schemars::JsonSchema))]
-#[non_exhaustive]
-pub struct CheckState {
-    /// `http`, `tcp`, `ttl` or `command`.
-    pub kind: String,
-    /// The status after the thresholds.
-    pub status: Status,
-    /// The last result in words.
-    pub output: String,
-    /// Selects the check in a report.
-    #[serde(default)]
-    pub id: String,
-    /// The name that the check was given.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub name: Option<String>,
-    /// The notes that the check was given.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub notes: Option<String>,
-}
-
-/// A service of this member with its state.
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct OwnService {
-    /// The service as it was given. Its checks may have secrets.
-    pub service: Arc<Service>,
-    /// The status, which includes the maintenance of the host.
-    pub status: Status,
-    /// The state of each of its checks, in their order.
-    pub checks: Vec<CheckState>,
-    /// The reason of the service's own maintenance, which may be empty.
-    pub maintenance: Option<String>,
-}
-
 /// The next state of one ID.
 pub(crate) struct Wanted {
     pub(crate) id: String,
@@ -70,13 +33,6 @@ pub(crate) struct Wanted {
     pub(crate) service: Option<Arc<Service>>,
     /// The reason of its own maintenance.
     pub(crate) maintenance: Option<String>,
-}
-
-/// A service with its checks.
-struct Running {
-    service: Arc<Service>,
-    maintenance: Option<String>,
-    monitors: Vec<Arc<Monitor>>,
 }
 
 /// The changes of status that the tasks of the catalog have not seen yet.
@@ -95,64 +51,10 @@ pub(crate) struct Registry {
     pub(crate) reports: Reports,
     running: Mutex<BTreeMap<String, Running>>,
     /// The reason of the maintenance of the whole host.
-    host_maintenance: Mutex<Option<String>>,
+    pub(crate) host_maintenance: watch::Sender<Option<String>>,
     outdated: Arc<Outdated>,
     /// Held from reading a status until it is published, so that no older one comes last.
     publisher: tokio::sync::Mutex<Publisher>,
-}
-
-impl Running {
-    fn publication(&self, host_maintenance: Option<&str>) -> Publication {
-        let maintenances = [self.maintenance.as_deref(), host_maintenance].into_iter().flatten();
-        let (status, reason) = match maintenances.min_by_key(|reason| reason.is_empty()) {
-            Some(reason) => (Status::Maintenance, reason.to_owned()),
-            None => self.worst_check(),
-        };
-        let reason = Reason::new(&reason, host_maintenance.is_some());
-        Publication { service: Arc::clone(&self.service), status, reason }
-    }
-
-    /// Returns the status of the checks, and its reason.
-    fn worst_check(&self) -> (Status, String) {
-        let order = [Status::Critical, Status::Starting, Status::Warning];
-        let verdicts = self.monitors.iter().map(|monitor| (&monitor.check, monitor.verdict()));
-        let rank = |verdict: &Verdict| order.iter().position(|it| *it == verdict.status);
-        match verdicts.filter(|it| rank(&it.1).is_some()).min_by_key(|it| rank(&it.1)) {
-            None => (Status::Passing, String::new()),
-            // Each start of an agent would publish such a reason for each of its services.
-            Some((_, Verdict { status: Status::Starting, .. })) => {
-                (Status::Starting, String::new())
-            }
-            Some((check, Verdict { status, output, .. })) => {
-                let name = check.name.as_deref().unwrap_or(check.kind());
-                let output = if output.is_empty() { status.as_str() } else { &output };
-                (status, format!("{name}: {output}"))
-            }
-        }
-    }
-
-    fn checks(&self) -> Vec<CheckState> {
-        let describe = |(at, monitor): (usize, &Arc<Monitor>)| {
-            let (Verdict { status, output, .. }, check) = (monitor.verdict(), &monitor.check);
-            let (name, notes) = (check.name.clone(), check.notes.clone());
-            let (kind, id) = (check.kind().to_owned(), self.service.check_id(at));
-            CheckState { kind, status, output, id, name, notes }
-        };
-        self.monitors.iter().enumerate().map(describe).collect()
-    }
-
-    /// Returns the last report of each check, by the key under which it is stored.
-    fn reports(&self) -> BTreeMap<String, Option<Report>> {
-        let reports = self.monitors.iter().map(|it| it.last_report());
-        report_keys(&self.service).into_iter().zip(reports).collect()
-    }
-
-    fn removal_time(&self) -> Option<Instant> {
-        if self.maintenance.is_some() {
-            return None;
-        }
-        self.monitors.iter().filter_map(|monitor| monitor.removal_time()).min()
-    }
 }
 
 impl Outdated {
@@ -262,7 +164,13 @@ impl Registry {
                 checks.map(|(check, report)| Monitor::new(check, report)).collect()
             }
         };
-        Some(Running { service, maintenance: wanted.maintenance.clone(), monitors })
+        let publishes_output = self.capacity.publishes_output;
+        Some(Running {
+            service,
+            maintenance: wanted.maintenance.clone(),
+            monitors,
+            publishes_output,
+        })
     }
 
     fn start(&self, id: &str, monitor: &Arc<Monitor>) {
@@ -292,7 +200,7 @@ impl Registry {
     }
 
     pub(crate) fn host_maintenance(&self) -> Option<String> {
-        lock(&self.host_maintenance).clone()
+        self.host_maintenance.borrow().clone()
     }
 
     /// Starts or ends the maintenance of all present and future services.
@@ -304,14 +212,14 @@ impl Registry {
                 .flat_map(|it| &it.monitors)
                 .for_each(|it| it.postpone_removal());
         }
-        let former = std::mem::replace(&mut *lock(&self.host_maintenance), reason.clone());
+        let former = self.host_maintenance.send_replace(reason.clone());
         let updates = self.updates(None);
         if former == reason || updates.is_empty() {
             return Ok(());
         }
         let written = publisher.write(&updates).await;
         if written.is_err() {
-            *lock(&self.host_maintenance) = former;
+            self.host_maintenance.send_replace(former);
         }
         self.outdated.removals.notify_one();
         written
@@ -451,16 +359,17 @@ impl Registry {
         count
     }
 
-    pub(crate) fn checks(&self, id: &str) -> Vec<CheckState> {
-        lock(&self.running).get(id).map(Running::checks).unwrap_or_default()
-    }
-
     /// Returns the service with this ID, or all.
-    pub(crate) fn own_services(&self, id: Option<&str>) -> Vec<OwnService> {
+    pub(crate) fn own_services(&self, id: Option<&str>, right: Right) -> Vec<OwnService> {
         let (host, running) = (self.host_maintenance(), lock(&self.running));
         let describe = |it: &Running| {
             let Publication { service, status, .. } = it.publication(host.as_deref());
-            OwnService { service, status, checks: it.checks(), maintenance: it.maintenance.clone() }
+            OwnService {
+                service,
+                status,
+                checks: it.checks(right),
+                maintenance: it.maintenance.clone(),
+            }
         };
         match id {
             Some(id) => running.get(id).into_iter().map(describe).collect(),

@@ -157,6 +157,10 @@ impl Sources {
         Ok(self.registry.check(&self.changes_for(&services, Hidden::Waits)).await?)
     }
 
+    pub(crate) fn is_configured(&self, id: &str) -> bool {
+        lock(&self.lists).configured.contains_key(id)
+    }
+
     /// Replaces the configured services, and returns the former ones.
     pub(crate) async fn configure(
         &self,
@@ -185,7 +189,7 @@ impl Sources {
         id: String,
         service: Option<Service>,
     ) -> Result<(), CatalogError> {
-        if lock(&self.lists).configured.contains_key(&id) {
+        if self.is_configured(&id) {
             return Err(CatalogError::Configured(id));
         }
         let entry = service.map(|service| Arc::new(Entry::new(service)));
@@ -312,7 +316,7 @@ impl Sources {
         let (is_due, mut registered) =
             (|id: &String| self.registry.is_due_for_removal(id), Vec::new());
         for id in ids.into_iter().filter(is_due) {
-            if lock(&self.lists).configured.contains_key(&id) {
+            if self.is_configured(&id) {
                 self.remove_configured_if_due(&id).await?;
             } else {
                 registered.push(id);

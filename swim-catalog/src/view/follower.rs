@@ -47,6 +47,7 @@ pub(crate) async fn run(
     node: Node,
     index: watch::Sender<Index>,
     mut policy: watch::Receiver<Policy>,
+    mut host_maintenance: watch::Receiver<Option<String>>,
 ) {
     let (kv, mut shown) = (node.kv(), Shown::default());
     let (mut views, mut is_synced) = (kv.views(), false);
@@ -68,6 +69,8 @@ pub(crate) async fn run(
                 }
             },
             changed = policy.changed() => if changed.is_err() { return },
+            // Clients of Consul see it even if this member has no instance.
+            Ok(()) = host_maintenance.changed() => index.send_modify(|index| index.version += 1),
             changed = views.changed() => if changed.is_err() { return },
         }
         let (policy, view) = (*policy.borrow_and_update(), views.borrow_and_update().clone());
@@ -208,7 +211,7 @@ impl Shown {
         })
     }
 
-    /// Raises the versions of the services whose choice depends on a change of this member.
+    /// Raises the versions of the services whose answers depend on a change of this member.
     fn follow_choice(&self, index: &mut Index, member: &str, before: &Members) {
         let (policy, now) = (index.policy, &index.members);
         if member == now.local().name
@@ -216,7 +219,10 @@ impl Shown {
         {
             return index.note_new_choices();
         }
-        if policy.impairment(before, member) != policy.impairment(now, member) {
+        // Clients of Consul get the metadata of its member with each instance.
+        let has_new_metadata =
+            before.get(member).zip(now.get(member)).is_some_and(|(a, b)| a.metadata != b.metadata);
+        if has_new_metadata || policy.impairment(before, member) != policy.impairment(now, member) {
             for listing in self.listings_of(member) {
                 index.note_new_choice(listing.service());
             }

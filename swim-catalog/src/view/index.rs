@@ -27,11 +27,12 @@ pub(crate) struct Index {
     /// The number of services, and of instances with a failing check.
     pub(crate) services: usize,
     pub(crate) failing: usize,
-    /// Rises with each change. It starts at the time in microseconds, so also with each restart.
+    /// Rises with each change. See [`first_version`].
     pub(crate) version: u64,
-    /// The version at which the last service has disappeared, and at which names or tags changed.
+    /// The version at which the last service has disappeared.
     pub(crate) removal_version: u64,
-    pub(crate) names_version: u64,
+    /// The version at which an instance has last changed in anything but its health.
+    pub(crate) definitions_version: u64,
     /// The version at which a member has last joined, left, died, moved or changed its metadata.
     pub(crate) members_version: u64,
     pub(crate) is_synced: bool,
@@ -58,10 +59,17 @@ fn listed<'a>(members: &'a Members, name: &str) -> Option<&'a MemberInfo> {
         .filter(|it| it.state != MemberState::Left)
 }
 
+/// Returns the time in tenths of a millisecond, so that the version rises with each restart too.
+///
+/// Clients get twice the version, and Lua keeps only 14 digits. So the count starts again in 2096.
+fn first_version(now: SystemTime) -> u64 {
+    let ticks = now.duration_since(UNIX_EPOCH).unwrap_or_default().as_micros() / 100;
+    1 + (ticks % 40_000_000_000_000) as u64
+}
+
 impl Index {
     pub(crate) fn new(members: Members) -> Self {
-        let version =
-            SystemTime::now().duration_since(UNIX_EPOCH).map_or(1, |it| it.as_micros() as u64);
+        let version = first_version(SystemTime::now());
         let mut names = MemberNames::default();
         members.live().for_each(|member| names.set_live(&member.name, true));
         Self {
@@ -72,7 +80,7 @@ impl Index {
             failing: 0,
             version,
             removal_version: version,
-            names_version: version,
+            definitions_version: version,
             members_version: version,
             is_synced: false,
             is_isolated: false,
@@ -185,10 +193,10 @@ impl Index {
 
     /// Replaces the old form of an instance by the new one.
     pub(crate) fn replace(&mut self, old: Option<Listing>, new: Option<Listing>) {
-        let (is_same, has_same_labels) = match (&old, &new) {
+        let is_same = match (&old, &new) {
             (None, None) => return,
-            (Some(old), Some(new)) => (old.has_instance_of(new), old.labels == new.labels),
-            _ => (false, false),
+            (Some(old), Some(new)) => old.has_instance_of(new),
+            _ => false,
         };
         if let Some(new) = new.as_ref().filter(|_| is_same)
             && let Ok(at) = self.list.search(|it| it.compare(new))
@@ -199,8 +207,8 @@ impl Index {
             return;
         }
         self.version += 1;
-        if !has_same_labels {
-            self.names_version = self.version;
+        if old.as_ref().zip(new.as_ref()).is_none_or(|(old, new)| !old.has_definition_of(new)) {
+            self.definitions_version = self.version;
         }
         let is_replaced = old.as_ref().zip(new.as_ref()).is_some_and(|(a, b)| a.compare(b).is_eq());
         if let Some(old) = old.filter(|_| !is_replaced) {
@@ -271,14 +279,15 @@ mod tests {
         let catalog = Catalog::start(&node, None).await;
         let versions = || {
             let index = catalog.index();
-            [index.version_of("web"), index.names_version]
+            [index.version_of("web"), index.definitions_version]
         };
         for (id, fields, are_changed) in [
             ("2", r#""name":"web","port":1"#, [true, true]),
             ("3", r#""name":"web","port":1"#, [true, true]),
-            ("3", r#""name":"web","port":2"#, [true, false]),
+            ("3", r#""name":"web","port":2"#, [true, true]),
+            ("3", r#""name":"web","port":2,"reason":"slow""#, [true, false]),
             ("2", r#""name":"web","port":1,"later":1"#, [false, false]),
-            ("2", r#""name":"WEB","port":1"#, [true, false]),
+            ("2", r#""name":"WEB","port":1"#, [true, true]),
             ("4", r#""name":"db","port":1"#, [false, true]),
             ("4", r#""name":"www","port":1"#, [false, true]),
             ("1", r#""name":"web","port":1,"tags":["a"]"#, [true, true]),

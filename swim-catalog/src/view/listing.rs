@@ -145,6 +145,17 @@ impl Listing {
                 || self.info() == other.info())
     }
 
+    /// Returns true if both differ in nothing but their health.
+    pub(crate) fn has_definition_of(&self, other: &Self) -> bool {
+        let definition = |it: &Self| InstanceInfo {
+            status: Status::Passing,
+            reason: None,
+            is_host_in_maintenance: false,
+            ..it.info()
+        };
+        definition(self) == definition(other)
+    }
+
     /// Compares by service, member and ID.
     pub(crate) fn compare(&self, other: &Self) -> Ordering {
         // A comparison of two versions of the list mostly meets the same key twice.

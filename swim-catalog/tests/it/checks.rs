@@ -23,7 +23,7 @@ use tokio_rustls::rustls::{DEFAULT_VERSIONS, ServerConfig, SupportedProtocolVers
 use crate::support::{SECOND, alone, until};
 
 /// Returns the first result of a check.
-async fn result(check: Check) -> (bool, String) {
+pub(crate) async fn result(check: Check) -> (bool, String) {
     let (catalog, mut service) = (alone().await, Service::new("web", 80));
     service.checks.push(check);
     catalog.configure(vec![service]).await.unwrap();
@@ -70,7 +70,7 @@ async fn http_check_follows_the_status() {
 
 /// Starts a server that answers each request with the parts that `respond` returns for it, and
 /// waits between them. Returns its URL, and the requests to which it has sent all parts.
-async fn scripted(
+pub(crate) async fn scripted(
     respond: impl Fn(&str) -> Vec<String> + Send + 'static,
 ) -> (String, UnboundedReceiver<String>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -96,7 +96,7 @@ async fn scripted(
     (url, requests)
 }
 
-fn head(status: u16, length: usize) -> String {
+pub(crate) fn head(status: u16, length: usize) -> String {
     format!("HTTP/1.1 {status} X\r\ncontent-length: {length}\r\n\r\n")
 }
 

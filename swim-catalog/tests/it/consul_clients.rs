@@ -119,18 +119,18 @@ async fn checks_get_the_defaults_of_consul() {
 async fn refusal_names_the_field_and_changes_nothing() {
     let catalog = alone().await;
     for (fields, part) in [
-        (r#""Check": {"GRPC": "localhost:1", "Interval": "1s"}"#, "\"GRPC\""),
+        (r#""Check": {"UDP": "localhost:1", "Interval": "1s"}"#, "\"UDP\""),
         (r#""Checks": [{"TTL": "1s"}, {"AliasService": "db"}]"#, "\"AliasService\""),
         (r#""Check": {"tcp": "a:1", "interval": "1s", "tcpusetls": true}"#, "\"tcpusetls\""),
         (r#""Check": {"args": ["true"], "interval": "1s"}"#, "Args: a check with a command"),
         (r#""Check": {"HTTP": "http://a", "DisableRedirects": true}"#, "DisableRedirects"),
         (r#""Check": {"TCP": "a:1"}"#, "Interval is missing"),
-        (r#""Check": {"Name": "disk"}"#, "one of HTTP, TCP and TTL"),
+        (r#""Check": {"Name": "disk"}"#, "one of HTTP, TCP, GRPC and TTL"),
         (r#""Check": {"TTL": "-1s"}"#, "TTL: expected a time"),
         (r#""Check": {"TTL": "1s", "Status": "up"}"#, "Status: expected"),
         (r#""Kind": "connect-proxy""#, "\"Kind\""),
         (r#""Connect": {"SidecarService": {}}"#, "no service mesh"),
-        (r#""TaggedAddresses": {"wan": {"Address": "10.1.1.1"}}"#, "TaggedAddresses"),
+        (r#""TaggedAddresses": {"wan": {"Host": "10.1.1.1"}}"#, "TaggedAddresses"),
         (r#""Namespace": "shop""#, "Namespace"),
         (r#""Port": 65536"#, "Port: expected"),
         (r#""Meta": {"a": 1}"#, "Meta: expected"),
@@ -317,4 +317,51 @@ async fn repeated_registration_restarts_the_ttl() {
         sleep(seconds * SECOND).await;
         assert_eq!(client.column("health/service/shop?passing", "/Node").await.len(), passing);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn other_members_return_tagged_addresses_and_long_tags() {
+    let (_nodes, catalogs) = cluster(&Network::new(), 2).await;
+    let [own, other] = [0, 1].map(|at| Client::new(&catalogs[at]));
+    let tagged = json!({"grpc": {"Address": "grpc://10.0.0.1:9000", "Port": 9000}});
+    let mut tags = vec!["t".repeat(512); 90];
+    tags.push("t".repeat(3_072));
+    own.put(REGISTER, json!({"Name": "shop", "Tags": tags, "TaggedAddresses": tagged})).await;
+    until(|| catalogs[1].infos(Some("shop")).len() == 1).await;
+    let service = &other.get("health/service/shop").await[0]["Service"];
+    assert_eq!((&service["TaggedAddresses"], &service["Tags"]), (&tagged, &json!(tags)));
+    assert_eq!(other.get("catalog/service/shop").await[0]["ServiceTaggedAddresses"], tagged);
+    assert_eq!(own.get("agent/service/shop").await["TaggedAddresses"], tagged);
+    tags.push("t".to_owned());
+    let answer =
+        own.send("PUT", REGISTER, &json!({"Name": "shop", "Tags": tags}).to_string()).await;
+    assert!(answer.status == 400 && answer.text.contains("49152 bytes"), "{answer:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn index_of_another_run_is_answered_at_once() {
+    let (client, start) = (Client::new(&alone().await), Instant::now());
+    for path in ["catalog/services", "health/service/missing"] {
+        for old in ["1", "3596000000000001", "3.596e+15", "3.596e%2B15"] {
+            let answer = client.send("GET", &format!("{path}?index={old}"), "").await;
+            assert!(answer.index.unwrap().len() <= 14 && start.elapsed() < SECOND);
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn index_moves_with_members_and_their_maintenance() {
+    let (nodes, catalogs) = cluster(&Network::new(), 2).await;
+    let client = Client::new(&catalogs[0]);
+    let index = async |path| {
+        sleep(2 * SECOND).await;
+        client.send("GET", path, "").await.index
+    };
+    catalogs[0].deregister("web").await.unwrap();
+    let before = index("health/service/web").await;
+    nodes[1].configure_metadata([("rack".to_owned(), "2".to_owned())].into()).await.unwrap();
+    assert!(index("health/service/web").await > before);
+    let before = index("health/state/any").await;
+    catalogs[0].set_host_maintenance(Some("")).await.unwrap();
+    assert!(index("health/state/any").await > before);
 }

@@ -336,3 +336,11 @@ async fn dnssec_flags_are_echoed() {
         assert_eq!([metadata.checking_disabled, edns.unwrap().flags().dnssec_ok], [is_set; 2]);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn only_records_get_the_ttl() {
+    let mut responder = responder(&with_instances(1).await).ttl(86_400 * SECOND);
+    let found = ask(&mut responder, "web.service.consul.", RecordType::SRV);
+    assert_eq!((found.answers[0].ttl, found.additionals[0].ttl), (86_400, 86_400));
+    assert_eq!(ask(&mut responder, "db.service.consul.", RecordType::A).authorities[0].ttl, 0);
+}

@@ -12,12 +12,13 @@ use swim_cluster::internal::{file, home};
 use swim_cluster::swim_transport::is_shortage;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, timeout_at};
+use tokio_rustls::rustls::ClientConfig;
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 
 use super::blocking::{SharedValues, on_thread};
 use super::failure::Failure;
-use super::tls::Trusted;
+use super::tls::{self, Trusted};
 
 /// Time for which checks share what was read.
 const FRESH_TIME: Duration = Duration::from_secs(1);
@@ -103,6 +104,15 @@ async fn read(source: Arc<Source>, file: Option<PathBuf>, file_threads: Arc<Sema
         None => on_thread("authorities", read_host).await,
     };
     source.finish(read);
+}
+
+/// Returns the settings of a client that trusts a file, or else the authorities of the host. So the
+/// commands accept the same certificates as checks. This blocks.
+pub fn tls_client(file: Option<&Path>) -> Result<ClientConfig, String> {
+    match file.map_or_else(read_host, read_file) {
+        Ok(trusted) => tls::config(Some(trusted)),
+        Err(Failure::Failed(why) | Failure::NotRun(why)) => Err(why),
+    }
 }
 
 fn read_host() -> Read {

@@ -26,6 +26,8 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 pub(crate) struct Capacity {
     /// See [`Catalog::start_offline`](crate::Catalog::start_offline).
     pub(crate) is_offline: bool,
+    /// Whether other members get the output of a check that does not pass.
+    pub(crate) publishes_output: bool,
     pub(super) slots: Slots,
     pub(super) lookups: Lookups,
     pub(super) authorities: Authorities,
@@ -45,6 +47,7 @@ impl Default for Capacity {
     fn default() -> Self {
         Self {
             is_offline: false,
+            publishes_output: true,
             slots: Slots::new(open_files_limit() / 4),
             lookups: Lookups::default(),
             authorities: Authorities::default(),
@@ -59,6 +62,10 @@ impl Default for Capacity {
 impl Capacity {
     pub(crate) fn offline() -> Self {
         Self { is_offline: true, ..Self::default() }
+    }
+
+    pub(crate) fn with_local_output() -> Self {
+        Self { publishes_output: false, ..Self::default() }
     }
 
     /// Sets the number of descriptors that running checks may hold.

@@ -1,6 +1,6 @@
 //! Checks that run a command: with `/bin/sh`, or on Windows with `cmd.exe`.
 
-use std::process::Stdio;
+use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
 use swim_cluster::internal::shell;
@@ -13,7 +13,8 @@ use super::failure::Failure;
 /// Time limit for the output of a command that has ended. A detached process keeps the pipes open.
 const REST_TIME: Duration = Duration::from_millis(50);
 
-pub(super) async fn run(text: &str) -> Result<String, Failure> {
+/// Returns how the command has ended, and the start of its output.
+pub(super) async fn run(text: &str) -> Result<(ExitStatus, String), Failure> {
     // One pipe keeps the order of the output.
     let prefix = if cfg!(unix) { "exec 2>&1\n" } else { "" };
     let mut command = shell::command(&format!("{prefix}{text}"));
@@ -38,11 +39,7 @@ pub(super) async fn run(text: &str) -> Result<String, Failure> {
         }
     };
     let output = String::from_utf8_lossy(&[output, errors].concat()).into_owned();
-    match status {
-        Ok(status) if status.success() => Ok(output),
-        Ok(status) => Err(Failure::Failed(format!("{status} {output}"))),
-        Err(error) => Err(Failure::NotRun(error.to_string())),
-    }
+    Ok((status.map_err(|error| Failure::NotRun(error.to_string()))?, output))
 }
 
 /// Reads a pipe to its end, and keeps the start of its text.

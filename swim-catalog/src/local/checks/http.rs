@@ -52,7 +52,8 @@ impl Response {
         self.status.is_success() || self.status.is_redirection()
     }
 
-    /// Returns the result of a check, without the secrets that the body may repeat.
+    /// Returns the result of a check for this host. Secrets are masked if the body repeats them as
+    /// they were sent.
     pub(super) fn outcome(&self, check: &Check) -> Outcome {
         let status = format!("HTTP {}", self.status);
         if self.passes() {
@@ -78,6 +79,14 @@ impl Response {
                 self.body.extend(data.iter().take(KEPT_BODY - self.body.len()));
             }
         }
+    }
+}
+
+/// Removes the body from an [outcome](Response::outcome). Other texts stay as they are.
+pub(super) fn without_body(output: &str) -> &str {
+    match output.split_once(": ") {
+        Some((status, _)) if status.starts_with("HTTP ") => status,
+        _ => output,
     }
 }
 

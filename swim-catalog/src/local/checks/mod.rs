@@ -8,6 +8,7 @@ mod capacity;
 mod command;
 mod connect;
 mod failure;
+mod grpc;
 mod http;
 mod lookups;
 mod probe;
@@ -15,6 +16,7 @@ mod request;
 mod schedule;
 mod slots;
 mod tls;
+mod validation;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -25,18 +27,15 @@ use std::time::Duration;
 use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::status::Status;
+pub use authorities::tls_client;
 pub(crate) use capacity::Capacity;
 #[cfg(test)]
 pub(crate) use failure::Failure;
 pub(crate) use lookups::{Lookups, Name as Lookup};
 use probe::Probe;
-use request::Request;
 pub(crate) use schedule::LastRun;
 use schedule::Schedule;
 
-const MIN_TIME: Duration = Duration::from_millis(10);
-const MAX_TIME: Duration = Duration::from_secs(86_400);
-const MAX_REMOVE_AFTER: Duration = Duration::from_secs(30 * 86_400);
 /// Maximum bytes of the ID and of the name of a check, and of its notes.
 const MAX_NAME: usize = 512;
 const MAX_NOTES: usize = 4_096;
@@ -50,10 +49,10 @@ const MAX_OUTPUT: usize = 512;
 /// The result of one run in words; an error if it has failed.
 pub(crate) type Outcome = Result<String, String>;
 
-/// A health check. It has exactly one of `http`, `tcp`, `ttl` and `command`.
+/// A health check. It has exactly one of `http`, `tcp`, `grpc`, `ttl` and `command`.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "_schemas", derive(schemars::JsonSchema))]
-#[serde(default, deny_unknown_fields, expecting = "a check with http, tcp, ttl or command")]
+#[serde(default, deny_unknown_fields, expecting = "a check with http, tcp, grpc, ttl or command")]
 #[non_exhaustive]
 pub struct Check {
     /// Passes if a request to this URL has a status from 200 to 399.
@@ -88,10 +87,10 @@ pub struct Check {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "_schemas", schemars(range(min = 1, max = MAX_THRESHOLD)))]
     pub successes: Option<u8>,
-    /// Whether HTTPS accepts any certificate, and not only those of the system's authorities.
+    /// Whether TLS accepts any certificate, and not only those of the system's authorities.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub tls_skip_verify: bool,
-    /// A PEM file on the agent's host. HTTPS trusts its certificates instead of the system's.
+    /// A PEM file on the agent's host. TLS trusts its certificates instead of the system's.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "_schemas", schemars(length(min = 1, max = MAX_TARGET)))]
     pub tls_ca_file: Option<PathBuf>,
@@ -111,7 +110,7 @@ pub struct Check {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "_schemas", schemars(length(max = request::MAX_BODY)))]
     pub body: Option<String>,
-    /// The name that HTTPS asks for, and expects in the certificate. Default: the host of the URL.
+    /// The name that TLS asks for, and expects in the certificate. Default: the checked host.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "_schemas", schemars(length(min = 1)))]
     pub tls_server_name: Option<String>,
@@ -143,6 +142,17 @@ pub struct Check {
     #[serde(with = "crate::time", skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "_schemas", schemars(with = "crate::time::Text"))]
     pub remove_after: Option<Duration>,
+    /// Passes if `HOST:PORT` or `HOST:PORT/SERVICE` answers `SERVING` by gRPC's health protocol.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "_schemas", schemars(length(min = 1)))]
+    pub grpc: Option<String>,
+    /// Whether the gRPC check uses TLS.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub grpc_use_tls: bool,
+    /// The exit codes of the command that count as a warning, such as 1 for a Nagios plugin.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[cfg_attr(feature = "_schemas", schemars(skip))]
+    pub warning_exit_codes: Vec<u8>,
 }
 
 const INITIAL_STATUSES: &str = "initial_status is passing, warning or critical";
@@ -179,6 +189,9 @@ impl fmt::Debug for Check {
             .field("notes", &self.notes)
             .field("initial_status", &self.initial_status)
             .field("remove_after", &self.remove_after)
+            .field("grpc", &self.grpc)
+            .field("grpc_use_tls", &self.grpc_use_tls)
+            .field("warning_exit_codes", &self.warning_exit_codes)
             .finish_non_exhaustive()
     }
 }
@@ -208,6 +221,9 @@ impl Check {
         "notes",
         "initial_status",
         "remove_after",
+        "grpc",
+        "grpc_use_tls",
+        "warning_exit_codes",
     ];
 
     /// Creates a check of a URL.
@@ -220,6 +236,11 @@ impl Check {
         Self { tcp: Some(address.into()), ..Self::default() }
     }
 
+    /// Creates a check of `HOST:PORT` or `HOST:PORT/SERVICE` by gRPC's health protocol.
+    pub fn grpc(target: impl Into<String>) -> Self {
+        Self { grpc: Some(target.into()), ..Self::default() }
+    }
+
     /// Creates a check that the service must renew within this time.
     pub fn ttl(time: Duration) -> Self {
         Self { ttl: Some(time), ..Self::default() }
@@ -229,6 +250,7 @@ impl Check {
         let kinds = [
             self.http.as_ref().map(|_| "http"),
             self.tcp.as_ref().map(|_| "tcp"),
+            self.grpc.as_ref().map(|_| "grpc"),
             self.ttl.map(|_| "ttl"),
             self.command.as_ref().map(|_| "command"),
         ];
@@ -239,81 +261,16 @@ impl Check {
         self.kinds().next().unwrap_or_default()
     }
 
-    pub(crate) fn validate(&self) -> Result<(), String> {
-        let mut targets = [&self.http, &self.tcp, &self.command].into_iter().flatten();
-        let mut times = [self.ttl, self.interval, self.timeout].into_iter().flatten();
-        let mut thresholds = [self.failures, self.successes].into_iter().flatten();
-        let mut names = [&self.id, &self.name].into_iter().flatten();
-        if self.kinds().count() != 1 {
-            Err("a check has exactly one of http, tcp, ttl and command".to_owned())
-        } else if targets
-            .any(|it| !(1..=MAX_TARGET).contains(&it.trim().len()) || it.contains('\0'))
-        {
-            Err(format!("the target of a check has 1 to {MAX_TARGET} bytes"))
-        } else if times.any(|time| !(MIN_TIME..=MAX_TIME).contains(&time)) {
-            Err("the times of a check are 10ms to 24h".to_owned())
-        } else if thresholds.any(|count| !(1..=MAX_THRESHOLD).contains(&count)) {
-            Err(format!("the thresholds of a check are 1 to {MAX_THRESHOLD}"))
-        } else if self.tcp.as_ref().is_some_and(|address| probe::split_address(address).is_none()) {
-            Err("a TCP check needs HOST:PORT".to_owned())
-        } else if names
-            .any(|it| !(1..=MAX_NAME).contains(&it.len()) || it.contains(char::is_control))
-        {
-            Err(format!(
-                "the ID and the name of a check are 1 to {MAX_NAME} bytes of printable text"
-            ))
-        } else if self.notes.as_ref().is_some_and(|notes| notes.len() > MAX_NOTES) {
-            Err(format!("the notes of a check have at most {MAX_NOTES} bytes"))
-        } else if self.initial_status.is_some_and(|status| !status.is_result()) {
-            Err(INITIAL_STATUSES.to_owned())
-        } else if self.remove_after.is_some_and(|it| !(MIN_TIME..=MAX_REMOVE_AFTER).contains(&it)) {
-            Err("the time after which a critical service is removed is 10ms to 720h".to_owned())
-        } else {
-            self.validate_http()
-        }
-    }
-
-    fn validate_http(&self) -> Result<(), String> {
-        let Some(url) = &self.http else {
-            let has_request = self.method.is_some() || !self.headers.is_empty();
-            if has_request || self.follow_redirects || self.tls_ca_file.is_some() {
-                let keys = "method, headers, follow_redirects and tls_ca_file";
-                return Err(format!("only an HTTP check has {keys}"));
-            }
-            if self.body.is_some()
-                || self.tls_server_name.is_some()
-                || !self.warning_statuses.is_empty()
-            {
-                let keys = "body, tls_server_name and warning_statuses";
-                return Err(format!("only an HTTP check has {keys}"));
-            }
-            return Ok(());
-        };
-        let request = Request::of(self, url)?;
-        let statuses = &self.warning_statuses;
-        if statuses.len() > MAX_WARNING_STATUSES
-            || statuses.iter().any(|it| !(200..600).contains(it))
-        {
-            return Err(format!(
-                "warning_statuses are at most {MAX_WARNING_STATUSES} numbers from 200 to 599"
-            ));
-        }
-        let Some(path) = &self.tls_ca_file else { return Ok(()) };
-        let is_path =
-            |it: &str| (1..=MAX_TARGET).contains(&it.len()) && !it.contains(char::is_control);
-        if !path.to_str().is_some_and(is_path) {
-            Err(format!("tls_ca_file is a path of 1 to {MAX_TARGET} bytes of printable text"))
-        } else if self.tls_skip_verify {
-            Err("set either tls_ca_file or tls_skip_verify".to_owned())
-        } else if !request.target.is_https && !self.follow_redirects {
-            Err("tls_ca_file needs a URL with https".to_owned())
-        } else {
-            Ok(())
-        }
+    /// Returns an output without the response, if the request may have a secret. A response can
+    /// repeat that secret in any encoding.
+    pub(crate) fn without_secrets<'a>(&self, output: &'a str) -> &'a str {
+        let has_query = self.http.as_ref().is_some_and(|url| url.contains('?'));
+        let may_send_secret = has_query || !self.headers.is_empty() || self.body.is_some();
+        if may_send_secret { http::without_body(output) } else { output }
     }
 }
 
-/// Runs one check by HTTP, TCP or command again and again.
+/// Runs one check by HTTP, TCP, gRPC or command again and again.
 pub(crate) struct Runner {
     check: Check,
     schedule: Schedule<Probe>,
@@ -331,8 +288,7 @@ impl Runner {
     /// Waits for the next result, and returns its status and its text.
     pub(crate) async fn next(&mut self) -> (Status, String) {
         let outcome = self.schedule.next(&self.check).await;
-        let http_status = self.schedule.runs.http_status.take();
-        let is_warning = http_status.is_some_and(|it| self.check.warning_statuses.contains(&it));
+        let is_warning = std::mem::take(&mut self.schedule.runs.is_warning);
         match outcome {
             Ok(text) | Err(text) if is_warning => (Status::Warning, text),
             Ok(text) => (Status::Passing, text),

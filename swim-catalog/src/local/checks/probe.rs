@@ -1,4 +1,4 @@
-//! One run of a check by HTTP, TCP or command, step by step.
+//! One run of a check by HTTP, TCP, gRPC or command, step by step.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -8,6 +8,7 @@ use super::authorities::Source;
 use super::capacity::Capacity;
 use super::connect::connect;
 use super::failure::Failure;
+use super::grpc::{self, Call};
 use super::http::{self, Response};
 use super::lookups::Name;
 use super::request::{Request, Target};
@@ -32,8 +33,8 @@ pub(super) struct Probe {
     addresses: Vec<SocketAddr>,
     trusted: Option<Arc<Trusted>>,
     response: Option<Response>,
-    /// The status of the response that has decided the run.
-    pub(super) http_status: Option<u16>,
+    /// Whether the HTTP status or the exit code that has decided the run counts as a warning.
+    pub(super) is_warning: bool,
     /// These keep their last results from one run to the next.
     name: Option<Arc<Name>>,
     authorities: Option<Arc<Source>>,
@@ -47,6 +48,9 @@ impl Run for Probe {
         };
         if let Some(target) = self.request.as_ref().map(|request| request.target.clone()) {
             self.prepare_request(check, &target).await
+        } else if let Some(target) = &check.grpc {
+            let call = Box::new(Call::of(check, target).map_err(Failure::Failed)?);
+            self.prepare_request(check, &call.target).await
         } else if let Some((host, port)) = check.tcp.as_deref().and_then(split_address) {
             self.resolve(host, port).await
         } else {
@@ -59,7 +63,10 @@ impl Run for Probe {
         if let Some(request) = self.request.take() {
             self.run_http(check, *request).await
         } else if let Some(command) = &check.command {
-            command::run(command).await
+            self.run_command(check, command).await
+        } else if let Some(target) = &check.grpc {
+            // Other checks do not need the memory for HTTP/2.
+            Box::pin(self.run_grpc(check, target)).await
         } else {
             connect(&self.addresses).await.map(|_| "connected".to_owned())
         }
@@ -89,7 +96,7 @@ impl Run for Probe {
 
 impl Probe {
     pub(super) fn new(capacity: Arc<Capacity>) -> Self {
-        let (request, addresses, trusted, response, http_status, name, authorities) =
+        let (request, addresses, trusted, response, is_warning, name, authorities) =
             Default::default();
         let step = Step::Service;
         Self {
@@ -99,14 +106,14 @@ impl Probe {
             addresses,
             trusted,
             response,
-            http_status,
+            is_warning,
             name,
             authorities,
         }
     }
 
     fn conclude(&mut self, check: &Check, response: &Response) -> Result<String, Failure> {
-        self.http_status = Some(response.status.as_u16());
+        self.is_warning = check.warning_statuses.contains(&response.status.as_u16());
         response.outcome(check).map_err(Failure::Failed)
     }
 
@@ -133,6 +140,36 @@ impl Probe {
         Ok(())
     }
 
+    async fn run_command(&mut self, check: &Check, command: &str) -> Result<String, Failure> {
+        let (status, output) = command::run(command).await?;
+        let is_code = |code: &u8| status.code() == Some(i32::from(*code));
+        self.is_warning = check.warning_exit_codes.iter().any(is_code);
+        if status.success() {
+            Ok(output)
+        } else {
+            Err(Failure::Failed(format!("{status} {output}")))
+        }
+    }
+
+    async fn run_grpc(&mut self, check: &Check, target: &str) -> Result<String, Failure> {
+        let call = Call::of(check, target).map_err(Failure::Failed)?;
+        let trusted = self.take_trusted(check);
+        let stream = connect(&self.addresses).await?;
+        if !check.grpc_use_tls {
+            return call.run(stream).await.map_err(Failure::Failed);
+        }
+        let stream = tls::connect(stream, &call.server_name, trusted, &[grpc::PROTOCOL]).await;
+        let stream = stream.map_err(|why| Failure::Failed(format!("TLS: {why}")))?;
+        call.run(stream).await.map_err(Failure::Failed)
+    }
+
+    /// Returns `None` if any certificate is accepted. A check that rests must not keep old
+    /// certificates in memory.
+    fn take_trusted(&mut self, check: &Check) -> Option<Arc<Trusted>> {
+        let trusted = self.trusted.take().unwrap_or_default();
+        (!check.tls_skip_verify).then_some(trusted)
+    }
+
     async fn run_http(&mut self, check: &Check, mut request: Request) -> Result<String, Failure> {
         for redirects in 0..=MAX_REDIRECTS {
             if redirects > 0 {
@@ -151,14 +188,12 @@ impl Probe {
 
     async fn send(&mut self, check: &Check, request: &Request) -> Result<Response, Failure> {
         self.step = Step::Service;
-        // A check that rests must not keep old certificates in memory.
-        let trusted = self.trusted.take().unwrap_or_default();
+        let trusted = self.take_trusted(check);
         let stream = connect(&self.addresses).await?;
         let sent = if request.target.is_https {
-            let trusted = (!check.tls_skip_verify).then_some(trusted);
             // Other checks do not need the memory for TLS.
             Box::pin(async {
-                let stream = tls::connect(stream, request.server_name(), trusted).await;
+                let stream = tls::connect(stream, request.server_name(), trusted, &[]).await;
                 let stream = stream.map_err(|why| format!("TLS: {why}"))?;
                 http::exchange(stream, request, &mut self.response).await
             })

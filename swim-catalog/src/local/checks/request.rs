@@ -19,14 +19,14 @@ pub(super) const MAX_BODY: usize = 8_192;
 /// The parts of a URL.
 #[derive(Clone)]
 pub(super) struct Target {
-    uri: Uri,
+    pub(super) uri: Uri,
     pub(super) host: String,
     pub(super) port: u16,
     pub(super) is_https: bool,
 }
 
 impl Target {
-    fn parse(url: &str) -> Option<Self> {
+    pub(super) fn parse(url: &str) -> Option<Self> {
         let uri: Uri = url.parse().ok()?;
         let (is_https, default_port) = match uri.scheme_str()? {
             "http" => (false, 80),
@@ -85,15 +85,11 @@ impl Request {
                 return Err(format!("the header {name} is set twice"));
             }
         }
-        let (body, server_name) =
-            (check.body.clone().unwrap_or_default(), check.tls_server_name.clone());
+        let body = check.body.clone().unwrap_or_default();
         if body.len() > MAX_BODY {
             return Err(format!("the body of a check has at most {MAX_BODY} bytes"));
         }
-        if server_name.as_deref().is_some_and(|name| ServerName::try_from(name).is_err()) {
-            return Err("tls_server_name is a host name or an IP address".to_owned());
-        }
-        Ok(Self { target, method, headers, body, server_name })
+        Ok(Self { target, method, headers, body, server_name: server_name(check)? })
     }
 
     /// Returns the name that the server's certificate must have.
@@ -144,6 +140,14 @@ impl Request {
         }
         Some(Self { target: new, method, ..self })
     }
+}
+
+/// Returns the name that a check has set for the certificate.
+pub(super) fn server_name(check: &Check) -> Result<Option<String>, String> {
+    if check.tls_server_name.as_deref().is_some_and(|name| ServerName::try_from(name).is_err()) {
+        return Err("tls_server_name is a host name or an IP address".to_owned());
+    }
+    Ok(check.tls_server_name.clone())
 }
 
 fn parse_method(text: &str) -> Option<Method> {

@@ -53,12 +53,8 @@ fn issuers<'a>(all: &'a [CertificateDer<'_>]) -> impl Iterator<Item = Certificat
     all.iter().filter(move |der| !is_ruled_out(der)).map(|der| der.as_ref().into())
 }
 
-/// Runs the handshake. Without `trusted`, the server may have any certificate.
-pub(super) async fn connect(
-    stream: TcpStream,
-    host: &str,
-    trusted: Option<Arc<Trusted>>,
-) -> Result<TlsStream<TcpStream>, String> {
+/// Returns the settings of a client. Without `trusted`, the server may have any certificate.
+pub(super) fn config(trusted: Option<Arc<Trusted>>) -> Result<ClientConfig, String> {
     #[allow(deprecated, reason = "only for its lack of post-quantum algorithms")]
     let provider = Arc::new(ring::default_provider());
     let verifier = Verifier { trusted, algorithms: provider.signature_verification_algorithms };
@@ -68,6 +64,18 @@ pub(super) async fn connect(
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(verifier))
         .with_no_client_auth();
+    Ok(config)
+}
+
+/// Runs the handshake, and offers the server these protocols.
+pub(super) async fn connect(
+    stream: TcpStream,
+    host: &str,
+    trusted: Option<Arc<Trusted>>,
+    protocols: &[&[u8]],
+) -> Result<TlsStream<TcpStream>, String> {
+    let mut config = config(trusted)?;
+    config.alpn_protocols = protocols.iter().map(|it| it.to_vec()).collect();
     let name = ServerName::try_from(host.to_owned()).map_err(|error| error.to_string())?;
     let connected = TlsConnector::from(Arc::new(config)).connect(name, stream).await;
     connected.map_err(|error| error.to_string())

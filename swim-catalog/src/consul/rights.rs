@@ -1,0 +1,48 @@
+//! Compares the right of a client with the one that its request needs.
+//!
+//! The program's server adds a [`Right`] to each request. Users of the routers authenticate
+//! requests themselves, so one without it may do everything.
+
+use std::convert::Infallible;
+
+use axum::extract::{FromRequestParts, Request, State};
+use axum::http::StatusCode;
+use axum::http::request::Parts;
+use axum::middleware::Next;
+use swim_cluster::internal::Right;
+
+use super::api::Answer;
+use super::refusal::Refusal;
+
+/// The right of the client.
+#[derive(Clone, Copy)]
+pub(super) struct Granted(pub(super) Right);
+
+impl Granted {
+    pub(super) fn require(self, needed: Right) -> Result<(), Refusal> {
+        if self.0 >= needed {
+            return Ok(());
+        }
+        // Clients recognise these words of Consul.
+        Err(Refusal(StatusCode::FORBIDDEN, format!("Permission denied: {}", needed.requirement())))
+    }
+}
+
+impl<S: Sync> FromRequestParts<S> for Granted {
+    type Rejection = Infallible;
+
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Infallible> {
+        Ok(Self(parts.extensions.get().copied().unwrap_or(Right::Full)))
+    }
+}
+
+/// Middleware that refuses a client without the right of the route.
+pub(super) async fn require(
+    State(needed): State<Right>,
+    granted: Granted,
+    request: Request,
+    next: Next,
+) -> Answer {
+    granted.require(needed)?;
+    Ok(next.run(request).await)
+}
