@@ -50,6 +50,15 @@ pub fn seed(text: &str) -> Result<String, String> {
     }
 }
 
+/// The users who may connect to a Unix socket.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SocketMode {
+    /// The agent's user.
+    Owner,
+    /// The agent's user and group.
+    Group,
+}
+
 /// Address of the HTTP API.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum HttpAddr {
@@ -62,6 +71,11 @@ pub enum HttpAddr {
 }
 
 impl HttpAddr {
+    /// Returns the address of a TCP port.
+    pub fn tcp(&self) -> Option<SocketAddr> {
+        if let Self::Tcp(address) = self { Some(*address) } else { None }
+    }
+
     /// Returns the address at which commands on this host reach the endpoint.
     pub fn for_commands(&self) -> String {
         match self {

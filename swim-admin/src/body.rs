@@ -1,19 +1,19 @@
 //! Reads parameters and JSON bodies within a size limit, with errors that name the wrong field.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use axum::body::HttpBody as _;
-use axum::extract::{ConnectInfo, FromRequest, FromRequestParts, Query, Request};
+use axum::extract::{FromRequest, FromRequestParts, Query, Request};
 use axum::http::request::Parts;
 use axum::http::{StatusCode, Uri, header};
 use futures_util::StreamExt as _;
 use serde::de::DeserializeOwned;
-use tokio::sync::SemaphorePermit;
+use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::timeout;
 
 use crate::Admin;
-use crate::connection::Progress;
 use crate::error::ApiError;
 
 /// Usual size limit in bytes. It is enough for some hundred addresses, and for far more metadata
@@ -26,6 +26,29 @@ const DISCARD_LIMIT: usize = 64 * 1024 * 1024;
 pub(crate) const MAX_LARGE_BODIES: usize = 8;
 /// Time limit for a large body that waits for a permit.
 const LARGE_BODY_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Limits the number of large bodies that a listener has at a time.
+pub(crate) struct LargeBodies {
+    /// Size in bytes above which a body needs a permit.
+    small: usize,
+    permits: Semaphore,
+    /// Counts the requests that got none.
+    dropped: Arc<AtomicU64>,
+}
+
+impl LargeBodies {
+    pub(crate) fn new(small: usize, count: usize, dropped: Arc<AtomicU64>) -> Self {
+        Self { small, permits: Semaphore::new(count), dropped }
+    }
+
+    async fn acquire(&self) -> Result<SemaphorePermit<'_>, ApiError> {
+        let Ok(Ok(permit)) = timeout(LARGE_BODY_TIMEOUT, self.permits.acquire()).await else {
+            self.dropped.fetch_add(1, Relaxed);
+            return Err(ApiError::busy("too many large requests at a time: try again"));
+        };
+        Ok(permit)
+    }
+}
 
 /// JSON of the usual size.
 pub(crate) struct RequestBody<T>(pub(crate) T);
@@ -92,7 +115,7 @@ impl<T: DeserializeOwned> FromRequest<Arc<Admin>> for LargeBody<T> {
     type Rejection = ApiError;
 
     async fn from_request(request: Request, admin: &Arc<Admin>) -> Result<Self, ApiError> {
-        parse(&json(request, large_limit(admin), Some(admin)).await?, true).map(Self)
+        parse(&json(request, large_limit(admin), Some(&admin.large_bodies)).await?, true).map(Self)
     }
 }
 
@@ -102,12 +125,16 @@ pub(crate) fn large_limit(admin: &Admin) -> usize {
 }
 
 /// Reads a body and checks that its content type is JSON.
-async fn json(request: Request, limit: usize, admin: Option<&Admin>) -> Result<Vec<u8>, ApiError> {
+async fn json(
+    mut request: Request,
+    limit: usize,
+    large: Option<&LargeBodies>,
+) -> Result<Vec<u8>, ApiError> {
     let content_type = match request.headers().get(header::CONTENT_TYPE) {
         Some(value) => String::from_utf8_lossy(value.as_bytes()).into_owned(),
         None => "missing".to_owned(),
     };
-    let (bytes, _permit) = read(request, limit, admin).await?;
+    let (bytes, _permit) = read(&mut request, limit, large).await?;
     let media_type = content_type.split(';').next().unwrap_or_default();
     if !media_type.trim().eq_ignore_ascii_case("application/json") {
         let message = format!("the content type is {content_type}, expected application/json");
@@ -117,31 +144,32 @@ async fn json(request: Request, limit: usize, admin: Option<&Admin>) -> Result<V
 }
 
 /// Reads and discards a body, because a client may read the response only after sending the body.
-pub(crate) async fn discard(request: Request) -> Result<(), ApiError> {
-    bytes(request).await.map(drop)
+pub(crate) async fn discard(mut request: Request) -> Result<(), ApiError> {
+    read(&mut request, USUAL_LIMIT, None).await.map(drop)
 }
 
-/// Reads a body of the usual size, whatever its content type is.
-pub(crate) async fn bytes(request: Request) -> Result<Vec<u8>, ApiError> {
-    read(request, USUAL_LIMIT, None).await.map(|(bytes, _)| bytes)
+/// Like [`discard`], but keeps no byte in memory, and accepts any body.
+#[cfg(feature = "catalog")]
+pub(crate) async fn skip(request: &mut Request) {
+    // Each body exceeds this limit.
+    let _ = read(request, 0, None).await;
 }
 
-/// Reads a body. The result includes the permit that a body above the usual size needs.
+/// Takes the body. The result includes the permit that a large one needs.
 ///
 /// # Errors
 /// The body is too large or incomplete, or too many large ones are being read.
-async fn read(
-    request: Request,
+pub(crate) async fn read<'a>(
+    request: &mut Request,
     limit: usize,
-    admin: Option<&Admin>,
-) -> Result<(Vec<u8>, Option<SemaphorePermit<'_>>), ApiError> {
-    let progress = request.extensions().get::<ConnectInfo<Progress>>().cloned();
+    large: Option<&'a LargeBodies>,
+) -> Result<(Vec<u8>, Option<SemaphorePermit<'a>>), ApiError> {
     let announced = usize::try_from(request.body().size_hint().lower()).unwrap_or(usize::MAX);
     if announced > limit && request.headers().contains_key(header::EXPECT) {
         // The client waits for permission to send the body.
         return Err(too_large(announced, limit));
     }
-    let mut parts = request.into_body().into_data_stream();
+    let mut parts = std::mem::take(request.body_mut()).into_data_stream();
     let mut bytes = Vec::new();
     let mut length = 0;
     let mut permit = None;
@@ -157,26 +185,28 @@ async fn read(
             }
             continue;
         }
-        if let Some(admin) = admin
-            && length > USUAL_LIMIT
+        if let Some(large) = large
+            && length > large.small
             && permit.is_none()
         {
-            let Ok(Ok(acquired)) = timeout(LARGE_BODY_TIMEOUT, admin.large_bodies.acquire()).await
-            else {
-                let message = "too many large requests at a time: try again";
-                return Err(admin.drop_request(message));
-            };
-            permit = Some(acquired);
+            permit = Some(large.acquire().await?);
         }
         bytes.extend_from_slice(&part);
     }
-    if let Some(ConnectInfo(progress)) = progress {
-        progress.on_request();
-    }
+    on_whole_request(request);
     if length > limit {
         return Err(too_large(length, limit));
     }
     Ok((bytes, permit))
+}
+
+/// Ends the time limit of the program's server for this request.
+#[cfg_attr(not(feature = "server"), expect(unused_variables, reason = "a service has its own"))]
+fn on_whole_request(request: &Request) {
+    #[cfg(feature = "server")]
+    if let Some(progress) = request.extensions().get::<crate::http::connection::Progress>() {
+        progress.on_request();
+    }
 }
 
 fn too_large(length: usize, limit: usize) -> ApiError {

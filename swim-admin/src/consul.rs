@@ -1,75 +1,79 @@
-//! The server for the clients of Consul, with the access rules and time limits of our own API.
+//! The listener for the clients of Consul, with the access rules and the server of our own API.
 
+use std::future::pending;
 use std::io;
-use std::net::SocketAddr;
 use std::sync::Arc;
 
 use axum::body::Body;
 use axum::extract::{Request, State};
-use axum::http::{HeaderValue, header};
+use axum::http::Method;
 use axum::middleware::{self, Next};
-use axum::response::{IntoResponse, Response};
-use swim_catalog::{Catalog, consul};
-use tokio::net::{TcpListener, TcpSocket};
+use axum::response::Response;
+use axum::{Extension, Router};
+use swim_catalog::consul;
+use swim_cluster::diagnostics::ShortageLog;
+use swim_cluster::internal::Right;
+use tokio::sync::watch;
 
-use crate::connection::{self, Progress};
+use crate::Token;
+use crate::auth::access::{Access, Credentials};
+use crate::auth::{self, PathKind};
+use crate::body::{self, LargeBodies};
 use crate::error::ApiError;
-use crate::listener::LimitedListener;
-use crate::{Token, auth, body, host};
+use crate::http::sockets::{BoundSocket, Sockets};
+use crate::http::{self, ClientAddress};
 
-/// Connections that may wait to be accepted. Prometheus opens one for each service.
-const BACKLOG: u32 = 4_096;
+/// Bytes of a body that each connection may have. There are thousands, so this is less than in our
+/// own API.
+const SMALL_BODY: usize = 4 << 10;
+const MAX_LARGE_BODIES: usize = 64;
 
-/// Binds the port, with a queue for clients that all connect at once.
-pub fn bind(address: SocketAddr) -> io::Result<std::net::TcpListener> {
-    let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
-    socket.set_reuseaddr(cfg!(unix))?;
-    socket.bind(address)?;
-    socket.listen(BACKLOG)?.into_std()
-}
-
-/// Answers requests until it is dropped. Clients may change services only if it `has_writes`.
+/// Answers requests with a router of [`consul`], until it is dropped.
 pub async fn serve(
-    listener: std::net::TcpListener,
-    catalog: Catalog,
-    token: Option<Token>,
-    has_writes: bool,
+    bound: Vec<BoundSocket>,
+    router: Router,
+    access: watch::Sender<Access>,
     max_connections: usize,
+    shortages: ShortageLog,
 ) -> io::Result<()> {
-    let listener = TcpListener::from_std(listener)?;
-    let router = if has_writes { consul::router_with_writes } else { consul::router };
-    let router = router(catalog)
-        .layer(middleware::from_fn(read_body))
-        .layer(middleware::from_fn_with_state(token, authenticate))
-        .layer(middleware::from_fn(host::require_host))
-        .layer(middleware::from_fn(connection::record_progress))
-        .into_make_service_with_connect_info::<Progress>();
-    axum::serve(LimitedListener::new(listener, max_connections, Arc::default()), router).await
+    let large_bodies = Arc::new(LargeBodies::new(SMALL_BODY, MAX_LARGE_BODIES, Arc::default()));
+    let router = router
+        .layer(middleware::from_fn_with_state(large_bodies, read_body))
+        .layer(middleware::from_fn_with_state(access, authenticate));
+    let sockets = Sockets::new(bound, shortages)?;
+    http::serve(sockets, router, max_connections, Arc::default(), pending()).await;
+    Ok(())
 }
 
-/// Reads the body within the limits of our own API. Its time limit then does not end a request that
-/// waits for the disk.
-async fn read_body(request: Request, next: Next) -> Result<Response, ApiError> {
-    let (head, body) = request.into_parts();
-    let bytes = body::bytes(Request::from_parts(head.clone(), body)).await?;
-    Ok(next.run(Request::from_parts(head, Body::from(bytes))).await)
+/// Reads the body before the route runs. Its time limit then does not end a request that waits for
+/// the disk.
+async fn read_body(
+    State(large_bodies): State<Arc<LargeBodies>>,
+    Extension(right): Extension<Right>,
+    mut request: Request,
+    next: Next,
+) -> Result<Response, ApiError> {
+    if request.method() != Method::PUT || right < Right::Services {
+        body::skip(&mut request).await;
+        return Ok(next.run(request).await);
+    }
+    let (bytes, _permit) = body::read(&mut request, body::USUAL_LIMIT, Some(&large_bodies)).await?;
+    *request.body_mut() = Body::from(bytes);
+    Ok(next.run(request).await)
 }
 
 async fn authenticate(
-    State(token): State<Option<Token>>,
-    mut request: Request,
+    State(access): State<watch::Sender<Access>>,
+    Extension(ClientAddress(consul_client)): Extension<ClientAddress>,
+    request: Request,
     next: Next,
-) -> Response {
-    let sent = consul::token(request.headers(), request.uri());
-    if let Some(bearer) = sent.and_then(|it| HeaderValue::try_from(format!("Bearer {it}")).ok()) {
-        request.headers_mut().insert(header::AUTHORIZATION, bearer);
-    }
-    if let Some(error) = auth::refuse_foreign_page(&request, token.is_some(), false) {
-        return error.into_response();
-    }
-    if token.is_some_and(|token| !token.is_in(request.headers())) {
+) -> Result<Response, ApiError> {
+    let sent = consul::token(request.headers(), request.uri()).map(|text| Token::new(&text));
+    let client =
+        Credentials { token: sent.or_else(|| Token::of(request.headers())), consul_client };
+    let unauthorized = || {
         let why = "send the text of the agent's token file as the token of Consul";
-        return ApiError::no_token().with_message(why).into_response();
-    }
-    next.run(request).await
+        ApiError::no_token().with_message(why)
+    };
+    auth::admit(&access, client, PathKind::Protected, unauthorized, request, next).await
 }

@@ -7,6 +7,7 @@ use axum::response::{IntoResponse, Response};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use swim_cluster::Stopped;
+use swim_cluster::internal::Right;
 
 /// Body of every error response.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
@@ -44,6 +45,13 @@ impl ApiError {
         let challenge = r#"Bearer realm="swim", error="invalid_token""#;
         let header = Some((header::WWW_AUTHENTICATE, challenge));
         Self { header, ..Self::new(StatusCode::UNAUTHORIZED, message) }
+    }
+
+    /// The token is valid, but has fewer rights than the request needs.
+    pub(crate) fn lacks_right(needed: Right) -> Self {
+        let challenge = r#"Bearer realm="swim", error="insufficient_scope""#;
+        let header = Some((header::WWW_AUTHENTICATE, challenge));
+        Self { header, ..Self::new(StatusCode::FORBIDDEN, needed.requirement()) }
     }
 
     /// The path or the member does not exist.

@@ -8,7 +8,6 @@
 pub mod address;
 mod auth;
 mod body;
-mod connection;
 #[cfg(feature = "catalog")]
 #[doc(hidden)]
 pub mod consul;
@@ -16,8 +15,8 @@ pub mod consul;
 pub mod error;
 #[doc(hidden)]
 pub mod flags;
-mod host;
-mod listener;
+#[cfg(feature = "server")]
+mod http;
 mod metrics;
 mod openapi;
 #[doc(hidden)]
@@ -32,37 +31,30 @@ pub mod routes;
 pub mod server;
 #[doc(hidden)]
 pub mod service_events;
-#[cfg(feature = "server")]
-mod spare_descriptor;
 #[doc(hidden)]
 pub mod time;
 
-use std::fmt;
-use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::SystemTime;
 
 use axum::Router;
 use axum::extract::State;
-use axum::http::{Method, StatusCode, Uri};
 use axum::middleware;
-use axum::serve::Listener;
+use swim_cluster::internal::Right;
 use swim_cluster::{Node, SaveError};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
 use tokio::task::JoinSet;
 
+use address::HttpAddr;
 #[doc(hidden)]
-pub use auth::token::Token;
-use connection::Progress;
+pub use auth::{access::Access, token::Token};
+use body::LargeBodies;
 use error::ApiError;
-use listener::LimitedListener;
 use routes::reload::ReloadRequest;
 use routes::series::{self, Series};
 use service_events::ServiceEvents;
 
-/// Maximum number of open connections, event streams and queries included.
-const MAX_CONNECTIONS: usize = 128;
 /// Maximum number of event streams. Each keeps a connection and a task.
 const MAX_STREAMS: usize = 64;
 /// Maximum number of open queries. Queries and event streams together leave some connections free
@@ -86,8 +78,9 @@ impl AdminApi {
     /// White space around the token is ignored, so it can be the text of a file. If the token is
     /// empty, all requests that need one are rejected.
     pub fn new(node: Node, token: impl AsRef<str>) -> Self {
-        let mut api = Self::without_token(node);
-        api.settings.token = Some(Token::new(token.as_ref()));
+        let api = Self::without_token(node);
+        let tokens = vec![(Token::new(token.as_ref()), Right::Full)];
+        api.settings.access.send_modify(|access| access.tokens = tokens);
         api
     }
 
@@ -100,8 +93,8 @@ impl AdminApi {
 
     /// Accepts any host name, also without a token. Use it only if a layer of your service
     /// authenticates all requests. Otherwise any web page can send requests by DNS rebinding.
-    pub fn any_host(mut self) -> Self {
-        self.settings.any_host = true;
+    pub fn any_host(self) -> Self {
+        self.settings.access.send_modify(|access| access.any_host = true);
         self
     }
 
@@ -109,9 +102,9 @@ impl AdminApi {
     /// runtime of the node. The task ends when the router is dropped.
     pub fn router(self) -> Router {
         let admin = Arc::new(Admin::new(self.node, self.settings, None, Arc::default()));
-        let authenticate = middleware::from_fn_with_state(Arc::clone(&admin), auth::authenticate);
+        let authenticate = middleware::from_fn_with_state(Arc::clone(&admin), routes::authenticate);
         // A layer on the fallback would also answer the unknown paths of the service.
-        routes().route_layer(authenticate).with_state(admin)
+        routes::router().route_layer(authenticate).with_state(admin)
     }
 }
 
@@ -123,12 +116,9 @@ pub type LeaveRequest = oneshot::Sender<()>;
 #[derive(Debug, Default)]
 #[doc(hidden)]
 pub struct EndpointSettings {
-    /// The address, in the format of `--http-addr`. Empty if a service has the endpoint.
-    pub address: String,
-    /// The token that requests must have. Endpoints that other machines can reach always have one.
-    pub token: Option<Token>,
-    /// Whether `Host` may be any name without a token too.
-    pub any_host: bool,
+    /// The bound addresses. Empty if a service has the endpoint.
+    pub addresses: Vec<HttpAddr>,
+    pub access: watch::Sender<Access>,
     /// [`swim_cluster::Options::event_limit`]. It limits the size of request bodies.
     pub event_limit: usize,
     /// Whether `/readyz` responds with 503 while the agent is isolated.
@@ -146,8 +136,7 @@ pub struct Admin {
     reload: Option<mpsc::Sender<ReloadRequest>>,
     streams: Arc<Semaphore>,
     queries: Arc<Semaphore>,
-    /// A permit for each body above the usual size.
-    large_bodies: Semaphore,
+    large_bodies: LargeBodies,
     /// Distinguishes this run of the agent from earlier ones.
     started: SystemTime,
     series: Arc<Series>,
@@ -160,7 +149,7 @@ pub struct Admin {
     /// Counts events that readers of event streams missed.
     reader_events_dropped: AtomicU64,
     connections_dropped: Arc<AtomicU64>,
-    requests_dropped: AtomicU64,
+    requests_dropped: Arc<AtomicU64>,
     #[cfg(feature = "catalog")]
     catalog: Option<swim_catalog::Catalog>,
 }
@@ -177,6 +166,7 @@ impl Admin {
         handler_events_dropped: Arc<AtomicU64>,
     ) -> Self {
         let series = Arc::new(Series::default());
+        let requests_dropped = Arc::default();
         let mut recorders = JoinSet::new();
         let samples = series::record_samples(node.clone(), Arc::clone(&series));
         recorders.spawn_on(samples, node.runtime());
@@ -187,7 +177,11 @@ impl Admin {
             reload: None,
             streams: Arc::new(Semaphore::new(MAX_STREAMS)),
             queries: Arc::new(Semaphore::new(MAX_QUERIES)),
-            large_bodies: Semaphore::new(body::MAX_LARGE_BODIES),
+            large_bodies: LargeBodies::new(
+                body::USUAL_LIMIT,
+                body::MAX_LARGE_BODIES,
+                Arc::clone(&requests_dropped),
+            ),
             started: SystemTime::now(),
             series,
             service_events: ServiceEvents::default(),
@@ -195,7 +189,7 @@ impl Admin {
             handler_events_dropped,
             reader_events_dropped: AtomicU64::new(0),
             connections_dropped: Arc::default(),
-            requests_dropped: AtomicU64::new(0),
+            requests_dropped,
             #[cfg(feature = "catalog")]
             catalog: None,
         }
@@ -214,7 +208,7 @@ impl Admin {
 
     /// Returns false if a service embeds the node. Its developers have no flags.
     fn has_flags(&self) -> bool {
-        !self.settings.address.is_empty()
+        !self.settings.addresses.is_empty()
     }
 
     /// Counts a request that exceeds a limit, and returns its error.
@@ -242,44 +236,4 @@ impl Admin {
     fn streams_open(&self) -> usize {
         MAX_STREAMS - self.streams.available_permits()
     }
-
-    /// Serves requests until `stop`, then completes the open responses. Event streams end with the
-    /// agent.
-    pub async fn serve<L: Listener>(
-        self,
-        listener: L,
-        stop: impl Future<Output = ()> + Send + 'static,
-    ) -> io::Result<()>
-    where
-        L::Addr: fmt::Debug,
-    {
-        let dropped = Arc::clone(&self.connections_dropped);
-        let listener = LimitedListener::new(listener, MAX_CONNECTIONS, dropped);
-        let admin = Arc::new(self);
-        let router = routes()
-            .fallback(unknown_path)
-            .layer(middleware::from_fn_with_state(Arc::clone(&admin), auth::authenticate))
-            .layer(middleware::from_fn(host::require_host))
-            .layer(middleware::from_fn(connection::record_progress))
-            .with_state(admin)
-            .into_make_service_with_connect_info::<Progress>();
-        axum::serve(listener, router).with_graceful_shutdown(stop).await
-    }
-}
-
-fn routes() -> Router<Arc<Admin>> {
-    routes::router().method_not_allowed_fallback(wrong_method)
-}
-
-async fn unknown_path(uri: Uri) -> ApiError {
-    ApiError::not_found(format!("there is no path {}", uri.path()))
-}
-
-/// Responds to methods without a handler. The router adds the header `Allow`.
-async fn wrong_method(method: Method, uri: Uri) -> Result<StatusCode, ApiError> {
-    if method == Method::OPTIONS {
-        return Ok(StatusCode::NO_CONTENT);
-    }
-    let message = format!("{} does not support {method}", uri.path());
-    Err(ApiError::new(StatusCode::METHOD_NOT_ALLOWED, message))
 }

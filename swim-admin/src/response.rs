@@ -18,6 +18,9 @@ use crate::error::ApiError;
 /// A silent stream sends a line this often, so that clients and proxies keep it open.
 pub(crate) const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(15);
 
+/// Without this header, nginx delays the lines of a stream until its buffer is full.
+pub(crate) const UNBUFFERED: (&str, &str) = ("x-accel-buffering", "no");
+
 /// Runs long work on another thread, because it must not block the thread that gossips.
 pub(crate) async fn off_thread<R: Send + 'static>(
     work: impl FnOnce() -> R + Send + 'static,
@@ -58,5 +61,5 @@ pub(crate) async fn chunked_json(text: JsonText) -> Result<Response, ApiError> {
 /// Responds with server-sent events until the stream ends.
 pub(crate) fn event_stream(events: impl Stream<Item = Event> + Send + 'static) -> Response {
     let keep_alive = KeepAlive::new().interval(KEEP_ALIVE_INTERVAL);
-    Sse::new(events.map(Ok::<_, Infallible>)).keep_alive(keep_alive).into_response()
+    ([UNBUFFERED], Sse::new(events.map(Ok::<_, Infallible>)).keep_alive(keep_alive)).into_response()
 }

@@ -10,15 +10,15 @@ use swim_cli::output::{self, printable};
 
 use crate::settings::{self, Flags, Problem, Rejected, Scope, Severity};
 
-/// Check a configuration file and list all errors with their lines.
+/// Check configuration files and list all errors with their lines.
 #[derive(Debug, clap::Args)]
 #[command(mut_args = hide_settings)]
 #[command(after_help = "The flags and variables of `swim agent` apply too.")]
 pub(crate) struct Args {
-    /// Configuration file of `swim agent`.
-    #[arg(value_name = "FILE.toml", value_hint = ValueHint::FilePath)]
+    /// Configuration files of `swim agent`, or their directories.
+    #[arg(value_name = "FILE.toml", value_hint = ValueHint::AnyPath)]
     #[arg(required_unless_present = "config")]
-    file: Option<OsString>,
+    files: Vec<OsString>,
     /// Output format.
     #[arg(long, value_enum, default_value_t = Format::Table)]
     format: Format,
@@ -41,23 +41,25 @@ struct CheckReport<'a> {
     warnings: Vec<String>,
 }
 
-/// Checks a file and prints its errors.
-pub(crate) fn run(Args { file, format, mut flags }: Args) -> Result<(), Failure> {
-    let file = file.or_else(|| flags.get("config").cloned()).unwrap_or_default();
-    flags.set("config", &file);
-    let file = file.to_string_lossy();
-    let (errors, lines, warnings) = match settings::load(&flags.with_environment(), Scope::Start) {
-        Ok(loaded) => (Vec::new(), Vec::new(), loaded.warnings),
-        Err(Rejected { report, .. }) => {
-            // The file may be meant for another day, or for an agent with further flags.
-            let is_error =
-                |it: &Problem| matches!(it.severity, Severity::Invalid | Severity::Unavailable);
-            let (errors, others): (Vec<_>, Vec<_>) =
-                report.errors().iter().cloned().partition(is_error);
-            let lines = report.lines(&errors);
-            (errors, lines, report.lines(others.iter().chain(report.warnings())))
-        }
-    };
+/// Checks the files and prints their errors.
+pub(crate) fn run(Args { files, format, mut flags }: Args) -> Result<(), Failure> {
+    if !files.is_empty() {
+        flags.set_all("config", files);
+    }
+    let file = Vec::from_iter(flags.get("config").map(|path| path.to_string_lossy())).join(", ");
+    let (mut errors, lines, warnings) =
+        match settings::load(&flags.with_environment(), Scope::Start) {
+            Ok(loaded) => (Vec::new(), Vec::new(), loaded.warnings),
+            Err(Rejected { report, .. }) => {
+                // The file may be meant for another day, or for an agent with further flags.
+                let is_error =
+                    |it: &Problem| matches!(it.severity, Severity::Invalid | Severity::Unavailable);
+                let (errors, others): (Vec<_>, Vec<_>) =
+                    report.errors().iter().cloned().partition(is_error);
+                let lines = report.lines(&errors);
+                (errors, lines, report.lines(others.iter().chain(report.warnings())))
+            }
+        };
     let ok = errors.is_empty();
     if ok && !warnings.is_empty() {
         let lines: Vec<_> =
@@ -65,6 +67,10 @@ pub(crate) fn run(Args { file, format, mut flags }: Args) -> Result<(), Failure>
         failure::print_stderr(&lines.join("\n"));
     }
     if format == Format::Json {
+        // An error names its file only if that is one of several.
+        for error in errors.iter_mut().filter(|error| error.place.file == file) {
+            error.place.file.clear();
+        }
         output::print_json(&CheckReport { file: &file, ok, errors: &errors, warnings })?;
     }
     match (format, ok) {

@@ -31,7 +31,7 @@ pub struct Surroundings {
     pub node: Node,
     /// The values of `SWIM_HTTP_ADDR` and `SWIM_TOKEN_FILE` that lead to this agent.
     pub http_addr: String,
-    pub token_file: OsString,
+    pub token_file: watch::Receiver<OsString>,
     pub data_dir: Option<PathBuf>,
     /// The descriptors that all running commands may hold.
     pub descriptors: usize,
@@ -122,7 +122,7 @@ fn spawn(
         command.env_remove(variable);
     }
     command.envs(input::environment(node.members().local(), trigger, handler.input));
-    command.env("SWIM_HTTP_ADDR", http_addr).env("SWIM_TOKEN_FILE", token_file);
+    command.env("SWIM_HTTP_ADDR", http_addr).env("SWIM_TOKEN_FILE", &*token_file.borrow());
     command.env("PATH", script::search_path());
     command.stdin(Stdio::piped()).stderr(Stdio::piped());
     command.stdout(if trigger.query().is_some() { Stdio::piped() } else { Stdio::null() });

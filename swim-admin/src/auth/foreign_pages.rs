@@ -1,69 +1,56 @@
-//! Authentication of the HTTP API: rejects requests of foreign web pages and requests
-//! without the token.
+//! Rejects the requests of foreign web pages.
 //!
-//! Without a token the endpoint trusts every client that can reach it. One such client is a browser
-//! on the same machine, which also sends requests for the pages that it shows. The request headers
-//! show whether the page is foreign. Requests of foreign pages are rejected.
+//! A browser sends requests for the pages that it shows, and may be at a place that the agent
+//! trusts without a token. Its headers show whether the page is foreign.
 //!
-//! DNS rebinding makes a foreign page look like a page of this endpoint, but its host is a DNS
-//! name. Without a token, the endpoint therefore accepts only IP addresses and `localhost` as its
-//! host. With a token it accepts any host name, such as that of a proxy. The token keeps foreign
-//! pages out. With `any_host`, the service must authenticate requests.
-
-pub(crate) mod token;
+//! DNS rebinding makes a foreign page look like a page of this agent, but its host is a DNS name.
+//! So a request without a token must have an IP address, `localhost` or a listed name as its host.
 
 use std::net::IpAddr;
 
-use axum::extract::{Request, State};
+use axum::extract::Request;
 use axum::http::uri::Authority;
 use axum::http::{HeaderMap, HeaderName, StatusCode, header};
-use axum::middleware::Next;
-use axum::response::{IntoResponse, Response};
 
-use crate::Shared;
 use crate::error::ApiError;
-use crate::routes::page;
 
-/// Paths that need no token, because probes and scrapers send none. If the endpoint has a token,
-/// requests without it get only states and counts.
-const OPEN_PATHS: [&str; 3] = ["/healthz", "/readyz", "/metrics"];
+const SEC_FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 
-/// Returns whether a path of the API needs no token.
-pub(crate) fn is_open(path: &str) -> bool {
-    OPEN_PATHS.contains(&path)
+/// The hosts at which a page can be the agent's own.
+#[derive(Clone, Copy)]
+pub(super) enum Hosts<'a> {
+    Any,
+    /// IP addresses, `localhost`, and these names.
+    Listed(&'a [String]),
 }
 
-/// Middleware that rejects requests of foreign web pages and requests without the token.
-pub(crate) async fn authenticate(State(admin): Shared, request: Request, next: Next) -> Response {
-    let path = request.uri().path();
-    let headers = request.headers();
-    let token = admin.settings.token.as_ref();
-    let any_host = token.is_some() || admin.settings.any_host;
-    let is_page_file = page::is_page_file(path);
-    if let Some(error) = refuse_foreign_page(&request, any_host, is_page_file) {
-        return error.into_response();
+impl Hosts<'_> {
+    fn has(self, host: &str) -> bool {
+        let Self::Listed(names) = self else { return true };
+        let name = match host.rsplit_once(':') {
+            Some((name, port)) if port.bytes().all(|byte| byte.is_ascii_digit()) => name,
+            _ => host,
+        };
+        let address = name.trim_start_matches('[').trim_end_matches(']');
+        name.eq_ignore_ascii_case("localhost")
+            || address.parse::<IpAddr>().is_ok()
+            || names.iter().any(|listed| listed.eq_ignore_ascii_case(name.trim_end_matches('.')))
     }
-    let needs_token = !is_page_file && !is_open(path);
-    if let Some(token) = token
-        && needs_token
-        && !token.is_in(headers)
-    {
-        let has_other_token = headers.contains_key(header::AUTHORIZATION);
-        let error = if has_other_token { ApiError::wrong_token() } else { ApiError::no_token() };
-        return error.into_response();
-    }
-    next.run(request).await
 }
 
-/// Returns the error for a request that a foreign web page has sent.
-pub(crate) fn refuse_foreign_page(
+/// Returns an error for a request that a foreign web page has sent.
+pub(super) fn refuse(
     request: &Request,
-    any_host: bool,
+    hosts: Hosts<'_>,
     is_page_file: bool,
-) -> Option<ApiError> {
-    let page = foreign_origin(request.headers(), host(request), any_host)
-        .or_else(|| cross_site_fetch(request.headers(), is_page_file))?;
-    Some(ApiError::new(StatusCode::FORBIDDEN, format!("requests from {page} are refused")))
+) -> Result<(), ApiError> {
+    let page = foreign_origin(request.headers(), host(request), hosts)
+        .or_else(|| cross_site_fetch(request.headers(), is_page_file));
+    let Some(page) = page else { return Ok(()) };
+    let is_unlisted = host(request) == Some(&page);
+    let hint =
+        if is_unlisted { ": use an IP address, or list this name in http_hosts" } else { "" };
+    Err(ApiError::new(StatusCode::FORBIDDEN, format!("requests from {page} are refused{hint}")))
 }
 
 /// Returns the host of a request. HTTP/2 has it in the address.
@@ -73,21 +60,20 @@ fn host(request: &Request) -> Option<&str> {
 }
 
 /// Returns the origin of a request that a foreign page has sent.
-///
-/// With `any_host`, the endpoint also accepts `https` origins because of TLS proxies.
-fn foreign_origin(headers: &HeaderMap, host: Option<&str>, any_host: bool) -> Option<String> {
+fn foreign_origin(headers: &HeaderMap, host: Option<&str>, hosts: Hosts<'_>) -> Option<String> {
     // Browsers never send an empty host.
-    let is_own_host =
-        any_host || host.is_none_or(|host| host.is_empty() || is_address_or_localhost(host));
+    let is_own_host = host.is_none_or(|host| host.is_empty() || hosts.has(host));
     let Some(origin) = text(headers, header::ORIGIN) else {
         // Browsers send no origin when a page reads from its own host.
         return if is_own_host { None } else { host.map(str::to_owned) };
     };
-    let mut origin_host = origin.strip_prefix("http://");
-    if any_host && origin_host.is_none() {
-        origin_host = origin.strip_prefix("https://");
-    }
-    let is_same_origin = origin_host.is_some() && origin_host == host;
+    let is_same_origin = match origin.split_once("://") {
+        // A proxy may replace `Host`. The browser knows what it was, and no page can set this header.
+        Some((_, page)) if text(headers, SEC_FETCH_SITE) == Some("same-origin") => hosts.has(page),
+        Some(("http", page)) => Some(page) == host,
+        Some(("https", page)) => Some(page) == host && matches!(hosts, Hosts::Any),
+        _ => false,
+    };
     if is_own_host && is_same_origin { None } else { Some(origin.to_owned()) }
 }
 
@@ -96,7 +82,7 @@ fn foreign_origin(headers: &HeaderMap, host: Option<&str>, any_host: bool) -> Op
 /// Browsers send no origin for embedded resources such as images. An image whose source is an event
 /// stream could hold a connection open. Links from foreign pages to the web page are allowed.
 fn cross_site_fetch(headers: &HeaderMap, is_page_file: bool) -> Option<String> {
-    let site = text(headers, HeaderName::from_static("sec-fetch-site"))?;
+    let site = text(headers, SEC_FETCH_SITE)?;
     let mode = text(headers, HeaderName::from_static("sec-fetch-mode"));
     let is_foreign = site == "cross-site" || site == "same-site";
     let is_link = is_page_file && mode == Some("navigate");
@@ -108,21 +94,11 @@ fn text(headers: &HeaderMap, name: HeaderName) -> Option<&str> {
     Some(value.to_str().unwrap_or("an unreadable header"))
 }
 
-/// Returns whether a host is an IP address or `localhost`, and not a DNS name.
-fn is_address_or_localhost(host: &str) -> bool {
-    let name = match host.rsplit_once(':') {
-        Some((name, port)) if port.bytes().all(|byte| byte.is_ascii_digit()) => name,
-        _ => host,
-    };
-    let address = name.trim_start_matches('[').trim_end_matches(']');
-    name.eq_ignore_ascii_case("localhost") || address.parse::<IpAddr>().is_ok()
-}
-
 #[cfg(test)]
 mod tests {
     use axum::http::{HeaderMap, HeaderName, HeaderValue};
 
-    use super::{cross_site_fetch, foreign_origin};
+    use super::{Hosts, cross_site_fetch, foreign_origin};
 
     fn headers(pairs: &[(&'static str, &'static str)]) -> HeaderMap {
         let pair =
@@ -130,18 +106,22 @@ mod tests {
         pairs.iter().map(pair).collect()
     }
 
+    fn hosts(has_token: bool) -> Hosts<'static> {
+        if has_token { Hosts::Any } else { Hosts::Listed(&[]) }
+    }
+
     fn is_refused(origin: &'static str, host: &str, has_token: bool) -> bool {
-        foreign_origin(&headers(&[("origin", origin)]), Some(host), has_token).is_some()
+        foreign_origin(&headers(&[("origin", origin)]), Some(host), hosts(has_token)).is_some()
     }
 
     /// Like [`is_refused`], for a request without an origin.
     fn read_is_refused(host: &str, has_token: bool) -> bool {
-        foreign_origin(&HeaderMap::new(), Some(host), has_token).is_some()
+        foreign_origin(&HeaderMap::new(), Some(host), hosts(has_token)).is_some()
     }
 
     #[test]
     fn requests_without_a_browser_are_accepted() {
-        assert_eq!(foreign_origin(&HeaderMap::new(), None, false), None);
+        assert_eq!(foreign_origin(&HeaderMap::new(), None, hosts(false)), None);
         assert_eq!(cross_site_fetch(&HeaderMap::new(), false), None);
         assert!(!read_is_refused("127.0.0.1:7373", false));
         assert!(!read_is_refused("LocalHost:7373", false) && !read_is_refused("[::1]", false));
@@ -180,6 +160,18 @@ mod tests {
         assert!(!is_refused("https://swim.example.com", "swim.example.com", true));
         assert!(!read_is_refused("swim.example.com", true));
         assert!(is_refused("https://127.0.0.1:7373", "127.0.0.1:7373", false), "no proxy, no TLS");
+    }
+
+    #[test]
+    fn proxy_may_replace_the_host() {
+        let passes = |site, hosts| {
+            let sent = headers(&[("origin", "https://swim.example.com"), ("sec-fetch-site", site)]);
+            foreign_origin(&sent, Some("127.0.0.1:7373"), hosts).is_none()
+        };
+        let names = ["swim.example.com".to_owned()];
+        assert!(passes("same-origin", Hosts::Any) && passes("same-origin", Hosts::Listed(&names)));
+        assert!(!passes("same-origin", Hosts::Listed(&[])), "it may be DNS rebinding");
+        assert!(!passes("same-site", Hosts::Any) && !passes("cross-site", Hosts::Listed(&names)));
     }
 
     #[test]

@@ -20,15 +20,16 @@ impl Token {
         format!("Bearer {}", self.0)
     }
 
-    /// Checks the token of a request in constant time, so that the time reveals only the length.
-    pub(crate) fn is_in(&self, headers: &HeaderMap) -> bool {
-        let Some(value) = headers.get(header::AUTHORIZATION) else { return false };
-        let Some((scheme, token)) = value.as_bytes().split_at_checked(7) else { return false };
-        let is_bearer = !token.is_empty() && scheme.eq_ignore_ascii_case(b"Bearer ");
-        is_bearer && token.ct_eq(self.0.as_bytes()).into()
+    /// Returns the token in the header `Authorization`.
+    pub(crate) fn of(headers: &HeaderMap) -> Option<Self> {
+        let value = str::from_utf8(headers.get(header::AUTHORIZATION)?.as_bytes()).ok()?;
+        let (scheme, token) = value.split_at_checked(7)?;
+        let is_bearer = !token.is_empty() && scheme.eq_ignore_ascii_case("Bearer ");
+        is_bearer.then(|| Self(token.to_owned()))
     }
 }
 
+/// Compares in constant time, so that the time reveals only the length.
 impl PartialEq for Token {
     fn eq(&self, other: &Self) -> bool {
         self.0.as_bytes().ct_eq(other.0.as_bytes()).into()
@@ -54,7 +55,7 @@ mod tests {
         let is_accepted = |text: &str| {
             let mut headers = HeaderMap::new();
             headers.insert(header::AUTHORIZATION, text.parse().unwrap());
-            token.is_in(&headers)
+            Token::of(&headers).as_ref() == Some(&token)
         };
         for right in ["Bearer secret", "bearer secret", &token.bearer()] {
             assert!(is_accepted(right), "{right}");
@@ -62,10 +63,10 @@ mod tests {
         for wrong in ["", "secret", "Bearer ", "Bearer secre", "Bearer secrets", "Basic secret"] {
             assert!(!is_accepted(wrong), "{wrong}");
         }
-        assert!(!token.is_in(&HeaderMap::new()));
+        assert!(Token::of(&HeaderMap::new()).is_none());
         let mut headers = HeaderMap::new();
         headers.insert(header::AUTHORIZATION, "Bearer ".parse().unwrap());
-        assert!(!Token::new("").is_in(&headers), "an empty token accepts nothing");
+        assert!(Token::of(&headers).is_none(), "an empty token accepts nothing");
         assert_eq!(format!("{token:?}"), "Token");
     }
 }

@@ -1,21 +1,23 @@
-//! Time limits of a connection.
+//! The limits of a connection in time and memory.
 //!
-//! `axum::serve` has no time limits. A middleware records the progress of each request, and the
-//! connection compares this progress with the limits below.
+//! A middleware records the progress of each request, and the connection compares this progress
+//! with the limits below.
 
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
+use axum::Extension;
 use axum::body::{Body, HttpBody as _};
-use axum::extract::{ConnectInfo, Request};
+use axum::extract::Request;
 use axum::http::HeaderValue;
 use axum::http::header::CONNECTION;
 use axum::middleware::Next;
 use axum::response::Response;
 use futures_util::{StreamExt as _, stream};
 use swim_cluster::internal::lock;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, TryAcquireError};
 use tokio::time::Instant;
 
 /// Time limit for the headers of a request. Clients send them at once.
@@ -28,6 +30,8 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Pause after which a connection without a complete request may close for a waiting client. It is
 /// long enough for a request that is on its way.
 const IDLE_TIMEOUT_UNDER_LOAD: Duration = Duration::from_millis(500);
+/// Bytes of the URL and the headers that each connection may have. A larger head needs a permit.
+const SMALL_HEAD: usize = 8 << 10;
 
 /// Progress of the current request of one connection. Clones share their state.
 #[derive(Debug, Clone)]
@@ -35,6 +39,7 @@ pub(crate) struct Progress {
     state: Arc<Mutex<ProgressState>>,
     /// Whether a client waits until a connection closes.
     is_client_waiting: Arc<AtomicBool>,
+    large_heads: Arc<Semaphore>,
 }
 
 #[derive(Debug)]
@@ -46,6 +51,10 @@ struct ProgressState {
     is_evicted: bool,
     /// Wakes the task that waits for the next byte.
     waker: Option<Waker>,
+    /// Bytes that have arrived with the head of the current request.
+    head_bytes: usize,
+    /// The buffer of a large head stays, so this permit is returned only with the connection.
+    large_head: Option<OwnedSemaphorePermit>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -63,21 +72,36 @@ enum Phase {
 
 impl Progress {
     /// Starts with the headers of the first request.
-    pub(crate) fn new(is_client_waiting: Arc<AtomicBool>) -> Self {
+    pub(crate) fn new(is_client_waiting: Arc<AtomicBool>, large_heads: Arc<Semaphore>) -> Self {
         let now = Instant::now();
         let phase = Phase::Headers(now);
-        let state = ProgressState { phase, last_transfer: now, is_evicted: false, waker: None };
-        Self { state: Arc::new(Mutex::new(state)), is_client_waiting }
+        let state = ProgressState {
+            phase,
+            last_transfer: now,
+            is_evicted: false,
+            waker: None,
+            head_bytes: 0,
+            large_head: None,
+        };
+        Self { state: Arc::new(Mutex::new(state)), is_client_waiting, large_heads }
     }
 
-    /// Records that bytes were received.
-    pub(crate) fn on_received(&self) {
+    /// Records that bytes were received. Fails if they make a head large, and too many others are.
+    pub(crate) fn on_received(&self, bytes: usize) -> Result<(), TryAcquireError> {
         let now = Instant::now();
         let mut state = lock(&self.state);
         state.last_transfer = now;
         if state.phase == Phase::Idle {
             state.phase = Phase::Headers(now);
+            state.head_bytes = 0;
         }
+        if matches!(state.phase, Phase::Headers(_)) {
+            state.head_bytes += bytes;
+            if state.head_bytes > SMALL_HEAD && state.large_head.is_none() {
+                state.large_head = Some(Arc::clone(&self.large_heads).try_acquire_owned()?);
+            }
+        }
+        Ok(())
     }
 
     /// Records that bytes were sent.
@@ -146,9 +170,18 @@ impl Progress {
     }
 }
 
+/// Ends a response together with its body. The body of a `HEAD` request is never read.
+struct Sending(Progress);
+
+impl Drop for Sending {
+    fn drop(&mut self) {
+        self.0.on_response();
+    }
+}
+
 /// Middleware that records the progress of each request.
 pub(crate) async fn record_progress(
-    ConnectInfo(progress): ConnectInfo<Progress>,
+    Extension(progress): Extension<Progress>,
     request: Request,
     next: Next,
 ) -> Response {
@@ -158,7 +191,7 @@ pub(crate) async fn record_progress(
         progress.on_headers();
     }
     let mut response = next.run(request).await;
-    if progress.is_client_waiting.load(Relaxed) {
+    if progress.is_client_waiting.load(Relaxed) || lock(&progress.state).large_head.is_some() {
         // Otherwise, a client that sends request after request would keep the connection.
         response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
     }
@@ -167,8 +200,9 @@ pub(crate) async fn record_progress(
         return response;
     }
     progress.on_request();
+    let sending = Sending(progress);
     let end = stream::poll_fn(move |_| {
-        progress.on_response();
+        let _ = &sending;
         Poll::Ready(None)
     });
     response.map(|body| Body::from_stream(body.into_data_stream().chain(end)))

@@ -1,4 +1,4 @@
-//! Limits the number of connections to the HTTP API, so that gossip keeps enough file
+//! Limits the number of connections to a listener, so that gossip keeps enough file
 //! descriptors. Further clients wait in the system's queue until a connection closes. If that queue
 //! is full too, Linux ignores their handshakes, and they connect by retransmission or time out.
 //!
@@ -7,30 +7,45 @@
 //! off during that time: a connection closes after its response.
 
 use std::io;
+use std::mem::MaybeUninit;
+use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use axum::extract::connect_info::Connected;
-use axum::serve::{IncomingStream, Listener};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Interval, MissedTickBehavior, interval, timeout};
 
-use crate::connection::Progress;
+use super::connection::Progress;
 
 /// Interval at which a connection checks its time limits.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// Pause before another connection is evicted for the same client.
 const EVICTION_INTERVAL: Duration = Duration::from_millis(100);
 
+/// Maximum number of connections with a large head of a request. Further ones are closed, so that
+/// thousands of connections cannot all take that memory.
+const MAX_LARGE_HEADS: usize = 128;
+/// Maximum bytes of one read. If a read filled its 8 KiB, hyper would enlarge its buffer for the
+/// rest of the connection.
+const MAX_READ: usize = 4 << 10;
+
+/// A source of connections, each with the address of its client.
+pub(crate) trait Accept {
+    type Stream;
+
+    fn accept(&mut self) -> impl Future<Output = (Self::Stream, Option<IpAddr>)> + Send;
+}
+
 /// A listener with a maximum number of open connections.
 pub(crate) struct LimitedListener<L> {
     listener: L,
     /// A permit for each connection that may still be accepted.
     free: Arc<Semaphore>,
+    large_heads: Arc<Semaphore>,
     /// Progress of each open connection.
     connections: Vec<Progress>,
     /// Whether a client waits until a connection closes.
@@ -39,11 +54,12 @@ pub(crate) struct LimitedListener<L> {
     dropped: Arc<AtomicU64>,
 }
 
-impl<L: Listener> LimitedListener<L> {
+impl<L: Accept> LimitedListener<L> {
     pub(crate) fn new(listener: L, max_connections: usize, dropped: Arc<AtomicU64>) -> Self {
         Self {
             listener,
             free: Arc::new(Semaphore::new(max_connections)),
+            large_heads: Arc::new(Semaphore::new(MAX_LARGE_HEADS)),
             connections: Vec::new(),
             is_client_waiting: Arc::default(),
             dropped,
@@ -73,17 +89,13 @@ impl<L: Listener> LimitedListener<L> {
         self.is_client_waiting.store(false, Relaxed);
         permit
     }
-}
 
-impl<L: Listener> Listener for LimitedListener<L> {
-    type Io = LimitedConnection<L::Io>;
-    type Addr = L::Addr;
-
-    async fn accept(&mut self) -> (LimitedConnection<L::Io>, L::Addr) {
+    pub(super) async fn accept(&mut self) -> (LimitedConnection<L::Stream>, Option<IpAddr>) {
         let (stream, address) = self.listener.accept().await;
         self.connections.retain(Progress::is_open);
         let permit = self.acquire_permit().await;
-        let progress = Progress::new(Arc::clone(&self.is_client_waiting));
+        let progress =
+            Progress::new(Arc::clone(&self.is_client_waiting), Arc::clone(&self.large_heads));
         self.connections.push(progress.clone());
         let mut checks = interval(CHECK_INTERVAL);
         checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -96,22 +108,12 @@ impl<L: Listener> Listener for LimitedListener<L> {
         };
         (connection, address)
     }
-
-    fn local_addr(&self) -> io::Result<L::Addr> {
-        self.listener.local_addr()
-    }
-}
-
-impl<L: Listener> Connected<IncomingStream<'_, LimitedListener<L>>> for Progress {
-    fn connect_info(stream: IncomingStream<'_, LimitedListener<L>>) -> Self {
-        stream.io().progress.clone()
-    }
 }
 
 /// A connection whose reads and writes fail when it has timed out.
 pub(crate) struct LimitedConnection<S> {
     stream: S,
-    progress: Progress,
+    pub(super) progress: Progress,
     /// Ticks at which the progress is compared with the time limits.
     checks: Interval,
     dropped: Arc<AtomicU64>,
@@ -138,12 +140,18 @@ impl<S: AsyncRead + Unpin> AsyncRead for LimitedConnection<S> {
         context: &mut Context<'_>,
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        let result = Pin::new(&mut self.stream).poll_read(context, buf);
-        if result.is_pending() {
+        // Initializing `buf` instead would take memory that a silent connection never needs.
+        let mut bytes = [MaybeUninit::uninit(); MAX_READ];
+        let mut part = ReadBuf::uninit(&mut bytes[..buf.remaining().min(MAX_READ)]);
+        if Pin::new(&mut self.stream).poll_read(context, &mut part)?.is_pending() {
             return self.poll_timeout(context);
         }
-        self.progress.on_received();
-        result
+        if let Err(error) = self.progress.on_received(part.filled().len()) {
+            self.dropped.fetch_add(1, Relaxed);
+            return Poll::Ready(Err(io::Error::other(error)));
+        }
+        buf.put_slice(part.filled());
+        Poll::Ready(Ok(()))
     }
 }
 
@@ -195,25 +203,20 @@ mod tests {
     #[derive(Default)]
     struct Pipes(Vec<DuplexStream>);
 
-    impl Listener for Pipes {
-        type Io = DuplexStream;
-        type Addr = ();
+    impl Accept for Pipes {
+        type Stream = DuplexStream;
 
-        async fn accept(&mut self) -> (DuplexStream, ()) {
+        async fn accept(&mut self) -> (DuplexStream, Option<IpAddr>) {
             let (server, client) = duplex(64);
             self.0.push(client);
-            (server, ())
-        }
-
-        fn local_addr(&self) -> io::Result<()> {
-            Ok(())
+            (server, None)
         }
     }
 
     async fn accept(
         listener: &mut LimitedListener<Pipes>,
     ) -> (LimitedConnection<DuplexStream>, DuplexStream) {
-        let (connection, ()) = listener.accept().await;
+        let (connection, _) = listener.accept().await;
         (connection, listener.listener.0.pop().unwrap())
     }
 
@@ -237,6 +240,20 @@ mod tests {
         assert_eq!(start.elapsed().as_secs(), 180);
         drop(connection);
         accept(&mut listener).await;
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_some_connections_get_a_large_head() {
+        let (mut listener, mut open) = (listener(1_000), Vec::new());
+        for number in 0..MAX_LARGE_HEADS + 2 {
+            let (connection, _) = accept(&mut listener).await;
+            assert!(connection.progress.on_received(8 << 10).is_ok());
+            assert_eq!(connection.progress.on_received(1).is_ok(), number != MAX_LARGE_HEADS);
+            open.push(connection);
+            if number == MAX_LARGE_HEADS {
+                open.remove(0);
+            }
+        }
     }
 
     /// Sends a byte a second for two minutes. Returns the seconds until the connection times out.

@@ -1,47 +1,146 @@
-//! Keeps one file descriptor in reserve, so that an agent that has used up the others still answers
-//! `swim info` and its health checks, one client at a time.
+//! The sockets of one listener, which share its limits.
+//!
+//! They keep one file descriptor in reserve, so that an agent that has used up the others still
+//! answers `swim info` and its health checks, one client at a time.
 
 use std::fs::File;
+use std::future::poll_fn;
 use std::io;
+use std::net::{IpAddr, SocketAddr};
+use std::task::{Context, Poll};
 use std::time::Duration;
 
-use axum::serve::Listener;
 use futures_util::FutureExt as _;
 use swim_cluster::diagnostics::{Shortage, ShortageLog};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::{TcpListener, TcpSocket};
 use tokio::time::sleep;
 
+use super::listener::Accept;
+#[cfg(unix)]
+use super::unix_socket::{self, SocketFile};
+use crate::address::{HttpAddr, SocketMode};
+
+/// Connections that may wait to be accepted. Prometheus opens one for each service.
+const BACKLOG: u32 = 4_096;
 /// Pause after a failed accept, which would otherwise cause a busy loop.
 const ERROR_PAUSE: Duration = Duration::from_millis(50);
 
-/// A socket that returns the errors of `accept`, which axum's [`Listener`] hides.
-pub(crate) trait Socket: Listener + Sync {
-    fn try_accept(&self) -> impl Future<Output = io::Result<(Self::Io, Self::Addr)>> + Send;
+/// A bound address that serves no requests yet. It can move to another runtime.
+pub struct BoundSocket {
+    /// It has the port that the system has chosen for port 0.
+    pub address: HttpAddr,
+    socket: Unregistered,
 }
 
-impl Socket for TcpListener {
-    async fn try_accept(&self) -> io::Result<(TcpStream, Self::Addr)> {
-        self.accept().await
+enum Unregistered {
+    Tcp(std::net::TcpListener),
+    #[cfg(unix)]
+    Unix(SocketFile, std::os::unix::net::UnixListener),
+}
+
+/// The file is dropped first. No new agent can bind its path while the socket listens.
+enum Socket {
+    Tcp(TcpListener),
+    #[cfg(unix)]
+    Unix {
+        _file: SocketFile,
+        listener: tokio::net::UnixListener,
+    },
+}
+
+impl BoundSocket {
+    /// Binds the address, unless it is [`HttpAddr::None`].
+    ///
+    /// # Errors
+    /// The address is in use or unavailable.
+    #[cfg_attr(not(unix), expect(unused_variables, reason = "only Unix sockets have a mode"))]
+    pub async fn new(address: &HttpAddr, mode: SocketMode) -> io::Result<Option<Self>> {
+        match address {
+            HttpAddr::None => Ok(None),
+            HttpAddr::Tcp(address) => Self::tcp(*address).map(Some),
+            #[cfg(unix)]
+            HttpAddr::Unix(path) => {
+                let (file, listener) = unix_socket::bind(path, mode).await?;
+                Ok(Some(Self {
+                    address: address.clone(),
+                    socket: Unregistered::Unix(file, listener),
+                }))
+            }
+            #[cfg(not(unix))]
+            HttpAddr::Unix(_) => Err(io::ErrorKind::Unsupported.into()),
+        }
+    }
+
+    /// Like [`new`](Self::new), for a TCP port.
+    pub fn tcp(address: SocketAddr) -> io::Result<Self> {
+        let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+        socket.set_reuseaddr(cfg!(unix))?;
+        socket.bind(address)?;
+        let listener = socket.listen(BACKLOG)?.into_std()?;
+        Ok(Self {
+            address: HttpAddr::Tcp(listener.local_addr()?),
+            socket: Unregistered::Tcp(listener),
+        })
+    }
+
+    fn register(self) -> io::Result<Socket> {
+        Ok(match self.socket {
+            Unregistered::Tcp(listener) => Socket::Tcp(listener.try_into()?),
+            #[cfg(unix)]
+            Unregistered::Unix(_file, listener) => {
+                Socket::Unix { _file, listener: listener.try_into()? }
+            }
+        })
     }
 }
 
-#[cfg(unix)]
-impl Socket for tokio::net::UnixListener {
-    async fn try_accept(&self) -> io::Result<(Self::Io, Self::Addr)> {
-        self.accept().await
+/// A connection of either kind of socket.
+pub(crate) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
+
+type Accepted = (Box<dyn Stream>, Option<IpAddr>);
+
+impl Socket {
+    fn poll_accept(&self, context: &mut Context<'_>) -> Poll<io::Result<Accepted>> {
+        match self {
+            Self::Tcp(listener) => listener
+                .poll_accept(context)
+                .map_ok(|(it, from)| (Box::new(it) as _, Some(from.ip()))),
+            #[cfg(unix)]
+            Self::Unix { listener, .. } => {
+                listener.poll_accept(context).map_ok(|(it, _)| (Box::new(it) as _, None))
+            }
+        }
     }
 }
 
-/// A listener that gives its spare descriptor to a client if the process has no other.
-pub(crate) struct WithSpare<S> {
-    socket: S,
+pub(crate) struct Sockets {
+    sockets: Vec<Socket>,
     spare: Option<File>,
     shortages: ShortageLog,
 }
 
-impl<S> WithSpare<S> {
-    pub(crate) fn new(socket: S, shortages: ShortageLog) -> Self {
-        Self { socket, spare: open_spare(), shortages }
+impl Sockets {
+    /// Registers the sockets with the current runtime.
+    pub(crate) fn new(bound: Vec<BoundSocket>, shortages: ShortageLog) -> io::Result<Self> {
+        let sockets = bound.into_iter().map(BoundSocket::register).collect::<io::Result<_>>()?;
+        Ok(Self { sockets, spare: open_spare(), shortages })
+    }
+
+    /// The sockets take turns, so that a flood at one address does not shut out the others.
+    async fn try_accept(&mut self) -> io::Result<Accepted> {
+        poll_fn(|context| {
+            for _ in 0..self.sockets.len() {
+                self.sockets.rotate_left(1);
+                if let Poll::Ready(result) = self.sockets[0].poll_accept(context) {
+                    return Poll::Ready(result);
+                }
+            }
+            Poll::Pending
+        })
+        .await
     }
 }
 
@@ -50,14 +149,13 @@ fn open_spare() -> Option<File> {
     File::open("/dev/null").ok()
 }
 
-impl<S: Socket> Listener for WithSpare<S> {
-    type Io = S::Io;
-    type Addr = S::Addr;
+impl Accept for Sockets {
+    type Stream = Box<dyn Stream>;
 
-    async fn accept(&mut self) -> (S::Io, S::Addr) {
+    async fn accept(&mut self) -> Accepted {
         loop {
             self.spare = self.spare.take().or_else(open_spare);
-            let shortage = match self.socket.try_accept().await {
+            let shortage = match self.try_accept().await {
                 Ok(accepted) => return accepted,
                 Err(error) => Shortage::of(&error),
             };
@@ -65,16 +163,12 @@ impl<S: Socket> Listener for WithSpare<S> {
                 self.shortages.note(shortage);
                 self.spare = None;
                 // Another task would take the free descriptor during a wait.
-                if let Some(Ok(accepted)) = self.socket.try_accept().now_or_never() {
+                if let Some(Ok(accepted)) = self.try_accept().now_or_never() {
                     return accepted;
                 }
                 self.spare = open_spare();
             }
             sleep(ERROR_PAUSE).await;
         }
-    }
-
-    fn local_addr(&self) -> io::Result<S::Addr> {
-        self.socket.local_addr()
     }
 }

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 pub(crate) use operation::Operation;
 use schemas::Schemas;
 
-use crate::{Admin, auth, body};
+use crate::{Admin, body};
 
 /// Name of the security scheme.
 const TOKEN: &str = "token";
@@ -43,11 +43,11 @@ pub(crate) fn document(
 ) -> Value {
     let (mut paths, mut schemas) = (json!({}), Schemas::new());
     for (method, path, operation) in operations {
-        let is_open = auth::is_open(path);
-        let mut operation = operation.into_json(&mut schemas, body::large_limit(admin), is_open);
+        let is_open = operation.is_open;
+        let mut operation = operation.into_json(&mut schemas, body::large_limit(admin));
         // An empty requirement makes the token optional. So a client that is generated from an
         // agent without a token also works with agents that have one.
-        if is_open || admin.settings.token.is_none() {
+        if is_open || admin.settings.access.borrow().tokens.is_empty() {
             operation["security"] = json!([{}, { TOKEN: [] }]);
         } else {
             operation["security"] = json!([{ TOKEN: [] }]);
@@ -71,7 +71,7 @@ pub(crate) fn document(
                 TOKEN: {
                     "type": "http",
                     "scheme": "bearer",
-                    "description": "The text of the agent's `http_token_file`, or the token \
+                    "description": "The text of one of the agent's token files, or the token \
                         that a service has passed to `AdminApi::new`.",
                 },
             },

@@ -2,6 +2,7 @@
 
 use schemars::JsonSchema;
 use serde_json::{Value, json};
+use swim_cluster::internal::Right;
 
 use crate::body::{MAX_LARGE_BODIES, USUAL_LIMIT};
 use crate::openapi::responses::{Content, Errors};
@@ -22,6 +23,8 @@ pub(crate) struct Operation {
     /// The description and the content of status 200.
     success: Option<(&'static str, Content)>,
     errors: Errors,
+    /// Whether it needs no token.
+    pub(super) is_open: bool,
 }
 
 impl Operation {
@@ -30,6 +33,17 @@ impl Operation {
     pub(crate) fn new(tag: &str, id: &str, summary: &str) -> Self {
         let fields = json!({ "tags": [tag], "operationId": id, "summary": summary });
         Self { fields, ..Self::default() }
+    }
+
+    /// Sets the right that a client must have.
+    pub(crate) fn needs(self, right: Right) -> Self {
+        match right {
+            Right::Open => Self { is_open: true, ..self },
+            Right::Read => self,
+            _ => {
+                self.error(403, &format!("The token has too few rights: {}.", right.requirement()))
+            }
+        }
     }
 
     /// Adds what a user must know beyond the summary.
@@ -97,14 +111,17 @@ impl Operation {
         self.error(413, &too_large(USUAL_LIMIT))
     }
 
-    pub(super) fn into_json(
-        self,
-        schemas: &mut Schemas,
-        large_body_limit: usize,
-        is_open: bool,
-    ) -> Value {
-        let Self { mut fields, mut parameters, query, body, is_body_large, success, mut errors } =
-            self;
+    pub(super) fn into_json(self, schemas: &mut Schemas, large_body_limit: usize) -> Value {
+        let Self {
+            mut fields,
+            mut parameters,
+            query,
+            body,
+            is_body_large,
+            success,
+            mut errors,
+            is_open,
+        } = self;
         if let Some(query) = query {
             parameters.extend(schemas.query_parameters(query));
         }

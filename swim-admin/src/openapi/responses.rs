@@ -79,7 +79,7 @@ impl Errors {
             self.add(401, "The agent has a token, and the request has none or another one.");
         }
         self.add(403, "A web page of another origin has sent the request.");
-        self.add(403, "The agent has no token, and `Host` is a DNS name other than `localhost`.");
+        self.add(403, "The agent has no token, and `Host` is a DNS name that is not listed.");
         self.add(503, "The agent is stopping.");
     }
 

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use axum::Json;
 use axum::extract::State;
-use axum::http::HeaderMap;
+use axum::{Extension, Json};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use swim_cluster::Unanswered;
 use swim_cluster::diagnostics::{Info, UnreachedReason};
+use swim_cluster::internal::Right;
 use swim_cluster::swim_transport::CertificateProblem;
 use tokio::time;
 
@@ -77,11 +77,11 @@ pub(crate) fn describe_ready() -> Operation {
 /// `/v1/info` too.
 pub(crate) async fn ready(
     State(admin): Shared,
-    headers: HeaderMap,
+    Extension(right): Extension<Right>,
 ) -> Result<Json<HealthBody>, ApiError> {
     let info = info(&admin).await?;
     let isolated_since = info.isolation.map(|isolation| rfc3339(isolation.since));
-    let is_trusted = admin.settings.token.as_ref().is_none_or(|token| token.is_in(&headers));
+    let is_trusted = right >= Right::Read;
     let error =
         if is_trusted { detailed_error(&admin, &info) } else { readyz_error(&admin, &info) };
     match error {

@@ -301,7 +301,7 @@ pub(crate) async fn info(
     Ok(Json(InfoBody {
         address: info.advertise_addr.to_string(),
         bind_address: info.local_addr.to_string(),
-        http_address: admin.settings.address.clone(),
+        http_address: admin.settings.addresses.first().map(ToString::to_string).unwrap_or_default(),
         started: rfc3339(admin.started),
         version: env!("CARGO_PKG_VERSION").to_owned(),
         sealing: sealing(&admin).to_owned(),

@@ -187,6 +187,7 @@ pub(crate) fn describe_member() -> Operation {
 /// Responds with the state and the history of one member.
 pub(crate) async fn member(
     State(admin): Shared,
+    #[cfg(feature = "catalog")] right: axum::Extension<swim_cluster::internal::Right>,
     name: Result<Path<String>, PathRejection>,
 ) -> Result<Response, ApiError> {
     let Path(name) = name?;
@@ -211,7 +212,7 @@ pub(crate) async fn member(
         missing: missing.map(|address| address.to_string()),
         history: history::bodies(history),
         #[cfg(feature = "catalog")]
-        instances: services::instances_of(&admin, &name),
+        instances: services::instances_of(&admin, &name, *right),
         service_history: admin.service_events.of(&name),
     })
     .await

@@ -1,7 +1,7 @@
 //! The table of all routes of the HTTP API, and one file per path.
 //!
 //! Both the router and the OpenAPI description are made from the table. So a route cannot exist
-//! without its description.
+//! without its description and its right.
 //!
 //! The JSON types of a route stand in its file, and the commands use the same ones. Their comments
 //! are part of the description. Incarnations are decimal strings, because JavaScript's numbers
@@ -32,20 +32,28 @@ pub mod series;
 #[cfg(feature = "catalog")]
 pub mod services;
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use axum::Router;
+use axum::extract::{Request, State};
 use axum::handler::Handler;
-use axum::http::Method;
+use axum::http::{Method, StatusCode, Uri, header};
+use axum::middleware::{self, Next};
+use axum::response::Response;
 use axum::routing::{self, MethodRouter};
+use swim_cluster::internal::Right::{self, Full, Open, Read};
 
+use crate::auth::access::Credentials;
+use crate::auth::{self, PathKind};
+use crate::error::ApiError;
 use crate::openapi::Operation;
-use crate::{Admin, metrics};
+use crate::{Admin, Shared, Token, metrics};
 
 /// A method and a path, with their handler and their description.
 struct Route {
     method: Method,
     path: &'static str,
+    right: Right,
     handler: MethodRouter<Arc<Admin>>,
     describe: Describe,
 }
@@ -60,58 +68,61 @@ const PUT: Method = Method::PUT;
 /// Returns the routes that need only a node.
 fn node_routes() -> Vec<Route> {
     vec![
-        route(GET, "/healthz", health::alive, health::describe_alive),
-        route(GET, "/readyz", health::ready, health::describe_ready),
-        route(GET, "/metrics", metrics::metrics, metrics::describe),
-        route(GET, openapi::PATH, openapi::openapi, openapi::describe),
-        route(GET, "/v1/info", info::info, info::describe),
-        route(GET, "/v1/members", members::members, members::describe_members),
-        route(GET, "/v1/members/{name}", members::member, members::describe_member),
-        route(GET, "/v1/rtt", rtt::rtt, rtt::describe),
-        route(POST, "/v1/join", join::join, join::describe),
-        route(POST, "/v1/leave", leave::leave, leave::describe),
-        route(POST, "/v1/reload", reload::reload, reload::describe),
-        route(POST, "/v1/force-leave", force_leave::force_leave, force_leave::describe),
-        route(PUT, "/v1/metadata", metadata::change, metadata::describe),
-        route(GET, "/v1/events", events::events, events::describe),
-        route(GET, "/v1/series", series::series, series::describe),
-        route(POST, "/v1/event", send_event::send, send_event::describe),
-        route(POST, "/v1/query", query::query, query::describe),
+        route(GET, "/healthz", Open, health::alive, health::describe_alive),
+        route(GET, "/readyz", Open, health::ready, health::describe_ready),
+        route(GET, "/metrics", Open, metrics::metrics, metrics::describe),
+        route(GET, openapi::PATH, Read, openapi::openapi, openapi::describe),
+        route(GET, "/v1/info", Read, info::info, info::describe),
+        route(GET, "/v1/members", Read, members::members, members::describe_members),
+        route(GET, "/v1/members/{name}", Read, members::member, members::describe_member),
+        route(GET, "/v1/rtt", Read, rtt::rtt, rtt::describe),
+        route(POST, "/v1/join", Full, join::join, join::describe),
+        route(POST, "/v1/leave", Full, leave::leave, leave::describe),
+        route(POST, "/v1/reload", Full, reload::reload, reload::describe),
+        route(POST, "/v1/force-leave", Full, force_leave::force_leave, force_leave::describe),
+        route(PUT, "/v1/metadata", Full, metadata::change, metadata::describe),
+        route(GET, "/v1/events", Read, events::events, events::describe),
+        route(GET, "/v1/series", Read, series::series, series::describe),
+        route(POST, "/v1/event", Full, send_event::send, send_event::describe),
+        route(POST, "/v1/query", Full, query::query, query::describe),
+        // It shows no key, but sends a query to all members.
         #[cfg(feature = "seal")]
-        route(GET, "/v1/keys", keys::list, keys::describe_list),
+        route(GET, "/v1/keys", Full, keys::list, keys::describe_list),
         #[cfg(feature = "seal")]
-        route(POST, "/v1/keys/install", keys::install, keys::describe_install),
+        route(POST, "/v1/keys/install", Full, keys::install, keys::describe_install),
         #[cfg(feature = "seal")]
-        route(POST, "/v1/keys/use", keys::use_key, keys::describe_use),
+        route(POST, "/v1/keys/use", Full, keys::use_key, keys::describe_use),
         #[cfg(feature = "seal")]
-        route(POST, "/v1/keys/remove", keys::remove, keys::describe_remove),
+        route(POST, "/v1/keys/remove", Full, keys::remove, keys::describe_remove),
         #[cfg(feature = "kv")]
-        route(GET, "/v1/kv", kv::list, kv::describe_list),
+        route(GET, "/v1/kv", Read, kv::list, kv::describe_list),
         #[cfg(feature = "kv")]
-        route(PUT, "/v1/kv", kv::write, kv::describe_write),
+        route(PUT, "/v1/kv", Full, kv::write, kv::describe_write),
         #[cfg(feature = "kv")]
-        route(GET, "/v1/kv/value", kv::value, kv::describe_value),
+        route(GET, "/v1/kv/value", Read, kv::value, kv::describe_value),
         #[cfg(feature = "kv")]
-        route(GET, "/v1/kv/watch", kv::watch, kv::describe_watch),
+        route(GET, "/v1/kv/watch", Read, kv::watch, kv::describe_watch),
     ]
 }
 
 /// Returns the routes that need a catalog. Without one, they respond with 404.
 #[cfg(feature = "catalog")]
 fn catalog_routes() -> Vec<Route> {
+    use Right::Services;
     vec![
-        route(GET, "/v1/services", services::list, services::describe_list),
-        route(PUT, "/v1/services", services::register, services::describe_register),
-        route(POST, "/v1/services/remove", services::remove, services::describe_remove),
+        route(GET, "/v1/services", Read, services::list, services::describe_list),
+        route(PUT, "/v1/services", Services, services::register, services::describe_register),
+        route(POST, "/v1/services/remove", Services, services::remove, services::describe_remove),
         route(
             POST,
             "/v1/services/maintenance",
+            Services,
             services::maintenance,
             services::describe_maintenance,
         ),
-        route(POST, "/v1/services/report", services::report, services::describe_report),
-        route(POST, "/v1/maintenance", maintenance::set, maintenance::describe),
-        route(GET, "/v1/sd/prometheus", services::targets, services::describe_targets),
+        route(POST, "/v1/services/report", Services, services::report, services::describe_report),
+        route(POST, "/v1/maintenance", Full, maintenance::set, maintenance::describe),
+        route(GET, "/v1/sd/prometheus", Read, services::targets, services::describe_targets),
     ]
 }
 
@@ -121,7 +132,7 @@ fn operations(admin: &Admin) -> Vec<(Method, &'static str, Operation)> {
     let routes = node_routes().into_iter();
     #[cfg(feature = "catalog")]
     let routes = routes.chain(admin.catalog.iter().flat_map(|_| catalog_routes()));
-    routes.map(|route| (route.method, route.path, (route.describe)())).collect()
+    routes.map(|route| (route.method, route.path, (route.describe)().needs(route.right))).collect()
 }
 
 /// Returns a router for the API and the files of the web page.
@@ -133,15 +144,52 @@ pub(crate) fn router() -> Router<Arc<Admin>> {
     for route in routes {
         router = router.route(route.path, route.handler);
     }
-    router
+    router.method_not_allowed_fallback(wrong_method)
+}
+
+/// Middleware that finds the right of a request. It must enclose the [`router`].
+pub(crate) async fn authenticate(
+    State(admin): Shared,
+    request: Request,
+    next: Next,
+) -> Result<Response, ApiError> {
+    static OPEN_PATHS: LazyLock<Vec<&str>> = LazyLock::new(|| {
+        node_routes().iter().filter(|route| route.right == Open).map(|route| route.path).collect()
+    });
+    let path = match request.uri().path() {
+        path if page::is_page_file(path) => PathKind::PageFile,
+        path if OPEN_PATHS.contains(&path) => PathKind::Open,
+        _ => PathKind::Protected,
+    };
+    let client = Credentials { token: Token::of(request.headers()), consul_client: None };
+    let has_token = request.headers().contains_key(header::AUTHORIZATION);
+    let unauthorized = if has_token { ApiError::wrong_token } else { ApiError::no_token };
+    auth::admit(&admin.settings.access, client, path, unauthorized, request, next).await
 }
 
 fn route<T: 'static>(
     method: Method,
     path: &'static str,
+    right: Right,
     handler: impl Handler<T, Arc<Admin>>,
     describe: Describe,
 ) -> Route {
     let filter = method.clone().try_into().expect("the table has only standard methods");
-    Route { method, path, handler: routing::on(filter, handler), describe }
+    let require = middleware::from_fn_with_state(right, auth::require);
+    Route {
+        method,
+        path,
+        right,
+        handler: routing::on(filter, handler).route_layer(require),
+        describe,
+    }
+}
+
+/// Responds to methods without a handler. The router adds the header `Allow`.
+async fn wrong_method(method: Method, uri: Uri) -> Result<StatusCode, ApiError> {
+    if method == Method::OPTIONS {
+        return Ok(StatusCode::NO_CONTENT);
+    }
+    let message = format!("{} does not support {method}", uri.path());
+    Err(ApiError::new(StatusCode::METHOD_NOT_ALLOWED, message))
 }

@@ -24,7 +24,7 @@ use crate::error::ApiError;
 use crate::openapi::Operation;
 use crate::patterns::Budget;
 use crate::payload::PayloadBody;
-use crate::response::KEEP_ALIVE_INTERVAL;
+use crate::response::{KEEP_ALIVE_INTERVAL, UNBUFFERED};
 use crate::routes::members::split_condition;
 use crate::routes::send_event::with_broadcast_errors;
 use crate::time::millis;
@@ -176,7 +176,7 @@ pub(crate) async fn query(
     };
     let headers = [(header::CONTENT_TYPE, "application/x-ndjson")];
     let body = Body::from_stream(stream::unfold(reader, next_line));
-    Ok((headers, body).into_response())
+    Ok((headers, [UNBUFFERED], body).into_response())
 }
 
 fn parse(request: QueryRequest) -> Result<Query, ApiError> {

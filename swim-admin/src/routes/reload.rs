@@ -18,7 +18,7 @@ pub type ReloadRequest = oneshot::Sender<Result<ReloadBody, String>>;
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "ReloadResult")]
 pub struct ReloadBody {
-    /// Path of the configuration file. Without one, that of the keyring or the certificate.
+    /// The first path of `--config`. Without one, that of the keyring, certificate or token.
     pub file: String,
     /// Keys of the settings that this reload has changed. The files with keys and certificates are
     /// read again even if their settings are not listed.

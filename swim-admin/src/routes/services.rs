@@ -1,17 +1,24 @@
 //! `/v1/services`: registers the services of this agent, and lists those of all members.
 
-use axum::Json;
+use std::collections::BTreeMap;
+
 use axum::extract::State;
 use axum::http::{StatusCode, Uri};
 use axum::response::Response;
+use axum::{Extension, Json};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use swim_catalog::internal::{Listing, Listings};
 use swim_catalog::prometheus::Target;
-use swim_catalog::{Catalog, CatalogError, CheckState, Instance, InstanceInfo, Service, Status};
+use swim_catalog::{
+    Catalog, CatalogError, CheckState, Instance, InstanceInfo, Service, Status, TaggedAddress,
+};
+use swim_cluster::internal::Right;
 use swim_cluster::internal::json::JsonText;
 
+use crate::address::HttpAddr;
+use crate::auth::check_right;
 use crate::body::{LargeBody, Parameters, RequestBody, parameters_with_list};
 use crate::openapi::Operation;
 use crate::response::{chunked_json, json_list, large_json};
@@ -26,7 +33,7 @@ const OPEN: &str = "The outcome is open: the change applies if the disk complete
                     Repeating the request is safe.";
 pub(super) const BAD_REASON: &str = "The reason is too long, or is given without `on`.";
 
-/// Maximum number of tags in a selection. No instance has more.
+/// Maximum number of tags in a selection.
 const MAX_TAGS: usize = 64;
 /// Maximum number of problems in a list of services.
 const MAX_PROBLEMS: usize = 100;
@@ -63,6 +70,9 @@ struct ServiceInstance {
     /// The name of the service as it was registered, if it has capitals.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     spelling: Option<String>,
+    /// Further addresses, by their names.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    tagged_addresses: BTreeMap<String, TaggedAddress>,
     /// Its checks, if it is an instance of this agent.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     checks: Vec<CheckState>,
@@ -208,7 +218,11 @@ pub(crate) fn describe_list() -> Operation {
         .json::<ServicesBody>("The selected instances, and their counts by service.")
 }
 
-pub(crate) async fn list(State(admin): Shared, uri: Uri) -> Result<Response, ApiError> {
+pub(crate) async fn list(
+    State(admin): Shared,
+    Extension(right): Extension<Right>,
+    uri: Uri,
+) -> Result<Response, ApiError> {
     let (Selection { name, healthy, limit }, tags) = parameters_with_list(&uri, "tag")?;
     if tags.len() > MAX_TAGS {
         let message = format!("tag: {} tags exceed the maximum of {MAX_TAGS}", tags.len());
@@ -228,7 +242,7 @@ pub(crate) async fn list(State(admin): Shared, uri: Uri) -> Result<Response, Api
     let is_selected = move |it: &Listing| {
         healthy.is_none_or(|is| is == it.is_healthy()) && tags.iter().all(|tag| it.has_tag(tag))
     };
-    let body = to_body(&admin, catalog, name.as_deref());
+    let body = to_body(&admin, catalog, name.as_deref(), right);
     let list = |listings: Box<dyn Iterator<Item = Listing> + Send>| {
         let selected = listings.filter(is_selected.clone()).take(limit.unwrap_or(usize::MAX));
         json_list(selected.map(body.clone()))
@@ -253,13 +267,16 @@ fn to_body(
     admin: &Admin,
     catalog: Catalog,
     service: Option<&str>,
+    right: Right,
 ) -> impl Fn(Listing) -> InstanceBody + Clone + Send + use<> {
     let (agent, avoided) = (admin.node.name().to_owned(), catalog.avoided(service));
     let stale_members = catalog.stale_members(None);
     move |listing| {
         let instance = listing.info();
         let is_own = instance.member == agent;
-        let checks = if is_own { catalog.checks(&instance.id) } else { Vec::new() };
+        let own =
+            if is_own { catalog.own_services_for(Some(&instance.id), right).pop() } else { None };
+        let checks = own.map(|own| own.checks).unwrap_or_default();
         let avoided = avoided.get(&(instance.member.clone(), instance.id.clone()));
         let stale = stale_members.binary_search(&instance.member).is_ok();
         InstanceBody { instance, checks, avoided: avoided.map(ToString::to_string), stale }
@@ -267,13 +284,13 @@ fn to_body(
 }
 
 /// Returns the instances of a live or dead member. O(n) in all instances.
-pub(super) fn instances_of(admin: &Admin, member: &str) -> Vec<InstanceBody> {
+pub(super) fn instances_of(admin: &Admin, member: &str, right: Right) -> Vec<InstanceBody> {
     let Some(catalog) = &admin.catalog else { return Vec::new() };
     let of_member = |all: Listings| all.filter(|it| it.member() == member).collect::<Vec<_>>();
     // An isolated agent keeps the instances of a dead member for its clients too.
     let dead = of_member(catalog.dead_listings(None));
     let shown = if dead.is_empty() { of_member(catalog.listings(None)) } else { dead };
-    shown.into_iter().map(to_body(admin, catalog.clone(), None)).collect()
+    shown.into_iter().map(to_body(admin, catalog.clone(), None, right)).collect()
 }
 
 pub(crate) fn describe_register() -> Operation {
@@ -325,14 +342,17 @@ pub(crate) fn describe_maintenance() -> Operation {
         .body::<MaintenanceRequest>()
         .json::<IdBody>("The change applies, even if it is not stored yet.")
         .error(400, BAD_REASON)
+        .error(403, "A service of the configuration needs the token of `http_token_file`.")
         .error(404, UNKNOWN)
         .error(503, UNREAD)
 }
 
 pub(crate) async fn maintenance(
     State(admin): Shared,
+    Extension(right): Extension<Right>,
     RequestBody(MaintenanceRequest { id, on, reason }): RequestBody<MaintenanceRequest>,
 ) -> Result<Json<IdBody>, ApiError> {
+    check_right(right, catalog(&admin)?.right_to_change(&id))?;
     let result = match reason_to_start(on, &reason)? {
         Some(reason) => catalog(&admin)?.start_maintenance(&id, reason).await,
         None => catalog(&admin)?.set_maintenance(&id, false).await,
@@ -402,7 +422,8 @@ pub(crate) async fn targets(
         return Err(ApiError::busy("this agent has not fetched the services of the cluster yet"));
     }
     if agents {
-        let own = admin.settings.address.parse::<std::net::SocketAddr>().ok();
+        let own = admin.settings.addresses.iter().filter_map(HttpAddr::tcp);
+        let own = own.min_by_key(|address| address.ip().is_loopback());
         let port = port.or(own.map(|address| address.port()));
         let port =
             port.ok_or_else(|| ApiError::bad_request("port: this agent has none, so set it"))?;

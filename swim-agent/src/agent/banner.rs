@@ -2,7 +2,6 @@
 
 use std::fmt::Display;
 use std::io::{self, Write};
-use std::net::SocketAddr;
 
 use swim_admin::address::HttpAddr;
 use swim_cli::output::printable;
@@ -15,22 +14,23 @@ use crate::settings::Profile;
 /// Returns the banner: one `key: value` per line, and `up` at the end. Scripts wait for it.
 pub(crate) fn text(
     handle: &Node,
-    admin: &HttpAddr,
+    admin: &[HttpAddr],
     profile: Profile,
-    ports: &[(&str, SocketAddr)],
+    ports: &[(&str, String)],
 ) -> String {
     let lines: [(&str, &dyn Display); 7] = [
         ("swim", &env!("CARGO_PKG_VERSION")),
         ("name", &printable(handle.name())),
         ("bind", &handle.local_addr()),
         ("advertise", &handle.advertise_addr()),
-        ("http", admin),
+        ("http", admin.first().unwrap_or(&HttpAddr::None)),
         ("cluster", &printable(handle.cluster())),
         ("profile", &profile.as_str()),
     ];
     let mut banner = String::new();
     let ports = ports.iter().map(|(key, address)| (*key, address as &dyn Display));
-    for (key, value) in lines.into_iter().chain(ports) {
+    let further = admin.iter().skip(1).map(|address| ("http", address as &dyn Display));
+    for (key, value) in lines.into_iter().chain(further).chain(ports) {
         banner.push_str(&format!("{key}: {value}\n"));
     }
     banner + "up\n"

@@ -3,18 +3,20 @@
 //! The checks have a thread, and so has each server. The clients of one server then delay neither
 //! the other server, nor a check, nor a probe.
 
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::time::Duration;
 use std::{io, thread};
 
-use swim_admin::consul;
+use swim_admin::server::BoundSocket;
+use swim_admin::{Access, consul};
+use swim_catalog::consul::{router, router_with_writes};
 use swim_catalog::dns::{self, Responder};
 use swim_catalog::{Catalog, Policy};
 use swim_cli::output::failure::{Failure, cannot};
 use swim_cluster::Node;
 use swim_handlers::Subscription;
 use tokio::runtime::{self, Handle};
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, timeout, timeout_at};
 use tracing::{error, warn};
 
@@ -28,38 +30,38 @@ const STOP_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// The bound ports, which answer nothing yet.
 pub(crate) struct Ports {
-    dns: Option<dns::Server>,
-    consul: Option<TcpListener>,
+    dns: Vec<dns::Server>,
+    consul: Vec<BoundSocket>,
 }
 
 impl Ports {
     pub(crate) fn bind(settings: &Settings) -> Result<Self, Failure> {
         fn bind<T>(
             flag: &str,
-            address: Option<SocketAddr>,
+            addresses: &[SocketAddr],
             bind: fn(SocketAddr) -> io::Result<T>,
-        ) -> Result<Option<T>, Failure> {
-            let Some(address) = address else { return Ok(None) };
+        ) -> Result<Vec<T>, Failure> {
             let hint = format!("set another address with {flag}");
-            let failed =
-                |error| Failure::Failed(format!("cannot bind {address}: {error} ({hint})"));
-            bind(address).map(Some).map_err(failed)
+            let failed = |address, error| {
+                Failure::Failed(format!("cannot bind {address}: {error} ({hint})"))
+            };
+            addresses.iter().map(|it| bind(*it).map_err(|error| failed(it, error))).collect()
         }
         Ok(Self {
-            dns: bind("--dns-listen", settings.dns_listen, dns::Server::bind)?,
-            consul: bind("--consul-listen", settings.consul_listen, consul::bind)?,
+            dns: bind("--dns-listen", &settings.dns_listen, dns::Server::bind)?,
+            consul: bind("--consul-listen", &settings.consul_listen, BoundSocket::tcp)?,
         })
     }
 
     pub(super) fn listeners(&self) -> Listeners {
-        Listeners { dns: self.dns.is_some(), consul: self.consul.is_some() }
+        Listeners { dns: !self.dns.is_empty(), consul: !self.consul.is_empty() }
     }
 
     /// Returns the lines for the banner.
-    pub(crate) fn addresses(&self) -> Vec<(&'static str, SocketAddr)> {
-        let dns = self.dns.as_ref().map(|server| ("dns", server.local_addr()));
-        let consul = self.consul.as_ref().and_then(|it| Some(("consul", it.local_addr().ok()?)));
-        dns.into_iter().chain(consul).collect()
+    pub(crate) fn addresses(&self) -> Vec<(&'static str, String)> {
+        let dns = self.dns.iter().map(|server| ("dns", server.local_addr().to_string()));
+        let consul = self.consul.iter().map(|socket| ("consul", socket.address.to_string()));
+        dns.chain(consul).collect()
     }
 }
 
@@ -93,18 +95,25 @@ pub(crate) struct Services {
 impl Services {
     /// Starts the checks and the servers. Handlers subscribe to instances by `changes`.
     pub(super) async fn start(
-        (node, settings): (&Node, &Settings),
+        node: &Node,
+        settings: &Settings,
         ports: Ports,
+        access: &watch::Sender<Access>,
         shares: Shares,
         changes: mpsc::UnboundedReceiver<Subscription>,
     ) -> Result<Self, Failure> {
         let failed = cannot("start the catalog");
         let (runtime, checks) = spawn_thread("checks").map_err(failed)?;
         let policy = policy(node, settings);
-        let (node, data_dir) = (node.clone(), settings.data_dir.clone());
-        let services = settings.services.clone();
+        let (own, data_dir) = (node.clone(), settings.data_dir.clone());
+        let (services, publishes) = (settings.services.clone(), settings.publish_check_output);
         let started = runtime.spawn(async move {
-            Catalog::start_before(&node, data_dir.as_deref(), &services).await
+            match publishes {
+                true => Catalog::start_before(&own, data_dir.as_deref(), &services).await,
+                false => {
+                    Catalog::start_with_local_output(&own, data_dir.as_deref(), &services).await
+                }
+            }
         });
         let catalog = started.await.map_err(|error| failed(error.into()))?;
         catalog.set_policy(policy).await;
@@ -112,7 +121,7 @@ impl Services {
         let configured = catalog.configure(settings.services.clone()).await;
         configured.map_err(|error| Failure::Usage(format!("services: {error}")))?;
         runtime.spawn(swim_handlers::services::forward(catalog.clone(), changes));
-        let servers = serve(&catalog, settings, ports, shares).map_err(failed)?;
+        let servers = serve(node, &catalog, settings, ports, access, shares).map_err(failed)?;
         Ok(Self { catalog, checks, _servers: servers })
     }
 
@@ -137,9 +146,11 @@ fn policy(node: &Node, settings: &Settings) -> Policy {
 }
 
 fn serve(
+    node: &Node,
     catalog: &Catalog,
     settings: &Settings,
     ports: Ports,
+    access: &watch::Sender<Access>,
     shares: Shares,
 ) -> io::Result<Vec<Stop>> {
     let mut threads = Vec::new();
@@ -148,18 +159,21 @@ fn serve(
             error!("the server for {server} has ended: {error}");
         }
     };
-    if let Some(server) = ports.dns {
-        let domain = settings.dns_domain.clone();
-        let responder = Responder::new(catalog.clone(), domain);
-        let serving = server.max_connections(shares.dns).serve(responder);
+    if !ports.dns.is_empty() {
+        let responder =
+            Responder::new(catalog.clone(), settings.dns_domain.clone()).ttl(settings.dns_ttl);
+        let connections = (shares.dns / ports.dns.len()).max(1);
         let (runtime, stop) = spawn_thread("dns")?;
-        runtime.spawn(async move { log("DNS", serving.await) });
+        for server in ports.dns {
+            let serving = server.max_connections(connections).serve(responder.clone());
+            runtime.spawn(async move { log("DNS", serving.await) });
+        }
         threads.push(stop);
     }
-    if let Some(listener) = ports.consul {
-        let token = settings.http_token_file.as_ref().map(|file| file.token.clone());
-        let has_writes = settings.consul_writes;
-        let serving = consul::serve(listener, catalog.clone(), token, has_writes, shares.consul);
+    if !ports.consul.is_empty() {
+        let router = if settings.consul_writes { router_with_writes } else { router };
+        let (routes, shortages) = (router(catalog.clone()), node.shortages().clone());
+        let serving = consul::serve(ports.consul, routes, access.clone(), shares.consul, shortages);
         let (runtime, stop) = spawn_thread("consul")?;
         runtime.spawn(async move { log("Consul's clients", serving.await) });
         threads.push(stop);

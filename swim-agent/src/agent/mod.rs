@@ -13,7 +13,7 @@ use std::cell::Cell;
 use std::time::Duration;
 
 use swim_admin::address::HttpAddr;
-use swim_admin::server::{BoundEndpoint, Server};
+use swim_admin::server::{BoundSocket, Server};
 use swim_admin::{Admin, EndpointSettings, LeaveRequest};
 use swim_cli::output::failure::{Failure, cannot};
 use swim_cli::output::{log_line, printable};
@@ -22,7 +22,7 @@ use swim_cluster::swim_core::ConfigError;
 use swim_cluster::swim_transport::blocking;
 use swim_cluster::{Node, SpawnError, state};
 use swim_handlers::{Handlers, Surroundings};
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::{runtime, time};
 use tracing::{info, warn};
 
@@ -117,12 +117,13 @@ async fn serve(
         }
     };
     logging::report_missing_threads(handle.shortages().clone());
-    let http_addr = bound.as_ref().map_or(&HttpAddr::None, |bound| &bound.address);
-    let token_file = settings.http_token_file.as_ref();
+    let addresses: Vec<_> = bound.iter().map(|socket| socket.address.clone()).collect();
+    let access = watch::Sender::new(settings.access());
+    let token_file = watch::Sender::new(settings.token_path());
     let surroundings = Surroundings {
         node: handle.clone(),
-        http_addr: http_addr.for_commands(),
-        token_file: token_file.map(|file| file.path.clone().into()).unwrap_or_default(),
+        http_addr: addresses.first().unwrap_or(&HttpAddr::None).for_commands(),
+        token_file: token_file.subscribe(),
         data_dir: settings.data_dir.clone(),
         descriptors: shares.handlers,
     };
@@ -133,18 +134,17 @@ async fn serve(
     #[cfg(feature = "catalog")]
     let (ports, services) = (
         ports.addresses(),
-        catalog::Services::start((&handle, &settings), ports, shares, changes).await?,
+        catalog::Services::start(&handle, &settings, ports, &access, shares, changes).await?,
     );
     #[cfg(not(feature = "catalog"))]
     let (ports, ()) = ([], drop(changes));
     let (sender, mut leave) = mpsc::channel(1);
     let (reload_sender, reloads) = mpsc::channel(WAITING_RELOADS);
-    let banner = banner::text(&handle, http_addr, settings.profile, &ports);
-    let server = bound.map(|bound| {
+    let banner = banner::text(&handle, &addresses, settings.profile, &ports);
+    let server = (!bound.is_empty()).then(|| {
         let endpoint = EndpointSettings {
-            address: bound.address.to_string(),
-            token: token_file.map(|file| file.token.clone()),
-            any_host: false,
+            addresses,
+            access: access.clone(),
             event_limit: settings.options().event_limit,
             unready_when_isolated: settings.unready_when_isolated,
         };
@@ -153,6 +153,7 @@ async fn serve(
         let admin = admin.with_catalog(services.catalog.clone());
         Server::start(admin.with_reload(reload_sender), bound)
     });
+    let server = server.transpose().map_err(cannot("start the HTTP API"))?;
     // The start does not wait for this output, because a stopped terminal must not stop the agent.
     let banner = blocking::spawn(&runtime::Handle::current(), move || banner::print(&banner));
     let watched = handle.clone();
@@ -165,6 +166,8 @@ async fn serve(
     let targets = Targets {
         node: handle.clone(),
         handlers: handlers.lists.clone(),
+        access,
+        token_file,
         certificates,
         log,
         #[cfg(feature = "catalog")]
@@ -226,15 +229,17 @@ async fn start(
     settings: &Settings,
     tls: Option<Tls>,
     certificates: Certificates,
-) -> Result<(Option<BoundEndpoint>, Node), Failure> {
-    let address = &settings.http_addr;
-    let bound = BoundEndpoint::new(address, settings.http_socket_mode.into()).await;
-    let bound = bound.map_err(|error| {
-        Failure::Failed(format!(
-            "cannot bind the HTTP API on {address}: {error} (set another address with \
-             --http-addr, or none)"
-        ))
-    })?;
+) -> Result<(Vec<BoundSocket>, Node), Failure> {
+    let mut bound = Vec::new();
+    for address in &settings.http_addr {
+        let socket = BoundSocket::new(address, settings.http_socket_mode.into()).await;
+        bound.extend(socket.map_err(|error| {
+            Failure::Failed(format!(
+                "cannot bind the HTTP API on {address}: {error} (set another address with \
+                 --http-addr, or none)"
+            ))
+        })?);
+    }
     let files = tls.clone();
     let bind = move |address| {
         let (certificates, tls) = (certificates.clone(), files.clone());

@@ -3,9 +3,11 @@
 //! Flags still override the file, and changes at run time override both. An invalid file changes
 //! nothing.
 
+use std::ffi::OsString;
 use std::sync::Arc;
 use std::time::Duration;
 
+use swim_admin::Access;
 use swim_admin::routes::reload::{ReloadBody, ReloadRequest};
 use swim_cli::output::printable;
 use swim_cli::signals::Hangups;
@@ -34,6 +36,9 @@ const MAX_ERRORS: usize = 10;
 pub(crate) struct Targets {
     pub(crate) node: Node,
     pub(crate) handlers: watch::Sender<Vec<Handler>>,
+    pub(crate) access: watch::Sender<Access>,
+    /// The path of the token for the commands of handlers.
+    pub(crate) token_file: watch::Sender<OsString>,
     pub(crate) certificates: Certificates,
     pub(crate) log: Log,
     #[cfg(feature = "catalog")]
@@ -81,18 +86,37 @@ impl Reload {
     async fn reload(&mut self) -> Result<ReloadBody, String> {
         let start = &self.start;
         let keyring = start.keyring_file.as_ref().and_then(|keyring| keyring.0.file());
-        let file = start.config.as_deref().or(keyring).or(start.tls_cert.as_deref());
+        let token = start.http_token_file.as_ref().map(|token| token.path.as_path());
+        let config = start.config.first().map(|path| path.as_path());
+        let file = config.or(keyring).or(start.tls_cert.as_deref()).or(token);
         let file =
             file.ok_or("there is no configuration file to reload (set one with --config)")?;
         let file = file.display().to_string();
-        let Loaded { settings, tls, warnings } = self.read().await?;
+        let Loaded { mut settings, tls, warnings } = self.read().await?;
         if let Some(tls) = &tls {
             tls.check_name(self.targets.node.name())?;
         }
         self.configure_node(&settings).await?;
         // Nothing below rejects the reload.
-        let mut applied = settings.changes_to_apply(&self.applied);
         let mut needs_restart = settings.changes_for_restart(&self.start);
+        // The listeners keep their addresses, so other machines may still reach them.
+        if settings.http_token_file.is_none() && self.applied.http_token_file.is_some() {
+            settings.http_token_file.clone_from(&self.applied.http_token_file);
+            needs_restart.push("http_token_file".to_owned());
+        }
+        if settings.join != self.applied.join {
+            // An error means that the agent stops.
+            let _ = self.targets.node.set_seeds(settings.join.clone()).await;
+        }
+        // Without `bind`, the seeds at the start have decided the address.
+        if settings.bind.is_none()
+            && self.start.bind.is_none()
+            && self.start.join.is_empty()
+            && !settings.join.is_empty()
+        {
+            needs_restart.push("bind".to_owned());
+        }
+        let mut applied = settings.changes_to_apply(&self.applied);
         let (has_mode, replaced) =
             tls.map_or((true, Ok(())), |tls| self.targets.certificates.apply(tls));
         if !has_mode {
@@ -104,6 +128,8 @@ impl Reload {
         let has_tls = self.start.tls_cert.is_some() && settings.tls_cert.is_some();
         applied
             .retain(|key| (is_sealed || key != "sealing") && (has_tls || !key.starts_with("tls_")));
+        self.targets.access.send_replace(settings.access());
+        self.targets.token_file.send_replace(settings.token_path());
         self.targets.handlers.send_replace(settings.handlers());
         self.targets.log.set_level(settings.log_level);
         self.applied = settings;

@@ -1,7 +1,7 @@
 //! Settings that take one of a few choices.
 
 use clap::ValueEnum;
-use swim_admin::server;
+use swim_admin::address;
 use swim_cluster::Options;
 use swim_cluster::keys::Mode;
 
@@ -46,7 +46,7 @@ pub(crate) enum SocketMode {
     Group,
 }
 
-impl From<SocketMode> for server::SocketMode {
+impl From<SocketMode> for address::SocketMode {
     fn from(mode: SocketMode) -> Self {
         match mode {
             SocketMode::Owner => Self::Owner,

@@ -1,4 +1,4 @@
-//! The configuration file as TOML entries that know their lines.
+//! A configuration file as TOML entries that know their lines.
 
 use swim_cli::output::secrets;
 use toml::Spanned;
@@ -12,6 +12,7 @@ const LOOKALIKES: [char; 6] =
 
 /// The parts of a file that are valid TOML.
 pub(crate) struct Document<'a> {
+    file: &'a str,
     text: &'a str,
     /// The offset at which each line begins.
     line_starts: Vec<usize>,
@@ -20,10 +21,11 @@ pub(crate) struct Document<'a> {
 
 impl<'a> Document<'a> {
     /// Parses a text whose lines end with line feeds, and reports its syntax errors.
-    pub(crate) fn parse(text: &'a str, report: &mut Report) -> Self {
+    pub(crate) fn parse(file: &'a str, text: &'a str, report: &mut Report) -> Self {
         let line_starts = [0].into_iter().chain(text.match_indices('\n').map(|(at, _)| at + 1));
         let (root, errors) = DeTable::parse_recoverable(text);
-        let document = Self { text, line_starts: line_starts.collect(), root: root.into_inner() };
+        let document =
+            Self { file, text, line_starts: line_starts.collect(), root: root.into_inner() };
         let mut last_line = 0;
         for error in errors {
             let span = error.span().unwrap_or_default();
@@ -42,7 +44,7 @@ impl<'a> Document<'a> {
             } else if why == "duplicate key" {
                 why += &format!(" {}", shortened(text.get(span).unwrap_or_default()));
             }
-            report.syntax_error(line, why);
+            report.syntax_error(file, line, why);
         }
         document
     }
@@ -90,7 +92,23 @@ impl<'a> Entry<'a> {
         let has_tables = self.value().as_array().is_some_and(|list| list.iter().any(is_table));
         let is_hidden = is_table(self.value) || has_tables || secrets::is_secret_name(self.key);
         let value = (!is_hidden).then(|| self.written().to_owned());
-        Place { value, ..Place::new(self.line, &self.name) }
+        Place { value, ..Place::of_line(self.document.file, self.line).with_key(&self.name) }
+    }
+
+    /// Returns the place for an error about a key that this table lacks.
+    pub(crate) fn place_of_missing(&self, key: &str) -> Place {
+        self.place().without_value().with_key(format!("{}.{key}", self.name))
+    }
+
+    /// Returns `FILE:LINE`.
+    pub(crate) fn location(&self) -> String {
+        format!("{}:{}", self.document.file, self.line)
+    }
+
+    /// Reports that this entry sets what an earlier one has set.
+    pub(crate) fn report_repeated(&self, first: &Self, report: &mut Report) {
+        let why = format!("also set in {}: remove one of them", first.location());
+        report.error(self.place().without_value(), why);
     }
 
     fn written(&self) -> &str {

@@ -35,14 +35,20 @@ impl Flags {
         self
     }
 
-    /// Returns the text of a flag that takes one value.
-    pub(crate) fn get(&self, key: &str) -> Option<&OsString> {
-        Some(&self.0.get(key)?.last()?.text)
+    /// Returns the texts of a flag.
+    pub(crate) fn get(&self, key: &str) -> impl Iterator<Item = &OsString> {
+        self.0.get(key).into_iter().flatten().map(|given| &given.text)
     }
 
     /// Sets a flag that takes one value.
     pub(crate) fn set(&mut self, key: &'static str, text: impl Into<OsString>) {
-        self.0.insert(key, vec![given(&format!("--{}", key.replace('_', "-")), text.into())]);
+        self.set_all(key, vec![text.into()]);
+    }
+
+    /// Sets a flag that can be repeated.
+    pub(crate) fn set_all(&mut self, key: &'static str, texts: Vec<OsString>) {
+        let flag = format!("--{}", key.replace('_', "-"));
+        self.0.insert(key, texts.into_iter().map(|text| given(&flag, text)).collect());
     }
 
     /// Returns the flags that decide the format of the log, from a line that clap has rejected.
@@ -59,7 +65,7 @@ impl Flags {
 
 fn given(name: &str, text: OsString) -> Given {
     let value = Some(text.to_string_lossy().into_owned());
-    Given { text, place: Place { value, ..Place::new(0, name) } }
+    Given { text, place: Place { value, ..Place::of_key(name) } }
 }
 
 /// Returns the flag of a setting, and that of its old name.

@@ -1,7 +1,6 @@
 //! A fuzz target: any text is a valid configuration, or gets errors with lines that exist.
 
-use crate::settings::report::Report;
-use crate::settings::{Flags, Scope, load_text};
+use crate::settings::load_text;
 
 /// Panics if a text breaks a promise about configuration files. Texts that may name other files are
 /// skipped, because the result would depend on those files.
@@ -9,8 +8,7 @@ pub fn config_file(text: &str) {
     if ["_file", "tls_", "data_dir", "\r"].iter().any(|part| text.contains(part)) {
         return;
     }
-    let load = |text: &str| load_text(&Flags::default(), text, Scope::Start, Report::default());
-    match (load(text), load(&text.replace('\n', "\r\n"))) {
+    match (load_text(text), load_text(&text.replace('\n', "\r\n"))) {
         (Ok(one), Ok(other)) => {
             let (one, other) = (one.settings, other.settings);
             let changes = [one.changes_to_apply(&other), one.changes_for_restart(&other)].concat();

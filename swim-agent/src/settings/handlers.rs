@@ -39,7 +39,7 @@ pub(crate) fn read(input: &Input<'_>, report: &mut Report) -> Vec<Configured> {
             flag.parse(given, report).map(|handler| Configured { handler, timeout: None });
         handlers.extend(handler.map(|handler| (handler, given.place.clone())));
     }
-    for table in input.entry.map(|it| it.tables("[[event_handlers]]", report)).unwrap_or_default() {
+    for table in input.tables("[[event_handlers]]", report) {
         handlers.extend(read_table(&table, input, report));
     }
     for (Configured { handler, .. }, place) in &handlers {
@@ -66,7 +66,7 @@ fn read_table(
     let filters = kind::text("FILTER", Filters::parse);
     let filters =
         filter.map_or_else(|| Some(filters.parse_default("*")), |it| filters.read(it, report));
-    let missing = || Place::new(table.line, format!("{}.command", table.name));
+    let missing = || table.place_of_missing("command");
     let place = command.map_or_else(missing, |entry| entry.place().without_value());
     let text = command.and_then(|entry| entry.value().as_str()).unwrap_or_default();
     let Some(handler) = Handler::new(filters.clone().unwrap_or_default(), text) else {

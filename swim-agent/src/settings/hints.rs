@@ -2,8 +2,8 @@
 
 use crate::settings::document::Entry;
 use crate::settings::report::{Report, shortened};
-use crate::settings::serf;
 use crate::settings::setting::About;
+use crate::settings::{consul, serf};
 
 /// Least similarity of a misspelled key and the key that is suggested, from 0 to 1.
 const MIN_SIMILARITY: f64 = 0.6;
@@ -24,6 +24,8 @@ pub(crate) fn report_unknown(
         format!(" here, but {hint}")
     } else if let Some(instead) = serf::replacement(&key).filter(|_| !is_in_table) {
         format!(", which is a key of Serf: {instead}")
+    } else if let Some(instead) = consul::replacement(&key).filter(|_| !is_in_table) {
+        format!(", which is a key of Consul: {instead}")
     } else if table.iter().any(|about| about.is_flag_only && about.key == key) {
         format!(": only the flag --{} sets it", key.replace('_', "-"))
     } else if let Some(similar) = most_similar(&key, expected) {

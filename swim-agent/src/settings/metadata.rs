@@ -20,10 +20,14 @@ const COMMON_KEYS: [&str; 4] = ["name", "cluster", "profile", "dns_domain"];
 /// Reads `[metadata]`, and adds the pairs of the flags.
 pub(crate) fn read(input: &Input<'_>, report: &mut Report) -> BTreeMap<String, String> {
     let mut pairs: Vec<(String, String, Place)> = Vec::new();
-    if let Some(table) = input.entry {
+    let mut seen = BTreeMap::new();
+    for table in input.parts() {
         let is_error = |about: &About, _: &str| !COMMON_KEYS.contains(&about.key);
         for (entry, value) in texts(table, input.table, is_error, report) {
             pairs.push((entry.key.to_owned(), value.to_owned(), entry.place()));
+            if let Some(first) = seen.insert(entry.key, entry.clone()) {
+                entry.report_repeated(&first, report);
+            }
         }
     }
     let pair = kind::text("K=V", meta::pair);

@@ -7,13 +7,16 @@
 //! own definition of a setting. Clap only collects texts.
 
 mod choices;
+mod consul;
 mod document;
+mod files;
 mod flags;
 #[cfg(feature = "fuzz")]
 pub(crate) mod fuzz;
 mod handlers;
 mod hints;
 mod kind;
+mod listeners;
 mod metadata;
 mod node;
 mod protocol;
@@ -31,17 +34,12 @@ mod tests;
 mod tls;
 mod values;
 
-use std::io;
-use std::path::Path;
-
 use swim_cli::output::failure::Failure;
-use swim_cluster::internal::file;
-use swim_cluster::utf8_text;
 
 pub(crate) use choices::Profile;
 use document::Document;
+use files::ConfigFile;
 pub(crate) use flags::Flags;
-use report::Place;
 pub(crate) use report::{Problem, Report, Severity};
 use setting::{Reload, Sources};
 pub(crate) use table::Settings;
@@ -49,9 +47,6 @@ use table::{TABLE, TUNABLES};
 pub(crate) use tls::{Certificates, Tls};
 
 use crate::agent::logging::LogFormat;
-
-/// Size limit of the file in MiB. That is room for 30,000 seeds or 10,000 handlers.
-const MAX_MEBIBYTES: u64 = 1;
 
 /// Settings with which an agent can start.
 #[derive(Debug)]
@@ -81,42 +76,46 @@ pub(crate) enum Scope<'a> {
     Only(fn(&str) -> bool),
 }
 
-/// Reads the flags with their variables, the configuration file, and the files that they name.
+/// Reads the flags with their variables, the configuration files, and the files that they name.
 pub(crate) fn load(flags: &Flags, scope: Scope<'_>) -> Result<Loaded, Rejected> {
     let mut report = Report::default();
     let only_flags = Sources { overrides: &flags.0, entries: Vec::new(), table: &[] };
     // An error of this flag is reported with all others.
-    let path = TABLE.config.read(&only_flags, None, &mut Report::default());
-    let mut text = String::new();
-    if let Some(path) = path {
-        report.file = path.display().to_string();
-        match read_text(&path) {
-            Ok(read) => text = read,
-            Err(error) => report.error(Place::default(), format!("{}: {error}", report.file)),
-        }
+    let paths = TABLE.config.read(&only_flags, None, &mut Report::default());
+    let files = files::read(&paths, &mut report);
+    load_files(flags, files, scope, report)
+}
+
+/// Reports a file that was written for another program. Returns whether it is one.
+fn report_foreign(ConfigFile { name, text }: &ConfigFile, report: &mut Report) -> bool {
+    if consul::is_its_file(text) {
+        consul::report_file(name, text, report);
+    } else if serf::is_json(text) {
+        serf::report_json(name, text, &TABLE.all(), report);
+    } else {
+        return false;
     }
-    load_text(flags, &text, scope, report)
+    true
 }
 
-fn read_text(path: &Path) -> io::Result<String> {
-    Ok(utf8_text(&file::read(path, MAX_MEBIBYTES)?)?.to_owned())
+#[cfg(any(test, feature = "fuzz"))]
+fn load_text(text: &str) -> Result<Loaded, Rejected> {
+    let files = vec![ConfigFile::new(String::new(), text)];
+    load_files(&Flags::default(), files, Scope::Start, Report::default())
 }
 
-fn load_text(
+fn load_files(
     flags: &Flags,
-    text: &str,
+    mut files: Vec<ConfigFile>,
     scope: Scope<'_>,
     mut report: Report,
 ) -> Result<Loaded, Rejected> {
-    // TOML keeps a carriage return in a string of several lines, where it would break a command.
-    let text = text.replace("\r\n", "\n").replace('\r', "\n");
-    let (table, is_json) = (TABLE.all(), serf::is_json(&text));
-    if is_json {
-        serf::report_json(&text, &table, &mut report);
-    }
+    files.retain(|file| !report_foreign(file, &mut report));
     let is_unread = report.error_count() > 0;
-    let document = Document::parse(if is_json { "" } else { &text }, &mut report);
-    let (mut overrides, mut entries) = (flags.0.clone(), document.entries());
+    let documents: Vec<_> =
+        files.iter().map(|it| Document::parse(&it.name, &it.text, &mut report)).collect();
+    let mut entries: Vec<_> = documents.iter().flat_map(Document::entries).collect();
+    let (table, mut overrides) = (TABLE.all(), flags.0.clone());
     let keys: Vec<_> = table.iter().filter(|it| !it.is_flag_only).map(|it| it.key).collect();
     for entry in entries.iter().filter(|entry| !table.iter().any(|it| it.has_key(entry.key))) {
         hints::report_unknown(entry, &keys, &table, &mut report);
@@ -137,7 +136,7 @@ fn load_text(
         }
         rules::check(&settings, &mut report);
     }
-    report.finish(text.matches('\n').count() + 1);
+    report.finish();
     if report.error_count() > 0 {
         return Err(Rejected { report: Box::new(report), log_format: settings.log_format });
     }

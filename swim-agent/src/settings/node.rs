@@ -70,6 +70,11 @@ impl Settings {
         Limits::default().per_member(self.kv_member_limit).in_all(self.kv_total_limit)
     }
 
+    /// Returns the value of `SWIM_TOKEN_FILE` for the commands of handlers.
+    pub(crate) fn token_path(&self) -> std::ffi::OsString {
+        self.http_token_file.as_ref().map(|file| file.path.clone().into()).unwrap_or_default()
+    }
+
     pub(crate) fn handlers(&self) -> Vec<Handler> {
         self.event_handlers.iter().map(|it| it.handler(self.event_handler_timeout)).collect()
     }

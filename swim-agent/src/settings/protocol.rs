@@ -94,9 +94,9 @@ pub(crate) fn setting(tunables: &'static [Tunable]) -> Setting<ByProfile> {
 
 fn read(tunables: &[Tunable], input: &Input<'_>, report: &mut Report) -> ByProfile {
     let mut profiles = ByProfile(Profile::value_variants().iter().map(|it| it.options()).collect());
-    let entries = input.entry.map(|table| table.entries(report)).unwrap_or_default();
+    let entries: Vec<_> = input.parts().flat_map(|table| table.entries(report)).collect();
     for tunable in tunables {
-        if let Some(entry) = find_entry(&entries, (tunable.key, tunable.old_name), report) {
+        if let Some(entry) = find_entry(&entries, tunable.key, tunable.old_name, report) {
             report.set_place(&format!("protocol.{}", tunable.key), entry.place());
             (tunable.set)(entry, &mut profiles, report);
             warn_of_seconds(tunable, entry, &profiles, report);

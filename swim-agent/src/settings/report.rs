@@ -11,10 +11,13 @@ const MAX_PROBLEMS: usize = 1_000;
 /// Maximum number of characters of a key or a value of the file in an error.
 const MAX_SHOWN: usize = 60;
 
-/// A flag, a variable, or a line of the file.
+/// A flag, a variable, or a line of a file.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 pub(crate) struct Place {
-    /// 0 outside of the file.
+    /// The path. Empty outside of the files.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub(crate) file: String,
+    /// 0 outside of the files.
     pub(crate) line: usize,
     /// The flag, the variable, or the key with its tables. `None` if the text is not TOML.
     pub(crate) key: Option<String>,
@@ -23,12 +26,17 @@ pub(crate) struct Place {
 }
 
 impl Place {
-    pub(crate) fn new(line: usize, key: impl Into<String>) -> Self {
-        Self { line, key: Some(key.into()), value: None }
+    /// Returns the place of a flag, a variable or a default.
+    pub(crate) fn of_key(key: &str) -> Self {
+        Self::default().with_key(key)
     }
 
-    pub(crate) fn of_line(line: usize) -> Self {
-        Self { line, ..Self::default() }
+    pub(crate) fn of_line(file: &str, line: usize) -> Self {
+        Self { file: file.to_owned(), line, ..Self::default() }
+    }
+
+    pub(crate) fn with_key(self, key: impl Into<String>) -> Self {
+        Self { key: Some(key.into()), ..self }
     }
 
     pub(crate) fn without_value(self) -> Self {
@@ -74,13 +82,11 @@ pub(crate) struct Problem {
 /// The problems that were found, and where each setting was given.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Report {
-    /// The path of the configuration file, for messages.
-    pub(crate) file: String,
     errors: Vec<Problem>,
     warnings: Vec<Problem>,
     places: BTreeMap<String, Place>,
-    /// The lines that are not TOML.
-    broken_lines: BTreeSet<usize>,
+    /// The lines that are not TOML, with their files.
+    broken_lines: BTreeSet<(String, usize)>,
 }
 
 impl Report {
@@ -95,7 +101,9 @@ impl Report {
         // Warnings have their own limit, so that they cannot displace an error.
         let list =
             if severity == Severity::Warning { &mut self.warnings } else { &mut self.errors };
-        if list.len() < MAX_PROBLEMS && !self.broken_lines.contains(&place.line) {
+        if list.len() < MAX_PROBLEMS
+            && !self.broken_lines.contains(&(place.file.clone(), place.line))
+        {
             list.push(Problem { place, error: error.into(), severity });
         }
     }
@@ -106,9 +114,9 @@ impl Report {
 
     /// Reports a line that is not TOML. Later errors of that line are dropped, because they follow
     /// from this one and may show a secret as a key.
-    pub(crate) fn syntax_error(&mut self, line: usize, error: String) {
-        self.error(Place::of_line(line), error);
-        self.broken_lines.insert(line);
+    pub(crate) fn syntax_error(&mut self, file: &str, line: usize, error: String) {
+        self.error(Place::of_line(file, line), error);
+        self.broken_lines.insert((file.to_owned(), line));
     }
 
     pub(crate) fn warn(&mut self, place: Place, warning: impl Into<String>) {
@@ -143,15 +151,15 @@ impl Report {
 
     /// Returns where a setting was given, or only its key if it has its default.
     pub(crate) fn place(&self, key: &str) -> Place {
-        self.places.get(key).cloned().unwrap_or_else(|| Place::new(0, key))
+        self.places.get(key).cloned().unwrap_or_else(|| Place::of_key(key))
     }
 
-    /// Sorts the errors by line.
-    pub(crate) fn finish(&mut self, last_line: usize) {
+    /// Sorts the errors by file and line.
+    pub(crate) fn finish(&mut self) {
         let is_full = self.is_full();
-        self.errors.sort_by_key(|problem| problem.place.line);
-        if is_full {
-            let place = Place::of_line(last_line);
+        self.errors.sort_by_cached_key(|it| (it.place.file.clone(), it.place.line));
+        if is_full && let Some(last) = self.errors.last() {
+            let place = Place::of_line(&last.place.file, last.place.line);
             let error = "further errors are not listed".to_owned();
             self.errors.push(Problem { place, error, severity: Severity::Invalid });
         }
@@ -169,7 +177,7 @@ impl Report {
     /// Describes each problem in one line.
     pub(crate) fn lines<'a>(&self, problems: impl IntoIterator<Item = &'a Problem>) -> Vec<String> {
         let describe = |Problem { place, error, .. }: &Problem| {
-            let Place { line, key, value } = place;
+            let Place { file, line, key, value } = place;
             let setting = match (key, value) {
                 (Some(key), Some(value)) if *line == 0 => {
                     format!("invalid value '{value}' for '{key}': ")
@@ -180,7 +188,7 @@ impl Report {
             };
             match line {
                 0 => format!("{setting}{error}"),
-                _ => format!("{}:{line}: {setting}{error}", self.file),
+                _ => format!("{file}:{line}: {setting}{error}"),
             }
         };
         problems.into_iter().map(describe).collect()

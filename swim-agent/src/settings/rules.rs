@@ -1,11 +1,9 @@
 //! The rules that involve several settings.
 
-use std::net::{Ipv4Addr, SocketAddr};
-
-use swim_admin::address::HttpAddr;
-use swim_cluster::internal::{DEFAULT_PORT, host_name};
+use swim_cluster::internal::host_name;
 use swim_cluster::{SpawnError, state};
 
+use crate::settings::listeners::{self, default_bind};
 use crate::settings::protocol;
 use crate::settings::report::{Place, Report, Severity};
 use crate::settings::table::{Settings, TUNABLES};
@@ -16,7 +14,7 @@ use crate::settings::values::literal_ip;
 pub(crate) fn check(settings: &Settings, report: &mut Report) {
     protocol::check(&TUNABLES, settings.profile, &settings.protocol, report);
     check_node(settings, report);
-    check_listeners(settings, report);
+    listeners::check(settings, report);
     if report.is_valid("sealing") && !report.is_given("keyring_file") {
         let why = "this needs a keyring file (keyring_file, --keyring-file)";
         report.error(report.place("sealing"), why);
@@ -29,11 +27,6 @@ pub(crate) fn check(settings: &Settings, report: &mut Report) {
     }
     #[cfg(feature = "catalog")]
     check_services(settings, report);
-    #[cfg(feature = "catalog")]
-    if settings.consul_writes && !report.is_given("consul_listen") {
-        let why = "this needs an address for Consul's clients (consul_listen, --consul-listen)";
-        report.error(report.place("consul_writes"), why);
-    }
     check_networks(settings, report);
 }
 
@@ -70,67 +63,6 @@ fn check_node(settings: &Settings, report: &mut Report) {
         }
         Err(error) => report.error(report.place("metadata"), error.to_string()),
     }
-}
-
-/// Checks that the APIs are protected, and that no two listeners have the same port.
-fn check_listeners(settings: &Settings, report: &mut Report) {
-    let http = match settings.http_addr {
-        HttpAddr::Tcp(address) => Some(address),
-        #[cfg(unix)]
-        HttpAddr::Unix(ref path)
-            if std::os::unix::net::SocketAddr::from_pathname(path).is_err() =>
-        {
-            let why = format!("{} is too long for a Unix socket", settings.http_addr);
-            report.add(Severity::Unavailable, report.place("http_addr"), why);
-            None
-        }
-        HttpAddr::Unix(ref path) if path.parent().is_some_and(|it| !it.is_dir()) => {
-            // A service manager may create it at the start.
-            let why = format!("there is no directory for {}", settings.http_addr);
-            report.add(Severity::Untimely, report.place("http_addr"), why);
-            None
-        }
-        _ => None,
-    };
-    let listeners = [
-        ("bind", settings.bind.or(default_bind(report)), false),
-        ("http_addr", http, true),
-        #[cfg(feature = "catalog")]
-        ("dns_listen", settings.dns_listen, false),
-        #[cfg(feature = "catalog")]
-        ("consul_listen", settings.consul_listen, true),
-    ];
-    let mut earlier: Vec<(&str, SocketAddr)> = Vec::new();
-    for (key, address, needs_token) in listeners {
-        let Some(address) = address else { continue };
-        if needs_token && !address.ip().is_loopback() && !report.is_given("http_token_file") {
-            let why = format!(
-                "{address} is open to other machines: set a token (http_token_file, \
-                 --http-token-file), or use a loopback address"
-            );
-            report.error(report.place(key), why);
-        }
-        if let Some((other, taken)) = earlier.iter().find(|(_, it)| is_same_port(address, *it)) {
-            let why = format!("{key} ({address}) and {other} ({taken}) need different ports");
-            let place = report.place(if report.is_given(key) { key } else { other });
-            report.add(Severity::Unavailable, place, why);
-        }
-        earlier.push((key, address));
-    }
-}
-
-/// Returns the address of an agent that is given neither one nor seeds, which would choose it.
-fn default_bind(report: &Report) -> Option<SocketAddr> {
-    let is_default = !report.is_given("bind") && !report.is_given("join");
-    is_default.then_some((Ipv4Addr::LOCALHOST, DEFAULT_PORT).into())
-}
-
-/// Returns whether two listeners exclude each other. Other systems than Linux let one address be
-/// bound beside the wildcard.
-fn is_same_port(one: SocketAddr, other: SocketAddr) -> bool {
-    let has_wildcard = one.ip().is_unspecified() || other.ip().is_unspecified();
-    let overlaps = cfg!(target_os = "linux") && has_wildcard && one.is_ipv4() == other.is_ipv4();
-    one.port() != 0 && one.port() == other.port() && (one == other || overlaps)
 }
 
 #[cfg(feature = "catalog")]

@@ -68,10 +68,10 @@ pub(super) fn is_json(text: &str) -> bool {
 }
 
 /// Reports that a file is JSON, and what to write for each of its keys. No value is shown.
-pub(super) fn report_json(text: &str, table: &[&About], report: &mut Report) {
-    report.error(Place::of_line(1), "this file is JSON, as for Serf, but swim reads TOML");
+pub(super) fn report_json(name: &str, text: &str, table: &[&About], report: &mut Report) {
+    report.error(Place::of_line(name, 1), "this file is JSON, as for Serf, but swim reads TOML");
     let object: Map<String, Value> = serde_json::from_str(text).unwrap_or_else(|error| {
-        let place = Place::of_line(error.line());
+        let place = Place::of_line(name, error.line());
         report.error(place, "invalid JSON, so its keys are not translated");
         Map::new()
     });
@@ -79,7 +79,7 @@ pub(super) fn report_json(text: &str, table: &[&About], report: &mut Report) {
         let is_ours = table.iter().any(|about| about.has_key(key));
         let other = if is_ours { "it has the same name" } else { NO_SETTING };
         let before = &text[..text.find(&format!("\"{key}\"")).unwrap_or(0)];
-        let place = Place::new(before.matches('\n').count() + 1, shortened(key));
+        let place = Place::of_line(name, before.matches('\n').count() + 1).with_key(shortened(key));
         report.error(place, replacement(key).unwrap_or(other));
     }
 }

@@ -3,7 +3,7 @@
 //! The catalog owns the rules, and returns only the first error of a service. So each key of an
 //! invalid service is tried alone, in a service that is valid otherwise.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use serde_json::{Value, json};
@@ -14,16 +14,16 @@ use swim_handlers::script;
 
 use crate::settings::document::Entry;
 use crate::settings::kind::Syntax;
-use crate::settings::report::{Place, Report};
+use crate::settings::report::Report;
 use crate::settings::setting::{About, Input};
 use crate::settings::{hints, metadata};
 
 /// The keys of which a check has exactly one. Their values may have secrets.
-const CHECK_KINDS: [&str; 4] = ["http", "tcp", "ttl", "command"];
+const CHECK_KINDS: [&str; 5] = ["http", "tcp", "grpc", "ttl", "command"];
 
 pub(crate) fn read(input: &Input<'_>, report: &mut Report) -> Vec<Service> {
-    let (mut services, mut ids) = (Vec::new(), BTreeSet::new());
-    for table in input.entry.map(|it| it.tables("[[services]]", report)).unwrap_or_default() {
+    let (mut services, mut ids) = (Vec::new(), BTreeMap::new());
+    for table in input.tables("[[services]]", report) {
         let (entries, errors_before) = (table.entries(report), report.error_count());
         let find = |key| entries.iter().find(|entry| entry.key == key);
         let pairs = find("metadata").map(|it| metadata::texts(it, input.table, names_file, report));
@@ -49,9 +49,11 @@ pub(crate) fn read(input: &Input<'_>, report: &mut Report) -> Vec<Service> {
             }
         }
         if let Some(id) = find("id").or(find("name"))
-            && id.value().as_str().is_some_and(|id| !ids.insert(id))
+            && let Some(first) =
+                id.value().as_str().and_then(|text| ids.insert(text, id.location()))
         {
-            report.error(id.place(), "two services have this ID: give each its own `id`");
+            let why = format!("two services have this ID: give each its own `id` (see {first})");
+            report.error(id.place(), why);
         }
     }
     services
@@ -96,7 +98,7 @@ fn warn_of_mistakes(check: &[Entry<'_>], report: &mut Report) {
 /// Reports each key of a service that is missing or invalid, apart from the metadata.
 fn explain(table: &Entry<'_>, entries: &[Entry<'_>], input: &Input<'_>, report: &mut Report) {
     if entries.iter().all(|entry| entry.key != "name") {
-        let place = Place::new(table.line, format!("{}.name", table.name));
+        let place = table.place_of_missing("name");
         report.error(place, "a service needs a name");
     }
     for entry in entries {
@@ -134,8 +136,12 @@ fn explain_check(table: &Entry<'_>, input: &Input<'_>, report: &mut Report) {
     }
     for entry in &entries {
         if Check::KEYS.contains(&entry.key) {
-            let is_kind = CHECK_KINDS.contains(&entry.key);
-            let mut check = if is_kind { json!({}) } else { json!({"http": "https://localhost"}) };
+            let mut check = match entry.key {
+                kind if CHECK_KINDS.contains(&kind) => json!({}),
+                "grpc_use_tls" => json!({"grpc": "localhost:1"}),
+                "warning_exit_codes" => json!({"command": "true"}),
+                _ => json!({"http": "https://localhost"}),
+            };
             let tried = to_json(entry).and_then(|value| {
                 check[entry.key] = value;
                 try_service("checks", json!([check]))
@@ -170,6 +176,7 @@ fn report_error(entry: &Entry<'_>, tried: Result<(), String>, report: &mut Repor
     let why = match secrets::without_value(why).as_str() {
         "expected u16" if entry.key == "warning_statuses" => "expected HTTP statuses".to_owned(),
         "expected u16" => "expected a whole number from 1 to 65535, without quotes".to_owned(),
+        "expected u8" if entry.key == "warning_exit_codes" => "expected exit codes".to_owned(),
         "expected u8" => "expected a whole number from 1 to 100, without quotes".to_owned(),
         "expected a map" => "expected a table".to_owned(),
         "expected a sequence" => "expected a list".to_owned(),

@@ -1,6 +1,9 @@
 //! One entry of the table: its names, its default, and how its value is read from the sources.
 
 use std::collections::BTreeMap;
+use std::path::Path;
+
+use swim_cluster::internal::home;
 
 use crate::settings::document::Entry;
 use crate::settings::kind::{Form, Kind, Syntax};
@@ -101,6 +104,8 @@ pub(crate) struct About {
     /// A released name of the key and of the flag.
     pub(crate) old_name: Option<&'static str>,
     pub(crate) is_flag_only: bool,
+    /// Whether the flag may name a pipe, or a file that is removed after the start.
+    pub(crate) may_be_read_once: bool,
     /// The line that begins the table in the file, if the setting is one.
     pub(crate) header: Option<&'static str>,
     /// The keys of a table whose values are settings too.
@@ -128,36 +133,67 @@ pub(crate) struct Sources<'a> {
 pub(crate) struct Input<'a> {
     /// The values of its flag, or else of its variable.
     pub(crate) overrides: &'a [Given],
-    pub(crate) entry: Option<&'a Entry<'a>>,
+    /// At most one, unless the setting is a table.
+    entries: Vec<&'a Entry<'a>>,
     /// All settings, for errors about keys in the wrong table.
     pub(crate) table: &'a [&'a About],
+}
+
+impl<'a> Input<'a> {
+    /// Returns the table of each file that has it.
+    pub(crate) fn parts(&self) -> impl Iterator<Item = &'a Entry<'a>> {
+        self.entries.iter().copied()
+    }
+
+    /// Returns the tables of all files that begin with `header`.
+    pub(crate) fn tables(&self, header: &str, report: &mut Report) -> Vec<Entry<'a>> {
+        self.parts().flat_map(|part| part.tables(header, report)).collect()
+    }
 }
 
 impl<'a> Sources<'a> {
     fn input(&'a self, about: &About, report: &mut Report) -> Input<'a> {
         let overrides = self.overrides.get(about.key).map_or(&[][..], Vec::as_slice);
-        let entry = find_entry(&self.entries, (about.key, about.old_name), report);
-        let entry = entry.filter(|_| !about.is_flag_only);
+        let entries = if about.is_flag_only {
+            Vec::new()
+        } else if about.header.is_some() {
+            self.entries.iter().filter(|entry| entry.key == about.key).collect()
+        } else {
+            Vec::from_iter(find_entry(&self.entries, about.key, about.old_name, report))
+        };
         let place = overrides.first().map(|given| given.place.clone());
         // An empty list is the default.
-        let written = entry.filter(|it| it.value().as_array().is_none_or(|list| !list.is_empty()));
+        let written = entries
+            .iter()
+            .copied()
+            .find(|it| it.value().as_array().is_none_or(|list| !list.is_empty()));
         if let Some(place) = place.or_else(|| written.map(Entry::place)) {
             report.set_place(about.key, place);
         }
-        Input { overrides, entry, table: self.table }
+        Input { overrides, entries, table: self.table }
     }
 }
 
-/// Returns the entry of a setting that may have an old name. Both names together are an error.
+/// Returns the entry of a setting that may have an old name. A second one is an error.
 pub(crate) fn find_entry<'e, 'a>(
     entries: &'e [Entry<'a>],
-    (key, old_name): (&str, Option<&str>),
+    key: &str,
+    old_name: Option<&str>,
     report: &mut Report,
 ) -> Option<&'e Entry<'a>> {
-    let new = entries.iter().find(|entry| entry.key == key);
-    let old = entries.iter().find(|entry| Some(entry.key) == old_name);
-    if let Some(old) = new.and(old) {
-        let why = format!("old name of {key}, which is also set: remove one of them");
+    let [new, old] = [Some(key), old_name].map(|name| {
+        let mut found = entries.iter().filter(|entry| Some(entry.key) == name);
+        let first = found.next()?;
+        found.for_each(|entry| entry.report_repeated(first, report));
+        Some(first)
+    });
+    if let Some((new, old)) = new.zip(old) {
+        let place = if new.place().file == old.place().file {
+            String::new()
+        } else {
+            format!(" in {}", new.location())
+        };
+        let why = format!("old name of {key}, which is also set{place}: remove one of them");
         report.error(old.place(), why);
     }
     new.or(old)
@@ -190,11 +226,25 @@ pub(crate) fn optional<T: 'static>(kind: Kind<T>, default: &'static str) -> Sett
 pub(crate) fn list<T: 'static>(kind: Kind<T>, default: &'static str) -> Setting<Vec<T>> {
     let about = About { default, form: kind.form.clone(), arity: Arity::List, ..About::default() };
     let read = move |input: &Input<'_>, report: &mut Report| {
-        let written = input.entry.map(|entry| elements(&kind.form, entry, report));
+        let written = input.entries.first().map(|entry| elements(&kind.form, entry, report));
         let mut parse =
             |all: &[Given]| all.iter().filter_map(|it| kind.parse(it, report)).collect();
         let of_file = parse(&written.unwrap_or_default());
         if input.overrides.is_empty() { of_file } else { parse(input.overrides) }
+    };
+    Setting { about, read: Box::new(read) }
+}
+
+/// Defines a list whose default is one value, which is written as for the flag.
+pub(crate) fn list_or<T: Clone + Send + Sync + 'static>(
+    kind: Kind<T>,
+    default: &'static str,
+) -> Setting<Vec<T>> {
+    let value = kind.parse_default(default);
+    let Setting { about, read } = list(kind, default);
+    let read = move |input: &Input<'_>, report: &mut Report| {
+        let values = read(input, report);
+        if values.is_empty() { vec![value.clone()] } else { values }
     };
     Setting { about, read: Box::new(read) }
 }
@@ -211,7 +261,7 @@ pub(crate) fn table<T>(
 /// Returns the value of the flag, the variable or the file. An overridden value must be valid too,
 /// but a file that it names need not exist.
 fn read_one<T>(kind: &Kind<T>, input: &Input<'_>, report: &mut Report) -> Option<T> {
-    let written = input.entry.and_then(|entry| kind.form.given(entry, report));
+    let written = input.entries.first().and_then(|entry| kind.form.given(entry, report));
     let Some(given) = input.overrides.first() else { return kind.parse(&written?, report) };
     if let Some(written) = written.filter(|_| kind.form.syntax != Syntax::File) {
         kind.parse(&written, report);
@@ -238,6 +288,10 @@ fn elements(form: &Form, entry: &Entry<'_>, report: &mut Report) -> Vec<Given> {
 }
 
 pub(crate) fn comma_separated(text: &str) -> Vec<&str> {
+    // The path of a socket may have commas.
+    if text.starts_with("unix:/") {
+        return vec![text.trim()];
+    }
     text.split(',').map(str::trim).filter(|value| !value.is_empty()).collect()
 }
 
@@ -250,6 +304,16 @@ impl<T: Clone> Setting<T> {
     /// Lets a reload read the file that the setting names.
     pub(crate) fn reloads_file(self) -> Self {
         self.with(|about| about.reload = Reload::ReadsFile)
+    }
+
+    /// Lets a reload keep the value if the flag names no regular file.
+    pub(crate) fn may_be_read_once(self) -> Self {
+        self.with(|about| about.may_be_read_once = true)
+    }
+
+    /// Lets the variable of a list have one value, which may contain commas.
+    pub(crate) fn repeated(self) -> Self {
+        self.with(|about| about.arity = Arity::Repeated)
     }
 
     /// Lets the flag without a value mean `true`.
@@ -296,12 +360,15 @@ impl<T: Clone> Setting<T> {
     /// Reads the setting. `running` is its value in the agent that reloads.
     pub(crate) fn read(&self, from: &Sources<'_>, running: Option<&T>, report: &mut Report) -> T {
         let input = from.input(&self.about, report);
-        let names_file = self.about.form.syntax == Syntax::File && !input.overrides.is_empty();
-        match running {
-            // The flag cannot have changed, and it may name a pipe that can be read only once.
-            Some(value) if names_file && self.about.reload == Reload::NeedsRestart => value.clone(),
-            _ => (self.read)(&input, report),
+        if self.about.may_be_read_once
+            && let (Some(value), [given]) = (running, input.overrides)
+            && !home::expand(&given.text).as_deref().is_ok_and(Path::is_file)
+        {
+            let why = "this is no file that can be read again, so its former contents stay valid";
+            report.warn(given.place.clone().without_value(), why);
+            return value.clone();
         }
+        (self.read)(&input, report)
     }
 }
 

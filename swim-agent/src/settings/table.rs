@@ -23,17 +23,23 @@ use crate::settings::kind::{
 use crate::settings::protocol::{self, ByProfile, Tunable, tunables};
 use crate::settings::report::Report;
 use crate::settings::setting::{
-    About, Arity, Setting, Sources, list, optional, settings, table, value,
+    About, Arity, Setting, Sources, list, list_or, optional, settings, table, value,
 };
 use crate::settings::values::{self, Keyring, TokenFile, listener};
 use crate::settings::{handlers, metadata};
 
 pub(crate) static TABLE: LazyLock<Table> = LazyLock::new(Table::new);
 
+fn token_file() -> Setting<Option<TokenFile>> {
+    optional(file(TokenFile::read), "none").reloads().may_be_read_once()
+}
+
 settings! {
     "Name, addresses and joining" {
-        /// Configuration file. Flags and variables override it.
-        config: Option<PathBuf> = optional(path("FILE.toml"), "none").flag_only();
+        /// Configuration file, or a directory whose files *.toml are all read. Flags and variables
+        /// override them.
+        config: Vec<PathBuf> =
+            list(path("FILE.toml"), "none").repeated().flag_only().alias("config-dir");
         /// Name of this member, 1 to 255 bytes. It must be unique in the cluster.
         name: Option<String> =
             optional(text("NAME", values::name), "that in the data directory, or the host name");
@@ -51,7 +57,7 @@ settings! {
         /// default port is 7946. srv:NAME looks up SRV records, and mdns:NAME searches the network
         /// segment.
         join: Vec<String> =
-            list(text("HOST:PORT", swim_admin::address::seed), "none").alias("retry-join");
+            list(text("HOST:PORT", swim_admin::address::seed), "none").alias("retry-join").reloads();
         /// DNS server that resolves the names of seeds. The default port is 53.
         dns_server: Option<SocketAddr> =
             optional(text("IP:PORT", values::dns_server), "that of the system");
@@ -85,14 +91,22 @@ settings! {
         failed_retention: Duration = value(time("0s"..="720h"), "24h");
     }
     "HTTP API and log" {
-        /// Address of the HTTP API, which commands use: IP:PORT, unix:/PATH or none. The default
+        /// Addresses of the HTTP API, which commands use: IP:PORT, unix:/PATH or none. The default
         /// port is 7373.
         // SWIM_HTTP_ADDR selects the agent that commands contact, which may be on another host.
-        http_addr: HttpAddr =
-            value(text("ADDR", values::from_str), "127.0.0.1:7373").variable("SWIM_HTTP_LISTEN");
-        /// File with the token that clients of the HTTP API must send. Required if other machines
-        /// can reach the API.
-        http_token_file: Option<TokenFile> = optional(file(TokenFile::read), "none");
+        http_addr: Vec<HttpAddr> =
+            list_or(text("ADDR", values::from_str), "127.0.0.1:7373").variable("SWIM_HTTP_LISTEN");
+        /// File with the token that allows all requests to the HTTP API and to Consul's API.
+        /// Required if other machines can reach one of them.
+        http_token_file: Option<TokenFile> = token_file();
+        /// File with a token for applications. It allows reads, reports to TTL checks, and changes
+        /// to services that are not in the configuration.
+        http_service_token_file: Option<TokenFile> = token_file();
+        /// File with a token for dashboards. It allows only reads that show no secret.
+        http_read_token_file: Option<TokenFile> = token_file();
+        /// Host names by which clients without a token may address both APIs, besides localhost. A
+        /// name never replaces a token.
+        http_hosts: Vec<String> = list(text("NAME", values::host_name), "none").reloads();
         /// Permissions of the Unix socket of the HTTP API.
         http_socket_mode: SocketMode = value(choice("MODE"), "600");
         /// Let /readyz answer 503 while the agent receives nothing from other members.
@@ -114,20 +128,36 @@ settings! {
         #[cfg(feature = "catalog")]
         services: Vec<swim_catalog::Service> =
             table("[[services]]", crate::settings::services::read).reloads();
-        /// Address on which the agent answers DNS queries for services. The default port is 8600.
+        /// Show all members the start of the output of a check that does not pass. With false, only
+        /// this agent has it, in its log and for clients with all rights.
         #[cfg(feature = "catalog")]
-        dns_listen: Option<SocketAddr> = optional(listener(8600), "none");
+        publish_check_output: bool = value(boolean(), "true");
+        /// Addresses on which the agent answers DNS queries for services. The default port is 8600.
+        #[cfg(feature = "catalog")]
+        dns_listen: Vec<SocketAddr> = list(listener(8600), "none");
         /// Domain of these queries, as in web.service.swim.
         #[cfg(feature = "catalog")]
         dns_domain: swim_catalog::dns::Domain = value(text("NAME", values::from_str), "swim");
-        /// Address of the API for the clients of Consul. The default port is 8500. Needs the token
+        /// Time for which clients may cache a DNS answer, in whole seconds. They use a failed
+        /// instance that much longer.
+        #[cfg(feature = "catalog")]
+        dns_ttl: Duration = value(time("0s"..="24h"), "0s");
+        /// Addresses of the API for the clients of Consul. The default port is 8500. Needs the token
         /// file if other machines can reach it.
         #[cfg(feature = "catalog")]
-        consul_listen: Option<SocketAddr> = optional(listener(8500), "none");
+        consul_listen: Vec<SocketAddr> = list(listener(8500), "none");
         /// Let these clients register and change the services of this agent. Otherwise they can
         /// only read.
         #[cfg(feature = "catalog")]
         consul_writes: bool = value(boolean(), "false").switch();
+        /// Networks whose clients may read Consul's API without a token, such as that of the
+        /// containers on this host. They see all members and services of the cluster.
+        #[cfg(feature = "catalog")]
+        consul_read_networks: Vec<Subnet> = list(text("NET", values::from_str), "none").reloads();
+        /// Networks whose clients may also register there without a token. They can draw the
+        /// traffic of any service, and let checks send requests from this host.
+        #[cfg(feature = "catalog")]
+        consul_write_networks: Vec<Subnet> = list(text("NET", values::from_str), "none").reloads();
         /// Give clients of DNS and of Consul's API the healthy instances whose member has this
         /// agent's metadata `zone`, while that zone has enough of them.
         #[cfg(feature = "catalog")]

@@ -9,7 +9,7 @@ use swim_cluster::swim_core::Mechanisms;
 use super::*;
 
 fn load(text: &str) -> Result<Loaded, Rejected> {
-    load_text(&Flags::default(), text, Scope::Start, Report::default())
+    load_text(text)
 }
 
 fn settings(text: &str) -> Settings {
@@ -132,7 +132,7 @@ fn listeners_and_seeds_have_default_ports() {
                 advertise = \"10.0.0.1\"\njoin = \"a, _b._udp.example\"";
     let settings = settings(text);
     assert_eq!(settings.bind.unwrap().to_string(), "[::1]:7946");
-    assert_eq!(settings.http_addr.to_string(), "127.0.0.2:7373");
+    assert_eq!(settings.http_addr[0].to_string(), "127.0.0.2:7373");
     assert_eq!(settings.dns_server.unwrap().port(), 53);
     assert_eq!(settings.advertise.unwrap(), "10.0.0.1");
     assert_eq!(settings.join, ["a:7946", "_b._udp.example"]);
@@ -160,7 +160,7 @@ fn variables_of_others_are_no_settings() {
     for name in names {
         // Kubernetes sets these for a service named swim, or swim-NAME.
         assert!(!name.ends_with("_PORT") && !name.contains("_PORT_"), "{name}");
-        assert!(!name.contains("_SERVICE_"), "{name}");
+        assert!(!name.ends_with("_SERVICE_HOST"), "{name}");
         // Commands read these.
         assert!(!["SWIM_HTTP_ADDR", "SWIM_TOKEN_FILE"].contains(&name), "{name}");
         // Event handlers get these.
@@ -180,8 +180,8 @@ mod services {
     #[test]
     fn listeners_have_the_ports_of_consul() {
         let settings = settings("dns_listen = \"127.0.0.1\"\nconsul_listen = \"[::1]\"");
-        assert_eq!(settings.dns_listen.unwrap().port(), 8600);
-        assert_eq!(settings.consul_listen.unwrap().port(), 8500);
+        assert_eq!(settings.dns_listen[0].port(), 8600);
+        assert_eq!(settings.consul_listen[0].port(), 8500);
     }
 
     #[test]

@@ -71,6 +71,15 @@ pub(crate) fn literal_ip(text: &str) -> Option<IpAddr> {
     text.parse::<SocketAddr>().map(|address| address.ip()).ok().or_else(|| text.parse().ok())
 }
 
+pub(crate) fn host_name(text: &str) -> Result<String, String> {
+    let name = text.strip_suffix('.').unwrap_or(text);
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
+    if !(1..=253).contains(&name.len()) || !name.bytes().all(is_allowed) {
+        return Err("expected a host name such as consul, without a port or a wildcard".to_owned());
+    }
+    Ok(name.to_owned())
+}
+
 pub(crate) fn mdns_group(text: &str) -> Result<String, String> {
     match format!("mdns:{text}").parse::<Seed>() {
         Ok(_) => Ok(text.to_owned()),

@@ -69,7 +69,6 @@ fn invalid_configuration_file_is_named_in_one_line() {
     let place = empty_dir("config");
     let link = place.join("circle");
     std::os::unix::fs::symlink(&link, &link).unwrap();
-    let directory = place.to_str().unwrap().to_owned();
     let link = link.to_str().unwrap().to_owned();
     for path in [
         write(&place, "latin.toml", b"name = \"n\xf6de\"\n", 0o600),
@@ -79,7 +78,6 @@ fn invalid_configuration_file_is_named_in_one_line() {
         write(&place, "quote.toml", b"name = \"n1\ncluster = \"x\"\n", 0o600),
         write(&place, "twice.toml", b"name = \"a\"\nname = \"b\"\n", 0o600),
         write(&place, "odd \x1b name\n.toml", b"[", 0o600),
-        directory,
         link,
         "/no/such.toml".to_owned(),
         String::new(),

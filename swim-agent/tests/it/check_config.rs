@@ -431,7 +431,8 @@ fn valid_file_is_reported_as_ok() {
 #[test]
 fn unreadable_file_is_named() {
     assert_fails(&run(&["check-config", "/nowhere/x.toml"]), 2, "/nowhere/x.toml");
-    assert_fails(&run(&["check-config", "/"]), 2, "directory");
+    let empty = crate::common::directory("check-empty");
+    assert!(stderr(&run(&["check-config", empty.to_str().unwrap()])).contains("no file *.toml"));
     assert_fails(&run(&["check-config"]), 2, "FILE.toml");
     let path = std::path::PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join("latin1.toml");
     std::fs::write(&path, b"name = \"\xe9\"\n").unwrap();

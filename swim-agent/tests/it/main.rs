@@ -13,6 +13,7 @@ mod check_config;
 mod cluster;
 mod commands;
 mod common;
+mod config_directory;
 mod data_dir;
 mod demo;
 mod discover;
@@ -41,6 +42,7 @@ mod page;
 mod portable;
 mod quic;
 mod reload;
+mod rights;
 mod round_trip;
 #[cfg(feature = "catalog")]
 mod service_screens;

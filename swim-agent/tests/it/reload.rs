@@ -87,10 +87,10 @@ fn log_level_can_be_changed_by_sighup() {
     let agent = Agent::start("a", &["--config", &config]);
     agent.ok(&["meta", "set", "k=1"]);
     assert!(!agent.process.stderr().contains("DEBUG"), "{}", agent.process.stderr());
-    file("level.toml", "log_level = \"debug\"\njoin = [\"127.0.0.1:1\"]\n[protocol]\nfanout = 5\n");
+    file("level.toml", "log_level = \"debug\"\ncluster = \"other\"\n[protocol]\nfanout = 5\n");
     hangup(&agent, 1);
     let log = agent.process.stderr();
-    assert!(log.contains("need a restart: join, protocol.fanout\n"), "{log}");
+    assert!(log.contains("need a restart: cluster, protocol.fanout\n"), "{log}");
     // Invalid packets of peers are logged at debug level.
     let socket = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
     until("a debug line appears", || {
@@ -173,7 +173,7 @@ fn refused_metadata_leaves_the_services_unchanged() {
 }
 
 #[test]
-fn reload_does_not_read_the_token_of_a_flag() {
+fn token_of_a_flag_outlasts_its_file() {
     let (config, token) = (file("token-reload.toml", ""), file("token-reload", "s3cr3t\n"));
     fs::set_permissions(&token, std::os::unix::fs::PermissionsExt::from_mode(0o600)).unwrap();
     let agent = Agent::start("a", &["--config", &config, "--http-token-file", &token]);

@@ -120,7 +120,7 @@ fn signals_are_handled_before_files_are_read() {
     drop(file);
     until("the agent handles SIGHUP after its start", || {
         assert!(agent.is_running(), "{}", agent.stderr());
-        agent.stderr().contains("SIGHUP: nothing was changed: there is no configuration file")
+        agent.stderr().contains("SIGHUP: reloaded")
     });
 }
 

@@ -4,8 +4,12 @@ use std::net::{IpAddr, SocketAddr};
 
 use swim_admin::address::{HTTP_PORT, HttpAddr, UNIX_PREFIX};
 use swim_cluster::swim_core::MemberId;
+use ureq::http::Uri;
 
-/// Checks the address of an HTTP API: `IP`, `HOST:PORT`, `http://HOST:PORT` or `unix:/PATH`.
+pub(super) const HTTPS_PREFIX: &str = "https://";
+
+/// Checks the address of an HTTP API: `IP`, `HOST:PORT`, `http://HOST:PORT`, `unix:/PATH`, or the
+/// URL of a TLS proxy.
 pub(crate) fn admin(text: &str) -> Result<String, String> {
     if text == "none" {
         return Err("the agent has no HTTP API (its http_addr is none)".to_owned());
@@ -13,10 +17,8 @@ pub(crate) fn admin(text: &str) -> Result<String, String> {
     if text.starts_with(UNIX_PREFIX) {
         return text.parse::<HttpAddr>().map(|_| text.to_owned());
     }
-    if text.starts_with("https://") {
-        return Err(
-            "commands do not speak TLS: use the agent's own address, or a tunnel".to_owned()
-        );
+    if text.starts_with(HTTPS_PREFIX) {
+        return proxy(text);
     }
     if let Ok(ip) = text.trim_matches(['[', ']']).parse::<IpAddr>() {
         return Ok(SocketAddr::new(ip, HTTP_PORT).to_string());
@@ -27,6 +29,21 @@ pub(crate) fn admin(text: &str) -> Result<String, String> {
         Ok(1..) if !host.is_empty() => Ok(text.to_owned()),
         _ => Err(format!("expected HOST:PORT or unix:/PATH, such as localhost:{HTTP_PORT}")),
     }
+}
+
+/// Checks `https://HOST[:PORT][/PREFIX]`.
+fn proxy(text: &str) -> Result<String, String> {
+    if cfg!(not(feature = "catalog")) {
+        return Err("this program has no TLS client: build it with the feature catalog".to_owned());
+    }
+    let authority = text.parse::<Uri>().ok().and_then(|uri| uri.into_parts().authority);
+    let is_valid = authority.is_some_and(|it| {
+        !it.host().is_empty() && (it.as_str() == it.host() || it.port_u16() > Some(0))
+    });
+    if !is_valid || text.contains(['@', '?', '#']) {
+        return Err("expected https://HOST, with or without :PORT and /PATH".to_owned());
+    }
+    Ok(text.trim_end_matches('/').to_owned())
 }
 
 /// Checks the length of a member's name.
@@ -58,7 +75,13 @@ mod tests {
         {
             assert!(admin(wrong).is_err_and(|why| why.contains(":7373")), "{wrong}");
         }
-        assert!(admin("https://node-1:7373").is_err_and(|why| why.contains("TLS")));
+        let proxy = cfg!(feature = "catalog").then_some("https://node-1/swim");
+        assert_eq!(admin("https://node-1/swim/").ok().as_deref(), proxy);
+        for wrong in
+            ["https://", "https://a:0", "https://a:70000", "https://user@a", "https://a/?b"]
+        {
+            assert!(admin(wrong).is_err(), "{wrong}");
+        }
         assert_eq!(admin("unix:/run/swim.sock").is_ok(), cfg!(unix));
     }
 }

@@ -4,6 +4,8 @@
 //! covers calls that have no timeout, such as connecting to a Unix socket with a full queue.
 
 use std::io::{self, Read};
+use std::path::Path;
+use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -11,7 +13,7 @@ use std::time::{Duration, Instant};
 use swim_admin::address::UNIX_PREFIX;
 use ureq::http::{Request, StatusCode};
 use ureq::unversioned::resolver::DefaultResolver;
-use ureq::unversioned::transport::{ConnectionDetails, Connector, DefaultConnector, Transport};
+use ureq::unversioned::transport::{ConnectionDetails, Connector, TcpConnector, Transport};
 
 use crate::output::failure::{Failure, cannot};
 
@@ -49,11 +51,13 @@ impl Exchange {
     /// Sends a request to the agent at `address`, and waits for the status of the response.
     pub(super) fn start(
         address: &str,
+        ca_file: Option<Arc<Path>>,
         request: Request<String>,
         limit: Limit,
     ) -> Result<(StatusCode, Self), Failure> {
         let (sender, progress) = sync_channel(4);
-        let connector = ReportingConnector { address: address.to_owned(), sender: sender.clone() };
+        let connector =
+            ReportingConnector { address: address.to_owned(), ca_file, sender: sender.clone() };
         let thread = thread::Builder::new().spawn(move || {
             if let Err(error) = run(connector, request, &sender) {
                 // The command may have stopped waiting.
@@ -160,6 +164,8 @@ fn error_text(error: &ureq::Error) -> String {
 #[derive(Debug)]
 struct ReportingConnector {
     address: String,
+    #[cfg_attr(not(feature = "catalog"), expect(dead_code, reason = "there is no TLS client"))]
+    ca_file: Option<Arc<Path>>,
     sender: SyncSender<Progress>,
 }
 
@@ -178,7 +184,14 @@ impl Connector for ReportingConnector {
             #[cfg(unix)]
             Some(path) => Some(super::socket::connect(path, details.config)?),
             // Other systems reject the address of a Unix socket when it is parsed.
-            _ => DefaultConnector::new().connect(details, None)?,
+            _ => TcpConnector::default().connect(details, None::<()>)?.map(Transport::boxed),
+        };
+        #[cfg(feature = "catalog")]
+        let transport = match transport {
+            Some(plain) if details.needs_tls() => {
+                Some(super::tls::connect(plain, details, self.ca_file.as_deref())?)
+            }
+            other => other,
         };
         report(Progress::Connected)?;
         Ok(transport)

@@ -4,9 +4,13 @@ pub(crate) mod address;
 mod exchange;
 #[cfg(unix)]
 mod socket;
+#[cfg(feature = "catalog")]
+mod tls;
 pub mod token_file;
 
 use std::io::{BufRead, BufReader, Read as _};
+use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use clap::ValueEnum;
@@ -26,7 +30,7 @@ use exchange::{Exchange, Limit};
 /// The client of one agent, as the flags of a command select it.
 #[derive(Clone, clap::Args)]
 pub(crate) struct Client {
-    /// HTTP API of the agent: HOST:PORT or unix:/PATH.
+    /// HTTP API of the agent: HOST:PORT, unix:/PATH, or the `https` URL of a TLS proxy.
     #[arg(
         long,
         global = true,
@@ -39,6 +43,11 @@ pub(crate) struct Client {
     /// File with the agent's token, if the agent requires one.
     #[arg(long, global = true, env = "SWIM_TOKEN_FILE", value_name = "FILE", value_parser = token_file::parse)]
     token_file: Option<Token>,
+    /// PEM file with the authority of a TLS proxy [default: the authorities of this host].
+    #[cfg_attr(feature = "catalog", arg(long, global = true, env = "SWIM_CA_FILE"))]
+    #[cfg_attr(feature = "catalog", arg(value_name = "FILE", value_parser = tls::ca_file))]
+    #[cfg_attr(not(feature = "catalog"), arg(skip))]
+    ca_file: Option<Arc<Path>>,
     /// Output format.
     #[arg(long, global = true, value_enum, default_value_t = Format::Table)]
     pub(crate) format: Format,
@@ -141,7 +150,12 @@ impl Client {
                 Format::Table => output::print(&to_text(data)?)?,
             }
         }
-        Err(self.disconnected(&"it stopped"))
+        let why = if self.token_file.is_some() {
+            "it stopped, or replaced the token"
+        } else {
+            "it stopped"
+        };
+        Err(self.disconnected(&why))
     }
 
     /// Returns the failure of an agent that stopped while it answered.
@@ -150,10 +164,13 @@ impl Client {
     }
 
     fn request(&self, method: Method, path: &str) -> Builder {
-        // A Unix socket has no host, but the agent checks the `Host` header.
-        let host =
-            if self.http_addr.starts_with(UNIX_PREFIX) { "127.0.0.1" } else { &self.http_addr };
-        let request = Request::builder().method(method).uri(format!("http://{host}{path}"));
+        let url = match &self.http_addr {
+            // A Unix socket has no host, but the agent checks the `Host` header.
+            socket if socket.starts_with(UNIX_PREFIX) => format!("http://127.0.0.1{path}"),
+            proxy if proxy.starts_with(address::HTTPS_PREFIX) => format!("{proxy}{path}"),
+            host => format!("http://{host}{path}"),
+        };
+        let request = Request::builder().method(method).uri(url);
         match &self.token_file {
             Some(token) => request.header("authorization", token.bearer()),
             None => request,
@@ -180,12 +197,17 @@ impl Client {
             Some(time) => Limit { time, per_byte: Duration::ZERO },
             None => Limit { time: usual, per_byte: TIME_PER_BYTE },
         };
-        let (status, exchange) = Exchange::start(&self.http_addr, request, limit)?;
+        let (status, exchange) =
+            Exchange::start(&self.http_addr, self.ca_file.clone(), request, limit)?;
         if status.is_success() {
             return Ok(exchange);
         }
         let error = match self.read_body(exchange).and_then(|body| body.parse::<ErrorBody>()) {
             Ok(body) => body.error,
+            Err(_) if matches!(status.as_u16(), 502..=504) => {
+                let why = format!("a proxy answered {status}");
+                return Err(Failure::Unreachable { address: self.http_addr.clone(), why });
+            }
             Err(_) => format!("{} answered {status}: is that a swim agent?", self.http_addr),
         };
         Err(Failure::Failed(output::printable(&error).into_owned()))

@@ -7,7 +7,7 @@ use std::time::Duration;
 use clap::{ArgGroup, Subcommand};
 use swim_admin::routes::info::InfoBody;
 use swim_admin::routes::services::{IdBody, MaintenanceRequest, ReportRequest};
-use swim_catalog::{Check, Service, Status};
+use swim_catalog::{Check, Service, Status, TaggedAddress};
 use swim_cluster::internal::{duration, file, home};
 use swim_cluster::utf8_text;
 
@@ -73,6 +73,7 @@ struct Report {
 
 #[derive(clap::Args)]
 #[command(group = ArgGroup::new("check").multiple(true))]
+#[command(group = ArgGroup::new("tls").multiple(true))]
 struct Definition {
     /// Letters, digits and `-_.:/@`. A name without the last four suits DNS best.
     name: String,
@@ -91,23 +92,32 @@ struct Definition {
     /// Metadata of the service; may be given several times.
     #[arg(long, value_name = "K=V", value_parser = meta::pair)]
     meta: Vec<(String, String)>,
+    /// Further address for clients, such as wan=192.0.2.1:80; may be given several times.
+    #[arg(long, value_name = "NAME=ADDRESS", value_parser = tagged_address)]
+    tagged_address: Vec<(String, TaggedAddress)>,
     /// Share of the traffic, for load balancers.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..))]
     weight: u16,
     /// Check that a request to this URL has a status from 200 to 399.
-    #[arg(long, value_name = "URL", group = "check")]
+    #[arg(long, value_name = "URL", groups = ["check", "tls"])]
     check_http: Option<String>,
     /// Check that this address accepts a connection.
     #[arg(long, value_name = "HOST:PORT", group = "check")]
     check_tcp: Option<String>,
+    /// Check that this server or service answers SERVING by gRPC's health protocol.
+    #[arg(long, value_name = "HOST:PORT[/SERVICE]", group = "check")]
+    check_grpc: Option<String>,
+    /// Use TLS in the gRPC check.
+    #[arg(long, group = "tls", requires = "check_grpc")]
+    check_grpc_use_tls: bool,
     /// Check that `swim service pass` is called at least this often.
-    #[arg(long, value_name = "TIME", group = "check", value_parser = duration::parse_timeout)]
+    #[arg(long, value_name = "TIME", group = "check", value_parser = duration::parse)]
     check_ttl: Option<Duration>,
     /// Time between two checks [default: 10s].
-    #[arg(long, value_name = "TIME", requires = "check", value_parser = duration::parse_timeout)]
+    #[arg(long, value_name = "TIME", requires = "check", value_parser = duration::parse)]
     check_interval: Option<Duration>,
     /// Time after which a check has failed [default: the interval, at most 5s].
-    #[arg(long, value_name = "TIME", requires = "check", value_parser = duration::parse_timeout)]
+    #[arg(long, value_name = "TIME", requires = "check", value_parser = duration::parse)]
     check_timeout: Option<Duration>,
     /// Failures in a row after which a check fails [default: 1].
     #[arg(long, value_name = "N", requires = "check")]
@@ -118,14 +128,26 @@ struct Definition {
     /// Remove the service when a check has been critical for this long.
     #[arg(long, value_name = "TIME", requires = "check", value_parser = duration::parse)]
     check_remove_after: Option<Duration>,
-    /// Name that the certificate of an HTTPS check must have [default: the host of the URL].
-    #[arg(long, value_name = "NAME", requires = "check_http")]
+    /// Status until the first result [default: starting].
+    #[arg(long, value_name = "STATUS", requires = "check", value_parser = initial_status)]
+    check_initial_status: Option<Status>,
+    /// ID of the only check, by which clients of Consul report to it [default: service:ID].
+    #[arg(long, value_name = "ID", requires = "check")]
+    check_id: Option<String>,
+    /// Name of the checks in the reason of a failure [default: their kind].
+    #[arg(long, value_name = "NAME", requires = "check")]
+    check_name: Option<String>,
+    /// A text about the checks, for operators.
+    #[arg(long, value_name = "TEXT", requires = "check")]
+    check_notes: Option<String>,
+    /// Name that the certificate must have in a check with TLS [default: the checked host].
+    #[arg(long, value_name = "NAME", requires = "tls")]
     check_tls_server_name: Option<String>,
-    /// Accept any certificate in an HTTPS check.
-    #[arg(long, requires = "check_http")]
+    /// Accept any certificate in a check with TLS.
+    #[arg(long, requires = "tls")]
     check_tls_skip_verify: bool,
     /// Trust the certificates of this PEM file on the agent's host, and not the system's.
-    #[arg(long, value_name = "FILE", requires = "check_http")]
+    #[arg(long, value_name = "FILE", requires = "tls")]
     check_tls_ca_file: Option<PathBuf>,
     /// Method of the HTTP check [default: GET].
     #[arg(long, value_name = "METHOD", requires = "check_http")]
@@ -140,6 +162,9 @@ struct Definition {
     /// Judge the response after redirects. By default, a redirect passes.
     #[arg(long, requires = "check_http")]
     check_follow_redirects: bool,
+    /// HTTP status that counts as a warning; may be given several times.
+    #[arg(long, value_name = "STATUS", requires = "check_http")]
+    check_warning_status: Vec<u16>,
 }
 
 impl Definition {
@@ -154,12 +179,17 @@ impl Definition {
         }
         (service.tags, service.weight) = (self.tag.clone(), self.weight);
         service.metadata = self.meta.iter().cloned().collect();
+        service.tagged_addresses = self.tagged_address.iter().cloned().collect();
         let tcp = self.check_tcp.as_ref().map(Check::tcp);
-        let checks = [self.http_check()?, tcp, self.check_ttl.map(Check::ttl)];
+        let checks = [self.http_check()?, tcp, self.grpc_check()?, self.check_ttl.map(Check::ttl)];
         for mut check in checks.into_iter().flatten() {
             (check.interval, check.timeout) = (self.check_interval, self.check_timeout);
             (check.failures, check.successes) = (self.check_failures, self.check_successes);
             check.remove_after = self.check_remove_after;
+            check.initial_status = self.check_initial_status;
+            check.id.clone_from(&self.check_id);
+            check.name.clone_from(&self.check_name);
+            check.notes.clone_from(&self.check_notes);
             service.checks.push(check);
         }
         service.validate().map_err(|error| error.to_string())?;
@@ -169,21 +199,51 @@ impl Definition {
     fn http_check(&self) -> Result<Option<Check>, String> {
         let Some(url) = &self.check_http else { return Ok(None) };
         let mut check = Check::http(url);
-        check.tls_skip_verify = self.check_tls_skip_verify;
         check.follow_redirects = self.check_follow_redirects;
         check.method.clone_from(&self.check_method);
         check.body.clone_from(&self.check_body);
-        check.tls_server_name.clone_from(&self.check_tls_server_name);
+        check.warning_statuses.clone_from(&self.check_warning_status);
         check.headers =
             headers(&self.check_header).map_err(|why| format!("--check-header: {why}"))?;
+        self.with_tls(check).map(Some)
+    }
+
+    fn grpc_check(&self) -> Result<Option<Check>, String> {
+        let Some(target) = &self.check_grpc else { return Ok(None) };
+        let mut check = Check::grpc(target);
+        check.grpc_use_tls = self.check_grpc_use_tls;
+        if check.grpc_use_tls { self.with_tls(check).map(Some) } else { Ok(Some(check)) }
+    }
+
+    fn with_tls(&self, mut check: Check) -> Result<Check, String> {
+        check.tls_skip_verify = self.check_tls_skip_verify;
+        check.tls_server_name.clone_from(&self.check_tls_server_name);
         if let Some(file) = &self.check_tls_ca_file {
             // The agent has another working directory.
             let file =
                 home::expand(file).and_then(|it| path::absolute(it).map_err(|it| it.to_string()));
             check.tls_ca_file = Some(file.map_err(|why| format!("--check-tls-ca-file: {why}"))?);
         }
-        Ok(Some(check))
+        Ok(check)
     }
+}
+
+fn initial_status(text: &str) -> Result<Status, &'static str> {
+    let mut results = [Status::Passing, Status::Warning, Status::Critical].into_iter();
+    results.find(|status| status.as_str() == text).ok_or("expected passing, warning or critical")
+}
+
+/// Reads `NAME=HOST:PORT`. Any other address, such as a URL, is kept whole.
+fn tagged_address(text: &str) -> Result<(String, TaggedAddress), &'static str> {
+    let (name, address) = text.split_once('=').ok_or("expected NAME=ADDRESS")?;
+    let (host, port) = address.rsplit_once(':').unwrap_or_default();
+    let tagged = match port.parse() {
+        Ok(port) if host.starts_with('[') || !host.contains(':') => {
+            TaggedAddress::new(host.trim_matches(['[', ']']), port)
+        }
+        _ => TaggedAddress::new(address, 0),
+    };
+    Ok((name.to_owned(), tagged))
 }
 
 /// Reads headers as curl does. The errors show no values, which may be secrets.

@@ -20,7 +20,7 @@ const TIPS: &[(&str, &str, &str)] = &[
     ("swim agent", "-advertise-addr", "use --advertise ADDR"),
     ("swim agent", "-port -serf-lan-port", "use --bind IP:PORT"),
     ("swim agent", "-mdns-iface", "use --discover-interface IFACE"),
-    ("swim agent", "-config-file -config-dir", "use --config FILE.toml"),
+    ("swim agent", "-config-file -config-dir", "use --config FILE.toml, or --config DIRECTORY"),
     ("swim agent", "-snapshot -rejoin -tags-file", "use --data-dir DIR, which keeps the state across restarts"),
     ("swim agent", "-start-join", "use --join HOST:PORT"),
     ("swim agent", "-retry-interval -retry-max", "leave it out, because --join retries without end"),

@@ -3,9 +3,9 @@
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 
+use swim_admin::server::{BoundSocket, Server};
 use swim_admin::{Admin, EndpointSettings};
 use swim_cluster::Options;
-use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 
 use crate::demo::cluster;
@@ -16,17 +16,17 @@ use crate::output::failure::{Failure, cannot};
 pub(crate) async fn keep_running(runner: &mut Runner) -> Result<(), Failure> {
     let Some(node) = runner.cluster.running().next().cloned() else { return Ok(()) };
     let failed = cannot("bind the HTTP API");
-    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.map_err(failed)?;
-    let address = listener.local_addr().map_err(failed)?;
+    let socket = BoundSocket::tcp((Ipv4Addr::LOCALHOST, 0).into()).map_err(failed)?;
+    let address = socket.address.clone();
     let name = node.name().to_owned();
     let seed = node.advertise_addr();
     // Leave requests have no effect: the agents of the demo leave together, on Ctrl-C.
     let (sender, _) = mpsc::channel(1);
     let event_limit = Options::local().event_limit;
     let settings =
-        EndpointSettings { address: address.to_string(), event_limit, ..Default::default() };
+        EndpointSettings { addresses: vec![address.clone()], event_limit, ..Default::default() };
     let admin = Admin::new(node, settings, Some(sender), Arc::default());
-    tokio::spawn(admin.serve(listener, std::future::pending()));
+    let _server = Server::start(admin, vec![socket]).map_err(failed)?;
     runner.print(&format!(
         "\nThe cluster runs until Ctrl-C. {name} answers commands and accepts new members:\n\
          \n  swim members --http-addr {address}\

@@ -1,6 +1,7 @@
 //! Arranges the parts of `swim top` on a screen of any size.
 
 mod header;
+mod names;
 mod panes;
 mod services;
 mod table;

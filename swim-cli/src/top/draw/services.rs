@@ -7,6 +7,7 @@ use ratatui::text::Span;
 use ratatui::widgets::{Row, Table, TableState};
 
 use crate::output;
+use crate::top::draw::names;
 use crate::top::draw::theme::{Theme, bold};
 use crate::top::services::InstanceRow;
 
@@ -21,6 +22,8 @@ const COLUMNS: [(&str, u16, usize); 7] = [
     ("TAGS", 70, 15),
     ("REASON", 50, 0),
 ];
+/// The columns with the names of services and of members.
+const NAME_COLUMNS: [usize; 2] = [0, 2];
 
 fn cells(
     InstanceRow { instance, healthy, total }: &InstanceRow,
@@ -29,7 +32,7 @@ fn cells(
     [
         Span::raw(instance.name()),
         Span::raw(format!("{healthy}/{total}")),
-        Span::raw(output::shortened(&instance.member)),
+        Span::raw(output::printable(&instance.member).into_owned()),
         Span::styled(instance.status.clone(), theme.style(&instance.status)),
         Span::raw(instance.address.clone()),
         Span::raw(instance.tags.clone()),
@@ -45,13 +48,20 @@ pub(super) fn draw_services(
     style: Style,
     theme: &Theme,
 ) {
-    let rows: Vec<_> = rows.into_iter().map(|row| cells(row, theme)).collect();
+    let mut rows: Vec<_> = rows.into_iter().map(|row| cells(row, theme)).collect();
+    let max_width = |at: usize| usize::from(area.width) * COLUMNS[at].2 / 100;
+    for at in NAME_COLUMNS {
+        let names: Vec<_> = rows.iter().map(|row| row[at].to_string()).collect();
+        for (row, name) in rows.iter_mut().zip(names::fit(&names, max_width(at))) {
+            row[at] = Span::raw(name);
+        }
+    }
     let shown: Vec<_> = (0..COLUMNS.len()).filter(|&at| area.width >= COLUMNS[at].1).collect();
     let width = |&at: &usize| match COLUMNS[at] {
         (_, _, 0) => Constraint::Fill(1),
-        (title, _, percent) => {
+        (title, ..) => {
             let needed = rows.iter().map(|row| row[at].width()).fold(title.len(), usize::max);
-            Constraint::Length(needed.min(usize::from(area.width) * percent / 100) as u16)
+            Constraint::Length(needed.min(max_width(at)) as u16)
         }
     };
     let row = |cells: &[Span<'static>; 7]| Row::new(shown.iter().map(|&at| cells[at].clone()));

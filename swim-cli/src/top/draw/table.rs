@@ -1,12 +1,13 @@
 //! The table of members. A narrow screen gets fewer columns.
 
 use ratatui::Frame;
-use ratatui::layout::{Constraint, Rect};
+use ratatui::layout::{Constraint, Layout, Rect};
 use ratatui::style::{Modifier, Style};
 use ratatui::text::Span;
 use ratatui::widgets::{Row, Table, TableState};
 
-use crate::output::member;
+use crate::output::{member, printable};
+use crate::top::draw::names;
 use crate::top::draw::theme::{Theme, bold};
 use crate::top::state::TopState;
 
@@ -41,14 +42,19 @@ pub(super) fn draw_table(frame: &mut Frame<'_>, area: Rect, state: &mut TopState
     let row_style = row_style(state);
     let (members, selected) = state.visible_rows(usize::from(area.height.saturating_sub(1)));
     let mut rows = Vec::new();
-    for member in members {
-        let cells = member::HEADER.into_iter().zip(member::row(member)).map(|(title, text)| {
+    let widths: Vec<_> = fitting(COLUMNS.map(|(width, _)| width), area).collect();
+    let name_width = Layout::horizontal(&widths).spacing(2).split(area)[0].width;
+    let names: Vec<_> = members.iter().map(|it| printable(&it.name).into_owned()).collect();
+    for (member, name) in members.into_iter().zip(names::fit(&names, name_width.into())) {
+        let mut texts = member::row(member);
+        texts[0] = name;
+        let cells = member::HEADER.into_iter().zip(texts).map(|(title, text)| {
             let style = if title == "STATE" { theme.style(&member.state) } else { Style::new() };
             Span::styled(text, style)
         });
         rows.push(Row::new(fitting(cells, area)).style(row_style));
     }
-    let table = Table::new(rows, fitting(COLUMNS.map(|(width, _)| width), area))
+    let table = Table::new(rows, widths)
         .header(Row::new(fitting(member::HEADER, area)).style(bold()))
         .column_spacing(2)
         .row_highlight_style(Style::new().add_modifier(Modifier::REVERSED));

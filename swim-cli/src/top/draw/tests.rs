@@ -231,7 +231,7 @@ fn control_characters_are_escaped_in_every_pane() {
     state.on_error("\u{7}why".to_owned(), Instant::now());
     for (key, place) in [(Action::Accept, 5), (Action::Open, 4)] {
         state.on_action(key);
-        let shown = screen(&mut state, (120, 20));
+        let shown = screen(&mut state, (140, 20));
         assert!(shown.concat().chars().all(|char| !char.is_control() && char != '\u{202e}'));
         assert!(shown[place].starts_with(r"\u{1b}[2J\u{202e}x"), "{shown:#?}");
         assert!(shown[0].contains(r"unix:/a\u{1b}[2J") && shown[0].ends_with(r"\u{7}why"));

@@ -1,0 +1,54 @@
+//! [`Access`]: the settings that decide the right of a client.
+
+use std::net::IpAddr;
+
+use swim_cluster::access::Subnet;
+use swim_cluster::internal::Right;
+
+use super::token::Token;
+
+/// The clients of both HTTP listeners, and what they may do. A reload replaces it.
+#[derive(Debug, Clone, Default)]
+pub struct Access {
+    /// Without tokens, every client has all rights. Only this host can then reach the listeners.
+    pub tokens: Vec<(Token, Right)>,
+    /// The networks whose clients need no token on Consul's port.
+    pub consul_networks: Vec<(Subnet, Right)>,
+    /// The names that `Host` may have in a request without a token.
+    pub hosts: Vec<String>,
+    /// Whether it may be any name, because a service authenticates all requests.
+    pub any_host: bool,
+}
+
+/// The proofs that a request has.
+pub(crate) struct Credentials {
+    pub(crate) token: Option<Token>,
+    /// The address of the client, if it has connected to Consul's port.
+    pub(crate) consul_client: Option<IpAddr>,
+}
+
+impl Access {
+    pub(super) fn right(&self, client: &Credentials) -> Right {
+        if self.tokens.is_empty() {
+            return Right::Full;
+        }
+        self.right_of_token(client).max(self.right_of_network(client)).unwrap_or(Right::Open)
+    }
+
+    /// Returns whether a client gets a right only for where it is. A web page in a browser at that
+    /// place would get it too.
+    pub(super) fn trusts_place(&self, client: &Credentials) -> bool {
+        self.right_of_token(client).is_none() && self.right(client) > Right::Open
+    }
+
+    fn right_of_token(&self, client: &Credentials) -> Option<Right> {
+        let sent = client.token.as_ref()?;
+        self.tokens.iter().filter(|(token, _)| token == sent).map(|(_, right)| *right).max()
+    }
+
+    fn right_of_network(&self, client: &Credentials) -> Option<Right> {
+        let ip = client.consul_client?.to_canonical();
+        let networks = self.consul_networks.iter().filter(|(network, _)| network.contains(ip));
+        networks.map(|(_, right)| *right).max()
+    }
+}

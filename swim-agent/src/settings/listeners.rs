@@ -1,0 +1,161 @@
+//! The rules for the listeners and their tokens, and the access that follows from them.
+
+use std::net::{Ipv4Addr, SocketAddr};
+
+use swim_admin::Access;
+use swim_admin::address::HttpAddr;
+use swim_cluster::internal::{DEFAULT_PORT, Right};
+
+use crate::settings::report::{Report, Severity};
+use crate::settings::table::Settings;
+use crate::settings::values::TokenFile;
+
+/// Maximum number of addresses of one listener. Each takes descriptors.
+const MAX_ADDRESSES: usize = 8;
+
+impl Settings {
+    pub(crate) fn access(&self) -> Access {
+        let tokens = self.tokens().map(|(_, file, right)| (file.token.clone(), right)).collect();
+        Access {
+            tokens,
+            hosts: self.http_hosts.clone(),
+            #[cfg(feature = "catalog")]
+            consul_networks: {
+                let read = self.consul_read_networks.iter().map(|it| (*it, Right::Read));
+                let write = self.consul_write_networks.iter().map(|it| (*it, Right::Services));
+                read.chain(write).collect()
+            },
+            ..Access::default()
+        }
+    }
+
+    /// Returns the tokens that are set, each with the key of its setting.
+    fn tokens(&self) -> impl Iterator<Item = (&'static str, &TokenFile, Right)> {
+        let all = [
+            ("http_token_file", &self.http_token_file, Right::Full),
+            ("http_service_token_file", &self.http_service_token_file, Right::Services),
+            ("http_read_token_file", &self.http_read_token_file, Right::Read),
+        ];
+        all.into_iter().filter_map(|(key, file, right)| Some((key, file.as_ref()?, right)))
+    }
+}
+
+pub(super) fn check(settings: &Settings, report: &mut Report) {
+    for address in &settings.http_addr {
+        check_http_address(address, &settings.http_addr, report);
+    }
+    check_ports(settings, report);
+    check_tokens(settings, report);
+    #[cfg(feature = "catalog")]
+    check_catalog(settings, report);
+}
+
+fn check_http_address(address: &HttpAddr, all: &[HttpAddr], report: &mut Report) {
+    let (severity, why) = match address {
+        HttpAddr::None if all.len() > 1 => {
+            (Severity::Invalid, "none excludes other addresses".to_owned())
+        }
+        #[cfg(unix)]
+        HttpAddr::Unix(path) if std::os::unix::net::SocketAddr::from_pathname(path).is_err() => {
+            (Severity::Unavailable, format!("{address} is too long for a Unix socket"))
+        }
+        HttpAddr::Unix(_) if all.iter().filter(|it| *it == address).count() > 1 => {
+            (Severity::Invalid, format!("{address} is listed twice"))
+        }
+        // A service manager may create it at the start.
+        HttpAddr::Unix(path) if path.parent().is_some_and(|it| !it.is_dir()) => {
+            (Severity::Untimely, format!("there is no directory for {address}"))
+        }
+        _ => return,
+    };
+    report.add(severity, report.place("http_addr"), why);
+}
+
+/// Checks that the APIs are protected, and that no two addresses have the same port.
+fn check_ports(settings: &Settings, report: &mut Report) {
+    // A Unix socket has no port.
+    let listeners: &[(&str, Vec<Option<SocketAddr>>, bool)] = &[
+        ("bind", vec![settings.bind.or(default_bind(report))], false),
+        ("http_addr", settings.http_addr.iter().map(HttpAddr::tcp).collect(), true),
+        #[cfg(feature = "catalog")]
+        ("dns_listen", settings.dns_listen.iter().copied().map(Some).collect(), false),
+        #[cfg(feature = "catalog")]
+        ("consul_listen", settings.consul_listen.iter().copied().map(Some).collect(), true),
+    ];
+    let mut earlier: Vec<(&str, SocketAddr)> = Vec::new();
+    for (key, addresses, needs_token) in listeners {
+        if addresses.len() > MAX_ADDRESSES {
+            report.error(report.place(key), format!("expected at most {MAX_ADDRESSES} addresses"));
+            continue;
+        }
+        for &address in addresses.iter().flatten() {
+            if *needs_token && !address.ip().is_loopback() && !report.is_given("http_token_file") {
+                let why = format!(
+                    "{address} is open to other machines: set a token (http_token_file, \
+                     --http-token-file), or use a loopback address"
+                );
+                report.error(report.place(key), why);
+            }
+            if let Some((other, taken)) = earlier.iter().find(|(_, it)| is_same_port(address, *it))
+            {
+                let why = format!("{key} ({address}) and {other} ({taken}) need different ports");
+                let place = report.place(if report.is_given(key) { key } else { other });
+                report.add(Severity::Unavailable, place, why);
+            }
+            earlier.push((key, address));
+        }
+    }
+}
+
+/// Checks that the settings which grant some rights withhold the others.
+fn check_tokens(settings: &Settings, report: &mut Report) {
+    for key in [
+        "http_service_token_file",
+        "http_read_token_file",
+        "consul_read_networks",
+        "consul_write_networks",
+    ] {
+        if report.is_valid(key) && !report.is_given("http_token_file") {
+            let why = "this needs http_token_file too. Without it, every client has all rights";
+            report.error(report.place(key), why);
+        }
+    }
+    for (at, (key, file, _)) in settings.tokens().enumerate() {
+        if let Some((other, ..)) = settings.tokens().take(at).find(|it| it.1.token == file.token) {
+            let why = format!("this is also the token of {other}, and would have its rights");
+            report.error(report.place(key), why);
+        }
+    }
+}
+
+#[cfg(feature = "catalog")]
+fn check_catalog(settings: &Settings, report: &mut Report) {
+    let reads = !settings.consul_read_networks.is_empty();
+    for (key, is_on) in [("consul_writes", settings.consul_writes), ("consul_read_networks", reads)]
+    {
+        if is_on && !report.is_given("consul_listen") {
+            let why = "this needs an address for Consul's clients (consul_listen, --consul-listen)";
+            report.error(report.place(key), why);
+        }
+    }
+    if !settings.consul_write_networks.is_empty() && !settings.consul_writes {
+        report.error(report.place("consul_write_networks"), "this needs consul_writes too");
+    }
+    if settings.dns_ttl.subsec_nanos() != 0 {
+        report.error(report.place("dns_ttl"), "expected whole seconds");
+    }
+}
+
+/// Returns the address of an agent that is given neither one nor seeds, which would choose it.
+pub(super) fn default_bind(report: &Report) -> Option<SocketAddr> {
+    let is_default = !report.is_given("bind") && !report.is_given("join");
+    is_default.then_some((Ipv4Addr::LOCALHOST, DEFAULT_PORT).into())
+}
+
+/// Returns whether two listeners exclude each other. Other systems than Linux let one address be
+/// bound beside the wildcard.
+fn is_same_port(one: SocketAddr, other: SocketAddr) -> bool {
+    let has_wildcard = one.ip().is_unspecified() || other.ip().is_unspecified();
+    let overlaps = cfg!(target_os = "linux") && has_wildcard && one.is_ipv4() == other.is_ipv4();
+    one.port() != 0 && one.port() == other.port() && (one == other || overlaps)
+}

@@ -1,0 +1,69 @@
+//! Tests of a configuration in several files.
+#![cfg(feature = "catalog")]
+
+use std::fs;
+
+use serde_json::json;
+
+use crate::common::{Agent, assert_fails, directory, run, stderr, text, until};
+
+/// Returns a new directory with these files.
+fn files(name: &str, files: &[(&str, &str)]) -> String {
+    let path = directory(name);
+    files.iter().for_each(|(name, text)| fs::write(path.join(name), text).unwrap());
+    path.to_str().unwrap().to_owned()
+}
+
+fn until_services(agent: &Agent, expected: &[&str]) {
+    until("the services are listed", || {
+        let all = agent.get("/v1/services");
+        Vec::from_iter(all["services"].as_array().unwrap().iter().map(|it| text(&it["name"])))
+            == expected
+    });
+}
+
+#[test]
+fn reload_follows_files_and_seeds() {
+    let [web, cache, db] = ["web", "cache", "db"]
+        .map(|it| format!("metadata.{it} = '1'\n[[services]]\nname = '{it}'"));
+    let ignored = [(".hidden.toml", "?"), ("web.toml.dpkg-old", "?"), ("notes.json", "{}")];
+    let path =
+        files("conf-d", &[&[("web.toml", &*web), ("cache.toml", &cache)][..], &ignored].concat());
+    let agent = Agent::start("a", &["--config", &path, "--config", &format!("{path}/web.toml")]);
+    until_services(&agent, &["cache", "web"]);
+    let seed = Agent::start("b", &[]);
+    fs::remove_file(format!("{path}/cache.toml")).unwrap();
+    fs::write(format!("{path}/db.toml"), format!("join = ['{}']\n{db}", seed.gossip)).unwrap();
+    assert_eq!(agent.json(&["reload"])["applied"], json!(["join", "metadata", "services"]));
+    until_services(&seed, &["db", "web"]);
+    assert_eq!(seed.members()["a"]["metadata"], json!({"db": "1", "web": "1"}));
+}
+
+#[test]
+fn setting_in_two_files_names_both() {
+    let same =
+        ["join = []", "protocol.fanout = 4", "metadata.zone = 'a'", "services = [{name = 'web'}]"];
+    let renamed = ("unknown_peer_streams = 1", "stranger_streams = 1");
+    for (one, other) in same.map(|it| (it, it)).into_iter().chain([renamed]) {
+        let path = files("conf-twice", &[("a.toml", one), ("b.toml", &format!("\n{other}"))]);
+        let output = run(&["check-config", &path]);
+        assert_fails(&output, 2, "a.toml:1");
+        assert_fails(&output, 2, "b.toml:2");
+    }
+}
+
+#[test]
+fn file_of_consul_gets_instructions() {
+    for (name, text, hint) in [
+        ("web.json", r#"{"service": {"name": "web", "token": "s3cr3t"}}"#, "[[services]]"),
+        ("web.hcl", "service {\n  name = \"web\"\n  token = \"s3cr3t\"\n}", "[[services]]"),
+        ("consul.hcl", "datacenter = \"dc1\"\nencrypt = \"s3cr3t\"", "use cluster"),
+    ] {
+        let path = files("conf-consul", &[(name, text)]);
+        for given in [format!("{path}/{name}"), path] {
+            let errors = stderr(&run(&["check-config", &given]));
+            assert!(errors.contains("moving-from-consul") && errors.contains(hint), "{errors}");
+            assert!(!errors.contains("s3cr3t"), "{errors}");
+        }
+    }
+}
