@@ -4,7 +4,6 @@
 //! nothing.
 
 use std::ffi::OsString;
-use std::sync::Arc;
 use std::time::Duration;
 
 use swim_admin::Access;
@@ -47,7 +46,7 @@ pub(crate) struct Targets {
 
 pub(crate) struct Reload {
     flags: Flags,
-    start: Arc<Settings>,
+    start: Settings,
     /// The settings of the last reload, or else those of the start.
     applied: Settings,
     targets: Targets,
@@ -57,7 +56,7 @@ pub(crate) struct Reload {
 
 impl Reload {
     pub(crate) fn new(flags: Flags, start: &Settings, targets: Targets) -> Self {
-        Self { flags, start: Arc::new(start.clone()), applied: start.clone(), targets, stuck: None }
+        Self { flags, start: start.clone(), applied: start.clone(), targets, stuck: None }
     }
 
     /// Reloads the configuration at each signal and request. Never returns.
@@ -141,9 +140,9 @@ impl Reload {
         if self.stuck.as_ref().is_some_and(|reading| !reading.is_finished()) {
             return Err(NO_RESPONSE.to_owned());
         }
-        let (flags, start) = (self.flags.clone(), Arc::clone(&self.start));
+        let (flags, applied) = (self.flags.clone(), self.applied.clone());
         let mut reading = blocking::spawn(&Handle::current(), move || {
-            settings::load(&flags, Scope::Reload(&start))
+            settings::load(&flags, Scope::Reload(&applied))
         });
         let Ok(read) = timeout(READ_TIMEOUT, &mut reading).await else {
             self.stuck = Some(reading);

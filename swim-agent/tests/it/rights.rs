@@ -207,3 +207,16 @@ fn token_with_fewer_rights_needs_another_with_all() {
     write_token(&folder, "http_token_file", "same");
     assert_fails(&check(), 2, "also the token of http_token_file");
 }
+
+#[test]
+fn missing_file_restores_no_replaced_token() {
+    let folder = directory("rights-missing");
+    let path = folder.join("token");
+    write_token(&folder, "token", "first");
+    let agent = Agent::start("a", &["--http-token-file", path.to_str().unwrap()]);
+    let reload = |token| status(&agent.http.to_string(), "POST /v1/reload", token, "");
+    write_token(&folder, "token", "second");
+    assert_eq!(reload("first"), 200);
+    fs::remove_file(path).unwrap();
+    assert_eq!(["second", "first", "second"].map(reload), [200, 401, 200]);
+}
