@@ -150,6 +150,8 @@ impl SeedJoin {
         if self.has_joined() {
             next.progress = Progress::Joined;
             next.was_alone = self.was_alone;
+            // A single-node cluster counts no failed attempts, so only this reports a wrong seed.
+            next.next_warning = Some(now + LOOKUP_ALONE);
         }
         *self = next;
     }
