@@ -50,8 +50,8 @@ const WAITING_RELOADS: usize = 8;
 
 const ENVIRONMENT: &str = "\
 Each flag has a variable and a key in the configuration file: --log-level has SWIM_LOG_LEVEL and
-log_level. A flag overrides the variable, which overrides the file. In a variable, commas separate
-several values. The variable of --http-addr is SWIM_HTTP_LISTEN, because SWIM_HTTP_ADDR selects the
+log_level. A flag overrides the variable, which overrides the file. In all three, commas separate
+a list's items. The variable of --http-addr is SWIM_HTTP_LISTEN, because SWIM_HTTP_ADDR selects the
 agent that commands contact. `swim reload` applies the settings that are marked \"reloads\".";
 
 /// Run an agent until SIGINT, SIGTERM or `swim leave`.

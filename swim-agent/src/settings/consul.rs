@@ -1,9 +1,13 @@
 //! Recognizes a configuration file of Consul, in JSON or HCL, and names our setting for each key.
 
+use std::path::Path;
+
 use serde_json::{Map, Value};
 use toml::de::DeTable;
 
+use crate::settings::files::ConfigFile;
 use crate::settings::report::{Place, Report};
+use crate::settings::serf;
 
 const SERVICE: &str = "write a table [[services]] for each service. `meta` becomes `metadata`, and \
                        each check becomes a table [[services.checks]]";
@@ -57,24 +61,22 @@ pub(super) fn replacement(key: &str) -> Option<&'static str> {
     OWN_KEYS.iter().find(|(known, _)| *known == key).map(|(_, instead)| *instead)
 }
 
-/// Returns whether a text is a file of Consul.
-pub(super) fn is_its_file(text: &str) -> bool {
-    let has_own_key = top_keys(text).iter().any(|(_, key)| replacement(key).is_some());
-    has_own_key && (text.trim_start().starts_with('{') || is_hcl(text))
+/// Returns whether a file was written for Consul.
+pub(super) fn is_its_file(ConfigFile { name, text }: &ConfigFile) -> bool {
+    if serf::is_json(text) {
+        return top_keys(text).iter().any(|(_, key)| replacement(key).is_some());
+    }
+    // HCL without blocks is valid TOML, so only the name shows what it is.
+    Path::new(name).extension().is_some_and(|it| it == "hcl") || has_hcl_block(text)
 }
 
-/// A mistake in a TOML file must not be taken for HCL, so this needs a line that is typical of it.
-fn is_hcl(text: &str) -> bool {
+/// Returns whether a line is like `service {`. A script in a TOML file may have such a line too.
+fn has_hcl_block(text: &str) -> bool {
     let is_block = |line: &str| {
-        line.split_once('{')
-            .is_some_and(|(name, _)| replacement(name.trim_end_matches([' ', '='])).is_some())
+        line.split_once('{').is_some_and(|(name, _)| replacement(name.trim_end()).is_some())
     };
-    let has_sign = text
-        .lines()
-        .any(|line| is_block(line) || line.starts_with("//") || line.starts_with("datacenter"));
-    let has_table = text.lines().any(|line| line.starts_with('['));
-    let is_ours = DeTable::parse(text).is_ok_and(|it| it.get_ref().contains_key("services"));
-    has_sign && !has_table && !is_ours
+    let has_table = text.lines().any(|line| line.trim_start().starts_with('['));
+    text.lines().any(is_block) && !has_table && DeTable::parse(text).is_err()
 }
 
 /// Returns the keys outside of blocks, with their lines.

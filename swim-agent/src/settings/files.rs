@@ -36,14 +36,14 @@ impl ConfigFile {
 
 /// Returns the files in the order of the flags. A file that is named twice counts once.
 pub(super) fn read(given: &[PathBuf], report: &mut Report) -> Vec<ConfigFile> {
-    let mut fail = |path: &Path, why: String| {
+    let fail = |path: &Path, why: String, report: &mut Report| {
         report.error(Place::default(), format!("{}: {why}", path.display()))
     };
     let mut paths = Vec::new();
     for path in given {
-        match if path.is_dir() { list(path) } else { Ok(vec![path.clone()]) } {
+        match if path.is_dir() { list(path, report) } else { Ok(vec![path.clone()]) } {
             Ok(found) => paths.extend(found),
-            Err(error) => fail(path, error.to_string()),
+            Err(error) => fail(path, error.to_string(), report),
         }
     }
     let mut seen = BTreeSet::new();
@@ -55,11 +55,11 @@ pub(super) fn read(given: &[PathBuf], report: &mut Report) -> Vec<ConfigFile> {
                 bytes += file.text.len();
                 files.push(file);
             }
-            Err(error) => fail(&path, error.to_string()),
+            Err(error) => fail(&path, error.to_string(), report),
         }
         if files.len() > MAX_FILES || bytes > MAX_TOTAL_MEBIBYTES << 20 {
             let limit = format!("{MAX_FILES} files with {MAX_TOTAL_MEBIBYTES} MiB in all");
-            fail(&path, format!("the configuration exceeds the limit of {limit}"));
+            fail(&path, format!("the configuration exceeds the limit of {limit}"), report);
             return Vec::new();
         }
     }
@@ -75,13 +75,13 @@ pub(super) fn read(given: &[PathBuf], report: &mut Report) -> Vec<ConfigFile> {
 }
 
 /// Returns the configuration files of a directory, sorted by name.
-fn list(directory: &Path) -> io::Result<Vec<PathBuf>> {
+fn list(directory: &Path, report: &mut Report) -> io::Result<Vec<PathBuf>> {
     let mut paths = Vec::new();
     for entry in fs::read_dir(directory)? {
         let entry = entry?;
         // Editors and Kubernetes begin the names of their own files with a dot.
         let is_hidden = entry.file_name().as_encoded_bytes().starts_with(b".");
-        if !is_hidden && is_configuration(&entry.path()) {
+        if !is_hidden && selects(&entry.path(), report) {
             paths.push(entry.path());
         }
     }
@@ -89,7 +89,8 @@ fn list(directory: &Path) -> io::Result<Vec<PathBuf>> {
     Ok(paths)
 }
 
-fn is_configuration(path: &Path) -> bool {
+/// Returns whether a file of a directory is read. Warns if its author may expect that in vain.
+fn selects(path: &Path, report: &mut Report) -> bool {
     // A pipe would block. A broken link counts, so that it gets an error.
     if fs::metadata(path).is_ok_and(|it| !it.is_file()) {
         return false;
@@ -98,7 +99,12 @@ fn is_configuration(path: &Path) -> bool {
         Some("toml") => true,
         // A file of Consul gets an error too, because its services would be missing.
         Some("hcl") => true,
-        Some("json") => ConfigFile::read(path).is_ok_and(|it| consul::is_its_file(&it.text)),
+        Some("json") if ConfigFile::read(path).is_ok_and(|it| consul::is_its_file(&it)) => true,
+        Some("json") => {
+            let why = "ignored, because swim reads only files *.toml";
+            report.warn(Place::default(), format!("{}: {why}", path.display()));
+            false
+        }
         _ => false,
     }
 }

@@ -1,7 +1,7 @@
 //! The flags and variables of the settings. Clap only collects their texts.
 
 use std::env;
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 
 use clap::builder::{PossibleValuesParser, ValueParser};
 use clap::{Arg, ArgAction, ArgMatches, Command, ValueHint};
@@ -23,10 +23,7 @@ impl Flags {
             let Some(text) = env::var_os(name) else { continue };
             let texts: Vec<OsString> = match text.to_str().map(str::trim) {
                 Some("") => continue,
-                Some(list) if about.arity == Arity::List && !comma_separated(list).is_empty() => {
-                    comma_separated(list).into_iter().map(OsString::from).collect()
-                }
-                Some(text) => vec![text.into()],
+                Some(text) => split(about, text.as_ref()),
                 None => vec![text],
             };
             let values = texts.into_iter().map(|text| given(name, text)).collect();
@@ -61,6 +58,15 @@ impl Flags {
         }
         flags.with_environment()
     }
+}
+
+/// Returns the values in the text of a flag or a variable.
+fn split(about: &About, text: &OsStr) -> Vec<OsString> {
+    let values = text.to_str().map(comma_separated).unwrap_or_default();
+    if about.arity != Arity::List || values.is_empty() {
+        return vec![text.to_owned()];
+    }
+    values.into_iter().map(OsString::from).collect()
 }
 
 fn given(name: &str, text: OsString) -> Given {
@@ -125,7 +131,8 @@ impl clap::FromArgMatches for Flags {
             for arg in args(about) {
                 let Some(texts) = matches.get_raw(arg.get_id().as_str()) else { continue };
                 let flag = format!("--{}", arg.get_long().unwrap_or_default());
-                self.0.insert(about.key, texts.map(|text| given(&flag, text.into())).collect());
+                let values = texts.flat_map(|text| split(about, text));
+                self.0.insert(about.key, values.map(|text| given(&flag, text)).collect());
             }
         }
         Ok(())

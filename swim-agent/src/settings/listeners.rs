@@ -1,6 +1,6 @@
 //! The rules for the listeners and their tokens, and the access that follows from them.
 
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use swim_admin::Access;
 use swim_admin::address::HttpAddr;
@@ -29,6 +29,17 @@ impl Settings {
         }
     }
 
+    /// Removes the IPv4 addresses that `[::]` of the same listener serves. Linux cannot bind both.
+    pub(super) fn remove_covered_addresses(&mut self) {
+        let all: Vec<_> = self.http_addr.iter().filter_map(HttpAddr::tcp).collect();
+        self.http_addr.retain(|it| !it.tcp().is_some_and(|address| is_covered(address, &all)));
+        #[cfg(feature = "catalog")]
+        for addresses in [&mut self.dns_listen, &mut self.consul_listen] {
+            let all = addresses.clone();
+            addresses.retain(|address| !is_covered(*address, &all));
+        }
+    }
+
     /// Returns the tokens that are set, each with the key of its setting.
     fn tokens(&self) -> impl Iterator<Item = (&'static str, &TokenFile, Right)> {
         let all = [
@@ -40,9 +51,18 @@ impl Settings {
     }
 }
 
+fn is_covered(address: SocketAddr, all: &[SocketAddr]) -> bool {
+    address.is_ipv4()
+        && address.port() != 0
+        && all.contains(&(Ipv6Addr::UNSPECIFIED, address.port()).into())
+        && std::fs::read("/proc/sys/net/ipv6/bindv6only").is_ok_and(|it| it.starts_with(b"0"))
+}
+
 pub(super) fn check(settings: &Settings, report: &mut Report) {
-    for address in &settings.http_addr {
-        check_http_address(address, &settings.http_addr, report);
+    for (at, address) in settings.http_addr.iter().enumerate() {
+        if !settings.http_addr[..at].contains(address) {
+            check_http_address(address, &settings.http_addr, report);
+        }
     }
     check_ports(settings, report);
     check_tokens(settings, report);

@@ -87,8 +87,9 @@ pub(crate) fn load(flags: &Flags, scope: Scope<'_>) -> Result<Loaded, Rejected> 
 }
 
 /// Reports a file that was written for another program. Returns whether it is one.
-fn report_foreign(ConfigFile { name, text }: &ConfigFile, report: &mut Report) -> bool {
-    if consul::is_its_file(text) {
+fn report_foreign(file: &ConfigFile, report: &mut Report) -> bool {
+    let ConfigFile { name, text } = file;
+    if consul::is_its_file(file) {
         consul::report_file(name, text, report);
     } else if serf::is_json(text) {
         serf::report_json(name, text, &TABLE.all(), report);
@@ -126,7 +127,7 @@ fn load_files(
     }
     let running = if let Scope::Reload(running) = scope { Some(running) } else { None };
     let sources = Sources { overrides: &overrides, entries, table: &table };
-    let settings = TABLE.read(&sources, running, &mut report);
+    let mut settings = TABLE.read(&sources, running, &mut report);
     let mut tls = None;
     // Without the file, the rules would miss settings that it has.
     if !is_unread {
@@ -135,6 +136,7 @@ fn load_files(
             rules::check_host_name(&settings, tls, &mut report);
         }
         rules::check(&settings, &mut report);
+        settings.remove_covered_addresses();
     }
     report.finish();
     if report.error_count() > 0 {

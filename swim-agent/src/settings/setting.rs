@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use swim_admin::address::{HttpAddr, UNIX_PREFIX};
 use swim_cluster::internal::home;
 
 use crate::settings::document::Entry;
@@ -81,7 +82,7 @@ pub(crate) enum Arity {
     One,
     /// The flag alone means `true`.
     Switch,
-    /// The flag can be repeated, and the variable has commas between the values.
+    /// The flag can be repeated. Commas separate values in the flag and in the variable.
     List,
     /// The flag can be repeated. The variable has one value, because values may contain commas.
     Repeated,
@@ -243,6 +244,11 @@ pub(crate) fn list_or<T: Clone + Send + Sync + 'static>(
     let value = kind.parse_default(default);
     let Setting { about, read } = list(kind, default);
     let read = move |input: &Input<'_>, report: &mut Report| {
+        // Its author wants no value, and would get the default.
+        if let Some(empty) = input.parts().find(|it| it.elements().is_some_and(|it| it.is_empty()))
+        {
+            report.error(empty.place(), "expected at least one value");
+        }
         let values = read(input, report);
         if values.is_empty() { vec![value.clone()] } else { values }
     };
@@ -288,11 +294,11 @@ fn elements(form: &Form, entry: &Entry<'_>, report: &mut Report) -> Vec<Given> {
 }
 
 pub(crate) fn comma_separated(text: &str) -> Vec<&str> {
+    let values: Vec<_> = text.split(',').map(str::trim).filter(|it| !it.is_empty()).collect();
     // The path of a socket may have commas.
-    if text.starts_with("unix:/") {
-        return vec![text.trim()];
-    }
-    text.split(',').map(str::trim).filter(|value| !value.is_empty()).collect()
+    let is_path =
+        text.starts_with(UNIX_PREFIX) && values.iter().any(|it| it.parse::<HttpAddr>().is_err());
+    if is_path { vec![text.trim()] } else { values }
 }
 
 impl<T: Clone> Setting<T> {

@@ -38,6 +38,29 @@ fn defaults_are_those_of_the_library() {
 }
 
 #[test]
+fn toml_is_not_taken_for_hcl() {
+    settings("event_handlers = [{command = '''\ntrue\ncheck {a,b}\n'''}]");
+    assert_errors("name = 'a'\ndatacenter = 'x'", &[":2: datacenter: unknown field"]);
+}
+
+#[test]
+#[cfg(unix)]
+fn lists_of_http_addresses_are_unambiguous() {
+    assert_eq!(settings("http_addr = 'unix:/a.sock,127.0.0.1'").http_addr.len(), 2);
+    assert_eq!(settings("http_addr = 'unix:/a,b.sock'").http_addr.len(), 1);
+    assert_errors("http_addr = []", &[":1: http_addr = []: expected at least one"]);
+    assert_errors("http_addr = ['unix:/a', 'unix:/a']", &[":1: http_addr"]);
+}
+
+#[test]
+#[cfg(feature = "catalog")]
+fn ipv6_wildcard_covers_ipv4_of_its_port() {
+    let is_dual = std::fs::read("/proc/sys/net/ipv6/bindv6only").is_ok_and(|it| it == b"0\n");
+    let addresses = settings("dns_listen = ['0.0.0.0', '[::]', '0.0.0.0:53']").dns_listen;
+    assert_eq!(addresses.len(), if is_dual { 2 } else { 3 });
+}
+
+#[test]
 fn all_keys_are_parsed() {
     let text = include_str!("../../tests/it/data/all-keys.toml");
     let is_local = |line: &&str| !line.contains("_file") && !line.starts_with("sealing");

@@ -501,7 +501,7 @@ fn config_flag_names_the_file_too() {
 }
 
 #[test]
-fn seeds_with_commas_get_a_hint() {
-    let errors = stderr(&run(&["check-config", &file("commas.toml", ""), "--join", "a,b"]));
-    assert!(errors.contains("repeating --join"), "{errors}");
+fn flags_take_lists_with_commas() {
+    let output = run(&["check-config", &file("commas.toml", ""), "--join", "a,b"]);
+    assert!(output.status.success(), "{}", stderr(&output));
 }

@@ -57,6 +57,7 @@ fn file_of_consul_gets_instructions() {
     for (name, text, hint) in [
         ("web.json", r#"{"service": {"name": "web", "token": "s3cr3t"}}"#, "[[services]]"),
         ("web.hcl", "service {\n  name = \"web\"\n  token = \"s3cr3t\"\n}", "[[services]]"),
+        ("plain.hcl", "data_dir = \"/opt/consul\"", "a new directory"),
         ("consul.hcl", "datacenter = \"dc1\"\nencrypt = \"s3cr3t\"", "use cluster"),
     ] {
         let path = files("conf-consul", &[(name, text)]);
@@ -66,4 +67,21 @@ fn file_of_consul_gets_instructions() {
             assert!(!errors.contains("s3cr3t"), "{errors}");
         }
     }
+}
+
+#[test]
+fn ignored_json_gets_a_warning() {
+    let path = files("conf-json", &[("a.toml", ""), ("join.json", r#"{"retry_join": ["a"]}"#)]);
+    let output = run(&["check-config", &path]);
+    assert!(output.status.success() && stderr(&output).contains("join.json: ignored"));
+}
+
+#[test]
+fn added_seed_without_an_answer_is_logged() {
+    let path = files("conf-seed", &[("a.toml", "")]);
+    let agent = Agent::start("a", &["--config", &path]);
+    let other = Agent::start("b", &["--cluster", "other"]);
+    fs::write(format!("{path}/a.toml"), format!("join = '{}'", other.gossip)).unwrap();
+    agent.json(&["reload"]);
+    until("it warns", || agent.process.stderr().contains("no other seed has answered"));
 }
