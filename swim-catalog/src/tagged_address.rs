@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 // Requests and responses both have it, so its schema cannot have a name.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "_schemas", derive(schemars::JsonSchema), schemars(inline))]
-#[serde(deny_unknown_fields, expecting = "an address and a port")]
+#[serde(deny_unknown_fields, expecting = "the keys address and port for each name")]
 #[non_exhaustive]
 pub struct TaggedAddress {
     /// Any text of up to 512 bytes, such as an IP address or a URL.

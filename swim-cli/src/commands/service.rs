@@ -237,11 +237,12 @@ fn initial_status(text: &str) -> Result<Status, &'static str> {
 fn tagged_address(text: &str) -> Result<(String, TaggedAddress), &'static str> {
     let (name, address) = text.split_once('=').ok_or("expected NAME=ADDRESS")?;
     let (host, port) = address.rsplit_once(':').unwrap_or_default();
-    let tagged = match port.parse() {
-        Ok(port) if host.starts_with('[') || !host.contains(':') => {
-            TaggedAddress::new(host.trim_matches(['[', ']']), port)
-        }
-        _ => TaggedAddress::new(address, 0),
+    let is_number = !port.is_empty() && port.bytes().all(|byte| byte.is_ascii_digit());
+    let tagged = if is_number && (host.starts_with('[') || !host.contains(':')) {
+        let port = port.parse().map_err(|_| "a port is at most 65535")?;
+        TaggedAddress::new(host.trim_matches(['[', ']']), port)
+    } else {
+        TaggedAddress::new(address, 0)
     };
     Ok((name.to_owned(), tagged))
 }
@@ -303,4 +304,17 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
         output::failure::print_stderr("the host stays in maintenance until `swim maintenance off`");
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn tagged_address_needs_a_valid_port() {
+        let parse = |text| tagged_address(text).map(|(_, address)| address);
+        assert_eq!(parse("wan=[::1]:80"), Ok(TaggedAddress::new("::1", 80)));
+        assert_eq!(parse("wan=grpc://a:80"), Ok(TaggedAddress::new("grpc://a:80", 0)));
+        assert!(parse("wan=192.0.2.1:99999").is_err());
+    }
 }

@@ -11,6 +11,9 @@ use crate::output::{self, printable};
 
 /// Maximum number of characters of a reason in a table or an event.
 const MAX_REASON_LENGTH: usize = 80;
+/// The same for all tags of an instance. Each row of a table is as wide as the longest.
+#[cfg(feature = "catalog")]
+const MAX_TAGS_LENGTH: usize = 512;
 
 /// The fields of an instance. All but `member` are escaped.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -35,7 +38,7 @@ impl InstanceText {
             member: instance.member.clone(),
             address: printable(&instance.location.to_string()).into_owned(),
             status: instance.status.to_string(),
-            tags: printable(&instance.tags.join(",")).into_owned(),
+            tags: cut(&printable(&instance.tags.join(",")), MAX_TAGS_LENGTH),
             reason: one_line(&reason(body)),
         }
     }
@@ -133,10 +136,14 @@ fn one_line(text: &str) -> String {
 
 /// Cuts an escaped reason to the length for a table.
 pub(crate) fn shortened_reason(reason: &str) -> String {
-    if reason.chars().count() <= MAX_REASON_LENGTH {
-        return reason.to_owned();
+    cut(reason, MAX_REASON_LENGTH)
+}
+
+fn cut(text: &str, max: usize) -> String {
+    if text.chars().count() <= max {
+        return text.to_owned();
     }
-    reason.chars().take(MAX_REASON_LENGTH - 1).chain(['\u{2026}']).collect()
+    text.chars().take(max - 1).chain(['\u{2026}']).collect()
 }
 
 /// Describes a change, without its time and its type.
@@ -165,6 +172,11 @@ mod tests {
         });
         body.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
         InstanceText::new(&serde_json::from_value(body).unwrap())
+    }
+
+    #[test]
+    fn long_tags_are_cut() {
+        assert_eq!(text(json!({"tags": ["x".repeat(40_000)]})).tags.chars().count(), 512);
     }
 
     #[test]
