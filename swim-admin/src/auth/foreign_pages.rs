@@ -47,7 +47,8 @@ pub(super) fn refuse(
     let page = foreign_origin(request.headers(), host(request), hosts)
         .or_else(|| cross_site_fetch(request.headers(), is_page_file));
     let Some(page) = page else { return Ok(()) };
-    let is_unlisted = host(request) == Some(&page);
+    let is_own_page = text(request.headers(), SEC_FETCH_SITE) == Some("same-origin");
+    let is_unlisted = is_own_page || host(request) == Some(&page);
     let hint =
         if is_unlisted { ": use an IP address, or list this name in http_hosts" } else { "" };
     Err(ApiError::new(StatusCode::FORBIDDEN, format!("requests from {page} are refused{hint}")))
@@ -172,6 +173,15 @@ mod tests {
         assert!(passes("same-origin", Hosts::Any) && passes("same-origin", Hosts::Listed(&names)));
         assert!(!passes("same-origin", Hosts::Listed(&[])), "it may be DNS rebinding");
         assert!(!passes("same-site", Hosts::Any) && !passes("cross-site", Hosts::Listed(&names)));
+    }
+
+    #[test]
+    fn page_of_unlisted_proxy_gets_a_hint() {
+        let mut request = super::Request::default();
+        *request.headers_mut() =
+            headers(&[("origin", "https://swim.example.com"), ("sec-fetch-site", "same-origin")]);
+        let refused = super::refuse(&request, hosts(false), true);
+        assert!(format!("{refused:?}").contains("http_hosts"));
     }
 
     #[test]
