@@ -71,6 +71,14 @@ def run(lab: Lab) -> None:
     configure("^#role = .*", 'role = "reloaded"')
     subprocess.run(reload, check=True, timeout=60)
     wait("the reload is applied", lambda: count("reloaded") == 1)
+    service = CONFIGURATION.with_name("conf.d") / "shop.toml"
+    service.write_text('[[services]]\nname = "shop"\n')
+    subprocess.run(reload, check=True, timeout=60)
+    wait("the service of conf.d is listed", lambda: "shop" in lab.swim("services"))
+    service.write_text("[no-such-table]\n")
+    errors = subprocess.run(reload, capture_output=True, text=True, timeout=60).stderr
+    assert "shop.toml:1" in errors, "the reload does not list an error in conf.d"
+    service.unlink()
     # The file is valid, but the agent has no room for its metadata.
     lab.swim("meta", "set", f"large={0:0300}")
     configure("^#zone = .*", f'zone = "{0:0300}"')

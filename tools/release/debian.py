@@ -37,6 +37,7 @@ def build(root: Path, archive: Path, version: str, target: str, out: Path) -> No
     tree, templates = archive.with_name("debian"), root / "deploy/debian"
     for name, place in PLACES.items():
         write(tree / place, (archive / name).read_bytes(), is_program=name == "swim")
+    (tree / "etc/swim/conf.d").mkdir()
     # systemd would prefer another program of that name in /usr/local/bin.
     unit = tree / PLACES["deploy/swim.service"]
     write(unit, unit.read_bytes().replace(b"=swim ", b"=/usr/bin/swim "))
