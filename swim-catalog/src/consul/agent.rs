@@ -50,7 +50,9 @@ pub(super) async fn describe(State(api): State<Api>, uri: Uri) -> Answer {
             "NodeID": bodies::node_id(node.name()), "Server": false, "Version": API_VERSION,
             "Revision": concat!("swim-", env!("CARGO_PKG_VERSION")),
         },
-        "DebugConfig": {}, "Stats": {},
+        // Nomad needs these only for the mesh, but logs a warning for each that is missing.
+        "DebugConfig": {"ConnectEnabled": false, "GRPCPort": -1, "DNSPort": -1, "DNSAddrs": []},
+        "Stats": {},
         "Member": member(members.local(), node.cluster()),
         "Meta": members.local().metadata,
     })))
@@ -77,8 +79,9 @@ fn member(it: &MemberInfo, datacenter: &str) -> Value {
         "Name": it.name, "Addr": it.address.ip().to_canonical(), "Port": it.address.port(),
         "Status": status,
         "Tags": {
-            "role": "node", "dc": datacenter, "id": bodies::node_id(&it.name), "build": "swim",
-            "segment": "", "vsn": "0",
+            "role": "node", "dc": datacenter, "id": bodies::node_id(&it.name),
+            // Nomad reads the version here too.
+            "build": format!("{API_VERSION}:swim"), "segment": "", "vsn": "0",
         },
         "ProtocolMin": 0, "ProtocolMax": 0, "ProtocolCur": 0,
         "DelegateMin": 0, "DelegateMax": 0, "DelegateCur": 0,
@@ -87,25 +90,28 @@ fn member(it: &MemberInfo, datacenter: &str) -> Value {
 
 pub(super) async fn services(State(api): State<Api>, uri: Uri) -> Answer {
     let parameters = api.parameters(&uri, &["filter"])?;
-    let rows = api.catalog.own_services().into_iter().map(|own| definition(&own.service));
+    let rows =
+        api.catalog.own_services().into_iter().map(move |own| definition(&api, &own.service));
     Ok(api::json(bodies::object("ID", parameters.filter.apply(rows)?)))
 }
 
 pub(super) async fn service(State(api): State<Api>, Path(id): Path<String>, uri: Uri) -> Answer {
     api.parameters(&uri, &[])?;
     let unknown = || Refusal(StatusCode::NOT_FOUND, format!("unknown service ID: {id}"));
-    let mut body = definition(&api.catalog.own_service(&id).ok_or_else(unknown)?.service);
+    let mut body = definition(&api, &api.catalog.own_service(&id).ok_or_else(unknown)?.service);
     let hash = bodies::hash(&body.to_string());
     body["ContentHash"] = json!(hash);
     Ok(([("x-consul-contenthash", hash)], json(body)).into_response())
 }
 
 /// Returns a service as it was registered.
-fn definition(it: &Service) -> Value {
+fn definition(api: &Api, it: &Service) -> Value {
+    let echo = api.echoes.get(it.id());
     let mut row = json!({
         "Kind": "", "ID": it.id(), "Service": it.name, "Tags": it.tags, "Meta": it.metadata,
         "Address": it.address_text().unwrap_or_default(), "Port": it.port().unwrap_or(0),
-        "Weights": {"Passing": it.weight, "Warning": it.weight}, "EnableTagOverride": false,
+        "Weights": {"Passing": it.weight, "Warning": echo.warning_weight.unwrap_or(it.weight)},
+        "EnableTagOverride": echo.tag_override,
     });
     if let Some(addresses) = bodies::tagged_addresses(&it.tagged_addresses) {
         row["TaggedAddresses"] = addresses;
@@ -198,7 +204,7 @@ fn answer_health(
     let row = |own: &OwnService| {
         let mut checks = checks_of(api.catalog.node().name(), own);
         checks.extend(host_maintenance(api));
-        let service = definition(&own.service);
+        let service = definition(api, &own.service);
         json!({"AggregatedStatus": word(own.status), "Service": service, "Checks": checks})
     };
     Ok((status, reason, json(body(found.iter().map(row).collect()))).into_response())

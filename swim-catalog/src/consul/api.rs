@@ -13,6 +13,7 @@ use tokio::task::yield_now;
 use tokio::time::timeout;
 
 use super::bodies::{self, View};
+use super::echoes::Echoes;
 use super::locks::Locks;
 use super::parameters::Parameters;
 use super::refusal::Refusal;
@@ -32,13 +33,14 @@ pub(super) struct Api {
     /// Held from reading a service until its edited form is registered. Reads and reports never
     /// take it, so they do not wait for the disk.
     pub(super) editing: Arc<Locks>,
+    pub(super) echoes: Arc<Echoes>,
     watchers: Arc<Watchers>,
 }
 
 impl Api {
     pub(super) fn new(catalog: Catalog, has_writes: bool) -> Self {
         let watchers = Watchers::new(catalog.subscribe());
-        Self { catalog, has_writes, editing: Arc::default(), watchers }
+        Self { catalog, has_writes, editing: Arc::default(), echoes: Arc::default(), watchers }
     }
 
     /// Reads the common parameters, and these of the route.

@@ -5,8 +5,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+use percent_encoding::percent_decode_str;
 use serde_json::{Map, Value};
 
+use super::echoes::Echo;
 use super::fields::Fields;
 use super::refusal::Refusal;
 use crate::local::checks::Check;
@@ -23,7 +26,7 @@ const TOO_MANY_REQUESTS: u16 = 429;
 
 /// Reads the body of `agent/service/register`. Each check gets an ID, which it keeps when other
 /// checks are added or removed.
-pub(super) fn service(mut fields: Fields) -> Result<Service, Refusal> {
+pub(super) fn service(mut fields: Fields) -> Result<(Service, Echo), Refusal> {
     let name = required(&mut fields, "Name")?;
     let mut service = match fields.number("Port", "a number from 0 to 65535")? {
         Some(port) => Service::new(name, port),
@@ -39,24 +42,30 @@ pub(super) fn service(mut fields: Fields) -> Result<Service, Refusal> {
         fields.take("Meta", "an object with texts")?;
     service.metadata =
         metadata.into_iter().flatten().map(|(key, it)| (key, it.unwrap_or_default())).collect();
+    let mut echo = Echo { tag_override: fields.flag("EnableTagOverride")?, warning_weight: None };
     if let Some(mut weights) = fields.object("Weights")? {
         service.weight = weights.number("Passing", "a weight from 1 to 65535")?.unwrap_or(1);
-        weights.ignore(&["Warning"]);
+        let warning = weights.number("Warning", "a weight from 0 to 65535")?.unwrap_or(0);
+        echo.warning_weight = (warning != service.weight).then_some(warning);
         weights.finish("Weights")?;
     }
     service.checks = checks(&mut fields, service.id())?;
     service.tagged_addresses = tagged_addresses(&mut fields)?;
     take_scope(&mut fields)?;
+    if fields.text("Kind")?.is_some_and(|kind| kind != "typical") {
+        return Err(Refusal::invalid(
+            "swim does not support this \"Kind\": it has no service mesh",
+        ));
+    }
     if let Some(mut connect) = fields.object("Connect")? {
         // An empty object asks for a sidecar too.
         if connect.object("SidecarService")?.is_some() || !connect.is_empty() {
             return Err(Refusal::invalid("swim does not support Connect: it has no service mesh"));
         }
     }
-    // Only a write to the catalog of the servers could override tags.
-    fields.ignore(&["EnableTagOverride", "Locality"]);
+    fields.ignore(&["Locality"]);
     fields.finish("a service")?;
-    Ok(service)
+    Ok((service, echo))
 }
 
 /// Reads the body of `agent/check/register`. Returns the ID of the service, and the check.
@@ -122,8 +131,9 @@ fn checks(fields: &mut Fields, service: &str) -> Result<Vec<Check>, Refusal> {
     let list = list.into_iter().flatten().flatten().map(Fields::new);
     let given = fields.object("Check")?.into_iter().chain(list).filter(|it| !it.is_empty());
     let without_id = |mut fields: Fields| {
-        // Consul.NET sends it, but within a service only `CheckID` counts.
-        fields.ignore(&["ID"]);
+        // Consul.NET sends an ID, but within a service only `CheckID` counts.
+        fields.ignore(&["ID", "ServiceID"]);
+        take_scope(&mut fields)?;
         check(fields)
     };
     let mut checks = given.map(without_id).collect::<Result<Vec<_>, _>>()?;
@@ -150,16 +160,23 @@ fn check(mut fields: Fields) -> Result<Check, Refusal> {
         initial_status: fields.text("Status")?.as_deref().map(status).transpose()?,
         remove_after: remove_after.map(|time| time.max(MIN_REMOVE_AFTER)),
         ttl: fields.duration("TTL")?,
-        http: fields.text("HTTP")?.map(url_with_host),
+        http: fields.text("HTTP")?,
         tcp: fields.text("TCP")?.map(|address| with_host(&address)),
         grpc: fields.text("GRPC")?.map(|target| with_host(&target)),
         ..Check::default()
     };
+    // Of several targets, Consul checks only the first in this order.
+    if check.http.is_some() {
+        (check.tcp, check.grpc) = (None, None);
+    } else if check.tcp.is_some() {
+        check.grpc = None;
+    }
     if check.http.is_some() {
         take_request(&mut fields, &mut check)?;
     }
     check.grpc_use_tls = fields.flag("GRPCUseTLS")? && check.grpc.is_some();
-    if check.http.is_some() || check.grpc_use_tls {
+    check.tcp_use_tls = fields.flag("TCPUseTLS")? && check.tcp.is_some();
+    if check.can_use_tls() {
         check.tls_skip_verify = fields.flag("TLSSkipVerify")?;
         check.tls_server_name = fields.text("TLSServerName")?;
     }
@@ -185,11 +202,17 @@ fn with_host(address: &str) -> String {
     if address.starts_with(':') { format!("localhost{address}") } else { address.to_owned() }
 }
 
-fn url_with_host(url: String) -> String {
-    match url.split_once("://") {
-        Some((scheme, rest)) => format!("{scheme}://{}", with_host(rest)),
-        None => url,
-    }
+/// Returns a URL without `user:password@`, and the header `Authorization` that Go sends for that.
+fn split_url(url: &str) -> (String, Option<String>) {
+    let Some((scheme, rest)) = url.split_once("://") else { return (url.to_owned(), None) };
+    let authority = rest.split(['/', '?', '#']).next().unwrap_or_default();
+    let Some(at) = authority.rfind('@') else {
+        return (format!("{scheme}://{}", with_host(rest)), None);
+    };
+    let (user, password) = rest[..at].split_once(':').unwrap_or((&rest[..at], ""));
+    let pair: Vec<u8> = percent_decode_str(&format!("{user}:{password}")).collect();
+    let header = format!("Basic {}", BASE64_STANDARD.encode(pair));
+    (format!("{scheme}://{}", with_host(&rest[at + 1..])), Some(header))
 }
 
 fn take_request(fields: &mut Fields, check: &mut Check) -> Result<(), Refusal> {
@@ -197,13 +220,17 @@ fn take_request(fields: &mut Fields, check: &mut Check) -> Result<(), Refusal> {
         fields.take("Header", "an object with lists of texts")?;
     let joined = |(name, values): (String, Option<Vec<String>>)| Some((name, values?.join(", ")));
     check.headers = headers.into_iter().flatten().filter_map(joined).collect();
+    // As in Consul, each run has its own connection anyway.
+    check.headers.retain(|name, _| !name.eq_ignore_ascii_case("connection"));
+    let (url, authorization) = split_url(check.http.as_deref().unwrap_or_default());
+    check.http = Some(url);
+    if !check.headers.keys().any(|name| name.eq_ignore_ascii_case("authorization")) {
+        check.headers.extend(authorization.map(|value| ("Authorization".to_owned(), value)));
+    }
     check.method = fields.text("Method")?.map(|method| method.to_ascii_uppercase());
     check.body = fields.text("Body")?;
-    if fields.flag("DisableRedirects")? {
-        let why = "swim does not support DisableRedirects: a redirect would pass the check";
-        return Err(Refusal::invalid(why));
-    }
-    check.follow_redirects = true;
+    check.fail_on_redirect = fields.flag("DisableRedirects")?;
+    check.follow_redirects = !check.fail_on_redirect;
     check.warning_statuses = vec![TOO_MANY_REQUESTS];
     Ok(())
 }
@@ -217,9 +244,6 @@ fn take_schedule(fields: &mut Fields, check: &mut Check) -> Result<(), Refusal> 
     check.successes = fields.number("SuccessBeforePassing", count)?;
     check.failures = fields.number("FailuresBeforeCritical", count)?;
     let before_warning: Option<u8> = fields.number("FailuresBeforeWarning", count)?;
-    if before_warning.is_some_and(|it| it < check.failures.unwrap_or(1)) {
-        let why = "swim does not support a FailuresBeforeWarning below FailuresBeforeCritical";
-        return Err(Refusal::invalid(why));
-    }
+    check.failures_before_warning = before_warning.filter(|it| *it < check.failures.unwrap_or(1));
     Ok(())
 }

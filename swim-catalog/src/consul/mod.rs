@@ -9,6 +9,7 @@ mod bodies;
 mod catalog;
 mod definitions;
 mod duration;
+mod echoes;
 mod fields;
 mod filter;
 mod health;

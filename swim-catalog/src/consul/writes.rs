@@ -29,7 +29,7 @@ type Done = Result<(), Refusal>;
 
 pub(super) async fn register(State(api): State<Api>, uri: Uri, body: Bytes) -> Done {
     let parameters = api.parameters(&uri, &["replace-existing-checks"])?;
-    let mut service = definitions::service(Fields::parse(&body)?)?;
+    let (mut service, echo) = definitions::service(Fields::parse(&body)?)?;
     let editing = api.editing.lock(service.id()).await;
     if let Some(old) = api.catalog.own_service(service.id()) {
         // An application that has restarted sends its first report only after a while.
@@ -40,7 +40,11 @@ pub(super) async fn register(State(api): State<Api>, uri: Uri, body: Bytes) -> D
         }
         service.checks = merged(kept, service.checks);
     }
-    store(&api, service, editing).await
+    api.catalog.register(service.clone()).await?;
+    api.echoes.set(service.id(), echo, &api.catalog);
+    drop(editing);
+    wait_until_listed(&api, &service).await;
+    Ok(())
 }
 
 /// As in Consul, an unknown ID is no error, so that a client can repeat the request.

@@ -16,10 +16,10 @@ use tower_service::Service as _;
 
 use crate::support::{SECOND, address, alone, cluster, node, until};
 
-const REGISTER: &str = "agent/service/register";
+pub(crate) const REGISTER: &str = "agent/service/register";
 
 #[derive(Clone)]
-struct Client(Router);
+pub(crate) struct Client(Router);
 
 #[derive(Debug)]
 struct Answer {
@@ -29,7 +29,7 @@ struct Answer {
 }
 
 impl Client {
-    fn new(catalog: &Catalog) -> Self {
+    pub(crate) fn new(catalog: &Catalog) -> Self {
         Self(consul::router_with_writes(catalog.clone()))
     }
 
@@ -45,12 +45,12 @@ impl Client {
         }
     }
 
-    async fn put(&self, path: &str, body: Value) {
+    pub(crate) async fn put(&self, path: &str, body: Value) {
         let answer = self.send("PUT", path, &body.to_string()).await;
         assert_eq!(answer.status, 200, "{path} {body}: {answer:?}");
     }
 
-    async fn get(&self, path: &str) -> Value {
+    pub(crate) async fn get(&self, path: &str) -> Value {
         let answer = self.send("GET", path, "").await;
         assert_eq!(answer.status, 200, "{path}: {answer:?}");
         serde_json::from_str(&answer.text).unwrap()
@@ -121,9 +121,7 @@ async fn refusal_names_the_field_and_changes_nothing() {
     for (fields, part) in [
         (r#""Check": {"UDP": "localhost:1", "Interval": "1s"}"#, "\"UDP\""),
         (r#""Checks": [{"TTL": "1s"}, {"AliasService": "db"}]"#, "\"AliasService\""),
-        (r#""Check": {"tcp": "a:1", "interval": "1s", "tcpusetls": true}"#, "\"tcpusetls\""),
         (r#""Check": {"args": ["true"], "interval": "1s"}"#, "Args: a check with a command"),
-        (r#""Check": {"HTTP": "http://a", "DisableRedirects": true}"#, "DisableRedirects"),
         (r#""Check": {"TCP": "a:1"}"#, "Interval is missing"),
         (r#""Check": {"Name": "disk"}"#, "one of HTTP, TCP, GRPC and TTL"),
         (r#""Check": {"TTL": "-1s"}"#, "TTL: expected a time"),

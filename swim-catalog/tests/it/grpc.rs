@@ -46,8 +46,9 @@ async fn server(tls: Option<TlsAcceptor>) -> String {
                 tokio::spawn(answer(stream));
                 continue;
             };
-            if let Ok(stream) = tls.accept(stream).await {
-                assert_eq!(stream.get_ref().1.alpn_protocol(), Some(&b"h2"[..]));
+            if let Ok(stream) = tls.accept(stream).await
+                && stream.get_ref().1.alpn_protocol() == Some(b"h2")
+            {
                 tokio::spawn(answer(stream));
             }
         }
@@ -96,7 +97,13 @@ async fn tls_verifies_the_name_of_the_server() {
     (check.grpc_use_tls, check.tls_ca_file) = (true, Some(file.into()));
     assert!(result(check.clone()).await.1.contains("not valid for name"));
     check.tls_server_name = Some("orders".to_owned());
-    assert_eq!(result(check).await, (true, "SERVING".to_owned()));
+    assert_eq!(result(check.clone()).await, (true, "SERVING".to_owned()));
+
+    check.tcp = check.grpc.take();
+    (check.tcp_use_tls, check.grpc_use_tls) = (true, false);
+    assert_eq!(result(check.clone()).await, (true, "connected".to_owned()));
+    check.tls_server_name = None;
+    assert!(result(check).await.1.contains("not valid for name"));
 }
 
 #[test]

@@ -3,6 +3,7 @@
 mod checks;
 mod choice;
 mod consul;
+mod consul_applications;
 mod consul_clients;
 mod dns;
 mod doubt;

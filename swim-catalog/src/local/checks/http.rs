@@ -56,7 +56,9 @@ impl Response {
     /// they were sent.
     pub(super) fn outcome(&self, check: &Check) -> Outcome {
         let status = format!("HTTP {}", self.status);
-        if self.passes() {
+        if self.status.is_redirection() && check.fail_on_redirect {
+            return Err(status);
+        } else if self.passes() {
             return Ok(status);
         }
         let mut body = String::from_utf8_lossy(&self.body).into_owned();

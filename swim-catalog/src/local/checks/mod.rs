@@ -153,6 +153,16 @@ pub struct Check {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[cfg_attr(feature = "_schemas", schemars(skip))]
     pub warning_exit_codes: Vec<u8>,
+    /// Whether the TCP check also needs a TLS handshake.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub tcp_use_tls: bool,
+    /// Whether an HTTP status from 300 to 399 fails the check.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub fail_on_redirect: bool,
+    /// Failures in a row after which a passing check has a warning, until it reaches `failures`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "_schemas", schemars(range(min = 1, max = MAX_THRESHOLD)))]
+    pub failures_before_warning: Option<u8>,
 }
 
 const INITIAL_STATUSES: &str = "initial_status is passing, warning or critical";
@@ -192,6 +202,9 @@ impl fmt::Debug for Check {
             .field("grpc", &self.grpc)
             .field("grpc_use_tls", &self.grpc_use_tls)
             .field("warning_exit_codes", &self.warning_exit_codes)
+            .field("tcp_use_tls", &self.tcp_use_tls)
+            .field("fail_on_redirect", &self.fail_on_redirect)
+            .field("failures_before_warning", &self.failures_before_warning)
             .finish_non_exhaustive()
     }
 }
@@ -224,6 +237,9 @@ impl Check {
         "grpc",
         "grpc_use_tls",
         "warning_exit_codes",
+        "tcp_use_tls",
+        "fail_on_redirect",
+        "failures_before_warning",
     ];
 
     /// Creates a check of a URL.
@@ -259,6 +275,11 @@ impl Check {
 
     pub(crate) fn kind(&self) -> &'static str {
         self.kinds().next().unwrap_or_default()
+    }
+
+    /// Returns true if the settings of TLS apply. A redirect can take any HTTP check to `https`.
+    pub(crate) fn can_use_tls(&self) -> bool {
+        self.http.is_some() || self.grpc_use_tls || self.tcp_use_tls
     }
 
     /// Returns an output without the response, if the request may have a secret. A response can
@@ -328,11 +349,15 @@ impl Verdict {
         };
         self.output = output.trim().chars().take(MAX_OUTPUT).collect();
         self.streak = if status == self.status { 0 } else { self.streak.saturating_add(1) };
-        let has_changed = self.streak >= needed.unwrap_or(1);
-        if has_changed {
+        let before = self.status;
+        if self.streak >= needed.unwrap_or(1) {
             (self.status, self.streak) = (status, 0);
+        } else if before == Status::Passing
+            && check.failures_before_warning.is_some_and(|count| self.streak >= count)
+        {
+            self.status = Status::Warning;
         }
-        has_changed
+        self.status != before
     }
 }
 
@@ -340,15 +365,26 @@ impl Verdict {
 mod tests {
     use super::*;
 
+    fn statuses(check: &Check, results: &str) -> String {
+        let mut verdict = Verdict::default();
+        let statuses = results.chars().map(|result| {
+            let status = if result == '+' { Status::Passing } else { Status::Critical };
+            verdict.record(check, status, "");
+            &verdict.status.as_str()[..1]
+        });
+        statuses.collect()
+    }
+
     #[test]
     fn status_changes_only_after_results_in_a_row() {
         let check = Check { successes: Some(2), failures: Some(3), ..Check::default() };
-        let mut verdict = Verdict::default();
-        let statuses = "+-++--+---+-++".chars().map(|result| {
-            let status = if result == '+' { Status::Passing } else { Status::Critical };
-            verdict.record(&check, status, "");
-            &verdict.status.as_str()[..1]
-        });
-        assert_eq!(statuses.collect::<String>(), "sccppppppccccp");
+        assert_eq!(statuses(&check, "+-++--+---+-++"), "sccppppppccccp");
+    }
+
+    #[test]
+    fn warning_precedes_the_failure() {
+        let check =
+            Check { failures_before_warning: Some(2), failures: Some(4), ..Check::default() };
+        assert_eq!(statuses(&check, "+--+-----+"), "ppwppwwccp");
     }
 }

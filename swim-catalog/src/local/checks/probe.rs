@@ -4,6 +4,8 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
+use tokio::io::AsyncWriteExt as _;
+
 use super::authorities::Source;
 use super::capacity::Capacity;
 use super::connect::connect;
@@ -52,6 +54,9 @@ impl Run for Probe {
             let call = Box::new(Call::of(check, target).map_err(Failure::Failed)?);
             self.prepare_request(check, &call.target).await
         } else if let Some((host, port)) = check.tcp.as_deref().and_then(split_address) {
+            if check.tcp_use_tls {
+                self.load_authorities(check).await?;
+            }
             self.resolve(host, port).await
         } else {
             Ok(())
@@ -67,6 +72,8 @@ impl Run for Probe {
         } else if let Some(target) = &check.grpc {
             // Other checks do not need the memory for HTTP/2.
             Box::pin(self.run_grpc(check, target)).await
+        } else if check.tcp_use_tls {
+            Box::pin(self.run_handshake(check)).await
         } else {
             connect(&self.addresses).await.map(|_| "connected".to_owned())
         }
@@ -118,12 +125,19 @@ impl Probe {
     }
 
     async fn prepare_request(&mut self, check: &Check, target: &Target) -> Result<(), Failure> {
-        if target.is_https && !check.tls_skip_verify {
+        if target.is_https {
+            self.load_authorities(check).await?;
+        }
+        self.resolve(&target.host, target.port).await
+    }
+
+    async fn load_authorities(&mut self, check: &Check) -> Result<(), Failure> {
+        if !check.tls_skip_verify {
             self.step = Step::Authorities;
             let source = self.capacity.authorities.start(check.tls_ca_file.as_deref());
             self.trusted = Some(self.authorities.insert(source).trusted().await?);
         }
-        self.resolve(&target.host, target.port).await
+        Ok(())
     }
 
     async fn resolve(&mut self, host: &str, port: u16) -> Result<(), Failure> {
@@ -161,6 +175,17 @@ impl Probe {
         let stream = tls::connect(stream, &call.server_name, trusted, &[grpc::PROTOCOL]).await;
         let stream = stream.map_err(|why| Failure::Failed(format!("TLS: {why}")))?;
         call.run(stream).await.map_err(Failure::Failed)
+    }
+
+    async fn run_handshake(&mut self, check: &Check) -> Result<String, Failure> {
+        let (host, _) = check.tcp.as_deref().and_then(split_address).unwrap_or_default();
+        let name = check.tls_server_name.as_deref().unwrap_or(host);
+        let trusted = self.take_trusted(check);
+        let stream = tls::connect(connect(&self.addresses).await?, name, trusted, &[]).await;
+        let mut stream = stream.map_err(|why| Failure::Failed(format!("TLS: {why}")))?;
+        // Servers log an error if a client closes without notice.
+        let _ = stream.shutdown().await;
+        Ok("connected".to_owned())
     }
 
     /// Returns `None` if any certificate is accepted. A check that rests must not keep old

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::grpc::Call;
-use super::request::Request;
+use super::request::{Request, server_name};
 use super::{
     Check, INITIAL_STATUSES, MAX_NAME, MAX_NOTES, MAX_TARGET, MAX_THRESHOLD, MAX_WARNING_STATUSES,
     probe,
@@ -17,7 +17,8 @@ impl Check {
     pub(crate) fn validate(&self) -> Result<(), String> {
         let mut targets = [&self.http, &self.tcp, &self.grpc, &self.command].into_iter().flatten();
         let mut times = [self.ttl, self.interval, self.timeout].into_iter().flatten();
-        let mut thresholds = [self.failures, self.successes].into_iter().flatten();
+        let mut thresholds =
+            [self.failures, self.successes, self.failures_before_warning].into_iter().flatten();
         let mut names = [&self.id, &self.name].into_iter().flatten();
         if self.kinds().count() != 1 {
             Err("a check has exactly one of http, tcp, grpc, ttl and command".to_owned())
@@ -59,8 +60,12 @@ impl Check {
             "only an HTTP check has method, headers, body, follow_redirects and warning_statuses"
         } else if self.grpc.is_none() && self.grpc_use_tls {
             "only a gRPC check has grpc_use_tls"
-        } else if self.http.is_none() && !self.grpc_use_tls && has_tls {
-            "only an HTTP check, or one with grpc_use_tls, has tls_ca_file and tls_server_name"
+        } else if self.tcp.is_none() && self.tcp_use_tls {
+            "only a TCP check has tcp_use_tls"
+        } else if self.fail_on_redirect && (self.http.is_none() || self.follow_redirects) {
+            "only an HTTP check without follow_redirects has fail_on_redirect"
+        } else if !self.can_use_tls() && has_tls {
+            "only an HTTP check, or one that uses TLS, has tls_ca_file and tls_server_name"
         } else if self.command.is_none() && !self.warning_exit_codes.is_empty() {
             "only a check with a command has warning_exit_codes"
         } else {
@@ -82,9 +87,10 @@ impl Check {
     }
 
     fn validate_request(&self) -> Result<(), String> {
-        let target = match (&self.http, &self.grpc) {
-            (Some(url), _) => Request::of(self, url)?.target,
-            (_, Some(target)) => Call::of(self, target)?.target,
+        let has_tls = match (&self.http, &self.grpc) {
+            (Some(url), _) => Request::of(self, url)?.target.is_https,
+            (_, Some(target)) => Call::of(self, target)?.target.is_https,
+            _ if self.tcp_use_tls => server_name(self).map(|_| true)?,
             _ => return Ok(()),
         };
         let Some(path) = &self.tls_ca_file else { return Ok(()) };
@@ -94,7 +100,7 @@ impl Check {
             Err(format!("tls_ca_file is a path of 1 to {MAX_TARGET} bytes of printable text"))
         } else if self.tls_skip_verify {
             Err("set either tls_ca_file or tls_skip_verify".to_owned())
-        } else if !target.is_https && !self.follow_redirects {
+        } else if !has_tls && !self.follow_redirects {
             Err("tls_ca_file needs a URL with https".to_owned())
         } else {
             Ok(())
