@@ -3,19 +3,20 @@
 //! A middleware records the progress of each request, and the connection compares this progress
 //! with the limits below.
 
+use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
-use std::task::{Poll, Waker};
+use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
 use axum::Extension;
-use axum::body::{Body, HttpBody as _};
+use axum::body::{Body, BodyDataStream, Bytes, HttpBody as _};
 use axum::extract::Request;
 use axum::http::HeaderValue;
 use axum::http::header::CONNECTION;
 use axum::middleware::Next;
 use axum::response::Response;
-use futures_util::{StreamExt as _, stream};
+use futures_util::{Stream, StreamExt as _};
 use swim_cluster::internal::lock;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, TryAcquireError};
 use tokio::time::Instant;
@@ -32,6 +33,9 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 const IDLE_TIMEOUT_UNDER_LOAD: Duration = Duration::from_millis(500);
 /// Bytes of the URL and the headers that each connection may have. A larger head needs a permit.
 const SMALL_HEAD: usize = 8 << 10;
+/// Unsent bytes at which a streamed response pauses. hyper alone would buffer ten times as much for
+/// each client that does not read.
+const MAX_UNSENT: usize = 8 << 10;
 
 /// Progress of the current request of one connection. Clones share their state.
 #[derive(Debug, Clone)]
@@ -55,6 +59,8 @@ struct ProgressState {
     head_bytes: usize,
     /// The buffer of a large head stays, so this permit is returned only with the connection.
     large_head: Option<OwnedSemaphorePermit>,
+    /// Bytes of a streamed response that hyper has taken since its buffer was empty.
+    unsent: usize,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -82,6 +88,7 @@ impl Progress {
             waker: None,
             head_bytes: 0,
             large_head: None,
+            unsent: 0,
         };
         Self { state: Arc::new(Mutex::new(state)), is_client_waiting, large_heads }
     }
@@ -107,6 +114,11 @@ impl Progress {
     /// Records that bytes were sent.
     pub(crate) fn on_sent(&self) {
         lock(&self.state).last_transfer = Instant::now();
+    }
+
+    /// Records that the socket has taken all bytes. Returns true if a paused response can go on.
+    pub(crate) fn on_flushed(&self) -> bool {
+        std::mem::take(&mut lock(&self.state).unsent) >= MAX_UNSENT
     }
 
     /// Records that the headers have arrived and a body follows.
@@ -153,7 +165,8 @@ impl Progress {
     pub(crate) fn silent_since(&self) -> Option<Instant> {
         let state = lock(&self.state);
         let is_silent = state.last_transfer.elapsed() >= IDLE_TIMEOUT_UNDER_LOAD;
-        let may_close = is_silent && state.phase != Phase::Response && !state.is_evicted;
+        let waits_for_client = state.phase != Phase::Response || state.unsent >= MAX_UNSENT;
+        let may_close = is_silent && waits_for_client && !state.is_evicted;
         if may_close { Some(state.last_transfer) } else { None }
     }
 
@@ -170,12 +183,32 @@ impl Progress {
     }
 }
 
-/// Ends a response together with its body. The body of a `HEAD` request is never read.
-struct Sending(Progress);
+/// A streamed body that is produced only as fast as the client reads it.
+struct Sending {
+    progress: Progress,
+    parts: BodyDataStream,
+}
 
+impl Stream for Sending {
+    type Item = Result<Bytes, axum::Error>;
+
+    fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        if lock(&self.progress.state).unsent >= MAX_UNSENT {
+            // The connection runs in the same task, and wakes it when it has flushed.
+            return Poll::Pending;
+        }
+        let part = ready!(self.parts.poll_next_unpin(context));
+        if let Some(Ok(bytes)) = &part {
+            lock(&self.progress.state).unsent += bytes.len();
+        }
+        Poll::Ready(part)
+    }
+}
+
+/// Ends a response together with its body. The body of a `HEAD` request is never read.
 impl Drop for Sending {
     fn drop(&mut self) {
-        self.0.on_response();
+        self.progress.on_response();
     }
 }
 
@@ -200,10 +233,5 @@ pub(crate) async fn record_progress(
         return response;
     }
     progress.on_request();
-    let sending = Sending(progress);
-    let end = stream::poll_fn(move |_| {
-        let _ = &sending;
-        Poll::Ready(None)
-    });
-    response.map(|body| Body::from_stream(body.into_data_stream().chain(end)))
+    response.map(|body| Body::from_stream(Sending { progress, parts: body.into_data_stream() }))
 }

@@ -23,8 +23,7 @@ use hyper_util::service::TowerToHyperService;
 use listener::LimitedListener;
 use sockets::Sockets;
 
-/// Maximum bytes of the URL and the headers of a request. A URL can have 64 KiB. hyper also buffers
-/// up to this much of a response.
+/// Maximum bytes of the URL and the headers of a request. A URL can have 64 KiB.
 const MAX_HEAD: usize = 80 << 10;
 
 /// The address of a request's client. `None` on a Unix socket.
