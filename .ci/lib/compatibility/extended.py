@@ -95,6 +95,8 @@ def try_extended_services(cluster: Cluster) -> None:
         expected = {id: {"status": status} for id, status in statuses.items()}
         own, remote = expect(agent, expected), expect(old, expected)
         expect(new, remote)
+        # Since 0.5.0, the reason lacks the response if the request may have a secret.
+        del own["options"]["reason"], remote["options"]["reason"]
         file = cluster.place / f"{agent.name}.data/services.extended.json"
         stored = json.loads(file.read_bytes())
 

@@ -15,18 +15,21 @@ from urllib.parse import quote
 from lab import Failure, Lab, http_client
 from lab.http_client import Response
 from lab.waiting import seconds_until
+from lib.consul_api.indexes import compare_indexes
 from lib.consul_api.servers import start_consul, start_swim
 
 SWIM, CONSUL = "127.0.0.1", "127.0.0.2"
-# The fields of the mesh and of network coordinates, and further addresses of a service.
+# The fields of the mesh and of network coordinates.
 OMITTED = {"Proxy", "Connect", "ServiceProxy", "ServiceConnect", "Coord"}
-OMITTED |= {"TaggedAddresses", "ServiceTaggedAddresses"}
+# The tagged addresses that Consul adds by itself.
+OMITTED |= {"lan_ipv4", "wan_ipv4"}
 # The objects whose keys describe the program itself.
 OPAQUE = {"DebugConfig", "Stats", "Definition", "NodeMeta", "Node.Meta", "Member.Tags"}
 SAME_VALUE = {
     *("Node", "NodeName", "Datacenter", "Service", "ServiceName", "ServiceID", "CheckID"),
     *("Status", "AggregatedStatus", "Service.Port", "ServicePort", "Passing", "Tags"),
-    *("ServiceTags", "version"),
+    *("ServiceTags", "version", "grpc.Address", "grpc.Port"),
+    *("rpc.EnableTagOverride", "rpc.Weights.Warning", "service:rpc.Type"),
 }
 
 
@@ -57,6 +60,7 @@ def register(body: object, our_status: int | None = None) -> Request:
 
 TTL = {"TTL": "10m"}
 PASSING = {"Status": "passing", **TTL}
+TAGGED = {"grpc": {"Address": "grpc://127.0.0.1:1", "Port": 1}}
 HEALTH = ("health/service/web", "health/service/web?passing", "health/checks/web", "agent/checks")
 REQUESTS = [
     *get("status/leader", "status/peers", "catalog/datacenters", "agent/services", "agent/checks"),
@@ -134,11 +138,22 @@ REQUESTS = [
     register({"Name": "x", "Check": {"HTTP": "http://127.0.0.1:1"}}),
     register({"Name": "x", "Check": {"TTL": "soon"}}),
     *get("catalog/services"),
+    register(
+        {
+            **{"Name": "rpc", "Port": 1, "Tags": ["x" * 3_000], "TaggedAddresses": TAGGED},
+            **{"EnableTagOverride": True, "Weights": {"Passing": 5, "Warning": 2}},
+            "Check": {"GRPC": "127.0.0.1:1/orders", "GRPCUseTLS": True, "Interval": "1s"},
+        }
+    ),
+    *get("agent/services", "agent/checks", "catalog/service/rpc", "health/service/rpc"),
+    register({"Name": "rpc", "Check": {"HTTP": "http://a:b@:1", "TCP": ":1", "Interval": "1s"}}),
+    *get("agent/checks"),
+    put("service/deregister/rpc"),
     # The differences that the manual lists.
     *get("kv/missing", "session/list", "health/connect/web", our_status=501),
     *get("catalog/services?dc=other", "catalog/nodes?filter=Name==a", our_status=400),
     register({"Name": "x", "Check": {"Args": ["true"], "Interval": "1s"}}, 400),
-    register({"Name": "x", "Check": {"GRPC": "127.0.0.1:1", "Interval": "1s"}}, 400),
+    register({"Name": "x", "Check": {"AliasService": "web"}}, 400),
     register({"Name": "x", "Port": 80, "Connect": {"SidecarService": {}}}, 400),
     put("check/register", {"Name": "of the host", **TTL}, 400),
 ]
@@ -214,6 +229,7 @@ def main(swim: str) -> None:
     with Lab(swim) as lab, lab.logs_on_failure():
         start_consul(lab, CONSUL, "a", seed=CONSUL)
         start_swim(lab, SWIM, "a")
+        compare_indexes(CONSUL, SWIM)
         for request in REQUESTS:
             found = compare(request)
             # Consul's agent may not have sent a change to its catalog yet.

@@ -16,6 +16,7 @@ SEED = os.environ["PEER_GOSSIP"]
 CHECK_TARGETS = {
     "http": f"http://{os.environ['PEER_HTTP']}/healthz",
     "tcp": os.environ["PEER_HTTP"],
+    "grpc": os.environ["PEER_HTTP"],
     "command": "",
 }
 # Seconds without an event after which a stream is closed.
@@ -69,7 +70,8 @@ def filter_failure(context: Any, failure: Any, case: Any, response: Any) -> bool
     if type(failure).__name__ == "RejectedPositiveData":
         return not is_beyond_schema(case.path, response.json()["error"])
     if type(failure).__name__ == "AcceptedNegativeData":
-        return not has_array_for_object(case.body)
+        # A body with too many long tags is refused for its size.
+        return response.status_code != 413 and not has_array_for_object(case.body)
     return True
 
 
