@@ -1,0 +1,71 @@
+"""Nomad places a job with checks and templates, updates it one instance at a time, and stops it."""
+
+from __future__ import annotations
+
+import re
+import signal
+import sys
+from pathlib import Path
+from typing import Any
+
+from lab import Failure, http_client, wait
+from lab.waiting import LIMIT
+from lib.applications.site import TOKEN, Site
+
+HERE = Path(__file__).parent
+
+
+def ask(path: str, method: str = "GET") -> Any:
+    return http_client.request("127.0.0.1:4646", f"/v1/{path}", method).json()
+
+
+def deploy(site: Site, version: int) -> None:
+    """Waits until both instances have this version, and their templates list both."""
+    command = ["nomad", "job", "run", "-detach", f"-var=release=v{version}"]
+    command += [f"-var=python={sys.executable}", str(HERE / "job.hcl")]
+    if site.lab.start("job", command).popen.wait(LIMIT):
+        raise Failure("Nomad refuses the job")
+
+    def is_deployed() -> bool:
+        if version > 0 and not site.passing("web"):
+            raise Failure("no instance passes during the update")
+        latest = ask("job/web/deployment")
+        return bool(latest) and (latest["JobVersion"], latest["Status"]) == (version, "successful")
+
+    wait(f"version {version} is deployed", is_deployed, step=0.2)
+    instances = site.passing("web")
+    if [it["Tags"] for it in instances] != [[f"v{version}"]] * 2:
+        raise Failure(f"version {version} has the instances {instances}")
+    peers = {f"{it['Address']}:{it['Port']}" for it in instances}
+
+    def have_all(file: str, words: set[str]) -> bool:
+        return all(set(http_client.request(it, file).text.split()) == words for it in peers)
+
+    wait("the templates list the instances", lambda: have_all("/peers", peers), step=0.2)
+    names = {"nomad", "nomad-client", "web", "swim"}
+    wait("the templates list the catalog", lambda: have_all("/catalog", names), step=0.2)
+
+
+def expect_quiet_sync(site: Site) -> None:
+    """Every 30 s, Nomad reads its services, and registers again those that differ."""
+    writes, syncs = site.count("register"), site.count("agent/services")
+    wait("Nomad syncs twice", lambda: site.count("agent/services") >= syncs + 2)
+    if repeated := site.count("register") - writes:
+        raise Failure(f"Nomad has repeated {repeated} registrations: {site.get('agent/services')}")
+
+
+def try_nomad(site: Site) -> None:
+    command = ["nomad", "agent", f"-config={HERE}/nomad.hcl", f"-data-dir={site.lab.folder}/nomad"]
+    # As root, Nomad needs control groups and mounts file systems.
+    as_user = ["unshare", "--map-user=1000", "--map-group=1000"]
+    # Templates get no token from Nomad's configuration.
+    process = site.lab.start("nomad", [*as_user, *command], env={"CONSUL_HTTP_TOKEN": TOKEN})
+    wait("Nomad's client passes", lambda: site.passing("nomad-client"), step=0.2)
+    deploy(site, 0)
+    deploy(site, 1)
+    expect_quiet_sync(site)
+    ask("job/web", "DELETE")
+    wait("the job is deregistered", lambda: "web" not in site.get("catalog/services"))
+    process.end(signal.SIGINT)
+    if complaints := re.findall(r"(?i)\[(?:WARN|ERROR)\].*consul.*", process.output()):
+        raise Failure("\n".join(["Nomad has logged:", *complaints]))

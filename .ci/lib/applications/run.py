@@ -1,0 +1,31 @@
+"""Runs each application against a new agent: run.py SWIM [APPLICATION...]"""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+
+from lab import Lab, sandbox
+from lib.applications.ansible import try_ansible
+from lib.applications.nomad import try_nomad
+from lib.applications.site import Site
+from lib.applications.vault import try_vault
+
+APPLICATIONS = {"ansible": try_ansible, "vault": try_vault, "nomad": try_nomad}
+
+
+def main(swim: str, *names: str) -> None:
+    sandbox.isolate("mount")
+    # Nomad would otherwise leave control groups on the host.
+    subprocess.run(["mount", "-t", "tmpfs", "none", "/sys/fs"], check=True)
+    for name in names or APPLICATIONS:
+        with Lab(swim) as lab, lab.logs_on_failure(30), Site(lab) as site:
+            os.environ["HOME"] = str(lab.folder)
+            APPLICATIONS[name](site)
+            site.expect_no_refusal()
+            print(f"{name} works, with {len(site.requests)} requests", flush=True)
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])
