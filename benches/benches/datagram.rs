@@ -10,7 +10,8 @@ use criterion::{BenchmarkId, Criterion, Throughput, criterion_group, criterion_m
 use swim_benches::loopback::Loopback;
 use swim_benches::member::Agent;
 use swim_benches::{Harness, Node as _, Operation, SIZES, packets, protocol};
-use swim_wire::{Codec as _, ProtobufCodec};
+use swim_wire::proto::{Packet, prost::Message as _};
+use swim_wire::{Codec as _, Messages, ProtobufCodec};
 
 /// Number of members where the size does not matter.
 const N: usize = 1_000;
@@ -39,6 +40,36 @@ fn whole_view(c: &mut Criterion) {
     group.bench_function("decode", |b| {
         b.iter(|| codec.decode(&packet, &mut decoded).expect("our own packet"));
     });
+}
+
+/// Decodes the same packets with the codec and with prost's types. These do less work: they check
+/// no limit, and leave addresses and states packed.
+fn beside_prost(c: &mut Criterion) {
+    let codec = packets::codec();
+    let updates: Vec<_> = (1..=8).map(|member| (member, 1)).collect();
+    for (name, packet) in [
+        ("ping", packets::ping(1, &[])),
+        ("ping with 8 updates", packets::ping(1, &updates)),
+        ("whole view", packets::encode(&[protocol::view(1..=N)])),
+    ] {
+        let mut group = common::group(c, &format!("codec/beside prost/{name}"));
+        group.throughput(Throughput::Bytes(packet.len() as u64));
+        let (mut spare, mut copies) = (Messages::default(), Vec::new());
+        group.bench_function("swim, borrowed", |b| {
+            b.iter(|| {
+                let mut messages = std::mem::take(&mut spare);
+                codec.decode_ref(&packet, &mut copies, &mut messages).expect("our own packet");
+                spare = std::hint::black_box(messages).recycle();
+            });
+        });
+        let mut owned = Vec::new();
+        group.bench_function("swim, owned", |b| {
+            b.iter(|| codec.decode(&packet, &mut owned).expect("our own packet"));
+        });
+        group.bench_function("prost", |b| {
+            b.iter(|| Packet::decode(&packet[..]).expect("our own packet"));
+        });
+    }
 }
 
 /// Operations, with the number of updates in their datagram.
@@ -98,6 +129,7 @@ criterion_group!(
     benches,
     ping_with_updates,
     whole_view,
+    beside_prost,
     bytes_to_bytes,
     growth,
     change_of_one_member

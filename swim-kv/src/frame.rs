@@ -25,8 +25,8 @@
 //! member sends once.
 
 use bytes::{Buf as _, BufMut as _};
-use prost::encoding::{decode_varint, encode_varint};
 use swim_node::extension::Need;
+use swim_node::swim_wire::internal::{decode_varint, encode_varint};
 
 use crate::snapshot::{self, ChangeRef};
 use crate::tree::ONE_ZONE;
@@ -295,7 +295,7 @@ impl<'a> Reader<'a> {
     }
 
     fn number(&mut self) -> Option<u64> {
-        decode_varint(&mut self.0).ok()
+        decode_varint(&mut self.0)
     }
 
     fn length(&mut self) -> Option<usize> {

@@ -42,8 +42,8 @@
 //!
 //! For this reason the codec does not use the types that prost derives from the schema. Those types
 //! collect each repeated field before a limit can be checked. An empty string takes 2 bytes in the
-//! packet, but 24 bytes in memory. The codec reads and writes the fields with prost's primitives
-//! and with field numbers that are generated from the schema. It also encodes from borrowed
+//! packet, but 24 bytes in memory. The codec reads and writes the fields itself,
+//! with field numbers that are generated from the schema. It also encodes from borrowed
 //! messages. The tests compare it with the derived types: both write the same bytes, and each reads
 //! the packets of the other.
 //!
@@ -58,8 +58,9 @@
 //!
 //! # Features
 //!
-//! Both are off by default.
+//! All are off by default.
 //!
+//! - `proto` adds the module `proto`, with the types that prost generates from the schema.
 //! - `seal` adds the module `seal`, which encrypts packets.
 //! - `conformance` adds the module `conformance`. It changes nothing else.
 #![forbid(unsafe_code)]
@@ -77,6 +78,8 @@ mod framing;
 mod limits;
 mod message;
 mod messages;
+#[cfg(feature = "proto")]
+pub mod proto;
 mod protobuf;
 #[cfg(feature = "seal")]
 pub mod seal;
@@ -92,3 +95,9 @@ pub use limits::Limits;
 pub use messages::Messages;
 pub use tally::Decoded;
 pub use version::{MAJOR, MINOR};
+
+/// For the other crates of swim only. This module is not part of the public API.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::protobuf::varint::{decode_varint, encode_varint};
+}

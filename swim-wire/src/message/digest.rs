@@ -1,7 +1,6 @@
 //! `Digest`: the member table as one hash, as a hash per bucket, or as a hash per member.
 
 use bytes::BufMut;
-use prost::encoding::encoded_len_varint;
 use swim_core::Digest;
 
 use super::oneof::one_of;
@@ -9,6 +8,7 @@ use crate::error::DecodeError;
 use crate::field::digest::{self as field, Summary};
 use crate::field::{buckets, versions};
 use crate::protobuf::reader::{Column, Fields, Number, Varints, fixed};
+use crate::protobuf::varint::encoded_len_varint;
 use crate::protobuf::writer::{
     Out, delimited_len, fixed32s_len, fixed64_len, nonempty_len, put_fixed32s, put_fixed64,
     put_header, put_number, put_varint, varint_len,

@@ -3,35 +3,19 @@
 use std::borrow::Cow;
 use std::ops::Deref;
 
-use prost::encoding::{
-    DecodeContext, WireType, decode_key, decode_varint, encode_varint, skip_field,
-};
-
+use super::varint::{decode_varint, encode_varint};
+use super::wire_type;
 use crate::error::DecodeError;
 
-/// Reads a field's number and type. Nearly all of these keys take one byte. For them, this function
-/// is five times as fast as prost's general one. The same holds for `varint`.
-#[inline]
-fn key(rest: &mut &[u8]) -> Option<(u32, WireType)> {
-    match rest.split_first()? {
-        // Below 8, the field number would be 0, which is invalid.
-        (&byte @ 8..0x80, tail) => {
-            *rest = tail;
-            Some((u32::from(byte >> 3), WireType::try_from(u64::from(byte & 7)).ok()?))
-        }
-        _ => decode_key(rest).ok(),
-    }
-}
+/// Maximum nesting of groups, as in prost.
+const MAX_GROUP_DEPTH: usize = 100;
 
+/// Reads a field's number and wire type.
 #[inline]
-fn varint(rest: &mut &[u8]) -> Option<u64> {
-    match rest.split_first()? {
-        (&byte @ 0..0x80, tail) => {
-            *rest = tail;
-            Some(u64::from(byte))
-        }
-        _ => decode_varint(rest).ok(),
-    }
+fn key(rest: &mut &[u8]) -> Option<(u32, u8)> {
+    let key = u32::try_from(decode_varint(rest)?).ok()?;
+    // No field has the number 0.
+    (key >= 8).then_some((key >> 3, key as u8 & 7))
 }
 
 /// Iterates over the fields of one message.
@@ -75,18 +59,16 @@ impl<'a> Fields<'a> {
     #[inline(always)]
     fn read(&mut self) -> Option<Field<'a>> {
         match *self.rest {
-            [key @ 8..0x80, len @ 0..0x80, ref rest @ ..]
-                if key & 7 == WireType::LengthDelimited as u8 =>
-            {
+            [key @ 8..0x80, len @ 0..0x80, ref rest @ ..] if key & 7 == wire_type::DELIMITED => {
                 let (bytes, rest) = rest.split_at_checked(len.into())?;
                 self.rest = rest;
                 Some(Field { number: u32::from(key >> 3), value: Value::Bytes(bytes) })
             }
-            [key @ 8..0x80, ref rest @ ..] if key & 7 == WireType::Varint as u8 => {
+            [key @ 8..0x80, ref rest @ ..] if key & 7 == wire_type::VARINT => {
                 self.rest = rest;
                 Some(Field {
                     number: u32::from(key >> 3),
-                    value: Value::Varint(varint(&mut self.rest)?),
+                    value: Value::Varint(decode_varint(&mut self.rest)?),
                 })
             }
             _ => self.read_any(),
@@ -94,32 +76,57 @@ impl<'a> Fields<'a> {
     }
 
     fn read_any(&mut self) -> Option<Field<'a>> {
-        let (number, wire_type) = key(&mut self.rest)?;
-        let value = match wire_type {
-            WireType::Varint => Value::Varint(varint(&mut self.rest)?),
-            WireType::SixtyFourBit => {
+        let (number, kind) = key(&mut self.rest)?;
+        if kind == wire_type::START_GROUP {
+            self.skip_group(number)?;
+            return Some(Field { number, value: Value::Other });
+        }
+        Some(Field { number, value: self.read_value(kind)? })
+    }
+
+    #[inline(always)]
+    fn read_value(&mut self, kind: u8) -> Option<Value<'a>> {
+        match kind {
+            wire_type::VARINT => decode_varint(&mut self.rest).map(Value::Varint),
+            wire_type::FIXED64 => {
                 let (raw, rest) = self.rest.split_first_chunk()?;
                 self.rest = rest;
-                Value::Fixed64(u64::from_le_bytes(*raw))
+                Some(Value::Fixed64(u64::from_le_bytes(*raw)))
             }
-            WireType::ThirtyTwoBit => {
+            wire_type::FIXED32 => {
                 let (raw, rest) = self.rest.split_first_chunk()?;
                 self.rest = rest;
-                Value::Fixed32(raw)
+                Some(Value::Fixed32(raw))
             }
-            WireType::LengthDelimited => {
-                let len = usize::try_from(varint(&mut self.rest)?).ok()?;
+            wire_type::DELIMITED => {
+                let len = usize::try_from(decode_varint(&mut self.rest)?).ok()?;
                 let (bytes, rest) = self.rest.split_at_checked(len)?;
                 self.rest = rest;
-                Value::Bytes(bytes)
+                Some(Value::Bytes(bytes))
             }
-            _ => {
-                let context = DecodeContext::default();
-                skip_field(wire_type, number, &mut self.rest, context).ok()?;
-                Value::Other
+            _ => None,
+        }
+    }
+
+    /// Skips to the end of a group. The schema has none, but an unknown field may have any type.
+    #[cold]
+    #[inline(never)]
+    fn skip_group(&mut self, number: u32) -> Option<()> {
+        let mut open = [number; MAX_GROUP_DEPTH];
+        let mut depth = 1;
+        while depth > 0 {
+            match key(&mut self.rest)? {
+                (number, wire_type::START_GROUP) => {
+                    *open.get_mut(depth)? = number;
+                    depth += 1;
+                }
+                (number, wire_type::END_GROUP) if number == open[depth - 1] => depth -= 1,
+                (_, kind) => {
+                    self.read_value(kind)?;
+                }
             }
-        };
-        Some(Field { number, value })
+        }
+        Some(())
     }
 }
 
@@ -150,7 +157,7 @@ pub(crate) fn leading_texts(
     number: u32,
     message: &[u8],
 ) -> (impl ExactSizeIterator<Item = &str>, &[u8]) {
-    let key = (number << 3 | WireType::LengthDelimited as u32) as u8;
+    let key = (number << 3) as u8 | wire_type::DELIMITED;
     let (mut count, mut rest) = (0, message);
     while let [found @ 0..0x80, len @ 1..0x80, ref tail @ ..] = *rest
         && found == key
@@ -340,7 +347,7 @@ impl Varints<'_> {
             return Ok(0);
         }
         let (message, left) = (self.column, self.rest.len());
-        if let Some(number) = varint(&mut self.rest) {
+        if let Some(number) = decode_varint(&mut self.rest) {
             return Ok(number);
         }
         // The column ends after an error.

@@ -3,7 +3,9 @@
 //! Each `put_*` function has a `*_len` function that returns the bytes it writes.
 
 use bytes::BufMut;
-use prost::encoding::{WireType, encoded_len_varint, key_len};
+
+use super::varint::{encode_varint, encoded_len_varint};
+use super::wire_type;
 
 /// The part of the packet that is still to be written. It is never too short, because messages are
 /// measured first.
@@ -24,24 +26,24 @@ pub(crate) fn nonempty_len(field: u32, len: usize) -> usize {
 /// Writes the header of a string, column or message of `len` bytes. The caller writes the content.
 #[inline]
 pub(crate) fn put_header(field: u32, len: usize, packet: &mut Out<'_>) {
-    put_key(field, WireType::LengthDelimited, packet);
+    put_key(field, wire_type::DELIMITED, packet);
     put_number(len as u64, packet);
 }
 
 #[inline]
-fn put_key(field: u32, wire_type: WireType, packet: &mut Out<'_>) {
-    put_number(u64::from(field << 3 | wire_type as u32), packet);
+fn put_key(field: u32, kind: u8, packet: &mut Out<'_>) {
+    put_number(u64::from(field << 3 | u32::from(kind)), packet);
 }
 
-/// Writes a varint without a key. Unlike prost's function, this one is inlined, so `out` stays in
-/// registers.
 #[inline]
-pub(crate) fn put_number(mut value: u64, out: &mut Out<'_>) {
-    while value >= 0x80 {
-        out.put_u8(value as u8 | 0x80);
-        value >>= 7;
-    }
-    out.put_u8(value as u8);
+fn key_len(field: u32) -> usize {
+    encoded_len_varint(u64::from(field << 3))
+}
+
+/// Writes a varint without a key.
+#[inline]
+pub(crate) fn put_number(value: u64, out: &mut Out<'_>) {
+    encode_varint(value, out);
 }
 
 /// Bytes of a varint without a key.
@@ -69,7 +71,7 @@ pub(crate) fn varint_len(field: u32, value: u64) -> usize {
 #[inline]
 pub(crate) fn put_varint(field: u32, value: u64, packet: &mut Out<'_>) {
     if value != 0 {
-        put_key(field, WireType::Varint, packet);
+        put_key(field, wire_type::VARINT, packet);
         put_number(value, packet);
     }
 }
@@ -83,7 +85,7 @@ pub(crate) fn varint_field_len(field: u32, value: u64) -> usize {
 /// Writes a varint field, for the value zero too.
 #[inline]
 pub(crate) fn put_key_and_number(field: u32, value: u64, packet: &mut Out<'_>) {
-    put_key(field, WireType::Varint, packet);
+    put_key(field, wire_type::VARINT, packet);
     put_number(value, packet);
 }
 
@@ -96,7 +98,7 @@ pub(crate) fn fixed64_len(field: u32) -> usize {
 /// Writes a 64-bit field, for the value zero too.
 #[inline]
 pub(crate) fn put_fixed64(field: u32, value: u64, packet: &mut Out<'_>) {
-    put_key(field, WireType::SixtyFourBit, packet);
+    put_key(field, wire_type::FIXED64, packet);
     packet.put_u64_le(value);
 }
 

@@ -1,11 +1,25 @@
 //! Packets of newer versions and of other clusters.
 
 use prost::Message;
-use prost::encoding::{WireType, encode_key, encode_varint};
 use swim_core::{Decline, GossipMessage, Reachability, UnreachedReason};
 use swim_wire::{CodecError, DecodeError, Limits, ProtobufCodec};
 
 use crate::common::{self, decode, packet, schema};
+
+#[derive(Clone, Copy)]
+enum WireType {
+    Varint = 0,
+    SixtyFourBit = 1,
+    LengthDelimited = 2,
+    StartGroup = 3,
+    EndGroup = 4,
+    ThirtyTwoBit = 5,
+}
+
+fn encode_key(field: u32, wire_type: WireType, bytes: &mut Vec<u8>) {
+    // A length is a varint, like a key.
+    prost::encode_length_delimiter((field << 3 | wire_type as u32) as usize, bytes).unwrap();
+}
 
 fn ping() -> GossipMessage {
     GossipMessage::Ping { seq: 1, from: "a".into() }
@@ -14,7 +28,7 @@ fn ping() -> GossipMessage {
 fn delimited(field: u32, body: &[u8]) -> Vec<u8> {
     let mut bytes = Vec::new();
     encode_key(field, WireType::LengthDelimited, &mut bytes);
-    encode_varint(body.len() as u64, &mut bytes);
+    prost::encode_length_delimiter(body.len(), &mut bytes).unwrap();
     bytes.extend_from_slice(body);
     bytes
 }
@@ -23,7 +37,7 @@ fn delimited(field: u32, body: &[u8]) -> Vec<u8> {
 fn unknown_fields() -> Vec<u8> {
     let mut bytes = delimited(100, b"more");
     encode_key(100, WireType::Varint, &mut bytes);
-    encode_varint(u64::MAX, &mut bytes);
+    prost::encode_length_delimiter(usize::MAX, &mut bytes).unwrap();
     encode_key(100, WireType::SixtyFourBit, &mut bytes);
     bytes.extend([0; 8]);
     encode_key(100, WireType::ThirtyTwoBit, &mut bytes);

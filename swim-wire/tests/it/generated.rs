@@ -2,8 +2,8 @@
 //! with this crate compiles neither the schema nor the compiler for it.
 //!
 //! `src/field.rs` has the numbers of all fields and an enum for each `oneof`, for the codec.
-//! `common/v1.rs` has prost's types, with which the tests compare the codec. After a change of the
-//! schema, write both files anew:
+//! `src/proto/v1.rs` has prost's types, for the feature `proto`. After a change of the schema or of
+//! prost-build, write both files anew:
 //!
 //! ```sh
 //! GENERATE=1 cargo test -p swim-wire --test it generated
@@ -34,25 +34,22 @@ fn generated_code_matches_the_schema() {
         write_numbers(&mut numbers, message).expect("a string");
     }
 
-    let path = package.join("src/field.rs");
-    if env::var_os("GENERATE").is_some() {
-        fs::write(&path, &numbers).expect("a file in src");
-        let module = prost_build::Module::from_protobuf_package_name("swim.v1");
+    let module = prost_build::Module::from_protobuf_package_name("swim.v1");
+    let types = prost_build::Config::new()
         // Ordered maps have one encoding, so the tests can compare bytes.
-        let types = prost_build::Config::new()
-            .btree_map(["."])
-            .disable_comments(["."])
-            .generate(vec![(module.clone(), schema)])
-            .expect("prost's types");
-        fs::write(package.join("tests/it/common/v1.rs"), &types[&module]).expect("a file here");
+        .btree_map(["."])
+        // A new field of the schema must not break the programs of users.
+        .type_attribute(".", "#[non_exhaustive]")
+        .generate(vec![(module.clone(), schema)])
+        .expect("prost's types");
+
+    for (file, code) in [("src/field.rs", &numbers), ("src/proto/v1.rs", &types[&module])] {
+        if env::var_os("GENERATE").is_some() {
+            fs::write(package.join(file), code).expect("a file in src");
+        }
+        let committed = fs::read_to_string(package.join(file)).expect("a readable file");
+        assert!(committed.lines().eq(code.lines()), "{file} is outdated: GENERATE=1 writes it");
     }
-    // The types are not compared, because another version of prost may write them differently.
-    // They are as old as the numbers, which include the type of each field.
-    let committed = fs::read_to_string(path).expect("a readable file");
-    assert!(
-        committed.lines().eq(numbers.lines()),
-        "the schema has changed: GENERATE=1 writes src/field.rs anew"
-    );
 }
 
 /// Writes `pub(crate) mod message { pub(crate) const FIELD: u32 = number; // type }`.

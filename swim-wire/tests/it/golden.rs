@@ -7,7 +7,6 @@ use std::time::Duration;
 use std::{env, fs};
 
 use prost::Message as _;
-use prost::encoding::decode_varint;
 use swim_core::{
     Accusation, Coordinate, Decline, Digest, GossipMessage, Member, MemberState, MemberUpdate,
     Notice, Reachability, Recent, Said, Signature, Signed, Stamp, UnreachedReason, UserEvent,
@@ -311,7 +310,7 @@ fn message_encoding_is_stable() {
 fn kinds(messages: &[GossipMessage]) -> HashSet<u32> {
     let encoded = schema::packet(messages).messages.into_iter().map(|it| it.encode_to_vec());
     // The key of a field is its number and three bits for its type.
-    let key = |bytes: Vec<u8>| decode_varint(&mut bytes.as_slice()).expect("a key");
+    let key = |bytes: Vec<u8>| prost::decode_length_delimiter(&bytes[..]).expect("a key") as u64;
     encoded.map(|bytes| (key(bytes) >> 3) as u32).collect()
 }
 

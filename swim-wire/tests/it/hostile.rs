@@ -430,15 +430,15 @@ fn repeated_keys_reserve_no_memory() {
     let mut body = columns.encode_to_vec();
     assert_eq!(body.split_off(body.len() - 2), [0x2a, 0]);
     body.push(0x2a);
-    prost::encoding::encode_varint(metadata.len() as u64, &mut body);
+    prost::encode_length_delimiter(metadata.len(), &mut body).unwrap();
     body.extend(metadata);
 
     let mut message = vec![0x22];
-    prost::encoding::encode_varint(body.len() as u64, &mut message);
+    prost::encode_length_delimiter(body.len(), &mut message).unwrap();
     message.extend(body);
     let mut bytes = packet(&[]).to_vec();
     bytes.push(0x22);
-    prost::encoding::encode_varint(message.len() as u64, &mut bytes);
+    prost::encode_length_delimiter(message.len(), &mut bytes).unwrap();
     bytes.extend(message);
 
     let (messages, _) = decode(&bytes).unwrap();

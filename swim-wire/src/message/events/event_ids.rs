@@ -5,12 +5,12 @@
 use std::sync::Arc;
 
 use bytes::BufMut;
-use prost::encoding::encoded_len_varint;
 use swim_core::{Notice, Stamp, UserNotice};
 
 use crate::error::DecodeError;
 use crate::field::stamps as field;
 use crate::protobuf::reader::{Column, Fields, Number, Varints, fixed};
+use crate::protobuf::varint::encoded_len_varint;
 use crate::protobuf::writer::{Out, nonempty_len, put_header, put_number};
 use crate::tally::Tally;
 

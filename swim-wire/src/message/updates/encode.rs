@@ -3,12 +3,12 @@
 use std::net::SocketAddr;
 
 use bytes::BufMut;
-use prost::encoding::encoded_len_varint;
 use swim_core::{UpdateRef, Updates};
 
 use super::metadata;
 use super::status::{Family, Metadata, Status, split, zigzag};
 use crate::field::updates as field;
+use crate::protobuf::varint::encoded_len_varint;
 use crate::protobuf::writer::{Out, delimited_len, nonempty_len, put_header, put_number};
 
 /// The numbers of one record, relative to the previous records.

@@ -13,11 +13,11 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use bytes::{BufMut as _, BytesMut};
-use prost::encoding::encode_varint;
 use rand::{RngExt as _, SeedableRng as _};
 use rand_pcg::Pcg64;
 use swim_core::{GossipMessage, Member, MemberId, MemberState, MemberUpdate};
 use swim_wire::ExtensionFrame;
+use swim_wire::internal::encode_varint;
 
 use crate::Outcome;
 use crate::mirror::{self, KV, LINKS, Mirror, REQUESTS};
