@@ -102,6 +102,20 @@ impl Kv {
         self.update(|batch| batch.set(key, value)).await
     }
 
+    /// Sets a key of this node, which the node removes after `ttl`. Repeat the call to keep the
+    /// key. [`Batch::remove_after`] has the rules.
+    ///
+    /// # Errors
+    /// As for [`update`](Self::update).
+    pub async fn set_with_ttl(
+        &self,
+        key: impl Into<String>,
+        value: impl AsRef<[u8]>,
+        ttl: Duration,
+    ) -> Result<u64, KvError> {
+        self.update(|batch| batch.set_with_ttl(key, value, ttl)).await
+    }
+
     /// Removes a key of this node, if it exists.
     ///
     /// # Errors

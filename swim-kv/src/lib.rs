@@ -43,6 +43,7 @@
 //! | `first_fetch` | A new member fetches the data of the cluster, and is then synced. |
 //! | `repair` | Members compare a hash of all versions, and find what the tree has lost. |
 //! | `handover` | A node that leaves waits until a few members have its last version. |
+//! | `expiry` | The owner removes a key when its TTL ends. |
 //! | `store` | Decides whether a version replaces the copy, and enforces the limits. |
 //!
 //! [`Extension`]: swim_node::Extension
@@ -52,6 +53,7 @@
 mod answers;
 mod broadcast;
 mod copies;
+mod expiry;
 mod fetch;
 mod first_fetch;
 mod frame;
@@ -65,6 +67,8 @@ mod repair;
 mod replica;
 mod replicator;
 mod send;
+#[cfg(feature = "serde")]
+mod serialize;
 mod signature;
 mod snapshot;
 mod stats;

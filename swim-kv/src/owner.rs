@@ -5,10 +5,11 @@ use std::time::{Duration, Instant};
 use swim_node::extension::Context;
 
 use crate::broadcast::{Broadcast, Duty};
+use crate::expiry::Expiry;
 use crate::limits::WriteError;
 use crate::replica::Stamp;
 use crate::signature;
-use crate::snapshot::Batch;
+use crate::snapshot::{Batch, Snapshot};
 use crate::store::Store;
 use crate::tree::Reach;
 
@@ -45,6 +46,7 @@ pub(crate) struct Owner {
     next_announcement: Option<Instant>,
     signed: Option<(Stamp, Instant)>,
     last_override: Option<Instant>,
+    expiry: Expiry,
 }
 
 impl Owner {
@@ -60,15 +62,47 @@ impl Owner {
         let (stamp, before) = current.unwrap_or_else(|| (new_history(cx, 0), Default::default()));
         let changes = batch.effect_on(&before).inspect_err(|error| store.stats.count(*error))?;
         if changes.is_empty() {
+            self.set_deadlines(batch, &before, cx.now());
             return Ok(stamp.version);
         }
         let stamp = Stamp { version: stamp.version + 1, ..stamp };
         let after = before.apply(&changes, stamp.version);
         let dropped = store.find_room(cx, &name, after.size())?;
         store.make_room(dropped);
+        // The batch does not name the keys that a prefix removes.
+        for (key, _) in &changes {
+            self.expiry.set(key, None);
+        }
+        self.set_deadlines(batch, &after, cx.now());
         store.put(&name, (stamp, after), Some(&changes));
         self.publish_soon(cx.now());
         Ok(stamp.version)
+    }
+
+    /// Starts or ends the TTLs of a batch that has led to the keys `after`.
+    fn set_deadlines(&mut self, batch: &Batch, after: &Snapshot, now: Instant) {
+        for key in batch.keys() {
+            self.expiry.set(key, None);
+        }
+        for (key, ttl) in batch.ttls().filter(|(key, _)| after.get(key).is_some()) {
+            self.expiry.set(key, now.checked_add(ttl));
+        }
+    }
+
+    /// Removes the keys whose TTL has ended, in one version. No limit can refuse that.
+    pub(crate) fn remove_expired(&mut self, cx: &Context<'_>, store: &mut Store) {
+        let keys = self.expiry.take_due(cx.now());
+        // A closing node is handing over its last version.
+        if keys.is_empty() || cx.is_closing() {
+            return;
+        }
+        let name = cx.name().as_str();
+        let Some(own) = store.get(name) else { return };
+        let changes: Vec<_> = keys.iter().map(|key| (&**key, None)).collect();
+        let stamp = Stamp { version: own.stamp.version + 1, ..own.stamp };
+        let after = own.snapshot.apply(&changes, stamp.version);
+        store.put(name, (stamp, after), Some(&changes));
+        self.publish_soon(cx.now());
     }
 
     /// Returns the error that [`write`](Self::write) would return, and changes no key.
@@ -145,7 +179,8 @@ impl Owner {
     }
 
     pub(crate) fn next_timeout(&self) -> Option<Instant> {
-        self.next_publication.into_iter().chain(self.next_announcement).min()
+        let timeouts = [self.next_publication, self.next_announcement, self.expiry.next_timeout()];
+        timeouts.into_iter().flatten().min()
     }
 
     /// Passes the own version to the tree, if that is due.

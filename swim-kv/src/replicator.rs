@@ -132,6 +132,7 @@ impl Replicator {
             handover,
             ..
         } = self;
+        owner.remove_expired(cx, store);
         let mut is_news = std::mem::take(&mut store.has_changed);
         if is_news {
             repair.handle_change(cx.now());

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::limits::{Limits, MAX_KEY, MAX_VALUE, WriteError};
 use swim_node::shared_list::pairs;
@@ -51,6 +52,13 @@ impl Entry {
 }
 
 /// The keys and values of one member, at one version. It never changes, and is cheap to clone.
+///
+/// A test of your code can fill a snapshot without a node:
+///
+/// ```
+/// let keys = swim_kv::Snapshot::from_iter([("grpc", "10.0.0.1:7281")]).with_version(7);
+/// assert_eq!(keys.get("grpc"), Some(&b"10.0.0.1:7281"[..]));
+/// ```
 #[derive(Clone, Default)]
 pub struct Snapshot {
     /// Sorted by key.
@@ -123,7 +131,15 @@ impl Snapshot {
         start..start + self.entries[start..].partition_point(|it| it.parts().0.starts_with(prefix))
     }
 
-    pub(crate) fn with_version(&self, version: u64) -> Self {
+    /// Returns the same keys with this result of [`is_stale`](Self::is_stale), for a test.
+    #[must_use]
+    pub fn with_stale(&self, is_stale: bool) -> Self {
+        Self { is_stale, ..self.clone() }
+    }
+
+    /// Returns the same keys at another version, for a test.
+    #[must_use]
+    pub fn with_version(&self, version: u64) -> Self {
         Self { version, ..self.clone() }
     }
 
@@ -175,6 +191,22 @@ impl Snapshot {
     }
 }
 
+/// Makes version 1 of these keys and values. The last value of a key counts.
+///
+/// # Panics
+/// A key is empty or above [`MAX_KEY`], or a value is above [`MAX_VALUE`].
+impl<K: Into<String>, V: AsRef<[u8]>> FromIterator<(K, V)> for Snapshot {
+    fn from_iter<I: IntoIterator<Item = (K, V)>>(entries: I) -> Self {
+        let mut batch = Batch::default();
+        for (key, value) in entries {
+            batch.set(key, value);
+        }
+        let empty = Self::default();
+        let changes = batch.effect_on(&empty).unwrap_or_else(|error| panic!("{error}"));
+        empty.apply(&changes, 1)
+    }
+}
+
 /// Snapshots are equal if their keys and values are.
 impl PartialEq for Snapshot {
     fn eq(&self, other: &Self) -> bool {
@@ -223,17 +255,41 @@ pub struct Batch {
     changes: BTreeMap<String, Option<Vec<u8>>>,
     /// Their keys are removed before the other changes apply.
     prefixes: Vec<String>,
+    /// They start after all changes.
+    ttls: BTreeMap<String, Duration>,
 }
 
 impl Batch {
-    /// Sets the value of a key.
+    /// Sets the value of a key, which then has no TTL.
     pub fn set(&mut self, key: impl Into<String>, value: impl AsRef<[u8]>) {
-        self.changes.insert(key.into(), Some(value.as_ref().to_vec()));
+        self.change(key.into(), Some(value.as_ref().to_vec()));
+    }
+
+    /// Sets the value of a key, and [removes the key after](Self::remove_after) `ttl`. Repeat the
+    /// call to keep the key. With the same value, that makes no version and sends nothing.
+    pub fn set_with_ttl(&mut self, key: impl Into<String>, value: impl AsRef<[u8]>, ttl: Duration) {
+        let key = key.into();
+        self.set(key.clone(), value);
+        self.remove_after(key, ttl);
     }
 
     /// Removes a key, if it exists.
     pub fn remove(&mut self, key: impl Into<String>) {
-        self.changes.insert(key.into(), None);
+        self.change(key.into(), None);
+    }
+
+    /// Gives a key a new TTL, if the key exists. The TTL starts when the batch is written, and a
+    /// later [`set`](Self::set) cancels it.
+    ///
+    /// The owner removes the key, and readers see an ordinary removal. So the key does not expire
+    /// while its owner is unreachable, or after it has died or left.
+    pub fn remove_after(&mut self, key: impl Into<String>, ttl: Duration) {
+        self.ttls.insert(key.into(), ttl);
+    }
+
+    fn change(&mut self, key: String, value: Option<Vec<u8>>) {
+        self.ttls.remove(&key);
+        self.changes.insert(key, value);
     }
 
     /// Removes all keys that begin with `prefix` when the batch is written. A later
@@ -244,6 +300,15 @@ impl Batch {
         let prefix = prefix.into();
         self.changes.retain(|key, _| !is_removed_by(&prefix, key));
         self.prefixes.push(prefix);
+    }
+
+    /// Returns the keys that are set or removed by name.
+    pub(crate) fn keys(&self) -> impl Iterator<Item = &str> {
+        self.changes.keys().map(String::as_str)
+    }
+
+    pub(crate) fn ttls(&self) -> impl Iterator<Item = (&str, Duration)> {
+        self.ttls.iter().map(|(key, ttl)| (key.as_str(), *ttl))
     }
 
     /// Returns the changes that have an effect on a snapshot, sorted by key.
@@ -298,6 +363,18 @@ impl Limits {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn filled_snapshot_is_sorted_without_duplicates() {
+        let keys = Snapshot::from_iter([("b", "1"), ("a", "2"), ("b", "3")]);
+        assert_eq!(format!("{keys:?}"), r#"version 1 {"a": "2", "b": "3"}"#);
+    }
+
+    #[test]
+    #[should_panic = "a key of 256 bytes"]
+    fn filling_with_a_long_key_panics() {
+        let _ = Snapshot::from_iter([("k".repeat(256), "")]);
+    }
 
     #[test]
     fn differences_cover_one_prefix() {

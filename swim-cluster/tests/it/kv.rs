@@ -318,3 +318,77 @@ async fn keys_arrive_where_only_streams_pass() {
         assert!(until_value(&nodes, name, "k", Some(b"v")).await < SECOND);
     }
 }
+
+/// Returns the keys of `n1` that a node has.
+fn keys_of_first(node: &Node) -> Vec<String> {
+    node.kv().of("n1").unwrap_or_default().iter().map(|(key, _)| key.to_owned()).collect()
+}
+
+#[tokio::test(start_paused = true)]
+async fn key_is_removed_everywhere_after_its_ttl() {
+    let nodes = cluster(&Network::new(), 3).await;
+    let kv = nodes[0].kv();
+    let version = kv.set_with_ttl("k", "v", 10 * SECOND).await.unwrap();
+    sleep(9 * SECOND).await;
+    assert_eq!(kv.set_with_ttl("k", "v", 10 * SECOND).await, Ok(version), "only a renewal");
+    sleep(10 * SECOND - SECOND / 100).await;
+    assert!(nodes.iter().all(|node| keys_of_first(node) == ["k"]));
+    assert!(until_value(&nodes, "n1", "k", None).await < SECOND / 5);
+    assert_eq!(nodes[2].kv().of("n1").unwrap().version(), version + 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn last_accepted_write_decides_the_ttl() {
+    let node = spawn(&Network::new(), 1).await;
+    let kv = node.kv();
+    for key in ["same", "changed", "refused", "endless", "zero"] {
+        kv.set_with_ttl(key, "v", SECOND).await.unwrap();
+    }
+    kv.set("later", "v").await.unwrap();
+    kv.set("same", "v").await.unwrap();
+    kv.set("refused", vec![0; 1 << 17]).await.unwrap_err();
+    let written = kv.update(|batch| {
+        batch.remove_after("changed", SECOND);
+        batch.set("changed", "w");
+        batch.remove_after("later", SECOND / 2);
+        batch.remove_after("endless", Duration::MAX);
+        batch.remove_after("zero", Duration::ZERO);
+    });
+    written.await.unwrap();
+    assert_eq!(keys_of_first(&node), ["changed", "endless", "later", "refused", "same"]);
+    sleep(2 * SECOND).await;
+    assert_eq!(keys_of_first(&node), ["changed", "endless", "same"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn ttl_of_absent_key_makes_no_version() {
+    let kv = spawn(&Network::new(), 1).await.kv();
+    kv.set_with_ttl("shard/1", "v", SECOND).await.unwrap();
+    kv.update(|batch| batch.remove_prefix("shard/")).await.unwrap();
+    let version = kv.update(|batch| batch.remove_after("absent", SECOND)).await.unwrap();
+    sleep(2 * SECOND).await;
+    assert_eq!(kv.of("n1").unwrap().version(), version);
+}
+
+#[tokio::test(start_paused = true)]
+async fn leave_does_not_wait_for_a_ttl() {
+    let nodes = cluster(&Network::new(), 2).await;
+    nodes[0].kv().set_with_ttl("k", "v", 3 * SECOND).await.unwrap();
+    nodes[0].leave().await.unwrap();
+    sleep(10 * SECOND).await;
+    assert_eq!(keys_of_first(&nodes[1]), ["k"]);
+}
+
+#[cfg(feature = "serde")]
+#[tokio::test(start_paused = true)]
+async fn snapshots_serialize_text_and_bytes() {
+    let keys = swim_cluster::kv::Snapshot::from_iter([("load", &b"0.7"[..]), ("raw", &[255, 0])]);
+    let json = serde_json::to_string(&keys.with_version(3).with_stale(true)).unwrap();
+    assert_eq!(json, r#"{"version":3,"is_stale":true,"entries":{"load":"0.7","raw":[255,0]}}"#);
+
+    let kv = spawn(&Network::new(), 1).await.kv();
+    kv.set("k", "v").await.unwrap();
+    let mut buffer = [0; 32];
+    let binary = postcard::to_slice(&kv.all(), &mut buffer).unwrap();
+    assert_eq!(binary, b"\x01\x02n1\x01\x00\x01\x01k\x01v");
+}
