@@ -1,0 +1,149 @@
+//! Passes datagrams, timers, reports of tasks and commands of users to the core.
+
+use std::sync::Arc;
+
+use super::command::reply_with;
+use super::input::{AddressChange, Input};
+use super::sources::Wake;
+use super::{BoundTransport, Command, Driver, late_state, now, query_router, request_router};
+use crate::diagnostics::info::Info;
+use crate::discovery::{SHORTAGE_PAUSE, host};
+use crate::internal::lock;
+use crate::state::StateWriter;
+
+impl Driver {
+    /// Passes one input to the core, and its outputs on.
+    pub(super) fn handle(&mut self, wake: Wake, datagram: &mut [u8]) {
+        let now = now();
+        match wake {
+            Wake::Datagram(Ok(from)) => self.core.handle_datagram(now, from, datagram),
+            Wake::Datagram(Err(error)) => {
+                self.meter.transport_errors.one();
+                tracing::warn!(%error, "cannot receive datagrams, trying again");
+            }
+            Wake::Input(input) => self.handle_input(input, now),
+            Wake::Command(Some(command)) => self.handle_command(command, now),
+            // The last handle was dropped. If the caller of `leave` has stopped waiting, the leave
+            // message is still sent.
+            Wake::Command(None) => {
+                if !self.callers.leaving.is_empty() {
+                    self.core.leave_at_once(now);
+                }
+                self.is_over = true;
+            }
+            Wake::Timeout => {
+                self.callers.cancel_abandoned_joins(&mut self.core, now);
+                self.requests.cancel_abandoned(&mut self.core, now);
+                if let Some(state) = self.writer.as_mut().and_then(StateWriter::watch) {
+                    late_state::apply(&mut self.core, &state, now);
+                }
+                self.check_accepts();
+                if self.context.shortages.last().is_some_and(|it| it.ago < 2 * SHORTAGE_PAUSE) {
+                    self.core.handle_delayed_lookup(now);
+                }
+                self.core.handle_timeout(now);
+            }
+        }
+        self.pass_on_outputs();
+    }
+
+    /// Looks for a shortage if accepts have failed. The transport repeats them without a report.
+    fn check_accepts(&mut self) {
+        let Some(stats) = self.transport.net_stats() else { return };
+        let before = std::mem::replace(&mut self.accept_retries, stats.accept_retries);
+        if stats.accept_retries > before
+            && let Err(shortage) = host::check_sockets()
+        {
+            self.context.shortages.note(shortage);
+            self.core.close_idle_links(now());
+        }
+    }
+
+    /// Handles a report from one of this node's tasks.
+    fn handle_input(&mut self, input: Input, now: std::time::Instant) {
+        let Self { core, callers, .. } = self;
+        match input {
+            Input::Request { from, mut packet, reply } => {
+                callers.reply(reply_with(reply, core.handle_request(now, from, &mut packet)));
+            }
+            Input::Answer { id, mut packet, reply } => {
+                callers.reply(reply_with(reply, core.handle_answer(now, id, &mut packet)));
+            }
+            Input::WatchPort { id, names, reply } => {
+                callers.reply(reply_with(reply, core.handle_watch_port(now, id, &names)));
+            }
+            Input::StreamEnd(id, result) => core.handle_stream_end(now, id, result),
+            Input::Link(id, input) => self.links.handle(core, id, input, now),
+            Input::Matched(query, Ok(is_match)) => core.handle_match(now, query, is_match),
+            Input::Matched(query, Err(why)) => core.decline_query(now, &query, why),
+            Input::Resolved { found, is_last: true } => core.handle_lookup(now, found),
+            Input::Resolved { found, .. } => core.handle_partial_lookup(now, found),
+            Input::Address(change) => self.handle_address(change, now),
+        }
+    }
+
+    fn handle_address(&mut self, change: AddressChange, now: std::time::Instant) {
+        match change {
+            AddressChange::Lost(address) => self.lost_addr = address,
+            AddressChange::Moved { advertised, transport, announcement } => {
+                if let Some(BoundTransport { transport, run }) = transport {
+                    *lock(&self.context.local_addr) = transport.local_addr();
+                    self.core.set_transport(Arc::clone(&transport) as _, transport.local_addr());
+                    self.streams.transport = Arc::clone(&transport);
+                    (self.transport, self.next_run) = (transport, Some(run));
+                } else {
+                    self.transport.reset_connections();
+                }
+                (self.lost_addr, self.announcement) = (None, announcement);
+                self.core.set_address(now, advertised);
+            }
+        }
+    }
+
+    fn handle_command(&mut self, command: Command, now: std::time::Instant) {
+        let Self { core, callers, queries, .. } = self;
+        match command {
+            Command::Call(call) => callers.reply(call(core, now)),
+            Command::Info(reply) => {
+                let mut info = Info::new(&self.context, core, now);
+                self.meter.add_to(&mut info.counters);
+                info.counters.datagrams_sent -= self.unsent.0;
+                info.counters.datagram_bytes_sent -= self.unsent.1;
+                info.counters.shortages = self.context.shortages.count();
+                info.net = self.transport.net_stats();
+                info.watch = info.watch.with_port(self.transport.watch_port());
+                info.certificate_expiry = self.transport.certificate_expiry();
+                info.certificate_problem = self.transport.certificate_problem();
+                info.lost_addr = self.lost_addr;
+                info.disk_hang = self.writer.as_ref().and_then(StateWriter::hang);
+                info.queries_open = queries.count_open();
+                callers.reply(reply_with(reply, info));
+            }
+            Command::Join { targets, all, reply } => {
+                let id = if all { core.join_all(now, targets) } else { core.join(now, targets) };
+                callers.joining.insert(id, reply);
+            }
+            Command::Save(reply) => {
+                callers.reply(reply_with(reply, self.writer.as_mut().map(StateWriter::save)));
+            }
+            Command::Query { query, sender, reply } => {
+                callers.reply(reply_with(reply, queries.start(core, query, sender)));
+            }
+            Command::Respond { query, payload, reply } => {
+                callers.reply(reply_with(reply, query_router::respond(core, &query, &payload)));
+            }
+            Command::Decline(query, why) => core.decline_query(now, &query.incoming, why),
+            Command::AwaitJoin(reply) => callers.await_join(reply),
+            Command::Request(request) => self.requests.start(core, request, now),
+            Command::Outcome(outcome) => request_router::respond(core, outcome, now),
+            Command::Subscribe(reply) => {
+                callers.reply(reply_with(reply, self.publisher.subscribe()));
+            }
+            Command::Leave(reply) => {
+                callers.leaving.push(reply);
+                core.leave(now);
+            }
+            Command::Shutdown => self.is_over = true,
+        }
+    }
+}
