@@ -1,69 +1,48 @@
 //! The node: its inputs and outputs, and the order in which the mechanisms run.
 //!
-//! [`receive`] has the steps of a packet, [`actions`] passes the results of the protocol on,
-//! [`crashes`] reports streams to it, [`links`] carries frames, and [`commands`] and [`status`]
-//! serve the user.
+//! [`start`] builds the node, [`streams`] has the inputs from streams, and [`receive`] the steps of
+//! a packet. [`actions`] passes the results of the protocol on, and [`crashes`] reports streams to
+//! it. [`links`] carries frames, and [`commands`] and [`status`] serve the user.
 
 mod actions;
 mod commands;
 mod crashes;
 mod links;
 mod receive;
+mod start;
 mod status;
+mod streams;
 
-use std::collections::VecDeque;
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::BytesMut;
 use swim_core::{GossipAction, MemberState, Time};
 use swim_wire::Messages;
 
-use crate::access::Allowed;
-use crate::clock::{HostClocks, NodeClock, earliest};
-use crate::config::{Config, StartError};
-use crate::diagnostics::counters::Counters;
+use crate::clock::earliest;
 use crate::encryption::Carrier;
 use crate::encryption::session_renewal::SessionRenewal;
 use crate::env::Env;
 use crate::event::Event;
-use crate::extension::experience::Experiences;
+use crate::extension::Context;
 use crate::extension::runner::Extensions;
-use crate::extension::{Context, LINKS, announcement};
 use crate::guard::Guard;
 use crate::guard::decoder::PacketError;
 use crate::guard::packet::{Packet, Via};
-use crate::guard::stream_queue::StreamQueue;
 use crate::join::Joiner;
 use crate::join::lookup::Lookup;
 use crate::leave::Leave;
-use crate::links::Links;
 use crate::metadata::LocalMetadata;
 use crate::outbox::Outbox;
-use crate::outbox::origin::{AnswerPacket, Origin};
-use crate::outbox::streams::{Purpose, WATCH_LIFETIME};
 use crate::queries;
-use crate::random::{Random, Secret};
-use crate::received_queries::ReceivedQueries;
-use crate::requests::{self, Requests};
-use crate::transport::{Answer, FailureKind, StreamFailure, StreamId, Transmit};
+use crate::requests::Requests;
+use crate::transport::Transmit;
 use crate::view::View;
 use crate::wake_up::WakeUp;
 use crate::watcher::Watcher;
 
-/// Reason of a request that brought no answer.
-const UNANSWERED: &str = "the peer closed the connection without an answer: it is overloaded, a \
-    proxy without an agent behind it, or another program, such as Serf; otherwise check that the \
-    cluster name and the encryption keys are equal, and that the peer accepts this agent";
-/// The answer to a request that cannot be read. It reveals nothing, but shows that an agent is
-/// there and not a proxy. A stream cannot carry an empty packet.
-const UNREADABLE_ANSWER: &[u8] = &[0];
-/// Reason of a request with that answer.
-const UNREADABLE: &str = "the peer cannot read the packets of this agent: check that the cluster \
-    name and the encryption keys are equal; its log has the reason";
-
-/// A whole member, without I/O.
+/// A whole member, without I/O. [`new`](Self::new) starts it.
 ///
 /// Each input takes the current time, which must not go back. After the start and each input, call
 /// [`poll_transmit`](Self::poll_transmit) and [`poll_event`](Self::poll_event) until they return
@@ -90,84 +69,6 @@ pub struct NodeCore {
 }
 
 impl NodeCore {
-    /// Starts a node at the time `now`. It has outputs at once.
-    ///
-    /// # Errors
-    /// A setting is invalid.
-    pub fn new(mut config: Config, now: Instant) -> Result<Self, StartError> {
-        let secret = config.secret.map_or_else(Secret::random, Secret::new);
-        let origin = config.schedule_origin();
-        let seed = *config.options.seed.get_or_insert(secret.derive("seed").hash(()));
-        let host = HostClocks { monotonic: config.monotonic_clock, system: config.system_clock };
-        let clock = NodeClock::new((now, config.started), host);
-        let codec = config.codec()?;
-        let mut env = Env {
-            now,
-            time: Time::ZERO,
-            protocol: config.protocol(&*codec)?.unix_time(origin).clock(clock.clone()).build()?,
-            clock: clock.clone(),
-            transport: Arc::clone(&config.transport),
-            encryption: config.encryption(),
-            allowed: Allowed::new(&config.allow),
-            hosts: Arc::default(),
-            is_single_node: true,
-            awaits_members_until: None,
-            joined: None,
-            links: Links::default(),
-            experiences: Experiences::new(),
-            tickets: secret.derive("tickets"),
-            is_stored: config.stored.is_some(),
-            is_leaving: false,
-            is_closing: false,
-            queries: ReceivedQueries::default(),
-            counters: Counters::default(),
-            // Members with equal seeds must not make the same choices.
-            random: Random::new(Secret::default().hash((seed, &config.name))),
-            actions: Vec::new(),
-            events: VecDeque::new(),
-        };
-        env.links.is_enabled = announcement::has(env.protocol.local_member(), LINKS);
-        let mut outbox = config.outbox(Arc::clone(&codec), clock);
-        let watcher = config.uses_crash_evidence().then(Watcher::default);
-        outbox.streams.has_watch_port = watcher.is_some() && config.transport.has_watch_port();
-        config
-            .optional_extensions
-            .retain(|it| announcement::has(env.protocol.local_member(), it.id()));
-        config.extensions.append(&mut config.optional_extensions);
-        if announcement::has(env.protocol.local_member(), requests::ID) {
-            config.extensions.push(Box::new(Requests::new(
-                secret.derive("requests").hash(env.protocol.local_member().incarnation),
-            )));
-        }
-        let mut node = Self {
-            watcher,
-            guard: Guard::new(&mut config, &outbox, secret.derive("guard"), now),
-            joiner: Joiner::new(&config, &mut env),
-            view: View::new(&config, &mut env),
-            extensions: Extensions::new(
-                config.extensions,
-                &mut env,
-                codec,
-                secret.derive("frames"),
-            ),
-            metadata: LocalMetadata::new(
-                config.metadata,
-                config.stored.unwrap_or_default().overlay,
-            ),
-            outbox,
-            env,
-            renewal: SessionRenewal::default(),
-            wake_up: WakeUp::default(),
-            leave: Leave::new(config.leave_timeout),
-            has_own_patterns: config.has_own_patterns,
-            messages: Messages::default(),
-            actions: Vec::new(),
-        };
-        node.metadata.save_at_start(&mut node.env);
-        node.handle_timeout(now);
-        Ok(node)
-    }
-
     /// Handles a datagram. It is decrypted in place.
     pub fn handle_datagram(&mut self, now: Instant, from: SocketAddr, datagram: &mut [u8]) {
         self.input(now, |node| {
@@ -180,136 +81,6 @@ impl NodeCore {
                 Err(error) => log!(DEBUG, %from, %error, "a datagram was rejected"),
             }
         });
-    }
-
-    /// Handles the packet on a stream that a peer has opened. Returns what goes back on the stream,
-    /// if anything. Close the stream then, unless it is a watch or a link. The rate limit of streams
-    /// is in [`stream_queue`](Self::stream_queue).
-    pub fn handle_request(
-        &mut self,
-        now: Instant,
-        from: SocketAddr,
-        request: &mut [u8],
-    ) -> Option<Answer> {
-        self.input(now, |node| {
-            let carrier = Carrier::answer_to(request);
-            let mut packet = Packet::new(Via::Request, from, request.len());
-            packet.origin = Origin::Stream { from, answer: AnswerPacket::default() };
-            let received = node.receive(&mut packet, Carrier::Stream, request);
-            let Self { env, guard, joiner, .. } = node;
-            if let Err(error) = received {
-                env.counters.streams_failed += 1;
-                guard.decoder.log_refused_request(env, from, &error);
-                log!(DEBUG, %from, "an inbound stream failed: a packet was rejected: {error}");
-                if error.is_own_packet() {
-                    joiner.seeds.handle_own_request();
-                    return None;
-                }
-                let is_allowed = !matches!(error, PacketError::Source);
-                return is_allowed.then(|| Answer {
-                    packet: UNREADABLE_ANSWER.into(),
-                    watch: None,
-                    link: None,
-                });
-            }
-            if let Some(member) = packet.link_from {
-                let link = env.links.inbound.accept((member, from), carrier, env.now)?;
-                return Some(Answer { packet: BytesMut::new(), watch: None, link: Some(link) });
-            }
-            let Origin::Stream { answer, .. } = packet.origin else { return None };
-            let mut answer = answer.finish()?;
-            let is_encrypted = env.encryption.encrypt(carrier, &mut answer, &mut env.counters);
-            let watch = packet.is_watch.then_some(WATCH_LIFETIME);
-            is_encrypted.then_some(Answer { packet: answer, watch, link: None })
-        })
-    }
-
-    /// Handles a packet on a stream that this node has asked for. Returns false if the stream is to
-    /// be closed without a further answer.
-    pub fn handle_answer(&mut self, now: Instant, id: StreamId, answer: &mut [u8]) -> bool {
-        self.input(now, |node| {
-            let Some(stream) = node.outbox.streams.get_mut(id) else { return false };
-            if answer == UNREADABLE_ANSWER {
-                let failure = StreamFailure::new(FailureKind::Unreadable, UNREADABLE, None);
-                let is_request = stream.purpose == Purpose::Request;
-                node.end_stream(id, is_request.then_some(failure));
-                return false;
-            }
-            stream.answers += 1;
-            let stream = *stream;
-            let is_challenge = stream.purpose.is_challenge();
-            let packet = &mut Packet::new(Via::Answer { is_challenge }, stream.to, answer.len());
-            // Nothing answers a frame on its stream.
-            let mut failure = None;
-            if stream.purpose != Purpose::Frame {
-                match node.receive(packet, stream.answer_carrier, answer) {
-                    Ok(()) => node.report_acceptance(&stream),
-                    Err(error) => {
-                        let why = format!("a packet was rejected: {error}");
-                        failure = Some(StreamFailure::new(FailureKind::Rejected, why, None));
-                    }
-                }
-                if failure.is_none() && stream.has_room() || node.is_watch(id) {
-                    return true;
-                }
-            }
-            node.end_stream(id, failure);
-            false
-        })
-    }
-
-    /// Handles the end of a stream that this node has asked for.
-    pub fn handle_stream_end(
-        &mut self,
-        now: Instant,
-        id: StreamId,
-        result: Result<(), StreamFailure>,
-    ) {
-        self.input(now, |node| node.end_stream(id, result.err()));
-    }
-
-    fn end_stream(&mut self, id: StreamId, mut failure: Option<StreamFailure>) {
-        let Some(stream) = self.outbox.streams.end(id, self.env.now) else { return };
-        let is_refused = failure.as_ref().is_some_and(StreamFailure::is_refusal);
-        if failure.as_ref().is_some_and(StreamFailure::is_shortage) {
-            self.env.links.close_idle(self.env.now);
-        }
-        // A watch ends in many ways, and a port for watches may be closed. Neither is a failure.
-        let is_expected = self.is_watch(id) || self.is_to_watch_port(&stream);
-        self.report_end((id, &stream), failure.as_ref());
-        if is_expected {
-            return;
-        }
-        let Self { env, guard, joiner, outbox, view, .. } = self;
-        if is_refused {
-            guard.namesakes.handle_refusal(stream.to);
-        } else if failure.as_ref().is_some_and(StreamFailure::is_silence) {
-            view.record_silent_host(env, &stream.to);
-        }
-        if stream.purpose == Purpose::Request && stream.answers == 0 {
-            failure.get_or_insert_with(|| {
-                StreamFailure::new(FailureKind::Unanswered, UNANSWERED, None)
-            });
-        }
-        let is_tried = !failure.as_ref().is_some_and(StreamFailure::is_shortage);
-        if let Some(StreamFailure { reason, .. }) = &failure {
-            env.counters.streams_failed += u64::from(is_tried);
-            let is_member = env.protocol.member_at(&stream.to).is_some_and(|it| it.state.is_live());
-            env.counters.streams_failed_no_member += u64::from(is_tried && !is_member);
-            log!(DEBUG, to = %stream.to, failure = %reason.why, "a stream failed");
-        }
-        if stream.purpose == Purpose::Frame || stream.purpose.is_about_crashes() {
-            return;
-        }
-        joiner.handle_stream_end(env, outbox, stream.to, failure.as_ref());
-        if !is_tried {
-            return;
-        }
-        if failure.is_some() && !is_refused {
-            self.renewal.after_failed_stream(env);
-        }
-        guard.contacts.record_stream(stream.to, failure.map(|it| it.reason.why), env.now);
-        self.tidy_contacts();
     }
 
     /// Handles the addresses of the seeds after [`Event::LookUp`], and ends that lookup.
@@ -404,12 +175,6 @@ impl NodeCore {
             self.env.events.shrink_to(16);
         }
         event
-    }
-
-    /// Returns a queue for inbound streams. Without one, a flooding host can occupy all of the
-    /// caller's connections, and its streams have no rate limit.
-    pub fn stream_queue<S, T>(&self) -> StreamQueue<S, T> {
-        self.guard.stream_queue(&self.env)
     }
 
     /// Handles an input that can cause outputs: sets the time before, and completes them after.

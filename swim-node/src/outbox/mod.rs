@@ -1,25 +1,27 @@
 //! Fills packets, chooses datagram or stream, and encrypts. Consecutive messages to one address
 //! share a datagram, and large ones go by stream.
+//!
+//! This file has the ways to send and the queue of finished packets. [`replies`] routes answers,
+//! and [`packing`] decides where a packet ends.
 
 mod open_packet;
 pub(crate) mod origin;
+mod packing;
+mod replies;
 pub(crate) mod streams;
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
-use std::slice::from_ref;
 use std::sync::Arc;
 
 use bytes::BytesMut;
-use swim_core::{MessageRef, Notice, Said, UserNotice};
+use swim_core::MessageRef;
 use swim_wire::{Codec, EncodedGossip, ExtensionFrame};
 
 use crate::access::Allowed;
 use crate::clock::NodeClock;
 use crate::encryption::Carrier;
 use crate::env::Env;
-use crate::guard::amplification::{AnswerBudget, AnswerRoute, without_metadata, without_updates};
-use crate::guard::rules::{Delivery, is_urgent, rule};
 use crate::links::transfer::Tracker;
 use crate::signatures::Signatures;
 use crate::transport::{StreamId, Transmit, TransportInfo};
@@ -27,14 +29,8 @@ use open_packet::OpenPacket;
 use origin::Origin;
 use streams::{OutboundStreams, Purpose};
 
-/// Maximum bytes of user events that are sent in several datagrams. If there are more, the receiver
-/// fetches them by stream.
-const MAX_EVENT_BYTES: usize = 10_000;
 /// Maximum buffers that are kept for later packets: enough for a round of gossip.
 const MAX_SPARE: usize = 8;
-/// Bytes up to which extensions may fill a datagram with a probe. Every IPv4 path carries that
-/// many, so their frames cannot cause its loss.
-const MAX_FILLED_PROBE: usize = 512;
 
 /// A datagram that the caller has not polled.
 struct Datagram {
@@ -124,12 +120,6 @@ impl Outbox {
         self.budget.saturating_sub(self.envelope_len)
     }
 
-    /// Returns the budget for answers to a datagram of `received` bytes from an unvalidated
-    /// address.
-    pub(crate) fn answer_budget(&self, received: usize) -> AnswerBudget {
-        AnswerBudget::new(received, self.budget + self.overhead)
-    }
-
     /// Returns the bytes of a message in a packet, with the signatures that go along.
     fn len(&self, message: MessageRef<'_>) -> usize {
         let signatures = self.signatures.of(message);
@@ -147,54 +137,10 @@ impl Outbox {
         self.envelope_len + self.len(message) <= self.budget
     }
 
-    /// Returns true if this message needs no stream.
-    fn is_sent_by_datagram(&self, message: MessageRef<'_>) -> bool {
-        match rule(message).delivery {
-            Delivery::Stream | Delivery::Request => false,
-            Delivery::Events => true,
-            Delivery::Datagram | Delivery::Probe | Delivery::Updates => self.fits_datagram(message),
-        }
-    }
-
-    /// Returns how many bytes this message would add to the datagrams to `to`. If it needs a new
-    /// datagram, the envelope counts too.
-    fn added_len(&self, to: SocketAddr, message: MessageRef<'_>) -> usize {
-        if self.open.to == Some(to) && !self.open.stream_requested {
-            self.len(message)
-        } else {
-            self.datagram_len(message)
-        }
-    }
-
     /// Queues one message. It leaves with [`flush`](Self::flush), or before a message to another
     /// address.
     pub(crate) fn send(&mut self, to: SocketAddr, message: MessageRef<'_>) {
         self.reply(to, message, &mut Origin::Validated);
-    }
-
-    /// Like [`send`](Self::send), for a message that a received packet has caused.
-    pub(crate) fn reply(&mut self, to: SocketAddr, message: MessageRef<'_>, origin: &mut Origin) {
-        self.sign(message);
-        match origin {
-            Origin::Stream { from, answer } if *from == to => {
-                let signatures = self.signatures.of(message).into_iter();
-                for signatures in signatures.chain(self.signatures.of_leaves(message)) {
-                    answer.add(&*self.codec, (&signatures).into());
-                }
-                answer.add(&*self.codec, message);
-            }
-            Origin::Unvalidated { from, budget, remembered } if *from == to => {
-                self.answer_unvalidated(to, message, budget, *remembered);
-            }
-            // Answers go back where the datagram came from: the sender may be another agent of the
-            // same name. Streams need the advertised address.
-            Origin::OtherAddress { member, source }
-                if *member == to && self.is_sent_by_datagram(message) =>
-            {
-                self.queue_after_leaves(*source, message);
-            }
-            _ => self.queue_after_leaves(to, message),
-        }
     }
 
     /// Queues a message to a live member. If the last message of this kind was the same, `again` is
@@ -209,16 +155,6 @@ impl Outbox {
         self.open.by_stream = self.open.packet.len() > self.budget;
     }
 
-    /// Queues a message, and before it the signatures under the leaves that it reports.
-    fn queue_after_leaves(&mut self, to: SocketAddr, message: MessageRef<'_>) {
-        if self.signatures.has_leaves() {
-            for leave in self.signatures.of_leaves(message) {
-                self.queue(to, (&leave).into());
-            }
-        }
-        self.queue(to, message);
-    }
-
     /// Signs what this node states in a message, if its transport proves names.
     fn sign(&mut self, message: MessageRef<'_>) {
         if self.proves_names() {
@@ -229,38 +165,6 @@ impl Outbox {
     /// Returns true if the transport proves the names of this node.
     pub(crate) fn proves_names(&self) -> bool {
         self.transport.authenticated_names(self.bound).is_some()
-    }
-
-    /// Answers an unvalidated address as far as the amplification limit allows. A message that
-    /// exceeds it is sent without its optional part.
-    fn answer_unvalidated(
-        &mut self,
-        to: SocketAddr,
-        message: MessageRef<'_>,
-        budget: &mut AnswerBudget,
-        remembered: bool,
-    ) {
-        // Another cluster may have sent the datagram to a former member at this node's address.
-        let is_gossip = matches!(message, MessageRef::Gossip { .. } | MessageRef::Evidence { .. });
-        if is_gossip && !remembered {
-            self.answers_withheld += 1;
-            return;
-        }
-        let mut route = budget.route(message, self.added_len(to, message));
-        let shorter = match route {
-            AnswerRoute::Withheld => without_metadata(message),
-            AnswerRoute::Stream if !remembered => without_updates(message),
-            AnswerRoute::Stream | AnswerRoute::Datagram => None,
-        };
-        let message = shorter.as_ref().map_or(message, MessageRef::from);
-        if shorter.is_some() {
-            route = budget.route(message, self.added_len(to, message));
-        }
-        match route {
-            AnswerRoute::Datagram => self.queue(to, message),
-            AnswerRoute::Stream if remembered => self.send_by_stream(to, message),
-            AnswerRoute::Stream | AnswerRoute::Withheld => self.answers_withheld += 1,
-        }
     }
 
     /// Sends one message by stream. Consecutive messages to the same address share a stream.
@@ -278,123 +182,6 @@ impl Outbox {
         self.append(message, false);
     }
 
-    /// Appends a message to the open packet. If the message cannot share that packet, the packet is
-    /// sent first.
-    fn queue(&mut self, to: SocketAddr, message: MessageRef<'_>) {
-        if let MessageRef::Notices { notices: events } = message
-            && !self.fits_datagram(message)
-        {
-            let len = self.len(message);
-            self.queue_one_by_one(to, events, len > MAX_EVENT_BYTES);
-            return;
-        }
-        let delivery = rule(message).delivery;
-        let needs_stream = matches!(delivery, Delivery::Stream | Delivery::Request);
-        let has_conflict = needs_stream && self.open.has_user_events
-            || delivery == Delivery::Events && self.open.by_stream;
-        if self.open.to != Some(to) || self.open.stream_requested || has_conflict {
-            self.flush();
-            self.start_packet(to);
-        }
-        // Earlier messages to the same address are sent on the same stream, such as this node's own
-        // Alive before a request.
-        self.open.by_stream |= needs_stream;
-        // Nearly all messages fit, and measuring one costs half as much as encoding it.
-        let start = self.open.packet.len();
-        let is_urgent = self.encode(message, false);
-        if self.open.by_stream || self.open.packet.len() <= self.budget {
-            return self.open.add(message, start, is_urgent);
-        }
-        let len = self.open.packet.len() - start;
-        self.open.packet.truncate(start);
-        self.start_next_packet(to, message, len);
-        self.append(message, false);
-    }
-
-    /// Queues user events that do not fit into one datagram together. The protocol plans with the
-    /// sizes of the protobuf codec, and another codec may need more bytes. By stream, the receiver
-    /// would reject them.
-    ///
-    /// An event that does not fit alone is announced by its length, so that the receiver fetches
-    /// it. `announce_all` does so with each event. Announcements above the limit are dropped:
-    /// members find these events when they compare recent ones.
-    fn queue_one_by_one(
-        &mut self,
-        to: SocketAddr,
-        events: &[Notice<UserNotice>],
-        announce_all: bool,
-    ) {
-        let mut left = MAX_EVENT_BYTES;
-        for event in events {
-            let mut message = MessageRef::Notices { notices: from_ref(event) };
-            let announced;
-            if announce_all || !self.fits_datagram(message) {
-                announced = Notice { said: Said::Announced(event.body_len()), ..event.clone() };
-                message = MessageRef::Notices { notices: from_ref(&announced) };
-            }
-            if !self.fits_datagram(message) {
-                continue;
-            }
-            if announce_all {
-                let len = self.len(message);
-                let Some(rest) = left.checked_sub(len) else { return };
-                left = rest;
-            }
-            self.queue(to, message);
-        }
-    }
-
-    /// Starts the next packet for a message of `len` bytes that does not fit into the open one. An
-    /// `Evidence` takes its `Gossip` along: in separate packets they could arrive out of order, and
-    /// the evidence would be applied to another `Gossip`.
-    fn start_next_packet(&mut self, to: SocketAddr, message: MessageRef<'_>, len: usize) {
-        let mut gossip = None;
-        if let Some(start) = self.open.gossip
-            && matches!(message, MessageRef::Evidence { .. })
-            && self.envelope_len + self.open.packet.len() - start + len <= self.budget
-        {
-            gossip = Some(self.open.packet.split_off(start));
-            self.open.messages -= 1;
-        }
-        self.flush();
-        self.start_packet(to);
-        if let Some(gossip) = gossip {
-            self.open.packet.extend_from_slice(&gossip);
-            self.open.is_urgent = self.is_encoded_urgent;
-            self.open.messages += 1;
-        }
-        self.open.by_stream = self.open.packet.len() + len > self.budget;
-    }
-
-    fn start_packet(&mut self, to: SocketAddr) {
-        let packet = self.spare.pop().unwrap_or_default();
-        self.open = OpenPacket { to: Some(to), packet, ..OpenPacket::default() };
-        self.codec.start(&mut self.open.packet);
-    }
-
-    fn append(&mut self, message: MessageRef<'_>, again: bool) {
-        let start = self.open.packet.len();
-        let is_urgent = self.encode(message, again);
-        self.open.add(message, start, is_urgent);
-    }
-
-    /// Writes a message into the open packet, after the signatures that go along. Returns whether
-    /// it is urgent.
-    #[inline(always)]
-    fn encode(&mut self, message: MessageRef<'_>, again: bool) -> bool {
-        if let Some(signatures) = self.signatures.of(message) {
-            self.codec.append(&signatures, &mut self.open.packet);
-        }
-        self.encoded.append(&*self.codec, message, again, &mut self.open.packet);
-        if !matches!(message, MessageRef::Gossip { .. }) {
-            return is_urgent(message);
-        }
-        if !again {
-            self.is_encoded_urgent = is_urgent(message);
-        }
-        self.is_encoded_urgent
-    }
-
     /// Returns a packet without messages.
     fn new_packet(&mut self) -> BytesMut {
         let mut packet = self.spare.pop().unwrap_or_default();
@@ -408,39 +195,6 @@ impl Outbox {
         let is_allowed = self.allowed.has(to);
         self.sends_refused += u64::from(!is_allowed);
         is_allowed
-    }
-
-    /// Ends the open packet.
-    #[inline]
-    pub(crate) fn flush(&mut self) {
-        if let Some(to) = self.open.to.take() {
-            self.end_packet(to);
-        }
-    }
-
-    fn end_packet(&mut self, to: SocketAddr) {
-        let packet = std::mem::take(&mut self.open.packet);
-        if self.open.messages == 0 || !self.check_destination(&to) {
-            return;
-        }
-        if !self.open.by_stream {
-            let OpenPacket { is_urgent, has_probe, .. } = self.open;
-            let limit = if has_probe {
-                self.budget.min(MAX_FILLED_PROBE - self.overhead)
-            } else {
-                self.budget
-            };
-            let room = limit.saturating_sub(packet.len());
-            return self.datagrams.push_back(Datagram { to, packet, is_urgent, room });
-        }
-        let purpose = self.open.purpose();
-        if self.open.has_fetch && purpose == Purpose::Transfer {
-            return self.streams.send_fetch(to, packet, self.clock.now());
-        }
-        let is_sent = self.streams.send(to, packet, purpose, self.clock.now());
-        if !is_sent && purpose == Purpose::Request {
-            self.unsent_requests.push(to);
-        }
     }
 
     /// Sends a datagram without messages. A seed that uses another transport then logs this node.

@@ -3,7 +3,9 @@
 use std::net::{Ipv4Addr, SocketAddrV4};
 use std::time::SystemTime;
 
-use swim_core::{GossipMessage, MemberId, MemberState, MemberUpdate, Stamp, UserEvent};
+use swim_core::{
+    GossipMessage, MemberId, MemberState, MemberUpdate, Notice, Said, Stamp, UserEvent, UserNotice,
+};
 
 use super::*;
 use crate::config::Config;

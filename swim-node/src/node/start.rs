@@ -1,0 +1,110 @@
+//! Builds the parts of a node from its configuration.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Instant;
+
+use swim_core::Time;
+use swim_wire::Messages;
+
+use super::NodeCore;
+use crate::access::Allowed;
+use crate::clock::{HostClocks, NodeClock};
+use crate::config::{Config, StartError};
+use crate::diagnostics::counters::Counters;
+use crate::encryption::session_renewal::SessionRenewal;
+use crate::env::Env;
+use crate::extension::experience::Experiences;
+use crate::extension::runner::Extensions;
+use crate::extension::{LINKS, announcement};
+use crate::guard::Guard;
+use crate::join::Joiner;
+use crate::leave::Leave;
+use crate::links::Links;
+use crate::metadata::LocalMetadata;
+use crate::random::{Random, Secret};
+use crate::received_queries::ReceivedQueries;
+use crate::requests::{self, Requests};
+use crate::view::View;
+use crate::wake_up::WakeUp;
+use crate::watcher::Watcher;
+
+impl NodeCore {
+    /// Starts a node at the time `now`. It has outputs at once.
+    ///
+    /// # Errors
+    /// A setting is invalid.
+    pub fn new(mut config: Config, now: Instant) -> Result<Self, StartError> {
+        let secret = config.secret.map_or_else(Secret::random, Secret::new);
+        let origin = config.schedule_origin();
+        let seed = *config.options.seed.get_or_insert(secret.derive("seed").hash(()));
+        let host = HostClocks { monotonic: config.monotonic_clock, system: config.system_clock };
+        let clock = NodeClock::new((now, config.started), host);
+        let codec = config.codec()?;
+        let mut env = Env {
+            now,
+            time: Time::ZERO,
+            protocol: config.protocol(&*codec)?.unix_time(origin).clock(clock.clone()).build()?,
+            clock: clock.clone(),
+            transport: Arc::clone(&config.transport),
+            encryption: config.encryption(),
+            allowed: Allowed::new(&config.allow),
+            hosts: Arc::default(),
+            is_single_node: true,
+            awaits_members_until: None,
+            joined: None,
+            links: Links::default(),
+            experiences: Experiences::new(),
+            tickets: secret.derive("tickets"),
+            is_stored: config.stored.is_some(),
+            is_leaving: false,
+            is_closing: false,
+            queries: ReceivedQueries::default(),
+            counters: Counters::default(),
+            // Members with equal seeds must not make the same choices.
+            random: Random::new(Secret::default().hash((seed, &config.name))),
+            actions: Vec::new(),
+            events: VecDeque::new(),
+        };
+        env.links.is_enabled = announcement::has(env.protocol.local_member(), LINKS);
+        let mut outbox = config.outbox(Arc::clone(&codec), clock);
+        let watcher = config.uses_crash_evidence().then(Watcher::default);
+        outbox.streams.has_watch_port = watcher.is_some() && config.transport.has_watch_port();
+        config
+            .optional_extensions
+            .retain(|it| announcement::has(env.protocol.local_member(), it.id()));
+        config.extensions.append(&mut config.optional_extensions);
+        if announcement::has(env.protocol.local_member(), requests::ID) {
+            config.extensions.push(Box::new(Requests::new(
+                secret.derive("requests").hash(env.protocol.local_member().incarnation),
+            )));
+        }
+        let mut node = Self {
+            watcher,
+            guard: Guard::new(&mut config, &outbox, secret.derive("guard"), now),
+            joiner: Joiner::new(&config, &mut env),
+            view: View::new(&config, &mut env),
+            extensions: Extensions::new(
+                config.extensions,
+                &mut env,
+                codec,
+                secret.derive("frames"),
+            ),
+            metadata: LocalMetadata::new(
+                config.metadata,
+                config.stored.unwrap_or_default().overlay,
+            ),
+            outbox,
+            env,
+            renewal: SessionRenewal::default(),
+            wake_up: WakeUp::default(),
+            leave: Leave::new(config.leave_timeout),
+            has_own_patterns: config.has_own_patterns,
+            messages: Messages::default(),
+            actions: Vec::new(),
+        };
+        node.metadata.save_at_start(&mut node.env);
+        node.handle_timeout(now);
+        Ok(node)
+    }
+}

@@ -1,0 +1,180 @@
+//! Appends messages to the open packet, and starts the next packet when a message cannot share it.
+
+use std::net::SocketAddr;
+use std::slice::from_ref;
+
+use swim_core::{MessageRef, Notice, Said, UserNotice};
+
+use super::open_packet::OpenPacket;
+use super::streams::Purpose;
+use super::{Datagram, Outbox};
+use crate::guard::rules::{Delivery, is_urgent, rule};
+
+/// Maximum bytes of user events that are sent in several datagrams. If there are more, the receiver
+/// fetches them by stream.
+const MAX_EVENT_BYTES: usize = 10_000;
+/// Bytes up to which extensions may fill a datagram with a probe. Every IPv4 path carries that
+/// many, so their frames cannot cause its loss.
+const MAX_FILLED_PROBE: usize = 512;
+
+impl Outbox {
+    /// Queues a message, and before it the signatures under the leaves that it reports.
+    pub(super) fn queue_after_leaves(&mut self, to: SocketAddr, message: MessageRef<'_>) {
+        if self.signatures.has_leaves() {
+            for leave in self.signatures.of_leaves(message) {
+                self.queue(to, (&leave).into());
+            }
+        }
+        self.queue(to, message);
+    }
+
+    /// Appends a message to the open packet. If the message cannot share that packet, the packet is
+    /// sent first.
+    pub(super) fn queue(&mut self, to: SocketAddr, message: MessageRef<'_>) {
+        if let MessageRef::Notices { notices: events } = message
+            && !self.fits_datagram(message)
+        {
+            let len = self.len(message);
+            self.queue_one_by_one(to, events, len > MAX_EVENT_BYTES);
+            return;
+        }
+        let delivery = rule(message).delivery;
+        let needs_stream = matches!(delivery, Delivery::Stream | Delivery::Request);
+        let has_conflict = needs_stream && self.open.has_user_events
+            || delivery == Delivery::Events && self.open.by_stream;
+        if self.open.to != Some(to) || self.open.stream_requested || has_conflict {
+            self.flush();
+            self.start_packet(to);
+        }
+        // Earlier messages to the same address are sent on the same stream, such as this node's own
+        // Alive before a request.
+        self.open.by_stream |= needs_stream;
+        // Nearly all messages fit, and measuring one costs half as much as encoding it.
+        let start = self.open.packet.len();
+        let is_urgent = self.encode(message, false);
+        if self.open.by_stream || self.open.packet.len() <= self.budget {
+            return self.open.add(message, start, is_urgent);
+        }
+        let len = self.open.packet.len() - start;
+        self.open.packet.truncate(start);
+        self.start_next_packet(to, message, len);
+        self.append(message, false);
+    }
+
+    /// Queues user events that do not fit into one datagram together. The protocol plans with the
+    /// sizes of the protobuf codec, and another codec may need more bytes. By stream, the receiver
+    /// would reject them.
+    ///
+    /// An event that does not fit alone is announced by its length, so that the receiver fetches
+    /// it. `announce_all` does so with each event. Announcements above the limit are dropped:
+    /// members find these events when they compare recent ones.
+    fn queue_one_by_one(
+        &mut self,
+        to: SocketAddr,
+        events: &[Notice<UserNotice>],
+        announce_all: bool,
+    ) {
+        let mut left = MAX_EVENT_BYTES;
+        for event in events {
+            let mut message = MessageRef::Notices { notices: from_ref(event) };
+            let announced;
+            if announce_all || !self.fits_datagram(message) {
+                announced = Notice { said: Said::Announced(event.body_len()), ..event.clone() };
+                message = MessageRef::Notices { notices: from_ref(&announced) };
+            }
+            if !self.fits_datagram(message) {
+                continue;
+            }
+            if announce_all {
+                let len = self.len(message);
+                let Some(rest) = left.checked_sub(len) else { return };
+                left = rest;
+            }
+            self.queue(to, message);
+        }
+    }
+
+    /// Starts the next packet for a message of `len` bytes that does not fit into the open one. An
+    /// `Evidence` takes its `Gossip` along: in separate packets they could arrive out of order, and
+    /// the evidence would be applied to another `Gossip`.
+    fn start_next_packet(&mut self, to: SocketAddr, message: MessageRef<'_>, len: usize) {
+        let mut gossip = None;
+        if let Some(start) = self.open.gossip
+            && matches!(message, MessageRef::Evidence { .. })
+            && self.envelope_len + self.open.packet.len() - start + len <= self.budget
+        {
+            gossip = Some(self.open.packet.split_off(start));
+            self.open.messages -= 1;
+        }
+        self.flush();
+        self.start_packet(to);
+        if let Some(gossip) = gossip {
+            self.open.packet.extend_from_slice(&gossip);
+            self.open.is_urgent = self.is_encoded_urgent;
+            self.open.messages += 1;
+        }
+        self.open.by_stream = self.open.packet.len() + len > self.budget;
+    }
+
+    pub(super) fn start_packet(&mut self, to: SocketAddr) {
+        let packet = self.spare.pop().unwrap_or_default();
+        self.open = OpenPacket { to: Some(to), packet, ..OpenPacket::default() };
+        self.codec.start(&mut self.open.packet);
+    }
+
+    pub(super) fn append(&mut self, message: MessageRef<'_>, again: bool) {
+        let start = self.open.packet.len();
+        let is_urgent = self.encode(message, again);
+        self.open.add(message, start, is_urgent);
+    }
+
+    /// Writes a message into the open packet, after the signatures that go along. Returns whether
+    /// it is urgent.
+    #[inline(always)]
+    fn encode(&mut self, message: MessageRef<'_>, again: bool) -> bool {
+        if let Some(signatures) = self.signatures.of(message) {
+            self.codec.append(&signatures, &mut self.open.packet);
+        }
+        self.encoded.append(&*self.codec, message, again, &mut self.open.packet);
+        if !matches!(message, MessageRef::Gossip { .. }) {
+            return is_urgent(message);
+        }
+        if !again {
+            self.is_encoded_urgent = is_urgent(message);
+        }
+        self.is_encoded_urgent
+    }
+
+    /// Ends the open packet.
+    #[inline]
+    pub(crate) fn flush(&mut self) {
+        if let Some(to) = self.open.to.take() {
+            self.end_packet(to);
+        }
+    }
+
+    fn end_packet(&mut self, to: SocketAddr) {
+        let packet = std::mem::take(&mut self.open.packet);
+        if self.open.messages == 0 || !self.check_destination(&to) {
+            return;
+        }
+        if !self.open.by_stream {
+            let OpenPacket { is_urgent, has_probe, .. } = self.open;
+            let limit = if has_probe {
+                self.budget.min(MAX_FILLED_PROBE - self.overhead)
+            } else {
+                self.budget
+            };
+            let room = limit.saturating_sub(packet.len());
+            return self.datagrams.push_back(Datagram { to, packet, is_urgent, room });
+        }
+        let purpose = self.open.purpose();
+        if self.open.has_fetch && purpose == Purpose::Transfer {
+            return self.streams.send_fetch(to, packet, self.clock.now());
+        }
+        let is_sent = self.streams.send(to, packet, purpose, self.clock.now());
+        if !is_sent && purpose == Purpose::Request {
+            self.unsent_requests.push(to);
+        }
+    }
+}

@@ -1,0 +1,94 @@
+//! Routes a message by the origin of the packet that caused it, within the amplification limit.
+
+use std::net::SocketAddr;
+
+use swim_core::MessageRef;
+
+use super::Outbox;
+use super::origin::Origin;
+use crate::guard::amplification::{AnswerBudget, AnswerRoute, without_metadata, without_updates};
+use crate::guard::rules::{Delivery, rule};
+
+impl Outbox {
+    /// Like [`send`](Self::send), for a message that a received packet has caused.
+    pub(crate) fn reply(&mut self, to: SocketAddr, message: MessageRef<'_>, origin: &mut Origin) {
+        self.sign(message);
+        match origin {
+            Origin::Stream { from, answer } if *from == to => {
+                let signatures = self.signatures.of(message).into_iter();
+                for signatures in signatures.chain(self.signatures.of_leaves(message)) {
+                    answer.add(&*self.codec, (&signatures).into());
+                }
+                answer.add(&*self.codec, message);
+            }
+            Origin::Unvalidated { from, budget, remembered } if *from == to => {
+                self.answer_unvalidated(to, message, budget, *remembered);
+            }
+            // Answers go back where the datagram came from: the sender may be another agent of the
+            // same name. Streams need the advertised address.
+            Origin::OtherAddress { member, source }
+                if *member == to && self.is_sent_by_datagram(message) =>
+            {
+                self.queue_after_leaves(*source, message);
+            }
+            _ => self.queue_after_leaves(to, message),
+        }
+    }
+
+    /// Returns the budget for answers to a datagram of `received` bytes from an unvalidated
+    /// address.
+    pub(crate) fn answer_budget(&self, received: usize) -> AnswerBudget {
+        AnswerBudget::new(received, self.budget + self.overhead)
+    }
+
+    /// Answers an unvalidated address as far as the amplification limit allows. A message that
+    /// exceeds it is sent without its optional part.
+    fn answer_unvalidated(
+        &mut self,
+        to: SocketAddr,
+        message: MessageRef<'_>,
+        budget: &mut AnswerBudget,
+        remembered: bool,
+    ) {
+        // Another cluster may have sent the datagram to a former member at this node's address.
+        let is_gossip = matches!(message, MessageRef::Gossip { .. } | MessageRef::Evidence { .. });
+        if is_gossip && !remembered {
+            self.answers_withheld += 1;
+            return;
+        }
+        let mut route = budget.route(message, self.added_len(to, message));
+        let shorter = match route {
+            AnswerRoute::Withheld => without_metadata(message),
+            AnswerRoute::Stream if !remembered => without_updates(message),
+            AnswerRoute::Stream | AnswerRoute::Datagram => None,
+        };
+        let message = shorter.as_ref().map_or(message, MessageRef::from);
+        if shorter.is_some() {
+            route = budget.route(message, self.added_len(to, message));
+        }
+        match route {
+            AnswerRoute::Datagram => self.queue(to, message),
+            AnswerRoute::Stream if remembered => self.send_by_stream(to, message),
+            AnswerRoute::Stream | AnswerRoute::Withheld => self.answers_withheld += 1,
+        }
+    }
+
+    /// Returns true if this message needs no stream.
+    fn is_sent_by_datagram(&self, message: MessageRef<'_>) -> bool {
+        match rule(message).delivery {
+            Delivery::Stream | Delivery::Request => false,
+            Delivery::Events => true,
+            Delivery::Datagram | Delivery::Probe | Delivery::Updates => self.fits_datagram(message),
+        }
+    }
+
+    /// Returns how many bytes this message would add to the datagrams to `to`. If it needs a new
+    /// datagram, the envelope counts too.
+    fn added_len(&self, to: SocketAddr, message: MessageRef<'_>) -> usize {
+        if self.open.to == Some(to) && !self.open.stream_requested {
+            self.len(message)
+        } else {
+            self.datagram_len(message)
+        }
+    }
+}
