@@ -217,7 +217,7 @@ impl Joiner {
 
     /// Replaces the configured seeds, and stops asking the former ones.
     pub(crate) fn set_seeds(&mut self, env: &mut Env, seeds: Vec<String>) {
-        if self.seeds.is_resolving {
+        if self.seeds.lookups.is_resolving {
             self.next_seeds = Some(seeds);
         } else if !env.is_leaving {
             env.protocol.forget_seeds();
@@ -235,7 +235,7 @@ impl Joiner {
         is_alone: bool,
     ) {
         if let Some(seeds) = self.next_seeds.take() {
-            self.seeds.is_resolving = !is_last;
+            self.seeds.lookups.is_resolving = !is_last;
             return self.set_seeds(env, seeds);
         }
         found.iter_mut().for_each(|lookup| lookup.remove_forbidden(&env.allowed));

@@ -3,12 +3,13 @@
 //! The protocol repeats its requests, but it knows only addresses. This state machine keeps the
 //! names.
 //!
-//! If all members have the same list of seeds, the first one that starts finds no other. As it is a
-//! seed itself, it starts the cluster after a while, and goes on asking the other seeds. It starts
-//! none while a seed rejects it: a wrong key or cluster name must not look like a successful start.
-//! It starts none either while it lacks the resources to ask a seed.
+//! [`schedule`] has the times of the lookups. [`cluster_start`] decides when a seed stops waiting
+//! for the others.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+mod cluster_start;
+mod schedule;
+
+use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
@@ -19,31 +20,11 @@ use crate::join::own_address::OwnAddress;
 use crate::join::seed_addresses::SeedAddresses;
 use crate::random::Random;
 use crate::transport::FailureKind;
+use cluster_start::{ANSWER_TIMEOUT, ClusterStart};
+use schedule::{LOOKUP_ALONE, LookupSchedule, usual_pause};
 
-/// First and longest pause between two lookups while no seed answers.
-const LOOKUP_PAUSES: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(16)];
-/// Time without an answer after which a node that is a seed itself starts the cluster.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
-/// Time for which a rejection counts although later requests to the address come back to this node.
-/// A load balancer may lead there for some attempts in a row.
-const REJECTION_LIFETIME: Duration = Duration::from_secs(300);
-/// Time between two lookups while no other member is reached. The other seeds may be up by now,
-/// have other addresses, or have started a cluster of their own.
-const LOOKUP_ALONE: Duration = Duration::from_secs(10);
 /// Time between two warnings that no other seed has answered a single-node cluster.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
-/// Time from a join to the next lookup. Other seeds may have started another cluster meanwhile.
-const LOOKUP_AFTER_JOIN: Duration = Duration::from_secs(10);
-/// Time between two lookups in a cluster with other members. Two clusters that started apart merge
-/// when a seed of one is a member of the other.
-const LOOKUP_IN_CLUSTER: Duration = Duration::from_secs(60);
-/// Time between two lookups in a cluster if all seeds are found by multicast. It is longer because
-/// every node of the segment answers each lookup.
-const LOOKUP_ON_SEGMENT: Duration = Duration::from_secs(600);
-/// Shortest time from the leave of a seed, or the loss of all members, to the next lookup; the
-/// longest is twice that. A seed that restarts without seeds of its own is a single-node cluster
-/// until another node joins through it.
-const LOOKUP_AFTER_LOSS: Duration = Duration::from_secs(5);
 /// Number of failed attempts after which a warning is repeated at the latest. The first ones come
 /// after 1, 2, 4, 8 and 16 attempts.
 const ATTEMPTS_PER_WARNING: u32 = 32;
@@ -79,28 +60,13 @@ pub(crate) struct SeedJoin {
     /// Addresses that answered although no member has them, such as a load balancer's. They answer
     /// every time, so only some members ask them again.
     answered: VecDeque<SocketAddr>,
-    pub(super) is_resolving: bool,
-    next_lookup: Option<Instant>,
-    /// Whether the lookup after a join is still to be scheduled, because another one was under way.
-    has_just_joined: bool,
-    /// Earliest time of a lookup after a failed attempt.
-    earliest_lookup: Instant,
-    /// Pause after the next lookup, if no seed answers.
-    pause: Duration,
+    pub(super) lookups: LookupSchedule,
     progress: Progress,
     /// Whether this node had no contact with other members when that was last checked.
     was_alone: bool,
     /// Whether this node has lost the contact with all members that it had.
     has_lost_all: bool,
-    /// Whether a seed leads to this node itself.
-    is_seed: bool,
-    /// When this node starts the cluster if it is a seed. `None` before the first request, and
-    /// while `rejecting` or `unasked` has a seed.
-    answer_deadline: Option<Instant>,
-    /// The `targets` that reject this node, and when they last did that.
-    rejecting: BTreeMap<SocketAddr, Instant>,
-    /// The `targets` whose last request this process could not send.
-    unasked: BTreeSet<SocketAddr>,
+    cluster_start: ClusterStart,
     /// Number of requests that came back to this node, and whose streams have not ended.
     returned_requests: usize,
     /// When to repeat the warning that this node has started the cluster by itself.
@@ -125,18 +91,11 @@ impl SeedJoin {
             addresses: SeedAddresses::new(seeds),
             targets: Vec::new(),
             answered: VecDeque::new(),
-            is_resolving: false,
-            next_lookup: has_seeds.then_some(now),
-            has_just_joined: false,
-            earliest_lookup: now,
-            pause: LOOKUP_PAUSES[0],
+            lookups: LookupSchedule::new(has_seeds, now),
             progress: if has_seeds { Progress::Unresolved } else { Progress::Joined },
             was_alone: true,
             has_lost_all: false,
-            is_seed: false,
-            answer_deadline: None,
-            rejecting: BTreeMap::new(),
-            unasked: BTreeSet::new(),
+            cluster_start: ClusterStart::default(),
             returned_requests: 0,
             next_warning: None,
             failed_attempts: 0,
@@ -158,9 +117,8 @@ impl SeedJoin {
 
     /// Returns when to call [`handle_timeout`](Self::handle_timeout) next.
     pub(super) fn next_timeout(&self) -> Option<Instant> {
-        let can_start_cluster = self.is_seed && !self.has_joined();
-        let deadline = if can_start_cluster { self.answer_deadline } else { None };
-        earliest([self.next_lookup, self.addresses.next_fallback(), deadline])
+        let deadline = if self.has_joined() { None } else { self.cluster_start.deadline() };
+        earliest([self.lookups.next_timeout(), self.addresses.next_fallback(), deadline])
     }
 
     /// Returns true if a seed has this address.
@@ -171,18 +129,10 @@ impl SeedJoin {
     /// Starts the cluster if that is due. Returns the seeds to look up, if a lookup is due. Results
     /// go to [`handle_lookup`](Self::handle_lookup).
     pub(crate) fn handle_timeout(&mut self, now: Instant) -> Option<Vec<String>> {
-        let is_overdue = self.answer_deadline.is_some_and(|at| at <= now);
-        if self.is_seed && !self.has_joined() && is_overdue {
+        if !self.has_joined() && self.cluster_start.deadline().is_some_and(|at| at <= now) {
             self.start_cluster(now);
         }
-        if self.next_lookup.is_none_or(|at| at > now) {
-            return None;
-        }
-        self.next_lookup = None;
-        self.is_resolving = true;
-        self.earliest_lookup = now + self.pause;
-        self.pause = (self.pause * 2).min(LOOKUP_PAUSES[1]);
-        Some(self.addresses.seeds().to_vec())
+        self.lookups.start_if_due(now).then(|| self.addresses.seeds().to_vec())
     }
 
     /// Makes this node a single-node cluster that goes on asking the other seeds.
@@ -228,14 +178,14 @@ impl SeedJoin {
         is_member: impl Fn(&SocketAddr) -> bool,
         now: Instant,
     ) -> bool {
-        self.is_resolving = !is_last;
+        self.lookups.is_resolving = !is_last;
         if self.addresses.seeds().is_empty() {
             return false;
         }
         for mut lookup in found {
             let own = &self.own_address;
             let all = lookup.addresses.iter().chain(&lookup.fallbacks).flatten();
-            self.is_seed |= match lookup.addresses {
+            self.cluster_start.is_seed |= match lookup.addresses {
                 Ok(_) => all.into_iter().any(|address| own.can_be_reached_at(address)),
                 Err(_) => own.is_named_by(&lookup.seed),
             };
@@ -265,7 +215,7 @@ impl SeedJoin {
         let must_ask = self.progress != Progress::Asking || !self.has_targets(&addresses);
         self.progress = Progress::Asking;
         self.set_targets(addresses, now);
-        self.update_answer_deadline(now);
+        self.cluster_start.update(now);
         must_ask
     }
 
@@ -301,8 +251,7 @@ impl SeedJoin {
 
     fn set_targets(&mut self, addresses: Vec<SocketAddr>, now: Instant) {
         self.addresses.start_requests(&addresses, now);
-        self.rejecting.retain(|address, _| addresses.contains(address));
-        self.unasked.retain(|address| addresses.contains(address));
+        self.cluster_start.set_targets(&addresses);
         self.targets = addresses;
     }
 
@@ -329,25 +278,16 @@ impl SeedJoin {
         must_ask
     }
 
-    /// Starts to wait for an answer, or stops while a seed rejects this node or cannot be asked.
-    fn update_answer_deadline(&mut self, now: Instant) {
-        if self.rejecting.is_empty() && self.unasked.is_empty() {
-            self.answer_deadline.get_or_insert(now + ANSWER_TIMEOUT);
-        } else {
-            self.answer_deadline = None;
-        }
-    }
-
     /// Starts the wait for an answer again, because a seed cannot be looked up at the moment.
     pub(crate) fn handle_delayed_lookup(&mut self, now: Instant) {
-        if self.is_resolving && self.answer_deadline.is_some() {
-            self.answer_deadline = Some(now + ANSWER_TIMEOUT);
+        if self.lookups.is_resolving {
+            self.cluster_start.postpone(now);
         }
     }
 
     /// Ends a lookup that found no address other than this node's own.
     fn handle_no_address(&mut self, now: Instant) {
-        self.update_answer_deadline(now);
+        self.cluster_start.update(now);
         if self.addresses.are_resolved() {
             log!(
                 WARN,
@@ -362,13 +302,7 @@ impl SeedJoin {
     /// Reads the protocol's count of attempts, which is `None` after an answer and while no address
     /// is asked. Schedules the next lookup.
     pub(crate) fn follow_attempts(&mut self, attempts: Option<u32>, is_alone: bool, now: Instant) {
-        let pause = if is_alone {
-            LOOKUP_ALONE
-        } else if self.addresses.seeds().iter().all(|seed| seed.starts_with("mdns:")) {
-            LOOKUP_ON_SEGMENT
-        } else {
-            LOOKUP_IN_CLUSTER
-        };
+        let pause = usual_pause(self.addresses.seeds(), is_alone);
         if self.has_joined() {
             self.follow_isolation(is_alone, pause, now);
         }
@@ -394,11 +328,10 @@ impl SeedJoin {
     fn follow_isolation(&mut self, is_alone: bool, pause: Duration, now: Instant) {
         if is_alone && !self.was_alone {
             self.has_lost_all = true;
-            self.look_up_soon(now);
+            self.lookups.handle_loss(&mut self.random, now);
         } else if !is_alone && self.has_lost_all {
             self.has_lost_all = false;
-            let soon = if pause > LOOKUP_IN_CLUSTER { pause / 2 } else { LOOKUP_AFTER_JOIN };
-            self.next_lookup = self.next_lookup.map(|_| now + self.random.delay(soon));
+            self.lookups.handle_return(pause, &mut self.random, now);
         }
     }
 
@@ -407,29 +340,20 @@ impl SeedJoin {
         self.progress = Progress::Joined;
         self.addresses.handle_answer();
         self.failed_attempts = 0;
-        self.pause = LOOKUP_PAUSES[0];
-        self.has_just_joined = pause <= LOOKUP_IN_CLUSTER;
+        self.lookups.handle_join(pause);
     }
 
-    /// Schedules the next lookup of a node that has joined. A lookup that is due earlier stays.
     fn schedule_lookup(&mut self, pause: Duration, now: Instant) {
-        if !self.addresses.seeds().is_empty() && !self.is_resolving {
-            let is_first = std::mem::take(&mut self.has_just_joined);
-            let latest = now + if is_first { pause.min(LOOKUP_AFTER_JOIN) } else { pause };
-            self.next_lookup = Some(self.next_lookup.map_or(latest, |at| at.min(latest)));
+        if !self.addresses.seeds().is_empty() {
+            self.lookups.repeat_within(pause, now);
         }
     }
 
     /// Looks up the seeds soon if the member that left was one of them.
     pub(crate) fn handle_left_member(&mut self, address: SocketAddr, now: Instant) {
         if self.has_address(&address) {
-            self.look_up_soon(now);
+            self.lookups.handle_loss(&mut self.random, now);
         }
-    }
-
-    fn look_up_soon(&mut self, now: Instant) {
-        let soon = now + self.random.delay(LOOKUP_AFTER_LOSS);
-        self.next_lookup = self.next_lookup.map(|at| at.min(soon));
     }
 
     /// Counts an attempt that brought no answer. Looks the seeds up again, and warns, with growing
@@ -441,9 +365,7 @@ impl SeedJoin {
             let why = self.addresses.describe_unanswered();
             log!(WARN, "no seed answered the join (attempt {attempt}), trying again: {why}");
         }
-        if !self.is_resolving && self.next_lookup.is_none() {
-            self.next_lookup = Some(self.earliest_lookup.max(now));
-        }
+        self.lookups.handle_failed_attempt(now);
     }
 
     /// Returns whether this node is in a cluster: a seed has answered, this node has started the
@@ -484,9 +406,9 @@ impl SeedJoin {
     /// Remembers that a request of this node came back to it, for example through a load balancer.
     pub(crate) fn handle_own_request(&mut self) {
         self.returned_requests += 1;
-        if self.progress == Progress::Asking && !self.is_seed {
+        if self.progress == Progress::Asking && !self.cluster_start.is_seed {
             log!(INFO, "a seed leads back to this agent itself");
-            self.is_seed = true;
+            self.cluster_start.is_seed = true;
         }
     }
 
@@ -510,19 +432,10 @@ impl SeedJoin {
         }
         let is_returned = "it leads back to this agent".into();
         self.note_failure(to, if is_own { &is_returned } else { why });
-        if kind == FailureKind::Shortage {
-            self.unasked.insert(to);
-            return self.update_answer_deadline(now);
+        if kind != FailureKind::Shortage {
+            self.addresses.hasten_fallback(&self.targets, now);
         }
-        self.unasked.remove(&to);
-        self.addresses.hasten_fallback(&self.targets, now);
-        if !kind.was_connected() {
-            self.rejecting.remove(&to);
-        } else if kind.is_rejection() {
-            self.rejecting.insert(to, now);
-        }
-        self.rejecting.retain(|_, at| now - *at < REJECTION_LIFETIME);
-        self.update_answer_deadline(now);
+        self.cluster_start.handle_failure(to, kind, now);
     }
 
     /// Remembers why a request failed, if it went to a seed.
@@ -534,7 +447,7 @@ impl SeedJoin {
 
     /// Stops the join, because this node leaves.
     pub(super) fn leave(&mut self) {
-        self.next_lookup = None;
+        self.lookups.stop();
         self.progress = Progress::Joined;
         self.addresses.clear();
     }

@@ -1,6 +1,7 @@
 //! Tests of the join through the seeds.
 
 use crate::join::seed_addresses::FALLBACK_DELAY;
+use crate::join::seeds::schedule::*;
 use crate::join::seeds::*;
 
 const OWN: u8 = 1;
