@@ -10,7 +10,7 @@ use axum::response::{IntoResponse as _, Response};
 use futures_util::{Stream, StreamExt as _, stream};
 use serde::Serialize;
 use swim_cluster::internal::json::JsonText;
-use swim_cluster::swim_transport::blocking;
+use swim_cluster::swim_transport::internal::blocking;
 use tokio::runtime::Handle;
 
 use crate::error::ApiError;

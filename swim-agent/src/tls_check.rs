@@ -3,7 +3,7 @@
 use swim_cli::output::failure::{Failure, print_stderr};
 use swim_cli::output::{self, printable};
 use swim_cluster::swim_transport::CertificateProblem;
-use swim_quic::renewal::IdentityFiles as _;
+use swim_quic::internal::renewal::IdentityFiles as _;
 
 use crate::settings::{self, Flags, Loaded, Scope, Severity};
 

@@ -183,7 +183,6 @@ impl Catalog {
     }
 
     /// Checks that the number and the size of these services are within the limits.
-    #[doc(hidden)]
     pub fn check_size(services: &[Service], limits: Limits) -> Result<(), CatalogError> {
         check_count(services.len())?;
         let entry = |it: &Service| (key(it.id()), encode_plain(it));
@@ -191,7 +190,6 @@ impl Catalog {
     }
 
     /// Returns the error that [`configure`](Self::configure) would return now, and changes nothing.
-    #[doc(hidden)]
     pub async fn check_configuration(&self, services: &[Service]) -> Result<(), CatalogError> {
         Self::validate(services)?;
         self.0.sources.check_configuration(services).await
@@ -425,7 +423,6 @@ impl Catalog {
 
     /// Returns the instances of one service or of all that [`choose`](Self::choose) avoids, by
     /// member and ID.
-    #[doc(hidden)]
     pub fn avoided(&self, service: Option<&str>) -> BTreeMap<(String, String), Impairment> {
         let mut avoided = BTreeMap::new();
         if !self.index().members.has_impairments() {
@@ -526,7 +523,6 @@ impl Catalog {
     }
 
     /// Sets the number of descriptors that running checks may hold.
-    #[doc(hidden)]
     pub fn limit_checks(&self, descriptors: usize) {
         self.0.sources.registry.capacity.set_descriptors(descriptors);
     }

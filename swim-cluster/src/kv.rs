@@ -44,8 +44,7 @@ use swim_node::{MemberInfo, Stopped};
 use tokio::sync::watch;
 
 use crate::diagnostics::Metric;
-#[doc(hidden)]
-pub use crate::driver::kv_view::KvView;
+use crate::driver::kv_view::KvView;
 use crate::node::Node;
 pub use member_change::{MemberChange, MemberChangeKind};
 pub use member_watch::MemberWatch;
@@ -169,7 +168,6 @@ impl Kv {
     }
 
     /// Returns the error that [`update`](Self::update) would return now, and changes no key.
-    #[doc(hidden)]
     pub async fn check(&self, batch: Batch) -> Result<(), KvError> {
         self.call(move |replicator, cx| replicator.check(cx, &batch)).await?.map_err(refusal)
     }

@@ -81,7 +81,6 @@ impl Node {
     }
 
     /// Returns the runtime on which the node runs.
-    #[doc(hidden)]
     pub fn runtime(&self) -> &Handle {
         &self.context.runtime
     }
@@ -348,7 +347,6 @@ impl Node {
     }
 
     /// The former name of [`abort`](Self::abort).
-    #[doc(hidden)]
     pub async fn shutdown(&self) {
         self.abort().await;
     }

@@ -46,7 +46,6 @@ impl<T: Transport, C: Codec> NodeBuilder<T, C> {
 
     /// Returns the error of [`spawn`](Self::spawn), as far as it needs no socket and no file. It
     /// is an error too if a datagram has no room to announce the keys and values.
-    #[doc(hidden)]
     pub fn check(self) -> Result<(), SpawnError> {
         let Self { mut settings, codec, .. } = self;
         configure(&mut settings, Box::new(|cluster| Ok(Box::new(codec(cluster)?))))?;

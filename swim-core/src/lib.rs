@@ -109,9 +109,6 @@ pub mod wire_size;
 
 pub use config::{AdvancedGossipConfig, Config, GossipConfig, Mechanisms, Options, Timers};
 pub use coordinate::{Coordinate, RoundTripEstimate};
-/// Used by `swim-node`, which judges the paths to members.
-#[doc(hidden)]
-pub use engine::ProbeAnswer;
 pub use engine::{
     Accusers, Answer, Cause, Change, Connection, Dest, DigestRef, Engine, FailedProbe, Incoming,
     MemberIdx, Message, NoticeMessage, Outgoing, Output, Profile, Reason, Removal, Response, Rumor,
@@ -132,10 +129,14 @@ pub use protocol::{
     ActionRef, Builder, Clock, EventKind, GossipAction, GossipProtocol, MemberEvent,
     MemberEventRef, ProbeReport, ProbeReportRef, SystemClock,
 };
-/// Used by `swim-node`, which keeps tables of its own.
-#[doc(hidden)]
-pub use protocol::{ChangedRecord, TableHasher};
 pub use stats::{ConvergenceStats, Stats};
 pub use time::Time;
 pub use user_event::{Decline, UserEvent, UserNotice, UserQuery};
 pub use wire_size::{ENVELOPE, metadata_len};
+
+/// For the other crates of swim only. This module is not part of the public API.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::engine::ProbeAnswer;
+    pub use crate::protocol::{ChangedRecord, TableHasher};
+}

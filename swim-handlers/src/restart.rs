@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use swim_cluster::internal::file::{self, Readers};
-use swim_cluster::swim_transport::{blocking, is_shortage};
+use swim_cluster::swim_transport::internal::{blocking, is_shortage};
 use swim_cluster::{MemberState, Node};
 use tokio::runtime::Handle;
 use tokio::time::{sleep, timeout};

@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
-use swim_cluster::swim_transport::blocking;
+use swim_cluster::swim_transport::internal::blocking;
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 

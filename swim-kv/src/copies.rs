@@ -5,7 +5,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use crate::snapshot::{Change, Snapshot};
-use swim_node::shared_list::{Comparison, Position, SharedList};
+use swim_node::internal::{Comparison, Position, SharedList};
 
 /// The data of all members at one moment. It never changes, and is cheap to clone.
 #[derive(Clone, Default)]
@@ -111,7 +111,6 @@ impl Copies {
     }
 
     /// Returns the members whose data was written or dropped since `older`, sorted by name.
-    #[doc(hidden)]
     pub fn changed_since<'a>(&'a self, older: &'a Self) -> impl Iterator<Item = &'a str> {
         let mut comparison = Comparison::default();
         let next = move || {

@@ -86,5 +86,5 @@ pub use stats::Stats;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::snapshot::Entry;
-    pub use swim_node::shared_list::{Comparison, Position, SharedList, pairs};
+    pub use swim_node::internal::{Comparison, Position, SharedList, pairs};
 }

@@ -88,7 +88,6 @@ impl Replicator {
     }
 
     /// Returns the error that [`write`](Self::write) would return now, and changes no key.
-    #[doc(hidden)]
     pub fn check(&mut self, cx: &Context<'_>, batch: &Batch) -> Result<(), WriteError> {
         if cx.is_closing() {
             return Err(WriteError::Leaving);

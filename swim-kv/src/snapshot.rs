@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::limits::{Limits, MAX_KEY, MAX_VALUE, WriteError};
-use swim_node::shared_list::pairs;
+use swim_node::internal::pairs;
 
 /// Least bytes that an entry counts. It takes that much memory besides its key and value.
 const MIN_SIZE: usize = 32;
@@ -180,7 +180,6 @@ impl Snapshot {
     }
 
     /// Returns the differences from an older snapshot, among the keys with this prefix.
-    #[doc(hidden)]
     pub fn changes_since(&self, older: &Self, prefix: &str) -> Vec<Change> {
         let change = |(old, new): (Option<&Entry>, Option<&Entry>)| match new {
             _ if old == new => None,
@@ -343,7 +342,6 @@ pub(crate) fn check((key, value): ChangeRef<'_>) -> Result<(), WriteError> {
 
 impl Limits {
     /// Returns the error of a member that writes these entries, in a cluster without other keys.
-    #[doc(hidden)]
     pub fn check(self, entries: impl Iterator<Item = (String, Vec<u8>)>) -> Result<(), WriteError> {
         let mut size = 0;
         for (key, value) in entries {

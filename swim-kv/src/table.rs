@@ -8,7 +8,7 @@ use std::sync::Arc;
 use crate::frame::MAX_BUCKETS;
 use crate::hash::hash_name;
 use crate::replica::Replica;
-use swim_node::shared_list::{Position, SharedList};
+use swim_node::internal::{Position, SharedList};
 
 /// The hash of a name, after its bucket among [`MAX_BUCKETS`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -60,8 +60,7 @@ mod queries;
 mod random;
 mod received_queries;
 mod requests;
-#[doc(hidden)]
-pub mod shared_list;
+mod shared_list;
 mod signatures;
 pub mod stored;
 mod transport;
@@ -94,3 +93,9 @@ pub use {
 };
 /// The crates whose types the signatures above name.
 pub use {swim_core, swim_wire};
+
+/// For the other crates of swim only. This module is not part of the public API.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::shared_list::{Comparison, Position, SharedList, pairs};
+}

@@ -11,7 +11,7 @@ use quinn::{
     ClientConfig, Connecting, Connection, ConnectionError, Endpoint, RecvStream, SendStream, Side,
 };
 use rustls::pki_types::CertificateDer;
-use swim_transport::canonical;
+use swim_transport::internal::canonical;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use tokio::task::{AbortHandle, yield_now};

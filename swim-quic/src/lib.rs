@@ -54,19 +54,17 @@ mod error;
 mod expiry;
 mod handshakes;
 mod identity;
+#[doc(hidden)]
+pub mod internal;
 mod log_limit;
 mod mode;
 mod provider;
 mod refusals;
-#[doc(hidden)]
-pub mod renewal;
 mod settings;
 mod socket;
 mod stream;
 mod tcp_port;
 mod transport;
-#[doc(hidden)]
-pub mod udp_or_quic;
 mod verifier;
 
 pub use error::IdentityError;

@@ -15,7 +15,8 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use quinn::udp::{RecvMeta, Transmit};
 use quinn::{AsyncUdpSocket, UdpPoller};
-use swim_transport::{Transport, canonical};
+use swim_transport::Transport;
+use swim_transport::internal::canonical;
 use tokio::sync::mpsc;
 
 /// This bit is set in the first byte of each QUIC packet (RFC 9000, section 17).

@@ -8,9 +8,9 @@ use std::time::{Duration, SystemTime};
 
 use bytes::BytesMut;
 use quinn::Endpoint;
+use swim_transport::internal::canonical;
 use swim_transport::{
-    BindError, CertificateProblem, NetStats, NetTransport, Oversize, Protocol, Transport,
-    WatchPort, canonical,
+    BindError, CertificateProblem, NetStats, NetTransport, Oversize, Protocol, Transport, WatchPort,
 };
 use tokio::sync::{Mutex, mpsc};
 use tokio::task::AbortHandle;

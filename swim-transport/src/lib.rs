@@ -145,8 +145,6 @@
 
 #![forbid(unsafe_code)]
 
-#[doc(hidden)]
-pub mod blocking;
 #[cfg(any(test, feature = "conformance"))]
 pub mod conformance;
 /// The former name of [`conformance`].
@@ -155,6 +153,8 @@ pub use conformance as contract;
 mod error;
 pub mod faulty;
 mod hooked;
+#[doc(hidden)]
+pub mod internal;
 pub mod memory;
 mod net;
 mod shortage;
@@ -169,12 +169,6 @@ pub use hooked::hooks::Hooks;
 pub use memory::link::Traffic;
 pub use memory::stream::MemoryStream;
 pub use memory::{MemoryTransport, Network};
-#[doc(hidden)]
-pub use net::canonical;
 pub use net::{NetStats, NetTransport};
-#[doc(hidden)]
-pub use net::{explain_connect_error, refuse_self_connection};
 pub use shortage::Shortage;
-#[doc(hidden)]
-pub use shortage::is_shortage;
 pub use transport::{Transport, WatchPort};

@@ -32,8 +32,11 @@ impl Shortage {
         }
     }
 
-    /// Returns the shortage that has caused an error, if one has. See [`is_shortage`].
-    #[doc(hidden)]
+    /// Returns the shortage that has caused an error, if one has.
+    ///
+    /// It is meant for calls that open or start something. `EAGAIN` counts, so do not pass the errors
+    /// of reads and writes that may block. `EADDRNOTAVAIL` does not count, because it also means that
+    /// the host has no address of that IP version.
     pub fn of(error: &(dyn Error + 'static)) -> Option<Self> {
         let Some(error) = error.downcast_ref::<io::Error>() else {
             return error.downcast_ref().copied().or_else(|| Self::of(error.source()?));
@@ -55,11 +58,6 @@ impl From<Shortage> for io::Error {
 }
 
 /// Returns true if an error, or one of its sources, is a [`Shortage`] of this process.
-///
-/// It is meant for calls that open or start something. `EAGAIN` counts, so do not pass the errors
-/// of reads and writes that may block. `EADDRNOTAVAIL` does not count, because it also means that
-/// the host has no address of that IP version.
-#[doc(hidden)]
 pub fn is_shortage(error: &io::Error) -> bool {
     Shortage::of(error).is_some()
 }

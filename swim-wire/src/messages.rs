@@ -73,7 +73,6 @@ impl<'p> Messages<'p> {
     }
 
     /// Returns the number of updates in all messages.
-    #[doc(hidden)]
     #[inline]
     pub fn update_count(&self) -> usize {
         let count = |entry: &Entry<'_>| match entry {

@@ -11,7 +11,8 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
-use swim_cluster::diagnostics::{Shortage, ShortageLog};
+use swim_cluster::diagnostics::Shortage;
+use swim_cluster::internal::ShortageLog;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpSocket};
 use tokio::time::sleep;

@@ -6,7 +6,7 @@ use std::io::{self, Write};
 use swim_admin::address::HttpAddr;
 use swim_cli::output::printable;
 use swim_cluster::Node;
-use swim_cluster::swim_transport::blocking;
+use swim_cluster::swim_transport::internal::blocking;
 use tokio::runtime::Handle;
 
 use crate::settings::Profile;

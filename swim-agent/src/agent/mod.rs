@@ -19,7 +19,7 @@ use swim_cli::output::failure::{Failure, cannot};
 use swim_cli::output::{log_line, printable};
 use swim_cli::signals::{Hangups, Signals};
 use swim_cluster::swim_core::ConfigError;
-use swim_cluster::swim_transport::blocking;
+use swim_cluster::swim_transport::internal::blocking;
 use swim_cluster::{Node, SpawnError, state};
 use swim_handlers::{Handlers, Surroundings};
 use tokio::sync::{mpsc, oneshot, watch};

@@ -11,7 +11,7 @@ use swim_admin::routes::reload::{ReloadBody, ReloadRequest};
 use swim_cli::output::printable;
 use swim_cli::signals::Hangups;
 use swim_cluster::Node;
-use swim_cluster::swim_transport::blocking;
+use swim_cluster::swim_transport::internal::blocking;
 use swim_handlers::filter::Handler;
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, watch};

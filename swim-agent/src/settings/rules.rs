@@ -1,7 +1,7 @@
 //! The rules that involve several settings.
 
 use swim_cluster::internal::host_name;
-use swim_cluster::{SpawnError, state};
+use swim_cluster::{SpawnError, internal};
 
 use crate::settings::listeners::{self, default_bind};
 use crate::settings::protocol;
@@ -19,7 +19,7 @@ pub(crate) fn check(settings: &Settings, report: &mut Report) {
         let why = "this needs a keyring file (keyring_file, --keyring-file)";
         report.error(report.place("sealing"), why);
     }
-    if let Some(Err(error)) = settings.data_dir.as_deref().map(state::check_path) {
+    if let Some(Err(error)) = settings.data_dir.as_deref().map(internal::check_path) {
         report.add(Severity::Unavailable, report.place("data_dir"), error.to_string());
     }
     if let Err(why) = swim_handlers::check_shell(&settings.handlers()) {

@@ -53,7 +53,6 @@ impl Server {
     }
 
     /// Sets the maximum number of TCP connections.
-    #[doc(hidden)]
     #[must_use]
     pub fn max_connections(self, max_connections: usize) -> Self {
         Self { max_connections, ..self }

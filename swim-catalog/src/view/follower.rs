@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use swim_cluster::kv::{Copies, KvView, Snapshot};
+use swim_cluster::internal::KvView;
+use swim_cluster::kv::{Copies, Snapshot};
 use swim_cluster::{MemberInfo, Members, Node};
 use swim_kv::internal::{SharedList, pairs};
 use tokio::sync::watch;

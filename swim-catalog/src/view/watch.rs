@@ -63,7 +63,6 @@ impl Watch {
     }
 
     /// Leaves out the instances that the member finds when it joins, unless they are critical.
-    #[doc(hidden)]
     #[must_use]
     pub fn without_join(self) -> Self {
         Self { is_new_in_join: true, ..self }

@@ -25,7 +25,6 @@ const RENAMED: [(&str, &str); 10] = [
 
 /// Returns the new name of a renamed counter. The program `swim` sends such a counter under both
 /// names.
-#[doc(hidden)]
 pub fn new_name(name: &str) -> Option<String> {
     let (old, new) = RENAMED.iter().find(|(old, _)| name.starts_with(old))?;
     Some(name.replacen(old, new, 1))
@@ -63,10 +62,9 @@ pub enum MetricKind {
     Gauge,
 }
 
-/// Constructors for the program `swim`, which has further metrics.
+/// Constructors for a program that exports further metrics beside those of the node.
 impl Metric {
     /// Creates the counter `swim_NAME_total`.
-    #[doc(hidden)]
     pub fn counter(name: &str, count: u64, help: &'static str) -> Self {
         let name = format!("swim_{name}_total");
         let (kind, value) = (MetricKind::Counter, count as f64);
@@ -74,19 +72,17 @@ impl Metric {
     }
 
     /// Creates the gauge `swim_NAME`, whose value is a number of things.
-    #[doc(hidden)]
     pub fn size(name: &str, count: usize, help: &'static str) -> Self {
         Self { is_count: true, ..Self::gauge(name, count as f64, help) }
     }
 
     /// Creates the gauge `swim_NAME`.
-    #[doc(hidden)]
     pub fn gauge(name: &str, value: f64, help: &'static str) -> Self {
         let name = format!("swim_{name}");
         Self { name, help, kind: MetricKind::Gauge, labels: &[], value, is_count: false }
     }
 
-    #[doc(hidden)]
+    /// Sets the labels, as pairs of name and value.
     #[must_use]
     pub fn with_labels(self, labels: &'static [(&'static str, &'static str)]) -> Self {
         Self { labels, ..self }

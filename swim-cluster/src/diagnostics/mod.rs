@@ -12,9 +12,6 @@ pub use info::Info;
 pub use metrics::new_name;
 pub use metrics::{Metric, MetricKind};
 pub use shortage::LastShortage;
-/// Used by the program `swim`, whose other parts note their shortages too.
-#[doc(hidden)]
-pub use shortage::ShortageLog;
 pub use swim_core::{ConvergenceStats, Coordinate, RoundTripEstimate, Stats, UnreachedReason};
 pub use swim_node::diagnostics::{
     Contact, Counters, FailedProbe, Impairment, Incident, Isolation, Missing, RelayReport,

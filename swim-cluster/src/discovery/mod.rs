@@ -27,7 +27,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub(crate) use swim_node::Lookup;
-use swim_transport::{Shortage, blocking};
+use swim_transport::Shortage;
+use swim_transport::internal::blocking;
 use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinSet;

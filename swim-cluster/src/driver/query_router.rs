@@ -9,7 +9,8 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use swim_core::{Decline, EventError, UserQuery};
 use swim_node::{IncomingQuery, NodeCore};
-use swim_transport::{Shortage, blocking};
+use swim_transport::Shortage;
+use swim_transport::internal::blocking;
 use tokio::sync::{Semaphore, broadcast, mpsc};
 use tokio::time::Instant;
 use tracing::Instrument as _;

@@ -4,20 +4,21 @@ pub mod duration;
 pub mod file;
 pub mod home;
 pub mod json;
+mod mutex;
 mod right;
 pub mod run;
 #[cfg(feature = "_shell")]
 pub mod shell;
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
+pub use crate::diagnostics::shortage::ShortageLog;
 pub use crate::discovery::host::host_name;
+#[cfg(feature = "kv")]
+pub use crate::driver::kv_view::KvView;
+#[cfg(feature = "seal")]
+pub use crate::keys::local_keys::ReadKeys;
+pub use crate::state::store::check_path;
+pub use mutex::lock;
 pub use right::Right;
 
 /// Default port for datagrams and streams.
 pub const DEFAULT_PORT: u16 = 7946;
-
-/// Locks a mutex. No code panics while it holds a lock, so poisoning is ignored.
-pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}

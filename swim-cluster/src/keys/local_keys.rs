@@ -4,7 +4,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use swim_transport::{blocking, is_shortage};
+use swim_transport::internal::{blocking, is_shortage};
 use swim_wire::seal::{Keyring, KeyringError, Mode, Seal, SealError};
 use tokio::runtime;
 use tokio::sync::{Mutex, OwnedMutexGuard};

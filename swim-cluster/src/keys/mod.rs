@@ -30,7 +30,7 @@
 
 mod error;
 mod file;
-mod local_keys;
+pub(crate) mod local_keys;
 mod messages;
 mod report;
 
@@ -39,8 +39,6 @@ use std::path::{Path, PathBuf};
 
 pub use error::KeysError;
 pub use file::{read_private, write_private};
-#[doc(hidden)]
-pub use local_keys::ReadKeys;
 pub use messages::MemberKeys;
 pub use report::KeyReport;
 #[doc(no_inline)]

@@ -53,7 +53,6 @@ impl Node {
     }
 
     /// The former name of [`patch_metadata`](Self::patch_metadata).
-    #[doc(hidden)]
     pub async fn change_metadata(
         &self,
         set: BTreeMap<String, String>,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use swim_core::{Decline, UserQuery};
-use swim_transport::blocking;
+use swim_transport::internal::blocking;
 use tokio::sync::broadcast;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;

@@ -45,15 +45,13 @@ mod frame;
 mod model;
 mod opening;
 mod record;
-mod store;
+pub(crate) mod store;
 mod writer;
 
 use std::path::Path;
 
 pub use error::StateError;
 pub use model::State;
-#[doc(hidden)]
-pub use store::check_path;
 pub use swim_node::stored::{Overlay, Place, Standing};
 
 pub(crate) use opening::{Opening, Request};

@@ -10,7 +10,7 @@ use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use swim_transport::blocking;
+use swim_transport::internal::blocking;
 use tokio::runtime::Handle;
 
 use crate::diagnostics::meter::Meter;

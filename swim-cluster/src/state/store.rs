@@ -201,7 +201,6 @@ impl Store {
 }
 
 /// Checks that a path is a directory, or can become one.
-#[doc(hidden)]
 pub fn check_path(directory: &Path) -> Result<(), StateError> {
     let source = if directory.as_os_str().is_empty() {
         io::Error::new(io::ErrorKind::InvalidInput, "a path must not be empty")

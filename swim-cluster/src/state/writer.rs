@@ -11,7 +11,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use swim_node::stored::{Change, Overlay, Place};
-use swim_transport::blocking;
+use swim_transport::internal::blocking;
 use tokio::runtime::Handle;
 use tokio::time::timeout;
 

@@ -177,7 +177,6 @@ impl GossipProtocol {
 impl GossipProtocol {
     /// Sets the time of all further calls, which then do not read the [`Clock`]. Returns the time
     /// since the start.
-    #[doc(hidden)]
     #[inline]
     pub fn set_time(&mut self, now: Instant) -> Duration {
         self.clock.set(now)
@@ -248,7 +247,6 @@ impl GossipProtocol {
     }
 
     /// Returns true if a refusal at this address would confirm a crash now.
-    #[doc(hidden)]
     pub fn awaits_refusal(&self, now: Instant, address: SocketAddr) -> bool {
         let member = self.directory.at(self.engine.profiles(), &address);
         let now = self.clock.to_time(now);
@@ -256,7 +254,6 @@ impl GossipProtocol {
     }
 
     /// Returns true if [`Connection::Received`] could have an effect now.
-    #[doc(hidden)]
     #[inline]
     pub fn has_crash_evidence(&self) -> bool {
         self.engine.has_crash_evidence()
@@ -338,7 +335,6 @@ impl GossipProtocol {
     }
 
     /// Reports a name conflict that the caller has found: a node at `other` uses a member's name.
-    #[doc(hidden)]
     pub fn report_conflict(&mut self, name: &str, other: SocketAddr) -> Vec<GossipAction> {
         let Some(member) = self.directory.find(self.engine.profiles(), name) else {
             return Vec::new();

@@ -189,7 +189,6 @@ impl GossipProtocol {
     }
 
     /// Returns true if an event of this node may not have reached any other member yet.
-    #[doc(hidden)]
     pub fn has_unspread_events(&self) -> bool {
         self.engine.has_unspread_events(self.clock.to_time(self.clock.now()))
     }

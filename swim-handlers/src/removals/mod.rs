@@ -14,7 +14,7 @@ use std::time::Duration;
 use swim_cluster::Node;
 use swim_cluster::internal::file::{self, Readers};
 use swim_cluster::kv::Copies;
-use swim_cluster::swim_transport::{blocking, is_shortage};
+use swim_cluster::swim_transport::internal::{blocking, is_shortage};
 use tokio::runtime::Handle;
 use tokio::time::{Instant, sleep, timeout};
 

@@ -126,7 +126,6 @@ impl Context<'_> {
     }
 
     /// Returns the protocol's record of one of the [`members`](Self::members). O(1).
-    #[doc(hidden)]
     pub fn member(&self, name: &str) -> Option<&Member> {
         self.env.protocol.member_named(name)
     }

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::time::Instant;
 
 use hashbrown::HashTable;
-use swim_core::TableHasher;
+use swim_core::internal::TableHasher;
 
 use crate::diagnostics::contact::{Contact, StreamContact};
 use crate::guard::rate_limit::{Bucket, Rate};

@@ -74,7 +74,6 @@ impl MemberInfo {
 
     /// Returns true if the member has restarted since it had this incarnation. Many changes of one
     /// process can raise the incarnation as much as a restart does.
-    #[doc(hidden)]
     pub fn has_restarted_since(&self, incarnation: Incarnation) -> bool {
         has_restarted(incarnation, self.first_incarnation)
     }

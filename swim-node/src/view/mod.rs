@@ -17,9 +17,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+use swim_core::internal::ChangedRecord;
 use swim_core::{
-    ChangedRecord, EventKind, GossipProtocol, MemberEvent as ProtocolEvent, MemberState,
-    MessageRef, ProbeReport, UpdateRef, has_restarted,
+    EventKind, GossipProtocol, MemberEvent as ProtocolEvent, MemberState, MessageRef, ProbeReport,
+    UpdateRef, has_restarted,
 };
 
 use crate::config::Config;

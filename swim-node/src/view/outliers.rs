@@ -7,7 +7,8 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use swim_core::{EventKind, MemberEvent, MemberState, ProbeAnswer, Reason, Time};
+use swim_core::internal::ProbeAnswer;
+use swim_core::{EventKind, MemberEvent, MemberState, Reason, Time};
 
 use crate::diagnostics::impairment::Impairment;
 use crate::view::members::Members;

@@ -6,7 +6,8 @@
 use std::net::{IpAddr, SocketAddr};
 use std::time::SystemTime;
 
-use swim_core::{ChangedRecord, MemberIdx, MemberState};
+use swim_core::internal::ChangedRecord;
+use swim_core::{MemberIdx, MemberState};
 
 use crate::env::Env;
 use crate::stored::Standing;

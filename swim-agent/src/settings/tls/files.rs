@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use swim_cluster::internal::file;
 use swim_cluster::keys::read_private;
-use swim_quic::renewal::IdentityFiles;
+use swim_quic::internal::renewal::IdentityFiles;
 use swim_quic::{Identity, IdentityPart, Mode, NameRule};
 
 use crate::settings::choices::{TlsMode, TlsNames};

@@ -15,7 +15,7 @@ use crate::settings::report::Report;
 use crate::settings::table::{Settings, TABLE};
 
 #[cfg(feature = "quic")]
-pub(crate) type Certificates = swim_quic::renewal::Certificates<Tls>;
+pub(crate) type Certificates = swim_quic::internal::renewal::Certificates<Tls>;
 
 /// Reads the certificates if the transport is QUIC. Otherwise, no setting for them may be given.
 pub(crate) fn read(settings: &Settings, report: &mut Report) -> Option<Tls> {

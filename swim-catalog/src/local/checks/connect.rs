@@ -5,7 +5,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use swim_cluster::swim_transport::{explain_connect_error, refuse_self_connection};
+use swim_cluster::swim_transport::internal::{explain_connect_error, refuse_self_connection};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 

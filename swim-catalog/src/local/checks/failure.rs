@@ -2,7 +2,7 @@
 
 use std::io;
 
-use swim_cluster::swim_transport::is_shortage;
+use swim_cluster::swim_transport::internal::is_shortage;
 
 /// Why a run has not passed.
 #[derive(Debug, Clone, PartialEq, Eq)]

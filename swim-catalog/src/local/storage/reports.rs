@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 use swim_cluster::internal::file::{self, Readers};
 use swim_cluster::internal::lock;
 use swim_cluster::internal::run::Run;
-use swim_cluster::swim_transport::blocking;
+use swim_cluster::swim_transport::internal::blocking;
 use tokio::runtime::Handle;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};

@@ -155,7 +155,6 @@ impl Members {
     }
 
     /// Returns the members that have an [`impairment`](Self::impairment).
-    #[doc(hidden)]
     pub fn impaired(&self) -> impl Iterator<Item = &str> {
         self.impairments.iter().flat_map(|all| all.keys()).map(String::as_str)
     }

@@ -4,15 +4,16 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
-use swim_transport::{BindError, NetTransport, blocking};
+use swim_transport::internal::blocking;
+use swim_transport::{BindError, NetTransport};
 use tokio::runtime::Handle;
 use tokio::time::sleep;
 
+use super::udp_or_quic::UdpOrQuic;
 use crate::error::length;
 use crate::identity::Identity;
 use crate::mode::Mode;
 use crate::transport::QuicTransport;
-use crate::udp_or_quic::UdpOrQuic;
 
 /// Pause between two readings of the certificate files.
 const PERIOD: Duration = Duration::from_secs(30);
