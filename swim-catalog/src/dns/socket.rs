@@ -1,15 +1,10 @@
 //! A UDP socket that answers from the address that was asked.
-//!
-//! On `0.0.0.0` or `[::]`, the system would choose the source by its routes, and a client discards
-//! an answer from another address than it has asked.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 
-use quinn_udp::{Transmit, UdpSocketState};
-use socket_pktinfo::PktInfoUdpSocket;
-use socket2::{Domain, SockRef, Type};
-use tokio::io::Interest;
+use socket2::SockRef;
+use swim_transport::internal::wildcard::Wildcard;
 use tokio::net::UdpSocket;
 
 /// Room for several large answers. macOS refuses a datagram above this size, by default 9 KiB.
@@ -22,33 +17,12 @@ pub(super) struct BoundSocket {
     wildcard: Option<Wildcard>,
 }
 
-/// The means of a socket that is bound to all addresses.
-#[derive(Debug)]
-struct Wildcard {
-    /// A second handle of the socket.
-    receiver: PktInfoUdpSocket,
-    sender: UdpSocketState,
-}
-
-impl Wildcard {
-    fn bind(address: SocketAddr) -> io::Result<Self> {
-        let family = Domain::for_address(address);
-        let receiver = PktInfoUdpSocket::new(family)?;
-        receiver.bind(&address.into())?;
-        // quinn-udp forbids fragments on the socket that it starts with, and large answers need
-        // them. So it starts with another one.
-        let spare = socket2::Socket::new(family, Type::DGRAM, None)?;
-        spare.bind(&SocketAddr::new(address.ip(), 0).into())?;
-        Ok(Self { receiver, sender: UdpSocketState::new((&spare).into())? })
-    }
-}
-
 impl BoundSocket {
     pub(super) fn new(address: SocketAddr) -> io::Result<Self> {
         let (socket, wildcard) = if address.ip().is_unspecified() {
-            let wildcard = Wildcard::bind(address)?;
-            wildcard.receiver.set_nonblocking(true)?;
-            (wildcard.receiver.try_clone_std()?, Some(wildcard))
+            let (wildcard, socket) = Wildcard::open(address)?;
+            socket.bind(&address.into())?;
+            (socket.into(), Some(wildcard))
         } else {
             (std::net::UdpSocket::bind(address)?, None)
         };
@@ -81,27 +55,18 @@ impl Socket {
         &self,
         buffer: &mut [u8],
     ) -> io::Result<(usize, SocketAddr, IpAddr)> {
-        let Some(Wildcard { receiver, .. }) = &self.wildcard else {
+        let Some(wildcard) = &self.wildcard else {
             let (len, from) = self.socket.recv_from(buffer).await?;
             return Ok((len, from, self.bound));
         };
-        let (len, info) =
-            self.socket.async_io(Interest::READABLE, || receiver.recv(buffer)).await?;
-        Ok((len, info.addr_src, info.addr_dst))
+        wildcard.receive(&self.socket, buffer).await
     }
 
     /// Sends a datagram or fails at once. A wait for one slow path would delay all clients.
     pub(super) fn send(&self, bytes: &[u8], from: IpAddr, to: SocketAddr) -> io::Result<()> {
-        let Some(Wildcard { sender, .. }) = &self.wildcard else {
+        let Some(wildcard) = &self.wildcard else {
             return SockRef::from(&self.socket).send_to(bytes, &to.into()).map(drop);
         };
-        let transmit = Transmit {
-            destination: to,
-            ecn: None,
-            contents: bytes,
-            segment_size: None,
-            src_ip: Some(from),
-        };
-        sender.try_send((&self.socket).into(), &transmit)
+        wildcard.send(&self.socket, from, to, bytes)
     }
 }

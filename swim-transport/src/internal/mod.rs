@@ -1,6 +1,8 @@
 //! For the other crates of swim only. This module is not part of the public API.
 
 pub mod blocking;
+#[cfg(feature = "_wildcard")]
+pub mod wildcard;
 
 pub use crate::net::{canonical, explain_connect_error, refuse_self_connection};
 pub use crate::shortage::is_shortage;

@@ -5,8 +5,6 @@ pub(crate) mod socket_errors;
 pub(crate) mod stats;
 mod tcp;
 mod udp;
-#[cfg(all(feature = "pktinfo", target_os = "linux"))]
-mod wildcard;
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};

@@ -12,7 +12,7 @@ use super::dual_stack::{canonical, enable_dual_stack};
 use super::socket_errors::{self, Loss};
 use super::stats::Counters;
 #[cfg(all(feature = "pktinfo", target_os = "linux"))]
-use super::wildcard::Wildcard;
+use crate::internal::wildcard::Wildcard;
 
 /// Maximum payload for both IP versions: 65,535 less 20 bytes of IPv4 header and 8 bytes of UDP
 /// header. IPv6 allows 20 bytes more, but then the limit would depend on the destination.
@@ -74,7 +74,7 @@ impl Udp {
         let family = Domain::for_address(addr);
         #[cfg(all(feature = "pktinfo", target_os = "linux"))]
         if addr.ip().is_unspecified()
-            && let Some((wildcard, socket)) = Wildcard::open(family)
+            && let Ok((wildcard, socket)) = Wildcard::open(addr)
         {
             return Ok(Self { wildcard: Some(wildcard), ..Self::bind_socket(socket, addr)? });
         }
@@ -151,7 +151,10 @@ impl Udp {
     ) -> io::Result<(SocketAddr, Option<IpAddr>)> {
         #[cfg(all(feature = "pktinfo", target_os = "linux"))]
         if with_destination && let Some(wildcard) = &self.wildcard {
-            return wildcard.receive(&self.socket, buf).await;
+            buf.resize(buf.capacity(), 0);
+            let (len, from, to) = wildcard.receive(&self.socket, buf).await?;
+            buf.truncate(len);
+            return Ok((from, Some(to.to_canonical())));
         }
         Ok((self.socket.recv_buf_from(buf).await?.1, None))
     }
