@@ -109,7 +109,8 @@ pub(crate) fn encode_plain(service: &Service) -> Vec<u8> {
 
 /// Reads a key of a member. Returns `None` unless it is a valid service.
 pub(crate) fn decode(
-    (member, member_address): (&str, IpAddr),
+    member: &str,
+    member_address: IpAddr,
     key: &str,
     value: &[u8],
 ) -> Option<InstanceInfo> {
@@ -166,5 +167,5 @@ pub(crate) fn decode(
 /// Returns the instance with this ID in the keys of a member.
 pub fn find_instance(member: &MemberInfo, keys: &Snapshot, id: &str) -> Option<InstanceInfo> {
     let key = key(id);
-    decode((&member.name, member.address.ip()), &key, keys.get(&key)?)
+    decode(&member.name, member.address.ip(), &key, keys.get(&key)?)
 }

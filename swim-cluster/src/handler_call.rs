@@ -62,7 +62,8 @@ tokio::task_local! {
 
 /// Awaits the call of a handler of this node.
 pub(crate) async fn run(
-    (node, on_leave): (Weak<NodeContext>, OnLeave),
+    node: Weak<NodeContext>,
+    on_leave: OnLeave,
     call: impl Future<Output = Result<Vec<u8>, impl Into<HandlerError>>> + Send + 'static,
 ) -> Result<Vec<u8>, Refusal> {
     let leaves = Arc::new(Notify::new());

@@ -112,7 +112,7 @@ async fn start(
     config.monotonic_clock = Some(driver::now);
     config.system_clock = Some(SystemTime::now);
 
-    let announcement = settings.discovery.start((local_addr, config.address), &resolver)?;
+    let announcement = settings.discovery.start(local_addr, config.address, &resolver)?;
     let discovery_seed = settings.discovery.seed();
     config.seeds.extend(discovery_seed.clone());
     let seeds = tokio::sync::watch::Sender::new(config.seeds.clone());

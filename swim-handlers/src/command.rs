@@ -55,7 +55,7 @@ pub(super) async fn run(
     let executed = async {
         let (mut child, group) = started?;
         let stderr = Stderr::new(child.stderr.take(), name, trigger.kind(), quota);
-        let waited = wait((child, group), handler, trigger, terminate);
+        let waited = wait(child, group, handler, trigger, terminate);
         // The block drops `waited` at the timeout, which kills the command before the last reads.
         let ended = async { time::timeout(timeout, waited).await };
         let ended = stderr.log_during(ended).await;
@@ -133,7 +133,8 @@ fn spawn(
 /// Processes that it leaves in the background continue. They can write to its output until its
 /// timeout.
 async fn wait(
-    (mut child, group): (Child, shell::ProcessGroup),
+    mut child: Child,
+    group: shell::ProcessGroup,
     handler: &Handler,
     trigger: &Trigger,
     mut terminate: watch::Receiver<bool>,

@@ -114,7 +114,7 @@ impl Copies {
     pub fn changed_since<'a>(&'a self, older: &'a Self) -> impl Iterator<Item = &'a str> {
         let mut comparison = Comparison::default();
         let next = move || {
-            comparison.next((&older.snapshots, &self.snapshots), |(old, _), (new, _)| {
+            comparison.next(&older.snapshots, &self.snapshots, |(old, _), (new, _)| {
                 if Arc::ptr_eq(old, new) { Ordering::Equal } else { old.cmp(new) }
             })
         };

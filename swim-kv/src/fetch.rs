@@ -111,8 +111,11 @@ impl Fetcher {
     /// Notes a version that `source` has.
     pub(crate) fn want(
         &mut self,
-        (member, source): (&str, &MemberId),
-        (stamp, size, age): (Stamp, usize, Age),
+        member: &str,
+        source: &MemberId,
+        stamp: Stamp,
+        size: usize,
+        age: Age,
         now: Instant,
     ) {
         let max = if age == Age::Early { MAX_EARLY_WANTS } else { MAX_WANTS };

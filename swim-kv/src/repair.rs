@@ -126,7 +126,8 @@ impl Repair {
     /// Returns the check for a datagram that goes out anyway.
     pub(crate) fn fill(
         &mut self,
-        (store, tree): (&Store, &Tree),
+        store: &Store,
+        tree: &Tree,
         to: &MemberId,
         room: usize,
     ) -> Option<Vec<u8>> {
@@ -192,7 +193,8 @@ impl Repair {
     pub(crate) fn send_page(
         &mut self,
         cx: &mut Context<'_>,
-        (store, is_synced): (&Store, bool),
+        store: &Store,
+        is_synced: bool,
         to: &MemberId,
         after: &str,
     ) {
@@ -216,7 +218,8 @@ impl Repair {
     pub(crate) fn handle_buckets(
         &mut self,
         cx: &mut Context<'_>,
-        (store, is_synced): (&Store, bool),
+        store: &Store,
+        is_synced: bool,
         from: &MemberId,
         theirs: &[u32],
     ) {

@@ -121,7 +121,7 @@ mod tests {
     }
 
     /// Sets or removes `count` keys of this length, as one version.
-    fn write(replica: &mut Replica, (count, len): (usize, usize), value: Option<&[u8]>) {
+    fn write(replica: &mut Replica, count: usize, len: usize, value: Option<&[u8]>) {
         let keys: Vec<String> = (0..count).map(|key| format!("{key:0len$}")).collect();
         let changes: Vec<ChangeRef<'_>> = keys.iter().map(|key| (key.as_str(), value)).collect();
         replica.advance(replica.snapshot.apply(&changes, replica.stamp.version + 1), &changes);
@@ -130,17 +130,17 @@ mod tests {
     #[test]
     fn many_small_changes_do_not_resend_large_values() {
         let mut owner = Replica::default();
-        write(&mut owner, (16, 2), Some(&[7; 60_000]));
-        write(&mut owner, (200, 3), Some(b"x"));
+        write(&mut owner, 16, 2, Some(&[7; 60_000]));
+        write(&mut owner, 200, 3, Some(b"x"));
         assert!(owner.item_since("a", 1).max_len() < 2_000);
     }
 
     #[test]
     fn removed_keys_do_not_make_changes_larger_than_a_frame() {
         let mut owner = Replica::default();
-        write(&mut owner, (40_000, 5), Some(b""));
-        write(&mut owner, (1, 5), Some(b"x"));
-        write(&mut owner, (17_000, 255), None);
+        write(&mut owner, 40_000, 5, Some(b""));
+        write(&mut owner, 1, 5, Some(b"x"));
+        write(&mut owner, 17_000, 255, None);
         assert!(owner.item_since("a", 1).max_len() < owner.snapshot.size());
     }
 
@@ -148,8 +148,8 @@ mod tests {
     fn removed_keys_leave_no_log_above_the_map() {
         let mut owner = Replica::default();
         for len in 1..40 {
-            write(&mut owner, (1, len), Some(b""));
-            write(&mut owner, (1, len), None);
+            write(&mut owner, 1, len, Some(b""));
+            write(&mut owner, 1, len, None);
         }
         assert_eq!(owner.log.capacity(), 0);
     }

@@ -42,6 +42,14 @@ enum Origin {
     Repair,
 }
 
+/// The version of a member's data that an item announces or contains.
+struct Version {
+    member: Arc<str>,
+    stamp: Stamp,
+    /// An estimate of the bytes of the whole map.
+    size: usize,
+}
+
 /// The extension that holds this node's keys and the copies of all others.
 #[derive(Default)]
 pub struct Replicator {
@@ -200,15 +208,14 @@ impl Replicator {
     fn handle_items(
         &mut self,
         cx: &mut Context<'_>,
-        (from, origin): (&MemberId, Origin),
+        from: &MemberId,
+        origin: Origin,
         items: &[Item<'_>],
     ) {
         let mut has_unknown = false;
         for item in items {
             match self.identify(item) {
-                Some((member, stamp, size)) => {
-                    self.handle_item(cx, (from, origin), (&member, stamp, size), item);
-                }
+                Some(version) => self.handle_item(cx, from, origin, &version, item),
                 None => has_unknown = true,
             }
         }
@@ -218,8 +225,8 @@ impl Replicator {
         }
     }
 
-    /// Returns the owner, the stamp and about the size of a version.
-    fn identify(&self, item: &Item<'_>) -> Option<(Arc<str>, Stamp, usize)> {
+    /// Returns the version of an item, or `None` if its history is unknown.
+    fn identify(&self, item: &Item<'_>) -> Option<Version> {
         let Item { history, version, .. } = *item;
         let (member, incarnation, size) = match item.header {
             Some(header) => (header.member.into(), header.incarnation, header.size),
@@ -229,16 +236,19 @@ impl Replicator {
                 (Arc::clone(member), replica.stamp.incarnation, replica.snapshot.size())
             }
         };
-        Some((member, Stamp { incarnation, version, history }, size))
+        Some(Version { member, stamp: Stamp { incarnation, version, history }, size })
     }
 
     fn handle_item(
         &mut self,
         cx: &mut Context<'_>,
-        (from, origin): (&MemberId, Origin),
-        (member, stamp, size): (&str, Stamp, usize),
+        from: &MemberId,
+        origin: Origin,
+        version: &Version,
         item: &Item<'_>,
     ) {
+        let Version { stamp, size, .. } = *version;
+        let member = &*version.member;
         if let Some(end) = item.range_end {
             let base = item.body.as_ref().map(|body| body.base);
             let reach = match origin {
@@ -257,7 +267,7 @@ impl Replicator {
         let is_done = match (age, &item.body) {
             (Age::Old, _) => true,
             (Age::Early, _) => false,
-            (Age::New, Some(body)) => self.apply(cx, from, (member, stamp), body),
+            (Age::New, Some(body)) => self.apply(cx, from, member, stamp, body),
             (Age::New, None) => self.store.find_room(cx, member, size).is_err(),
         };
         if is_done {
@@ -266,7 +276,7 @@ impl Replicator {
         if item.range_end.is_some() {
             self.fetcher.handle_tree_head(cx, member, from, stamp);
         }
-        self.fetcher.want((member, from), (stamp, size, age), cx.now());
+        self.fetcher.want(member, from, stamp, size, age, cx.now());
         match origin {
             // A member that has died before this node's join stays unknown.
             Origin::FirstFetch if cx.member(member).is_some() => {
@@ -277,19 +287,14 @@ impl Replicator {
             }
             Origin::Repair if age == Age::New => {
                 self.repair.handle_missed_version(cx);
-                self.pass_into_zone(cx, from, (member, stamp));
+                self.pass_into_zone(cx, from, member, stamp);
             }
             _ => {}
         }
     }
 
     /// Lets a version enter this node's zone, if the delegate has found it in another one.
-    fn pass_into_zone(
-        &mut self,
-        cx: &Context<'_>,
-        from: &MemberId,
-        (member, stamp): (&str, Stamp),
-    ) {
+    fn pass_into_zone(&mut self, cx: &Context<'_>, from: &MemberId, member: &str, stamp: Stamp) {
         let tree = &self.broadcast.tree;
         if self.first_fetch.is_done() && tree.is_delegate() && tree.is_in_other_zone(from) {
             let copy = self.store.get(member).filter(|it| it.stamp.history == stamp.history);
@@ -303,7 +308,8 @@ impl Replicator {
         &mut self,
         cx: &Context<'_>,
         from: &MemberId,
-        (member, stamp): (&str, Stamp),
+        member: &str,
+        stamp: Stamp,
         body: &Body<'_>,
     ) -> bool {
         let replica = self.store.get(member).filter(|it| it.can_apply(stamp, body.base));
@@ -314,7 +320,7 @@ impl Replicator {
         };
         let snapshot = before.apply(&body.changes, stamp.version);
         if cx.needs_signatures(from) {
-            match self.checks.verify(cx, (from, member), (stamp, &snapshot), body.signature) {
+            match self.checks.verify(cx, from, member, stamp, &snapshot, body.signature) {
                 Some(true) => {}
                 Some(false) => {
                     self.store.stats.frames_refused += 1;
@@ -336,7 +342,7 @@ impl Replicator {
             return true;
         };
         self.store.make_room(dropped);
-        self.store.put(member, (stamp, snapshot), changes);
+        self.store.put(member, stamp, snapshot, changes);
         // The last version of a member can arrive after its leave.
         self.store.follow_member(cx, member);
         self.store.set_signature(member, body.signature);
@@ -354,7 +360,7 @@ impl Extension for Replicator {
 
     fn on_frame(&mut self, cx: &mut Context<'_>, from: &MemberId, frame: &[u8]) {
         self.handover.record_contact(from);
-        let own = (&self.store, self.first_fetch.is_done());
+        let is_synced = self.first_fetch.is_done();
         match Frame::decode(frame) {
             Some(Frame::Check(hash)) => {
                 if hash == self.store.hash() {
@@ -366,12 +372,14 @@ impl Extension for Replicator {
                     self.compare(cx, from);
                 }
             }
-            Some(Frame::NextPage(after)) => self.repair.send_page(cx, own, from, after),
+            Some(Frame::NextPage(after)) => {
+                self.repair.send_page(cx, &self.store, is_synced, from, after);
+            }
             Some(Frame::Buckets(hashes)) => {
                 if hashes.is_empty() {
-                    self.repair.send_page(cx, own, from, "");
+                    self.repair.send_page(cx, &self.store, is_synced, from, "");
                 } else if !self.first_fetch.has_pages() {
-                    self.repair.handle_buckets(cx, own, from, &hashes);
+                    self.repair.handle_buckets(cx, &self.store, is_synced, from, &hashes);
                 }
             }
             Some(Frame::Heads(heads)) => {
@@ -380,7 +388,7 @@ impl Extension for Replicator {
                     self.repair.handle_heads(cx, &self.store, from, &heads);
                 }
                 let origin = if heads.is_all { Origin::FirstFetch } else { Origin::Repair };
-                self.handle_items(cx, (from, origin), &heads.items);
+                self.handle_items(cx, from, origin, &heads.items);
                 if heads.is_all {
                     self.first_fetch.handle_answer(cx, from, &heads);
                 }
@@ -390,7 +398,7 @@ impl Extension for Replicator {
                 self.answers.handle_fetch(cx, &self.store, from, need, requests);
             }
             Some(Frame::Items(depth, items)) => {
-                self.handle_items(cx, (from, Origin::Items(depth)), &items);
+                self.handle_items(cx, from, Origin::Items(depth), &items);
             }
             None => self.store.stats.frames_refused += 1,
         }
@@ -456,8 +464,7 @@ impl Extension for Replicator {
 
     fn fill(&mut self, to: &MemberId, room: usize, out: &mut BytesMut) {
         let heads = self.last_heads.fill(&self.store, &self.fetcher, room);
-        let frame =
-            heads.or_else(|| self.repair.fill((&self.store, &self.broadcast.tree), to, room));
+        let frame = heads.or_else(|| self.repair.fill(&self.store, &self.broadcast.tree, to, room));
         out.extend_from_slice(&frame.unwrap_or_default());
     }
 

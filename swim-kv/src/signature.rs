@@ -45,8 +45,10 @@ impl Checks {
     pub(crate) fn verify(
         &mut self,
         cx: &Context<'_>,
-        (from, owner): (&MemberId, &str),
-        (stamp, snapshot): (Stamp, &Snapshot),
+        from: &MemberId,
+        owner: &str,
+        stamp: Stamp,
+        snapshot: &Snapshot,
         signature: &[u8],
     ) -> Option<bool> {
         if self.since.is_none_or(|since| cx.now() - since >= Duration::from_secs(1)) {

@@ -217,7 +217,8 @@ impl Store {
     pub(crate) fn put(
         &mut self,
         member: &str,
-        (stamp, snapshot): (Stamp, Snapshot),
+        stamp: Stamp,
+        snapshot: Snapshot,
         changes: Option<&[ChangeRef<'_>]>,
     ) {
         let has_copy = self.subtract(member);

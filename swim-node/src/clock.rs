@@ -11,7 +11,8 @@ pub(crate) struct NodeClock(Arc<Times>);
 
 struct Times {
     /// The start of the node on both clocks.
-    start: (Instant, SystemTime),
+    start: Instant,
+    system_start: SystemTime,
     /// Nanoseconds from the start to the latest input.
     elapsed: AtomicU64,
     host: HostClocks,
@@ -25,8 +26,8 @@ pub(crate) struct HostClocks {
 }
 
 impl NodeClock {
-    pub(crate) fn new(start: (Instant, SystemTime), host: HostClocks) -> Self {
-        Self(Arc::new(Times { start, elapsed: AtomicU64::new(0), host }))
+    pub(crate) fn new(start: Instant, system_start: SystemTime, host: HostClocks) -> Self {
+        Self(Arc::new(Times { start, system_start, elapsed: AtomicU64::new(0), host }))
     }
 
     /// Sets the time from the start to the latest input.
@@ -42,7 +43,7 @@ impl NodeClock {
 
     /// Returns the time of the latest input.
     pub(crate) fn now(&self) -> Instant {
-        self.0.start.0 + self.since_start()
+        self.0.start + self.since_start()
     }
 
     /// Returns the time of the host, which goes on between inputs.
@@ -52,7 +53,7 @@ impl NodeClock {
 
     /// Returns the system time for an event that happens now.
     pub(crate) fn system_time(&self) -> SystemTime {
-        self.0.host.system.map_or_else(|| self.0.start.1 + self.since_start(), |read| read())
+        self.0.host.system.map_or_else(|| self.0.system_start + self.since_start(), |read| read())
     }
 
     pub(crate) fn moment(&self, at: Instant) -> Moment {
@@ -112,7 +113,7 @@ impl fmt::Debug for Moment {
 #[cfg(test)]
 impl NodeClock {
     pub(crate) fn for_tests() -> Self {
-        Self::new((Instant::now(), SystemTime::now()), HostClocks::default())
+        Self::new(Instant::now(), SystemTime::now(), HostClocks::default())
     }
 
     pub(crate) fn advance(&self, time: Duration) {

@@ -226,9 +226,18 @@ impl Config {
 
     pub(crate) fn outbox(&self, codec: Arc<dyn Codec>, clock: NodeClock) -> Outbox {
         let signatures = Signatures::new(Arc::clone(&self.transport), &self.cluster, &self.name);
-        let addresses = (self.bound.unwrap_or(self.address), Allowed::new(&self.allow));
-        let sizes = (self.options.datagram_budget, self.encryption().overhead());
-        Outbox::new((codec, Arc::clone(&self.transport)), addresses, sizes, signatures, clock)
+        let bound = self.bound.unwrap_or(self.address);
+        let allowed = Allowed::new(&self.allow);
+        let overhead = self.encryption().overhead();
+        Outbox::new(
+            codec,
+            bound,
+            allowed,
+            self.options.datagram_budget,
+            overhead,
+            signatures,
+            clock,
+        )
     }
 
     /// Returns the builder of the protocol, which checks the remaining settings.

@@ -13,7 +13,9 @@ use crate::outbox::Outbox;
 /// Handles a query of any member. With `has_own_patterns`, the caller matches its patterns.
 pub(crate) fn handle_query(
     env: &mut Env,
-    (id, query, ltime): (u64, Arc<UserQuery>, u64),
+    id: u64,
+    query: Arc<UserQuery>,
+    ltime: u64,
     metadata: &LocalMetadata,
     has_own_patterns: bool,
 ) {

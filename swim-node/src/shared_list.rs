@@ -154,7 +154,8 @@ impl Comparison {
     /// added or removed has only one.
     pub fn next<'a, T: Clone>(
         &mut self,
-        (old, new): (&'a SharedList<T>, &'a SharedList<T>),
+        old: &'a SharedList<T>,
+        new: &'a SharedList<T>,
         compare: impl Fn(&T, &T) -> Ordering,
     ) -> Option<(Option<&'a T>, Option<&'a T>)> {
         while let (Some(one), Some(other)) =
@@ -222,7 +223,7 @@ mod tests {
 
     fn compare(old: &SharedList<u32>, new: &SharedList<u32>) -> Vec<(Option<u32>, Option<u32>)> {
         let mut comparison = Comparison::default();
-        let pairs = std::iter::from_fn(|| comparison.next((old, new), u32::cmp));
+        let pairs = std::iter::from_fn(|| comparison.next(old, new, u32::cmp));
         pairs.map(|(old, new)| (old.copied(), new.copied())).collect()
     }
 

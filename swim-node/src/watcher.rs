@@ -299,7 +299,8 @@ impl Watcher {
     /// Handles the end of any stream, and returns what it shows about the member's process.
     pub(crate) fn handle_stream_end(
         &mut self,
-        (id, stream): (StreamId, &OpenStream),
+        id: StreamId,
+        stream: &OpenStream,
         failure: Option<&StreamFailure>,
         now: Instant,
     ) -> Option<Connection> {

@@ -247,9 +247,10 @@ impl Connections {
         }
         let handshake = Some(attempt.progress.subscribe());
         if self.attempts > MAX_ATTEMPTS
-            && let Some(oldest) = self.open_attempts().min_by_key(|(_, number)| *number)
+            && let Some((oldest, its_number)) =
+                self.open_attempts().min_by_key(|(_, number)| *number)
         {
-            self.give_up(oldest, "was given up: too many handshakes are open");
+            self.give_up(oldest, its_number, "was given up: too many handshakes are open");
         }
         Ok(Route { connection, handshake })
     }
@@ -315,7 +316,7 @@ impl Connections {
         self.peers.iter().filter_map(|(to, peer)| Some((*to, peer.attempt.as_ref()?.number)))
     }
 
-    fn give_up(&mut self, (to, number): (SocketAddr, u64), why: &str) {
+    fn give_up(&mut self, to: SocketAddr, number: u64, why: &str) {
         if let Some(task) = self.peers.get(&to).and_then(|it| it.attempt.as_ref()?.task.as_ref()) {
             task.abort();
         }
@@ -327,8 +328,8 @@ impl Connections {
     pub(crate) fn reset(&mut self) {
         self.last_reset = Some(Instant::now());
         self.close_if(|_| true, b"this node has another address");
-        for attempt in self.open_attempts().collect::<Vec<_>>() {
-            self.give_up(attempt, "was given up: this node has another address");
+        for (to, number) in self.open_attempts().collect::<Vec<_>>() {
+            self.give_up(to, number, "was given up: this node has another address");
         }
     }
 

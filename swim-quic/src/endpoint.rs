@@ -30,6 +30,9 @@ use crate::settings::connection_settings;
 use crate::socket::mapped;
 use crate::verifier::PEER_NAME;
 
+/// Maximum number of open connections. Beyond it, the one that was unused for the longest time is
+/// closed.
+const MAX_CONNECTIONS: usize = 1_024;
 /// Time for a handshake. On a busy host, one that is given up has wasted the work of both peers.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(15);
 /// Time for which a stream waits for a handshake. Nodes give up after five seconds.
@@ -124,9 +127,11 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 impl Shared {
     pub(crate) fn new(
-        (endpoint, drivers, local): (Endpoint, Arc<Drivers>, SocketAddr),
-        identity: (Identity, ClientConfig),
-        max_connections: usize,
+        endpoint: Endpoint,
+        drivers: Arc<Drivers>,
+        local: SocketAddr,
+        identity: Identity,
+        client: ClientConfig,
         datagrams: mpsc::Sender<Received>,
         streams: mpsc::Sender<Accepted>,
     ) -> Self {
@@ -135,8 +140,8 @@ impl Shared {
             drivers,
             local,
             runtime: Handle::current(),
-            connections: Mutex::new(Connections::new(max_connections)),
-            identity: Mutex::new(identity),
+            connections: Mutex::new(Connections::new(MAX_CONNECTIONS)),
+            identity: Mutex::new((identity, client)),
             previous: Mutex::default(),
             refusals: Refusals::default(),
             handshakes: Arc::default(),

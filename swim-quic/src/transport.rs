@@ -35,9 +35,6 @@ const MAX_DATAGRAM: usize = PACKET as usize - 38;
 const MAX_DATAGRAMS: usize = 1_024;
 /// Received streams that wait for the node.
 const MAX_STREAMS: usize = 64;
-/// Maximum number of open connections. Beyond it, the one that was unused for the longest time is
-/// closed.
-const MAX_CONNECTIONS: usize = 1_024;
 /// After the transport was dropped, time for the last packets and for the notice to the peers.
 const LINGER: Duration = Duration::from_millis(50);
 /// Time for which a bind waits for an address in use: a dropped transport may still be in its
@@ -141,9 +138,11 @@ impl<T: Transport> QuicTransport<T> {
         );
         let endpoint = endpoint.expect("the socket has an address");
         let shared = Arc::new(Shared::new(
-            (endpoint, drivers, inner.local_addr()),
-            (identity, client),
-            MAX_CONNECTIONS,
+            endpoint,
+            drivers,
+            inner.local_addr(),
+            identity,
+            client,
             datagram_sender,
             stream_sender,
         ));

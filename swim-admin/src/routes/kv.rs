@@ -46,7 +46,7 @@ pub struct EntryBody {
 }
 
 impl EntryBody {
-    pub fn new(member: &str, version: u64, (key, value): (&str, Option<&[u8]>)) -> Self {
+    pub fn new(member: &str, version: u64, key: &str, value: Option<&[u8]>) -> Self {
         let PayloadBody { payload, payload_base64 } =
             value.map(|value| PayloadBody::new(value.to_vec())).unwrap_or_default();
         let (member, key, removed) = (member.to_owned(), key.to_owned(), value.is_none());
@@ -157,7 +157,7 @@ fn entries(copies: &Copies, selection: Selection) -> JsonText {
     let total = all.filter(|(key, _)| is_shown(key)).count();
     let entries = members.into_iter().flat_map(move |(member, keys)| {
         let entries = keys.entries(&prefix).filter(move |it| is_shown(it.key()));
-        entries.map(move |it| EntryBody::new(&member, keys.version(), (it.key(), Some(it.value()))))
+        entries.map(move |it| EntryBody::new(&member, keys.version(), it.key(), Some(it.value())))
     });
     let entries = json_list(entries.take(limit.unwrap_or(usize::MAX)));
     JsonText::object(
@@ -268,7 +268,7 @@ pub(crate) async fn watch(
     let updates = updates.filter(move |update| std::future::ready(selection.has(&update.member)));
     let events = updates.flat_map(|Update { member, version, changes, .. }| {
         stream::iter(changes).map(move |change| {
-            let body = EntryBody::new(&member, version, (change.key(), change.value()));
+            let body = EntryBody::new(&member, version, change.key(), change.value());
             // This cannot fail: `serde_json` rejects only maps whose keys are not text.
             sse::Event::default().json_data(body).unwrap_or_default()
         })

@@ -169,7 +169,7 @@ impl Listing {
 }
 
 fn decode(host: &Host, entry: &Key) -> Option<InstanceInfo> {
-    record::decode((&host.name, host.address), entry.key(), entry.value())
+    record::decode(&host.name, host.address, entry.key(), entry.value())
 }
 
 /// Listings of one moment, sorted by service, member and ID. They share their memory with the

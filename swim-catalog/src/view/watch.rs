@@ -124,15 +124,14 @@ impl Watch {
 
     /// Returns the old and the new form of the next listing that has changed.
     fn next_difference(&mut self) -> Option<(Option<&Listing>, Option<&Listing>)> {
-        let lists = (&self.old, &self.new);
         // Removals come first, because an ID can move to another service.
-        while let Some(pair) = self.removals.next(lists, Listing::compare) {
+        while let Some(pair) = self.removals.next(&self.old, &self.new, Listing::compare) {
             if let (Some(_), None) = pair {
                 return Some(pair);
             }
         }
         loop {
-            if let (old, Some(new)) = self.others.next(lists, Listing::compare)?
+            if let (old, Some(new)) = self.others.next(&self.old, &self.new, Listing::compare)?
                 && !old.is_some_and(|old| old.has_instance_of(new))
                 && (old.is_some() || !self.is_old_in_join || new.status == Status::Critical)
             {

@@ -34,7 +34,8 @@ impl Discovery {
     #[cfg(feature = "mdns")]
     pub(crate) fn start(
         &self,
-        (bound, own): (SocketAddr, SocketAddr),
+        bound: SocketAddr,
+        own: SocketAddr,
         resolver: &Resolver,
     ) -> Result<Option<Announcement>, SpawnError> {
         let segment = super::mdns::Segment { interface: self.interface.clone(), bound, own };
@@ -47,7 +48,8 @@ impl Discovery {
     #[cfg(not(feature = "mdns"))]
     pub(crate) fn start(
         &self,
-        _: (SocketAddr, SocketAddr),
+        _bound: SocketAddr,
+        _own: SocketAddr,
         _: &Resolver,
     ) -> Result<Option<Announcement>, SpawnError> {
         Ok(None)

@@ -208,7 +208,7 @@ impl AddressWatch {
     }
 
     fn announce(&self) -> Option<Announcement> {
-        let started = self.discovery.start((self.bound, self.advertised), &self.resolver);
+        let started = self.discovery.start(self.bound, self.advertised, &self.resolver);
         started.inspect_err(|error| tracing::warn!("{error}")).ok().flatten()
     }
 }

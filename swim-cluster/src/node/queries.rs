@@ -198,7 +198,7 @@ impl Node {
     {
         let queue = self.outputs.query_handlers.upgrade().map(|handlers| handlers.add(name));
         let node = Arc::downgrade(&self.context);
-        let handler = move |query| handler_call::run((node.clone(), on_leave), handler(query));
+        let handler = move |query| handler_call::run(node.clone(), on_leave, handler(query));
         self.spawn_handler(queue.map(|queue| handlers::run(queue, handler)))
     }
 }

@@ -123,7 +123,7 @@ impl Node {
     {
         let queue = self.outputs.request_handlers.upgrade().map(|handlers| handlers.add(name));
         let (node, commands) = (Arc::downgrade(&self.context), self.commands.downgrade());
-        let handler = move |request| handler_call::run((node.clone(), on_leave), handler(request));
+        let handler = move |request| handler_call::run(node.clone(), on_leave, handler(request));
         self.spawn_handler(queue.map(|queue| requests::run(queue, handler, commands)))
     }
 }

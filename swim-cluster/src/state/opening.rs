@@ -146,7 +146,7 @@ fn open(
 ) -> Option<Store> {
     let mut claim = None;
     loop {
-        let error = match try_open(request, disk, progress, (claims, &mut claim)) {
+        let error = match try_open(request, disk, progress, claims, &mut claim) {
             Ok(store) => return store,
             Err(error) => error,
         };
@@ -164,7 +164,8 @@ fn try_open(
     request: &Request,
     disk: &Disk,
     progress: &Sender<Step>,
-    (claims, claim): (&Receiver<Claim>, &mut Option<Claim>),
+    claims: &Receiver<Claim>,
+    claim: &mut Option<Claim>,
 ) -> Result<Option<Store>, StateError> {
     let Request { path, name, has_default_name, cluster, epoch } = request;
     let owner = Owner { name, has_default_name: *has_default_name, cluster };

@@ -260,7 +260,7 @@ impl Context<'_> {
         }
         let ((transfer, tracker), number) = (Transfer::new(), self.slot.id.number);
         if self.has_link(to) {
-            self.env.links.outbound.send((to, address), (number, frame), tracker, self.env.now);
+            self.env.links.outbound.send(to, address, number, frame, tracker, self.env.now);
         } else {
             self.slot.streams.take(self.slot.stream_rate(), self.env.now);
             let frame = ExtensionFrame::new(number, self.env.own_name(), frame);
@@ -280,7 +280,7 @@ impl Context<'_> {
     pub(crate) fn has_room(&self, to: &MemberId, len: usize) -> bool {
         let (mut streams, now) = (self.slot.streams, self.env.now);
         if self.has_link(to) {
-            return self.env.links.outbound.has_room(to, (self.slot.id.number, len), now);
+            return self.env.links.outbound.has_room(to, self.slot.id.number, len, now);
         }
         self.env.live_address(to.as_str()).is_none_or(|it| self.outbox.streams.has_frame_slot(it))
             && streams.take(self.slot.stream_rate(), now)
@@ -365,8 +365,12 @@ impl Context<'_> {
     /// Returns true if `member` has [signed](Self::sign) this text. A check takes about 100
     /// microseconds, so limit how many a frame can cause.
     pub fn verify(&self, member: &MemberId, text: &[u8], signature: &[u8]) -> bool {
-        let statement = (self.slot.id.number, member.as_str(), text);
-        self.outbox.signatures.verify_for_extension(statement, signature)
+        self.outbox.signatures.verify_for_extension(
+            self.slot.id.number,
+            member.as_str(),
+            text,
+            signature,
+        )
     }
 }
 

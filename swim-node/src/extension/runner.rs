@@ -18,9 +18,6 @@ use crate::panics::catch;
 use crate::random::Secret;
 use crate::view::members::Members;
 
-/// The parts of a node that a [`Context`] borrows.
-pub(crate) type Parts<'a> = (&'a mut Env, &'a mut Outbox, &'a Members);
-
 /// Number of events from which new peers are sorted in together. Each insertion moves half of all.
 const MANY_EVENTS: usize = 1_024;
 
@@ -41,7 +38,9 @@ impl Running {
     /// Calls the extension. Returns `None` if it has panicked, now or earlier.
     fn call<R>(
         &mut self,
-        (env, outbox, members): Parts<'_>,
+        env: &mut Env,
+        outbox: &mut Outbox,
+        members: &Members,
         call: impl FnOnce(&mut dyn Extension, &mut Context<'_>) -> R,
     ) -> Option<R> {
         let extension = self.extension.as_deref_mut()?;
@@ -96,10 +95,10 @@ impl Extensions {
         self.all.iter().filter_map(|running| running.slot.timeout).min()
     }
 
-    pub(crate) fn handle_timeout(&mut self, (env, outbox, members): Parts<'_>) {
+    pub(crate) fn handle_timeout(&mut self, env: &mut Env, outbox: &mut Outbox, members: &Members) {
         for running in &mut self.all {
             if running.slot.timeout.take_if(|at| *at <= env.now).is_some() {
-                running.call((env, outbox, members), |extension, cx| {
+                running.call(env, outbox, members, |extension, cx| {
                     if let Some(at) = extension.on_timeout(cx) {
                         cx.wake_at(at);
                     }
@@ -108,20 +107,31 @@ impl Extensions {
         }
     }
 
-    pub(crate) fn handle_leave(&mut self, (env, outbox, members): Parts<'_>) {
+    pub(crate) fn handle_leave(&mut self, env: &mut Env, outbox: &mut Outbox, members: &Members) {
         for running in &mut self.all {
-            running.call((env, outbox, members), |extension, cx| extension.on_leave(cx));
+            running.call(env, outbox, members, |extension, cx| extension.on_leave(cx));
         }
     }
 
-    pub(crate) fn has_unfinished_work(&mut self, (env, outbox, members): Parts<'_>) -> bool {
+    pub(crate) fn has_unfinished_work(
+        &mut self,
+        env: &mut Env,
+        outbox: &mut Outbox,
+        members: &Members,
+    ) -> bool {
         self.all.iter_mut().any(|running| {
-            running.call((env, outbox, members), |it, cx| it.has_unfinished_work(cx)) == Some(true)
+            running.call(env, outbox, members, |it, cx| it.has_unfinished_work(cx)) == Some(true)
         })
     }
 
     /// Passes on the member events in the queue, from the position `first` on.
-    pub(crate) fn handle_member_events(&mut self, (env, outbox, members): Parts<'_>, first: usize) {
+    pub(crate) fn handle_member_events(
+        &mut self,
+        env: &mut Env,
+        outbox: &mut Outbox,
+        members: &Members,
+        first: usize,
+    ) {
         let mut events = std::mem::take(&mut env.events);
         let member_events = events.iter().skip(first).filter_map(|event| match event {
             Event::Member(event) => Some(event),
@@ -142,8 +152,7 @@ impl Extensions {
                     (Ok(at), false) => drop(running.slot.peers.remove(at)),
                     _ => {}
                 }
-                running
-                    .call((env, outbox, members), |extension, cx| extension.on_member(cx, event));
+                running.call(env, outbox, members, |extension, cx| extension.on_member(cx, event));
             }
         }
         events.append(&mut env.events);
@@ -155,7 +164,9 @@ impl Extensions {
     /// frames.
     pub(crate) fn handle_frames(
         &mut self,
-        (env, outbox, members): Parts<'_>,
+        env: &mut Env,
+        outbox: &mut Outbox,
+        members: &Members,
         packet: &[u8],
         sender: impl Fn(&Env, &str) -> Option<MemberId>,
     ) -> bool {
@@ -171,7 +182,7 @@ impl Extensions {
                 let on_frame = |it: &mut dyn Extension, cx: &mut Context<'_>| {
                     it.on_frame(cx, &from, frame.payload);
                 };
-                is_handled = running.call((env, outbox, members), on_frame).is_some();
+                is_handled = running.call(env, outbox, members, on_frame).is_some();
             } else {
                 is_counted = false;
             }
@@ -184,13 +195,15 @@ impl Extensions {
     /// Passes on a frame that has come on a link. It has no rate limit, because the link has a window.
     pub(crate) fn handle_link_frame(
         &mut self,
-        (env, outbox, members): Parts<'_>,
+        env: &mut Env,
+        outbox: &mut Outbox,
+        members: &Members,
         from: &MemberId,
         frame: ExtensionFrame<'_>,
     ) {
         let running = self.all.iter_mut().find(|it| it.slot.id.number == frame.extension);
         let handled = running.and_then(|running| {
-            running.call((env, outbox, members), |it, cx| it.on_frame(cx, from, frame.payload))
+            running.call(env, outbox, members, |it, cx| it.on_frame(cx, from, frame.payload))
         });
         env.counters.frames_received += u64::from(handled.is_some());
         env.counters.frames_dropped += u64::from(handled.is_none());
@@ -246,14 +259,18 @@ impl Extensions {
     /// Calls a function with the first extension of this type.
     pub(crate) fn with<E: Extension, R>(
         &mut self,
-        parts: Parts<'_>,
+        env: &mut Env,
+        outbox: &mut Outbox,
+        members: &Members,
         call: impl FnOnce(&mut E, &mut Context<'_>) -> R,
     ) -> Option<R> {
         let is_wanted = |it: &&mut Running| {
             it.extension.as_deref().is_some_and(|it| (it as &dyn Any).is::<E>())
         };
         let running = self.all.iter_mut().find(is_wanted)?;
-        running.call(parts, |it, cx| Some(call((it as &mut dyn Any).downcast_mut()?, cx)))?
+        running.call(env, outbox, members, |it, cx| {
+            Some(call((it as &mut dyn Any).downcast_mut()?, cx))
+        })?
     }
 
     #[cfg(feature = "model")]

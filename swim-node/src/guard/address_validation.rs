@@ -96,7 +96,8 @@ impl Validation {
     pub(crate) fn hold_back(
         &mut self,
         challenges: &mut Challenges,
-        (address, update): (SocketAddr, PendingUpdate),
+        address: SocketAddr,
+        update: PendingUpdate,
         budget: &mut usize,
         now: Instant,
     ) -> HoldResult {
@@ -109,7 +110,7 @@ impl Validation {
             match pending.stage {
                 ValidationStage::Pinged { .. } | ValidationStage::ByStream => {
                     let cookie = known.cookie;
-                    return self.add_update(challenges, (cookie, update), ping_len, budget);
+                    return self.add_update(challenges, cookie, update, ping_len, budget);
                 }
                 // A failed validation for an unknown peer does not reject a report from a member.
                 ValidationStage::Rejected if known.quota >= quota => return HoldResult::Rejected,
@@ -118,7 +119,7 @@ impl Validation {
                 }
             }
         }
-        if !self.pay_for_ping(ping_len, (update.reporter, update.from.ip()), budget, now) {
+        if !self.pay_for_ping(ping_len, update.reporter, update.from.ip(), budget, now) {
             return HoldResult::Dropped;
         }
         // The new validation replaces the last one, but the member that answered stays accepted.
@@ -128,7 +129,7 @@ impl Validation {
             answered_by = member;
         }
         let state = State::Address(PendingAddress::new(update, ping_len, answered_by));
-        let (cookie, displaced) = challenges.open((target, quota), state, now);
+        let (cookie, displaced) = challenges.open(target, quota, state, now);
         self.reported.push(cookie);
         HoldResult::Pending { displaced: count_updates(displaced) }
     }
@@ -137,7 +138,8 @@ impl Validation {
     fn add_update(
         &mut self,
         challenges: &mut Challenges,
-        (cookie, update): (u64, PendingUpdate),
+        cookie: u64,
+        update: PendingUpdate,
         ping_len: usize,
         budget: &mut usize,
     ) -> HoldResult {
@@ -169,7 +171,8 @@ impl Validation {
     pub(crate) fn pay_for_repeats(
         &mut self,
         challenges: &mut Challenges,
-        from: (Reporter, IpAddr),
+        reporter: Reporter,
+        from: IpAddr,
         budget: &mut usize,
         now: Instant,
     ) {
@@ -179,7 +182,7 @@ impl Validation {
                 if let Some(pending) = challenges.get_mut(*cookie).and_then(pending)
                     && let ValidationStage::Pinged { paid, .. } = &mut pending.stage
                     && *paid == already_paid
-                    && self.pay_for_ping(pending.ping_len, from, budget, now)
+                    && self.pay_for_ping(pending.ping_len, reporter, from, budget, now)
                 {
                     *paid += 1;
                 }
@@ -195,7 +198,8 @@ impl Validation {
     fn pay_for_ping(
         &mut self,
         ping_len: usize,
-        (reporter, from): (Reporter, IpAddr),
+        reporter: Reporter,
+        from: IpAddr,
         budget: &mut usize,
         now: Instant,
     ) -> bool {
@@ -258,7 +262,8 @@ pub(crate) fn take_expected_answer(challenges: &mut Challenges, from: SocketAddr
 /// and those about other members at its address, which are rejected.
 pub(crate) fn handle_answer(
     challenges: &mut Challenges,
-    (cookie, name): (u64, &str),
+    cookie: u64,
+    name: &str,
     now: Instant,
 ) -> (Vec<PendingUpdate>, Vec<PendingUpdate>) {
     let Some(pending) = challenges.get_mut(cookie).and_then(pending) else {

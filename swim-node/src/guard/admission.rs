@@ -129,7 +129,8 @@ impl Admission {
     pub(super) fn remove_rejected(
         &mut self,
         env: &mut Env,
-        (from, by_stream): (SocketAddr, bool),
+        from: SocketAddr,
+        by_stream: bool,
         sender: impl FnOnce(&Env) -> Sender,
         messages: &mut Messages<'_>,
     ) {

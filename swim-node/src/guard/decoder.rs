@@ -61,7 +61,8 @@ impl Decoder {
     pub(crate) fn decrypt<'p>(
         &mut self,
         env: &mut Env,
-        (from, carrier): (SocketAddr, Carrier),
+        from: SocketAddr,
+        carrier: Carrier,
         packet: &'p mut [u8],
     ) -> Result<Plaintext<'p>, OpenError> {
         let begins_quic = begins_quic(packet);
@@ -77,7 +78,8 @@ impl Decoder {
     pub(crate) fn decrypt_chained<'p>(
         &mut self,
         env: &mut Env,
-        (from, chain): (SocketAddr, Carrier),
+        from: SocketAddr,
+        chain: Carrier,
         packet: &'p mut [u8],
     ) -> Result<Plaintext<'p>, OpenError> {
         let decrypted = env.encryption.decrypt_chained(chain, packet);
@@ -91,7 +93,8 @@ impl Decoder {
     pub(crate) fn decode<'p>(
         &mut self,
         env: &mut Env,
-        (from, plaintext): (SocketAddr, Plaintext<'p>),
+        from: SocketAddr,
+        plaintext: Plaintext<'p>,
         copies: &'p mut Vec<GossipMessage>,
         messages: &mut Messages<'p>,
     ) -> Result<(), DecodeError> {

@@ -72,7 +72,8 @@ impl FormerMembers {
     /// member. Returns the messages to send now, or `None` if none were delayed.
     pub(super) fn release(
         &mut self,
-        (at, name): (SocketAddr, &str),
+        at: SocketAddr,
+        name: &str,
         was_there: bool,
         now: Instant,
     ) -> Option<Vec<(GossipMessage, bool)>> {

@@ -130,11 +130,16 @@ impl Identification<'_> {
     }
 
     /// Asks the sender of a datagram, unless one of its messages was the answer.
-    pub(crate) fn challenge_sender(&mut self, packet: &mut Packet, asked: (Question, MemberId)) {
+    pub(crate) fn challenge_sender(
+        &mut self,
+        packet: &mut Packet,
+        question: Question,
+        name: MemberId,
+    ) {
         if let Origin::Unvalidated { from, budget, .. } = &mut packet.origin
             && self.sources.advertised(self.env, from).is_none()
         {
-            self.ask_sender(*from, asked, budget.bytes());
+            self.ask_sender(*from, question, name, budget.bytes());
         }
     }
 
@@ -142,7 +147,8 @@ impl Identification<'_> {
     fn ask_sender(
         &mut self,
         to: SocketAddr,
-        (question, name): (Question, MemberId),
+        question: Question,
+        name: MemberId,
         budget: &mut usize,
     ) {
         let own_name = self.env.own_name();
@@ -151,9 +157,15 @@ impl Identification<'_> {
             Question::Membership => Kind::MembershipQuestion(cookie, own_name).write(),
         };
         let len = self.outbox.datagram_len(message(u64::MAX));
-        let target = (Target::Sender(to, question), Quota::Senders);
         if len <= *budget
-            && let Some(cookie) = ask(self.challenges, target, (name.clone(), 0), self.env.now)
+            && let Some(cookie) = ask(
+                self.challenges,
+                Target::Sender(to, question),
+                Quota::Senders,
+                name.clone(),
+                0,
+                self.env.now,
+            )
         {
             *budget -= len;
             self.outbox.send(to, message(cookie));
@@ -164,9 +176,14 @@ impl Identification<'_> {
     /// Delays a message to the address of a former member, and asks which agent is there.
     pub(crate) fn delay(&mut self, to: SocketAddr, message: GossipMessage, by_stream: bool) {
         self.former_members.delay(to, message, by_stream, self.env.now);
-        let target = (Target::FormerMember(to), Quota::FormerMembers);
-        if let Some(cookie) = ask(self.challenges, target, ("?".into(), MAX_REPEATS), self.env.now)
-        {
+        if let Some(cookie) = ask(
+            self.challenges,
+            Target::FormerMember(to),
+            Quota::FormerMembers,
+            "?".into(),
+            MAX_REPEATS,
+            self.env.now,
+        ) {
             self.env.counters.addresses_asked += 1;
             self.outbox.send(to, cookie::ping(cookie, 0));
         }
@@ -195,8 +212,7 @@ impl Identification<'_> {
         }
         let was_there = self.was_member_at(name, address);
         // With messages of this node on their way, the member answers for itself.
-        if let Some(messages) =
-            self.former_members.release((address, name), was_there, self.env.now)
+        if let Some(messages) = self.former_members.release(address, name, was_there, self.env.now)
         {
             return Some(Identified::Send(address, messages));
         }
@@ -206,7 +222,7 @@ impl Identification<'_> {
         if !is_own_name && self.sources.has_waiting(&address) {
             // Another cluster may have a member of the same name.
             let mut budget = usize::MAX;
-            self.ask_sender(address, (Question::Membership, name.into()), &mut budget);
+            self.ask_sender(address, Question::Membership, name.into(), &mut budget);
         }
         None
     }
@@ -230,15 +246,17 @@ impl Identification<'_> {
 /// a moment ago.
 fn ask(
     challenges: &mut Challenges,
-    (target, quota): (Target, Quota),
-    (name, repeats_left): (MemberId, u32),
+    target: Target,
+    quota: Quota,
+    name: MemberId,
+    repeats_left: u32,
     now: Instant,
 ) -> Option<u64> {
     let question = OpenQuestion { name, asked: now, repeats_left, is_answered: false };
     let due = question.due();
     let Some(Challenge { cookie, state: State::Question(open), .. }) = challenges.find_mut(&target)
     else {
-        return Some(challenges.open((target, quota), State::Question(question), due).0);
+        return Some(challenges.open(target, quota, State::Question(question), due).0);
     };
     // Each answer can cause further packets, so an answered question waits until it has timed out.
     if open.is_answered || now.duration_since(open.asked) < PAUSE {
@@ -283,7 +301,8 @@ fn is_confirmed(challenges: &Challenges, address: SocketAddr) -> bool {
 /// Repeats a question that is due, by stream too. Returns the time of its next step.
 pub(super) fn advance(
     outbox: &mut Outbox,
-    (address, cookie): (SocketAddr, u64),
+    address: SocketAddr,
+    cookie: u64,
     question: &mut OpenQuestion,
     now: Instant,
 ) -> Option<Instant> {
@@ -311,7 +330,7 @@ mod tests {
         question: Question,
         now: Instant,
     ) -> Option<u64> {
-        ask(all, (Target::Sender(addr(port), question), Quota::Senders), ("a".into(), 0), now)
+        ask(all, Target::Sender(addr(port), question), Quota::Senders, "a".into(), 0, now)
     }
 
     #[test]
@@ -336,7 +355,7 @@ mod tests {
     fn unknown_senders_displace_no_other_questions() {
         let (all, now) = (&mut Challenges::new(Secret::default()), Instant::now());
         let former = Target::FormerMember(addr(1));
-        ask(all, (former.clone(), Quota::FormerMembers), ("?".into(), MAX_REPEATS), now).unwrap();
+        ask(all, former.clone(), Quota::FormerMembers, "?".into(), MAX_REPEATS, now).unwrap();
         assert!((0..1_000).all(|port| ask_sender(all, port, Question::Name, now).is_some()));
         all.assert_consistent();
         let State::Question(open) = &mut all.find_mut(&former).unwrap().state else { panic!() };

@@ -209,8 +209,14 @@ impl Guard {
             return;
         }
         let is_unknown = matches!(packet.origin, Origin::Unvalidated { remembered: false, .. });
-        let tables = (&mut self.challenges, &mut self.admission);
-        let updates = self.new_addresses.hold_back(env, tables, (packet, is_unknown), messages);
+        let updates = self.new_addresses.hold_back(
+            env,
+            &mut self.challenges,
+            &mut self.admission,
+            packet,
+            is_unknown,
+            messages,
+        );
         if !updates.is_empty() {
             self.sources.add_waiting(packet.from, GossipMessage::Gossip { updates }, env.now);
         }
@@ -233,7 +239,7 @@ impl Guard {
             };
             if is_trusted { Sender::Member } else { Sender::Unknown }
         };
-        self.admission.remove_rejected(env, (from, by_stream), sender, messages);
+        self.admission.remove_rejected(env, from, by_stream, sender, messages);
         self.admission.make_room(env, messages);
     }
 
@@ -331,7 +337,9 @@ impl Guard {
     /// Handles an ack with a cookie.
     pub(crate) fn handle_response(
         &mut self,
-        (env, joiner, outbox): (&mut Env, &Joiner, &mut Outbox),
+        env: &mut Env,
+        joiner: &Joiner,
+        outbox: &mut Outbox,
         cookie: u64,
         name: &str,
     ) -> Option<Response> {
@@ -343,11 +351,8 @@ impl Guard {
                 None
             }
             Challenge { target: Target::Address(_), .. } => {
-                let (validated, rejected) = address_validation::handle_answer(
-                    &mut self.challenges,
-                    (cookie, name),
-                    env.now,
-                );
+                let (validated, rejected) =
+                    address_validation::handle_answer(&mut self.challenges, cookie, name, env.now);
                 env.counters.claims_refused_unproven += rejected.len() as u64;
                 Some(Response::Validated(validated))
             }
@@ -377,14 +382,20 @@ impl Guard {
             let (address, cookie) = (target.address(), *cookie);
             let next = match (target, state) {
                 (Target::JoiningNode(_, node), State::Check(check)) => {
-                    reachability_checks::advance(env, outbox, (node, address, cookie), check)
+                    reachability_checks::advance(env, outbox, node, address, cookie, check)
                 }
                 (_, State::Question(question)) => {
-                    identification::advance(outbox, (address, cookie), question, env.now)
+                    identification::advance(outbox, address, cookie, question, env.now)
                 }
                 _ => {
-                    let tables = (&mut self.challenges, &mut self.admission);
-                    if self.new_addresses.advance((env, outbox), tables, (address, cookie)) {
+                    if self.new_addresses.advance(
+                        env,
+                        outbox,
+                        &mut self.challenges,
+                        &mut self.admission,
+                        address,
+                        cookie,
+                    ) {
                         return;
                     }
                     continue;

@@ -94,7 +94,8 @@ impl Namesakes {
     /// Gossip of members is not checked, because the first of them has done that.
     pub(crate) fn remove_newcomers(
         &mut self,
-        (env, outbox): (&mut Env, &mut Outbox),
+        env: &mut Env,
+        outbox: &mut Outbox,
         packet: &Packet,
         messages: &mut Messages<'_>,
     ) {
@@ -137,7 +138,7 @@ impl Namesakes {
                 (false, true) => Role::Sender,
                 (false, false) => Role::Mentioned,
             };
-            let answer = match self.presence_of_namesake((env, outbox), update, role) {
+            let answer = match self.presence_of_namesake(env, outbox, update, role) {
                 Presence::Absent => return true,
                 Presence::Unknown => Reachability::Pending,
                 Presence::Present => Reachability::Unreached(UnreachedReason::NameConflict),
@@ -174,7 +175,8 @@ impl Namesakes {
     /// if that is not known.
     fn presence_of_namesake(
         &mut self,
-        (env, outbox): (&mut Env, &mut Outbox),
+        env: &mut Env,
+        outbox: &mut Outbox,
         update: &UpdateRef<'_>,
         role: Role,
     ) -> Presence {

@@ -58,8 +58,10 @@ impl NewAddresses {
     pub(super) fn hold_back(
         &mut self,
         env: &mut Env,
-        (challenges, admission): (&mut Challenges, &mut Admission),
-        (packet, is_unknown): (&mut Packet, bool),
+        challenges: &mut Challenges,
+        admission: &mut Admission,
+        packet: &mut Packet,
+        is_unknown: bool,
         messages: &mut Messages<'_>,
     ) -> Vec<MemberUpdate> {
         let (from, now) = (packet.from, env.now);
@@ -126,7 +128,7 @@ impl NewAddresses {
             }
             let pending = PendingUpdate { from, by_stream, reporter, update: as_alive(update) };
             let can_be_logged = pending.can_be_logged();
-            match self.validation.hold_back(challenges, (address, pending), budget, now) {
+            match self.validation.hold_back(challenges, address, pending, budget, now) {
                 HoldResult::Pending { displaced } => {
                     env.counters.claims_dropped += displaced as u64;
                 }
@@ -140,16 +142,19 @@ impl NewAddresses {
             }
             false
         });
-        self.validation.pay_for_repeats(challenges, (reporter, from.ip()), budget, now);
+        self.validation.pay_for_repeats(challenges, reporter, from.ip(), budget, now);
         from_unknown
     }
 
     /// Takes the step that is due for the address `to`. Returns true if it was a ping by datagram.
     pub(super) fn advance(
         &mut self,
-        (env, outbox): (&mut Env, &mut Outbox),
-        (challenges, admission): (&mut Challenges, &mut Admission),
-        (to, cookie): (SocketAddr, u64),
+        env: &mut Env,
+        outbox: &mut Outbox,
+        challenges: &mut Challenges,
+        admission: &mut Admission,
+        to: SocketAddr,
+        cookie: u64,
     ) -> bool {
         let now = env.now;
         match self.validation.advance(challenges, cookie, env.transport.may_connect(to), now) {

@@ -113,7 +113,7 @@ fn ping_result(
         return check.result(now);
     }
     if challenges.count(quota) < quota.limit() {
-        challenges.open((target, quota), State::Check(Check::new(now)), now);
+        challenges.open(target, quota, State::Check(Check::new(now)), now);
     }
     PingResult::Pending
 }
@@ -122,7 +122,9 @@ fn ping_result(
 pub(super) fn advance(
     env: &Env,
     outbox: &mut Outbox,
-    (node, address, cookie): (&MemberId, SocketAddr, u64),
+    node: &MemberId,
+    address: SocketAddr,
+    cookie: u64,
     check: &mut Check,
 ) -> Option<Instant> {
     let (number, next) = check.advance(env.now);

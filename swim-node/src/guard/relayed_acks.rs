@@ -59,7 +59,8 @@ impl RelayedAcks {
         &self,
         env: &Env,
         outbox: &mut Outbox,
-        (source, address): (SocketAddr, SocketAddr),
+        source: SocketAddr,
+        address: SocketAddr,
         received: Signature,
     ) -> Option<(u64, MemberId)> {
         let Signed::RelayedAck { seq, nonce, ref from, ref to } = received.subject else {

@@ -49,7 +49,8 @@ impl SignatureChecks {
     /// authenticates peers.
     pub(crate) fn remove_unsigned(
         &mut self,
-        (env, outbox): (&mut Env, &mut Outbox),
+        env: &mut Env,
+        outbox: &mut Outbox,
         packet: &Packet,
         messages: &mut Messages<'_>,
     ) {
@@ -152,10 +153,14 @@ impl PacketCheck<'_> {
                 true => self.checks.relayed_acks.take_request(self.source.ip(), self.env.now),
                 false => self.take_check(),
             };
-            let peer = (self.source, self.from);
             if has_quota
-                && let Some((seq, from)) =
-                    self.checks.relayed_acks.handle(self.env, self.outbox, peer, relayed)
+                && let Some((seq, from)) = self.checks.relayed_acks.handle(
+                    self.env,
+                    self.outbox,
+                    self.source,
+                    self.from,
+                    relayed,
+                )
             {
                 messages.push_ack(seq, from);
             }

@@ -202,7 +202,8 @@ impl Joiner {
     pub(crate) fn add_call(
         &mut self,
         env: &mut Env,
-        (mut targets, waits_for_all): (Vec<Lookup>, bool),
+        mut targets: Vec<Lookup>,
+        waits_for_all: bool,
         is_leaving: bool,
     ) -> JoinId {
         let id = self.calls.new_id();

@@ -112,7 +112,8 @@ impl InboundLinks {
     /// Adds the link of a member, in place of its former one. Returns `None` if all places are busy.
     pub(crate) fn accept(
         &mut self,
-        (member, source): (MemberId, SocketAddr),
+        member: MemberId,
+        source: SocketAddr,
         chain: Carrier,
         now: Instant,
     ) -> Option<LinkId> {

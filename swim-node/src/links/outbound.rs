@@ -51,12 +51,7 @@ pub(crate) struct OutboundLinks {
 
 impl OutboundLinks {
     /// Returns true if [`send`](Self::send) may be called with a frame of `len` bytes.
-    pub(crate) fn has_room(
-        &self,
-        to: &MemberId,
-        (extension, len): (u32, usize),
-        now: Instant,
-    ) -> bool {
+    pub(crate) fn has_room(&self, to: &MemberId, extension: u32, len: usize, now: Instant) -> bool {
         match self.senders.get(to) {
             Some(sender) => sender.queue.has_room(LaneId::of(extension, len)),
             None => self.senders.len() < MAX_LINKS || self.victim(now).is_some(),
@@ -72,8 +67,10 @@ impl OutboundLinks {
 
     pub(crate) fn send(
         &mut self,
-        (to, address): (&MemberId, SocketAddr),
-        (extension, frame): (u32, &[u8]),
+        to: &MemberId,
+        address: SocketAddr,
+        extension: u32,
+        frame: &[u8],
         tracker: Tracker,
         now: Instant,
     ) {

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use swim_core::MemberId;
 
 use super::Links;
+use super::inbound::InboundLinks;
 use super::outbound::{MAX_LINKS, STUCK, Step};
 use super::sender::{IDLE_TIMEOUT, PROGRESS_TIMEOUT};
 use super::transfer::Transfer;
@@ -19,10 +20,15 @@ fn member(number: usize) -> (MemberId, SocketAddr) {
     (format!("n{number}").as_str().into(), ([10, 0, 0, number as u8], 7946).into())
 }
 
+fn accept(inbound: &mut InboundLinks, number: usize, now: Instant) -> Option<LinkId> {
+    let (name, source) = member(number);
+    inbound.accept(name, source, Carrier::Stream, now)
+}
+
 fn send(links: &mut Links, number: usize, len: usize, now: Instant) -> Transfer {
     let ((to, address), (transfer, tracker)) = (member(number), Transfer::new());
-    assert!(links.outbound.has_room(&to, (EXTENSION, len), now));
-    links.outbound.send((&to, address), (EXTENSION, &vec![len as u8; len]), tracker, now);
+    assert!(links.outbound.has_room(&to, EXTENSION, len, now));
+    links.outbound.send(&to, address, EXTENSION, &vec![len as u8; len], tracker, now);
     transfer
 }
 
@@ -50,7 +56,7 @@ impl Loop {
         for _ in 0..packets {
             match outbound.next_step(*now) {
                 Some(Step::Open(id, ..)) => {
-                    *ends = Some((id, inbound.accept(member(1), Carrier::Stream, *now).unwrap()));
+                    *ends = Some((id, accept(inbound, 1, *now).unwrap()));
                 }
                 Some(Step::Write(_, content, _)) => {
                     for frame in inbound.read(ends.unwrap().1, content, *now).unwrap().1 {
@@ -144,7 +150,7 @@ fn full_table_evicts_idle_then_stuck_links() {
     let (links, now) = (&mut link.links, link.now);
     let stuck: Vec<_> = (2..MAX_LINKS + 2).map(|number| send(links, number, 10, now)).collect();
     assert_eq!(links.outbound.closed, [link.ends.unwrap().0]);
-    assert!(!links.outbound.has_room(&member(1).0, (EXTENSION, 10), now));
+    assert!(!links.outbound.has_room(&member(1).0, EXTENSION, 10, now));
     send(links, 1, 10, now + STUCK);
     assert_eq!(stuck.iter().filter(|it| it.is_under_way()).count(), MAX_LINKS - 1);
 }
@@ -158,21 +164,21 @@ fn part(missing: u32, len: usize) -> Vec<u8> {
 fn busy_inbound_links_keep_their_places() {
     let (mut links, now) = (Links::default(), Instant::now());
     for number in 0..=MAX_LINKS {
-        let id = links.inbound.accept(member(number), Carrier::Stream, now).unwrap();
+        let id = accept(&mut links.inbound, number, now).unwrap();
         if number > 0 {
             links.inbound.read(id, &part(1_000, 10), now).unwrap();
         }
     }
     assert_eq!(links.inbound.closed.len(), 1);
-    assert_eq!(links.inbound.accept(member(0), Carrier::Stream, now), None);
-    assert!(links.inbound.accept(member(0), Carrier::Stream, now + STUCK).is_some());
+    assert_eq!(accept(&mut links.inbound, 0, now), None);
+    assert!(accept(&mut links.inbound, 0, now + STUCK).is_some());
 }
 
 #[test]
 fn member_must_sustain_the_minimum_rate() {
     for (bytes_per_second, stays_open) in [(50, false), (150, true)] {
         let (mut links, start) = (Links::default(), Instant::now());
-        let id = links.inbound.accept(member(1), Carrier::Stream, start).unwrap();
+        let id = accept(&mut links.inbound, 1, start).unwrap();
         for second in 0..100 {
             let content = part(100_000 - second * bytes_per_second, bytes_per_second as usize);
             links.inbound.read(id, &content, start + second * SECOND);
@@ -185,7 +191,7 @@ fn member_must_sustain_the_minimum_rate() {
 #[test]
 fn malformed_packets_are_rejected() {
     let (mut links, now) = (Links::default(), Instant::now());
-    let id = links.inbound.accept(member(1), Carrier::Stream, now).unwrap();
+    let id = accept(&mut links.inbound, 1, now).unwrap();
     let mut is_read = |content: &[u8]| links.inbound.read(id, content, now).is_some();
     assert!(!is_read(&part((4 << 20) + 1, 10)), "too long");
     assert!(!is_read(&part(10, 0)[..7]) && !is_read(&[0, 0, 0, 7, 3]) && !is_read(&[]));

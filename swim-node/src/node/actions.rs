@@ -164,12 +164,7 @@ impl NodeCore {
                 env.events.push_back(Event::User(UserEvent { name, payload, origin, ltime, time }));
             }
             GossipAction::Query { id, query, ltime } => {
-                queries::handle_query(
-                    env,
-                    (id, query, ltime),
-                    &self.metadata,
-                    self.has_own_patterns,
-                );
+                queries::handle_query(env, id, query, ltime, &self.metadata, self.has_own_patterns);
                 self.execute_queued();
             }
             GossipAction::QueryAck { id, from } => {

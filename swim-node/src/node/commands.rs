@@ -39,7 +39,7 @@ impl NodeCore {
     fn start_join(&mut self, now: Instant, seeds: Vec<Lookup>, waits_for_all: bool) -> JoinId {
         self.input(now, |node| {
             let is_leaving = node.env.is_leaving;
-            node.joiner.add_call(&mut node.env, (seeds, waits_for_all), is_leaving)
+            node.joiner.add_call(&mut node.env, seeds, waits_for_all, is_leaving)
         })
     }
 
@@ -92,7 +92,7 @@ impl NodeCore {
     fn finish_work(&mut self, now: Instant, ending: Ending) {
         self.input(now, |Self { env, outbox, view, extensions, leave, .. }| {
             if leave.start(env, ending) {
-                extensions.handle_leave((env, outbox, view.members()));
+                extensions.handle_leave(env, outbox, view.members());
             }
         });
     }
@@ -243,9 +243,8 @@ impl NodeCore {
         (name, payload): (&str, &[u8]),
         timeout: Duration,
     ) -> Result<RequestId, RequestError> {
-        let start = |it: &mut Requests, cx: &mut Context<'_>| {
-            it.start(cx, member, (name, payload), timeout)
-        };
+        let start =
+            |it: &mut Requests, cx: &mut Context<'_>| it.start(cx, member, name, payload, timeout);
         self.with_extension(now, start).unwrap_or(Err(RequestError::TurnedOff))
     }
 
@@ -277,7 +276,7 @@ impl NodeCore {
         call: impl FnOnce(&mut E, &mut Context<'_>) -> R,
     ) -> Option<R> {
         self.input(now, |Self { env, outbox, view, extensions, .. }| {
-            extensions.with((env, outbox, view.members()), call)
+            extensions.with(env, outbox, view.members(), call)
         })
     }
 

@@ -51,7 +51,8 @@ impl NodeCore {
 
     pub(super) fn report_end(
         &mut self,
-        (id, stream): (StreamId, &OpenStream),
+        id: StreamId,
+        stream: &OpenStream,
         failure: Option<&StreamFailure>,
     ) {
         if stream.purpose == Purpose::Probe && failure.is_some_and(StreamFailure::is_shortage) {
@@ -59,7 +60,7 @@ impl NodeCore {
         }
         let is_evidence = self.is_evidence(stream);
         if let Some(watcher) = self.watcher.as_mut().filter(|_| is_evidence)
-            && let Some(connection) = watcher.handle_stream_end((id, stream), failure, self.env.now)
+            && let Some(connection) = watcher.handle_stream_end(id, stream, failure, self.env.now)
         {
             self.report(stream.to, connection);
         }

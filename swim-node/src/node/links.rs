@@ -136,9 +136,9 @@ impl NodeCore {
         let packet = &mut Packet::new(Via::Request, source, bytes.len());
         packet.proved_sender = Some(member.clone());
         guard.check_source(env, packet).ok()?;
-        let plaintext = guard.decoder.decrypt_chained(env, (source, chain), bytes).ok()?;
+        let plaintext = guard.decoder.decrypt_chained(env, source, chain, bytes).ok()?;
         let (mut copies, mut messages) = (Vec::new(), Messages::default());
-        guard.decoder.decode(env, (source, plaintext), &mut copies, &mut messages).ok()?;
+        guard.decoder.decode(env, source, plaintext, &mut copies, &mut messages).ok()?;
         guard.member_of(env, packet, member.as_str())?;
         let mut is_valid = true;
         Arc::clone(outbox.codec()).decode_frames(plaintext.packet, &mut |frame| {
@@ -151,9 +151,10 @@ impl NodeCore {
                 return;
             };
             for frame in frames {
-                let parts = (&mut *env, &mut *outbox, view.members());
                 extensions.handle_link_frame(
-                    parts,
+                    env,
+                    outbox,
+                    view.members(),
                     &member,
                     ExtensionFrame::new(extension, "", &frame),
                 );

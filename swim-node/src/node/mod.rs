@@ -124,7 +124,7 @@ impl NodeCore {
                 watcher.handle_timeout(env, outbox, view.members());
             }
             env.links.handle_timeout(env.now);
-            extensions.handle_timeout((env, outbox, view.members()));
+            extensions.handle_timeout(env, outbox, view.members());
         });
     }
 
@@ -231,12 +231,12 @@ impl NodeCore {
         let Self { env, outbox, extensions, view, joiner, leave, .. } = self;
         let has_running = |it: &mut Requests, cx: &mut Context<'_>| it.has_running(cx);
         let has_handlers = queries::has_waiting(env)
-            || extensions.with((env, outbox, view.members()), has_running) == Some(true);
+            || extensions.with(env, outbox, view.members(), has_running) == Some(true);
         env.is_closing |= !has_handlers;
         let has_work = has_handlers
             || env.protocol.has_unspread_events()
             || queries::has_answer_on_stream(env, outbox)
-            || extensions.has_unfinished_work((env, outbox, view.members()));
+            || extensions.has_unfinished_work(env, outbox, view.members());
         leave.send_when_finished(env, joiner, has_work);
     }
 
@@ -257,7 +257,7 @@ impl NodeCore {
                 env.joined = Some(env.now);
             }
             links::follow_members(env, first_event);
-            extensions.handle_member_events((env, outbox, view.members()), first_event);
+            extensions.handle_member_events(env, outbox, view.members(), first_event);
         }
         view.watch_isolation(env, |env| {
             env.protocol.next_timeout().is_some_and(|due| due <= env.now)

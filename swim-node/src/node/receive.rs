@@ -26,11 +26,11 @@ impl NodeCore {
     ) -> Result<(), PacketError> {
         let (env, guard, source) = (&mut self.env, &mut self.guard, packet.source);
         guard.check_source(env, packet)?;
-        let plaintext = guard.decoder.decrypt(env, (source, carrier), bytes)?;
+        let plaintext = guard.decoder.decrypt(env, source, carrier, bytes)?;
         // After decryption, so that forged packets do not use up a member's quota.
         guard.check_member_rate(env, packet)?;
         let (mut copies, mut messages) = (Vec::new(), std::mem::take(&mut self.messages));
-        let decoded = guard.decoder.decode(env, (source, plaintext), &mut copies, &mut messages);
+        let decoded = guard.decoder.decode(env, source, plaintext, &mut copies, &mut messages);
         let has_messages = !messages.is_empty();
         if decoded.is_ok() && self.check_sender(packet, &mut messages) {
             self.report_packet(packet.from);
@@ -65,7 +65,7 @@ impl NodeCore {
             messages.retain(|message| matches!(Kind::read(message), Kind::Ack(..)));
         }
         guard.sender_names.remove_false(env, packet.source, messages);
-        guard.signatures.remove_unsigned((env, outbox), packet, messages);
+        guard.signatures.remove_unsigned(env, outbox, packet, messages);
         if !guard.stream_senders.is_empty() {
             guard.stream_senders.handle_answer(env, messages);
         }
@@ -104,12 +104,12 @@ impl NodeCore {
     fn check_updates(&mut self, packet: &mut Packet, messages: &mut Messages<'_>) {
         let Self { env, guard, outbox, .. } = self;
         if packet.via == Via::Request {
-            guard.namesakes.remove_newcomers((env, outbox), packet, messages);
+            guard.namesakes.remove_newcomers(env, outbox, packet, messages);
             guard.hold_back_updates(env, packet, messages);
         } else {
             // The source can be forged, so the newcomer has to answer first.
             guard.hold_back_updates(env, packet, messages);
-            guard.namesakes.remove_newcomers((env, outbox), packet, messages);
+            guard.namesakes.remove_newcomers(env, outbox, packet, messages);
         }
         self.guard.admit(&mut self.env, &self.joiner, packet, messages);
     }
@@ -144,8 +144,8 @@ impl NodeCore {
             }
             self.execute_queued();
         }
-        if let Some(question) = question {
-            self.identification().challenge_sender(packet, question);
+        if let Some((question, name)) = question {
+            self.identification().challenge_sender(packet, question, name);
         }
     }
 
@@ -182,7 +182,7 @@ impl NodeCore {
                 self.pass_to_protocol(packet, message);
             }
             Kind::Ack(Seq::Cookie(cookie), name) => {
-                if let Some(response) = guard.handle_response((env, joiner, outbox), cookie, name) {
+                if let Some(response) = guard.handle_response(env, joiner, outbox, cookie, name) {
                     self.handle_response(response);
                 }
             }
@@ -276,7 +276,7 @@ impl NodeCore {
         let Self { env, guard, outbox, view, extensions, .. } = self;
         let sender = |env: &_, name: &str| guard.member_of(env, packet, name).cloned();
         let is_counted =
-            extensions.handle_frames((env, outbox, view.members()), plaintext.packet, sender);
+            extensions.handle_frames(env, outbox, view.members(), plaintext.packet, sender);
         if is_counted && !has_messages && packet.is_known {
             guard.put_back_datagram(packet);
         }

@@ -39,7 +39,7 @@ impl NodeCore {
         let origin = config.schedule_origin();
         let seed = *config.options.seed.get_or_insert(secret.derive("seed").hash(()));
         let host = HostClocks { monotonic: config.monotonic_clock, system: config.system_clock };
-        let clock = NodeClock::new((now, config.started), host);
+        let clock = NodeClock::new(now, config.started, host);
         let codec = config.codec()?;
         let mut env = Env {
             now,

@@ -57,7 +57,7 @@ impl NodeCore {
                 });
             }
             if let Some(member) = packet.link_from {
-                let link = env.links.inbound.accept((member, from), carrier, env.now)?;
+                let link = env.links.inbound.accept(member, from, carrier, env.now)?;
                 return Some(Answer { packet: BytesMut::new(), watch: None, link: Some(link) });
             }
             let Origin::Stream { answer, .. } = packet.origin else { return None };
@@ -120,7 +120,7 @@ impl NodeCore {
         }
         // A watch ends in many ways, and a port for watches may be closed. Neither is a failure.
         let is_expected = self.is_watch(id) || self.is_to_watch_port(&stream);
-        self.report_end((id, &stream), failure.as_ref());
+        self.report_end(id, &stream, failure.as_ref());
         if is_expected {
             return;
         }

@@ -75,12 +75,15 @@ pub(crate) struct Outbox {
 impl Outbox {
     /// `max_datagram` includes the `overhead` of encryption.
     pub(crate) fn new(
-        (codec, transport): (Arc<dyn Codec>, Arc<dyn TransportInfo>),
-        (bound, allowed): (SocketAddr, Allowed),
-        (max_datagram, overhead): (usize, usize),
+        codec: Arc<dyn Codec>,
+        bound: SocketAddr,
+        allowed: Allowed,
+        max_datagram: usize,
+        overhead: usize,
         signatures: Signatures,
         clock: NodeClock,
     ) -> Self {
+        let transport = Arc::clone(&signatures.transport);
         let mut envelope = BytesMut::new();
         codec.start(&mut envelope);
         Self {

@@ -43,7 +43,8 @@ impl Requests {
         &mut self,
         cx: &mut Context<'_>,
         member: &str,
-        (name, payload): (&str, &[u8]),
+        name: &str,
+        payload: &[u8],
         timeout: Duration,
     ) -> Result<RequestId, RequestError> {
         if !(1..=usize::from(u8::MAX)).contains(&name.len()) {

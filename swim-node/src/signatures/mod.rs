@@ -139,16 +139,18 @@ impl Signatures {
     }
 
     pub(crate) fn sign_for_extension(&self, id: u32, text: &[u8]) -> Option<Vec<u8>> {
-        self.transport.sign(&statement::of_extension(&self.cluster, (id, self.name.as_str(), text)))
+        self.transport.sign(&statement::of_extension(&self.cluster, id, self.name.as_str(), text))
     }
 
     /// Checks the signature under the text that a member has stated in the extension with this ID.
     pub(crate) fn verify_for_extension(
         &self,
-        stated: (u32, &str, &[u8]),
+        id: u32,
+        origin: &str,
+        content: &[u8],
         signature: &[u8],
     ) -> bool {
-        self.verify(stated.1, &statement::of_extension(&self.cluster, stated), signature)
+        self.verify(origin, &statement::of_extension(&self.cluster, id, origin, content), signature)
     }
 
     /// Returns the signatures that must go along with `message`.

@@ -134,7 +134,7 @@ impl<'a> Statement<'a> {
 }
 
 /// Returns the signed text for a statement that `origin` makes in an extension.
-pub(super) fn of_extension(cluster: &str, (id, origin, content): (u32, &str, &[u8])) -> Vec<u8> {
+pub(super) fn of_extension(cluster: &str, id: u32, origin: &str, content: &[u8]) -> Vec<u8> {
     let mut text = Text(Vec::new());
     text.begin("extension", cluster, origin);
     text.add_number(id.into());

@@ -23,7 +23,7 @@ pub(super) fn apply(
 ) -> bool {
     let at = record.index;
     let Some(member) = env.protocol.member_by_index(at) else { return remove(members, env, at) };
-    let before = members.change((at, member.id.as_str()), |listed| {
+    let before = members.change(at, member.id.as_str(), |listed| {
         let before = (listed.address, listed.state);
         listed.follow(member, time);
         if record.has_new_profile {

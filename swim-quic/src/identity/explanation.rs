@@ -83,7 +83,8 @@ struct Chain<'a> {
 
 /// Explains why the own chain is not accepted for this usage.
 pub(super) fn of_chain(
-    (error, usage): (Error, Usage),
+    error: Error,
+    usage: Usage,
     own: &Certificates,
     authorities: &Certificates,
     now: Duration,

@@ -81,7 +81,7 @@ impl Identity {
         // A node is the client of some connections and the server of others.
         let check = |usage| {
             let path = rules.find_path(&certified.cert, usage, now);
-            path.map_err(|error| explanation::of_chain((error, usage), &chain, &trusted, now))
+            path.map_err(|error| explanation::of_chain(error, usage, &chain, &trusted, now))
         };
         let own = check(Usage::Client).and_then(|_| check(Usage::Server))?;
         rules.names.own.clone_from(&own.full_names);

@@ -23,7 +23,8 @@ fn identity(authority: &Authority, name: &str, rule: NameRule) -> Identity {
 
 async fn start(
     network: &Network,
-    (number, name): (u8, &str),
+    number: u8,
+    name: &str,
     identity: Identity,
 ) -> Result<Node, SpawnError> {
     let node = Node::builder().transport(transport(network, number, identity, Mode::Require));
@@ -35,16 +36,16 @@ async fn pods_with_one_identity_form_a_cluster() {
     for shared in ["*.swim.default.svc", "spiffe://example.org/ns/default/sa/swim"] {
         let (network, authority) = (Network::new(), Authority::new());
         let pod = || identity(&authority, shared, NameRule::Shared);
-        let refused = start(&network, (7, "pod-7"), pod().with_name_rule(NameRule::Full)).await;
+        let refused = start(&network, 7, "pod-7", pod().with_name_rule(NameRule::Full)).await;
         assert!(refused.unwrap_err().to_string().contains(shared));
         let mut pods = Vec::new();
         for (number, name) in [(1, "pod-1"), (2, "pod-2"), (3, "pod-3")] {
-            pods.push(start(&network, (number, name), pod().revoke(["pod-8"])).await.unwrap());
+            pods.push(start(&network, number, name, pod().revoke(["pod-8"])).await.unwrap());
         }
         let printer = identity(&authority, "printer", NameRule::Shared);
         let _others = [
-            start(&network, (8, "pod-8"), pod()).await.unwrap(),
-            start(&network, (9, "pod-9"), printer).await.unwrap(),
+            start(&network, 8, "pod-8", pod()).await.unwrap(),
+            start(&network, 9, "pod-9", printer).await.unwrap(),
         ];
         sleep(Duration::from_secs(30)).await;
         assert!(pods.iter().all(|pod| pod.members().len() == 3 && pod.members().live_count() == 3));
@@ -62,7 +63,7 @@ async fn only_allowed_names_join_in_any_case() {
         let own = identity(&authority, &name.to_lowercase(), NameRule::Full);
         let own = own.allow(["*.Web.example"]).unwrap();
         assert_eq!(own.warnings().len(), usize::from(number == 3));
-        nodes.push(start(&network, (number, name), own).await.unwrap());
+        nodes.push(start(&network, number, name, own).await.unwrap());
     }
     until(&nodes[0], "the second one", |node| node.members().live_count() == 2).await;
     let mut events = nodes[0].events();

@@ -205,7 +205,7 @@ impl Seal {
         loop {
             let Some(sender) = self.sender() else { return Ok(()) };
             if let Some(counter) = sender.count(series) {
-                return sender.seal((series, carrier), counter, &self.cluster, packet);
+                return sender.seal(series, carrier, counter, &self.cluster, packet);
             }
             self.change(|state| match Arc::ptr_eq(&state.sender, &sender) {
                 true => state.begin(),

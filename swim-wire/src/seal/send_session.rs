@@ -70,7 +70,8 @@ impl SendSession {
     /// the encryption.
     pub(super) fn seal(
         &self,
-        (series, carrier): (Series, Carrier),
+        series: Series,
+        carrier: Carrier,
         counter: u32,
         cluster: &str,
         packet: &mut BytesMut,

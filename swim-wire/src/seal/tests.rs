@@ -184,7 +184,7 @@ fn renewed_origin_recovers_from_forged_counters() {
     // A holder of the key can forge packets of any session.
     let mut last = BytesMut::from(&b"anything"[..]);
     let forger = SendSession::new(ring.primary(), Origin([1; 10]), 0);
-    forger.seal((Series::Datagrams, Carrier::Datagram), u32::MAX, "swim", &mut last).unwrap();
+    forger.seal(Series::Datagrams, Carrier::Datagram, u32::MAX, "swim", &mut last).unwrap();
     assert!(other.open(Carrier::Datagram, &mut last).is_ok());
     let mut next = sealed(&one, Carrier::Datagram);
     let too_old = OpenError::TooOld { counter: 1, next: 1 << 32 };

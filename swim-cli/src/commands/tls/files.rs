@@ -12,8 +12,10 @@ use crate::output::failure::Failure;
 
 /// Writes a new private key and its certificate. After an error, neither file exists.
 pub(super) fn write_pair(
-    (certificate_path, certificate): (&Path, &str),
-    (key_path, key): (&Path, &str),
+    certificate_path: &Path,
+    certificate: &str,
+    key_path: &Path,
+    key: &str,
 ) -> Result<(), Failure> {
     for path in [certificate_path, key_path] {
         check_is_new(path).map_err(|error| file_error(path, error))?;

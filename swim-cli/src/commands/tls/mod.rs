@@ -76,7 +76,7 @@ fn init(args: &InitArgs) -> Result<(), Failure> {
     let expiry = after_days(args.days);
     let key = authority::generate_key()?;
     let certificate = authority::create(&key, expiry)?;
-    files::write_pair((&certificate_path, &certificate), (&key_path, &key.serialize_pem()))?;
+    files::write_pair(&certificate_path, &certificate, &key_path, &key.serialize_pem())?;
     print_written(&[&certificate_path, &key_path], expiry, None)
 }
 
@@ -105,7 +105,7 @@ fn issue(args: &IssueArgs) -> Result<(), Failure> {
     } else {
         let key = authority::generate_key()?;
         let (certificate, serial) = authority.issue(name, &key, expiry)?;
-        files::write_pair((&certificate_path, &certificate), (&key_path, &key.serialize_pem()))?;
+        files::write_pair(&certificate_path, &certificate, &key_path, &key.serialize_pem())?;
         print_written(&[&certificate_path, &key_path], expiry, Some(serial))?;
     }
     if expiry == authority.expiry {

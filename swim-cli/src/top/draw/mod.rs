@@ -56,8 +56,9 @@ pub(crate) fn draw_screen(
         }
         Pane::Services => {
             let style = row_style(state);
-            let rows = state.visible_instances(usize::from(pane_area.height.saturating_sub(1)));
-            draw_services(frame, pane_area, rows, style, theme);
+            let (rows, selected) =
+                state.visible_instances(usize::from(pane_area.height.saturating_sub(1)));
+            draw_services(frame, pane_area, rows, selected, style, theme);
         }
         Pane::Details(name) => {
             draw_lines(frame, pane_area, state, details_pane(state, theme, &name));
@@ -87,7 +88,7 @@ fn draw_overview(frame: &mut Frame<'_>, area: Rect, state: &mut TopState, theme:
         Layout::vertical(heights.map(|it| Constraint::Length(it as u16))).areas(area);
     draw_table(frame, members_area, state, theme);
     let rows = state.services.worst(services_height - 1);
-    draw_services(frame, services_area, (rows, None), row_style(state), theme);
+    draw_services(frame, services_area, rows, None, row_style(state), theme);
 }
 
 /// Draws a pane of lines from its scroll position. Long lines are wrapped.

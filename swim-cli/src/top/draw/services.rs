@@ -44,7 +44,8 @@ fn cells(
 pub(super) fn draw_services(
     frame: &mut Frame<'_>,
     area: Rect,
-    (rows, selected): (Vec<&InstanceRow>, Option<usize>),
+    rows: Vec<&InstanceRow>,
+    selected: Option<usize>,
     style: Style,
     theme: &Theme,
 ) {

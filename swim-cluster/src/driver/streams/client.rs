@@ -36,8 +36,8 @@ impl OutboundStreams {
         let task = async move {
             let exchanged = async {
                 match stream.is_to_watch_port {
-                    true => use_watch_port(&exchange, transport, (to, stream)).await,
-                    false => send_and_receive(&exchange, transport, (to, stream), packet).await,
+                    true => use_watch_port(&exchange, transport, to, stream).await,
+                    false => send_and_receive(&exchange, transport, to, stream, packet).await,
                 }
             };
             // The slot of the stream must become free even if the transport panics.
@@ -79,7 +79,8 @@ impl OutboundStreams {
 async fn send_and_receive(
     exchange: &Exchange,
     transport: Arc<dyn DynTransport>,
-    (to, wanted): (SocketAddr, OutboundStream),
+    to: SocketAddr,
+    wanted: OutboundStream,
     packet: BytesMut,
 ) -> Result<(), Failure> {
     let mut stream = exchange.connect(transport, to).await?;
@@ -102,7 +103,8 @@ async fn send_and_receive(
 async fn use_watch_port(
     exchange: &Exchange,
     transport: Arc<dyn DynTransport>,
-    (to, wanted): (SocketAddr, OutboundStream),
+    to: SocketAddr,
+    wanted: OutboundStream,
 ) -> Result<(), Failure> {
     let opened = timeout(CONNECT_TIMEOUT, transport.open_watch(to)).await;
     drop(transport);

@@ -60,7 +60,7 @@ impl Links {
                     let (packets, queue) = mpsc::unbounded_channel();
                     let _ = packets.send(std::mem::take(&mut packet));
                     let sending =
-                        send(Arc::clone(&self.exchange), transport.cloned(), (id, to), queue);
+                        send(Arc::clone(&self.exchange), transport.cloned(), id, to, queue);
                     self.spawn(id, Some(packets), sending);
                 }
                 LinkAction::Write(id) => {
@@ -137,7 +137,8 @@ impl Links {
 async fn send(
     exchange: Arc<Exchange>,
     transport: Option<Arc<dyn DynTransport>>,
-    (id, to): (LinkId, SocketAddr),
+    id: LinkId,
+    to: SocketAddr,
     packets: mpsc::UnboundedReceiver<BytesMut>,
 ) -> Result<(), Failure> {
     let stream = exchange.connect(transport.ok_or_else(Failure::lost_address)?, to).await?;

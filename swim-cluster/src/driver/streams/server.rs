@@ -54,7 +54,8 @@ type Watch = (BoxStream, Duration);
 async fn serve(
     exchange: &Exchange,
     mut stream: BoxStream,
-    (from, is_member): (SocketAddr, bool),
+    from: SocketAddr,
+    is_member: bool,
 ) -> Result<Option<Watch>, Failure> {
     let time_per_byte = if is_member { MEMBER_TIME_PER_BYTE } else { Duration::ZERO };
     let read = async {
@@ -80,9 +81,10 @@ async fn serve(
 async fn serve_with_timeout(
     exchange: Arc<Exchange>,
     stream: BoxStream,
-    (from, is_member): (SocketAddr, bool),
+    from: SocketAddr,
+    is_member: bool,
 ) -> Option<Watch> {
-    let served = timeout(EXCHANGE_TIMEOUT, serve(&exchange, stream, (from, is_member))).await;
+    let served = timeout(EXCHANGE_TIMEOUT, serve(&exchange, stream, from, is_member)).await;
     served.unwrap_or(Err(Failure::Timeout(EXCHANGE_TIMEOUT))).unwrap_or_else(|failure| {
         exchange.meter.streams_failed.one();
         tracing::debug!(%from, %failure, "an inbound stream failed");
@@ -146,7 +148,7 @@ pub(crate) async fn accept(
         }
         queue.finish(|serving| serving.task.is_finished());
         queue.serve_by_host(now(), |stream, from, is_member| {
-            let served = serve_with_timeout(Arc::clone(&exchange), stream, (from, is_member));
+            let served = serve_with_timeout(Arc::clone(&exchange), stream, from, is_member);
             Serving { task: tasks.spawn(served.in_current_span()), eviction: None }
         });
         exchange.meter.streams_dropped.add(queue.take_closed());

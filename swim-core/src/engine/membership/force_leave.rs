@@ -107,7 +107,8 @@ impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
         now: Time,
         member: MemberIdx,
         incarnation: Incarnation,
-        (removal, by): (Removal, Option<MemberIdx>),
+        removal: Removal,
+        by: Option<MemberIdx>,
     ) {
         self.cx.stats.removals += 1;
         let cause = Cause { by, reason: reason(removal).unwrap_or(Reason::OwnWord) };
@@ -139,7 +140,7 @@ impl<P: Profile> Engine<P> {
         if done || member == me || self.membership.leave.is_some() {
             return;
         }
-        self.merger(out).remove(now, member, record.incarnation, (removal, Some(me)));
+        self.merger(out).remove(now, member, record.incarnation, removal, Some(me));
         self.gossiper(out).enqueue(now, member, Some(0), false);
         if record.is_live() {
             self.gossiper(out).send_record(member, Dest::Member(member));

@@ -319,7 +319,7 @@ impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
         if let Some(address) = former_address
             && old.is_live()
         {
-            self.handle_address_change(now, origin, (rumor, restarted), address);
+            self.handle_address_change(now, origin, rumor, restarted, address);
         }
         if !old.is_live() || former_address.is_some() {
             self.stop_reconnecting(now, member);
@@ -444,7 +444,7 @@ impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
             }
             removal => {
                 let by = rumor.accusers.iter().next().map(|(accuser, _)| accuser);
-                self.remove(now, member, incarnation, (removal, by));
+                self.remove(now, member, incarnation, removal, by);
             }
         }
         if origin.spread {

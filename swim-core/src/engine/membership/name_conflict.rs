@@ -101,7 +101,8 @@ impl<P: Profile, O: Output<P>> Merger<'_, P, O> {
         &mut self,
         now: Time,
         origin: &UpdateOrigin<P::Address>,
-        (rumor, restarted): (&Rumor, bool),
+        rumor: &Rumor,
+        restarted: bool,
         from: P::Address,
     ) {
         let member = rumor.member;

@@ -134,7 +134,7 @@ impl<P: Profile> Engine<P> {
             NoticeMessage::Fetch(stamps) => self.handle_fetch(&source, stamps, out),
             NoticeMessage::Recent(recent) => self.handle_recent(now, &source, recent, out),
             NoticeMessage::Held { above, upto, stamps } => {
-                self.handle_held(now, &source, (above, upto), stamps, out);
+                self.handle_held(now, &source, above, upto, stamps, out);
             }
             NoticeMessage::Answer(answer) => self.handle_answer(now, &source, answer, out),
         }

@@ -240,7 +240,8 @@ impl<P: Profile> Engine<P> {
         &mut self,
         now: Time,
         source: &Source<P::Address>,
-        (above, upto): (u64, u64),
+        above: u64,
+        upto: u64,
         stamps: &[Stamp],
         out: &mut O,
     ) {

@@ -17,12 +17,13 @@ fn watching(others: usize) -> Lone {
 
 /// Lets the host of member 1 refuse a connection. Each relay answers with this kind of nack.
 fn refuse(lone: &mut Lone, nack: fn(u64) -> Seq) {
-    refuse_at(lone, (1, Refused), nack, None);
+    refuse_at(lone, 1, Refused, nack, None);
 }
 
 fn refuse_at(
     lone: &mut Lone,
-    (member, refusal): (usize, Connection),
+    member: usize,
+    refusal: Connection,
     nack: fn(u64) -> Seq,
     silent_relay: Option<usize>,
 ) {
@@ -52,7 +53,7 @@ fn closed(others: usize) -> Lone {
 fn keep_refusing(lone: &mut Lone, member: usize, refusal: Connection, probes: usize) {
     lone.silence(member);
     for _ in 0..probes {
-        refuse_at(lone, (member, refusal), Seq::Refused, None);
+        refuse_at(lone, member, refusal, Seq::Refused, None);
         lone.run(0.3);
     }
 }
@@ -245,7 +246,7 @@ fn silent_relay_delays_the_verdict() {
     lone.connection(1, Closed);
     let mut probes = 0;
     while lone.state(1) != Some(MemberState::Dead) {
-        refuse_at(&mut lone, (1, Refused), Seq::Refused, Some(2));
+        refuse_at(&mut lone, 1, Refused, Seq::Refused, Some(2));
         lone.run(0.3);
         probes += 1;
         assert!(probes <= 4);

@@ -29,7 +29,7 @@ impl Fixture {
         budget: &mut usize,
         now: Instant,
     ) -> HoldResult {
-        self.validation.hold_back(&mut self.challenges, (at, update), budget, now)
+        self.validation.hold_back(&mut self.challenges, at, update, budget, now)
     }
 
     fn next_step(&mut self, now: Instant) -> Option<(u64, ValidationStep)> {
@@ -79,7 +79,14 @@ fn report(
         from = (update.reporter, update.from.ip());
         results.push(validation.hold_back(addr(number), update, &mut budget, now));
     }
-    validation.validation.pay_for_repeats(&mut validation.challenges, from, &mut budget, now);
+    let (reporter, host) = from;
+    validation.validation.pay_for_repeats(
+        &mut validation.challenges,
+        reporter,
+        host,
+        &mut budget,
+        now,
+    );
     results
 }
 
@@ -204,7 +211,7 @@ fn answer_validates_latest_update_of_its_sender() {
     }
     let (_, cookie) = steps(&mut validation, now);
     let mut answered = |cookie, name: &str| {
-        let (validated, rejected) = handle_answer(&mut validation.challenges, (cookie, name), now);
+        let (validated, rejected) = handle_answer(&mut validation.challenges, cookie, name, now);
         let version = |it: PendingUpdate| (it.update.id.0, it.update.incarnation);
         let validated = validated.into_iter().map(version).collect();
         (validated, rejected.into_iter().map(version).collect())
@@ -311,7 +318,7 @@ fn forged_names_do_not_displace_real_member() {
         report(&mut validation, [(1, update)], 1_000, now);
         report(&mut validation, made_up(), 1_000, now);
         let (_, cookie) = steps(&mut validation, now);
-        let (validated, rejected) = handle_answer(&mut validation.challenges, (cookie, "a"), now);
+        let (validated, rejected) = handle_answer(&mut validation.challenges, cookie, "a", now);
         assert_eq!((validated.len(), rejected.len()), (1, 3));
     }
     // An attacker can also forge the source address. Then the next update about the member
@@ -322,7 +329,7 @@ fn forged_names_do_not_displace_real_member() {
     report(&mut validation, ["p", "q", "r", "s"].map(forged), 1_000, now);
     let (_, cookie) = steps(&mut validation, now);
     assert!(!has_answered(&validation.challenges, addr(1), "a"));
-    let (validated, rejected) = handle_answer(&mut validation.challenges, (cookie, "a"), now);
+    let (validated, rejected) = handle_answer(&mut validation.challenges, cookie, "a", now);
     assert_eq!((validated.len(), rejected.len()), (0, 4));
     assert!(has_answered(&validation.challenges, addr(1), "a"));
     // Other members are still validated as usual, and this one stays validated meanwhile.
@@ -387,7 +394,7 @@ proptest! {
                 2 => {
                     let cookie = cookies.get(usize::from(number) % cookies.len().max(1));
                     let cookie = cookie.copied().unwrap_or(7);
-                    handle_answer(&mut validation.challenges, (cookie, name.as_str()), now);
+                    handle_answer(&mut validation.challenges, cookie, name.as_str(), now);
                 }
                 _ => {
                     now += Duration::from_millis(u64::from(number % 300));

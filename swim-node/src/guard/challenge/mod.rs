@@ -122,7 +122,8 @@ impl Challenges {
     /// of the quota if it had to make room.
     pub(crate) fn open(
         &mut self,
-        (target, quota): (Target, Quota),
+        target: Target,
+        quota: Quota,
         state: State,
         due: Instant,
     ) -> (u64, Option<Challenge>) {

@@ -297,7 +297,8 @@ impl Members {
     /// name.
     pub(super) fn change<R>(
         &mut self,
-        (at, name): (MemberIdx, &str),
+        at: MemberIdx,
+        name: &str,
         change: impl FnOnce(&mut MemberInfo) -> R,
     ) -> Option<R> {
         let member = self.records.get_mut(at).filter(|member| member.name == name)?;
@@ -365,7 +366,7 @@ mod tests {
         members.put(member("c", MemberState::Dead));
         let live: Vec<&str> = members.live().map(|member| member.name.as_str()).collect();
         assert_eq!((live, members.live_count(), members.len()), (vec!["a", "b"], 2, 3));
-        members.change((MemberIdx(2), "c"), |member| member.state = MemberState::Suspect);
+        members.change(MemberIdx(2), "c", |member| member.state = MemberState::Suspect);
         assert_eq!([MemberState::Suspect, MemberState::Dead].map(|it| members.count(it)), [2, 0]);
         [2, 1, 1].into_iter().for_each(|at| members.remove(MemberIdx(at)));
         assert_eq!(members.count(MemberState::Suspect), 0);
@@ -379,7 +380,7 @@ mod tests {
         members.put(member("a", MemberState::Alive));
         let names: Vec<&str> = members.iter().map(|member| member.name.as_str()).collect();
         assert_eq!(names, ["a", "b"]);
-        members.change((LOCAL, "b"), |member| member.incarnation = 7);
+        members.change(LOCAL, "b", |member| member.incarnation = 7);
         assert_eq!((before.len(), before.local().incarnation), (1, 0));
     }
 }

@@ -44,7 +44,7 @@ impl Node {
     /// Creates a node that is down.
     pub(super) fn new(at: usize, size: usize, seed: u8) -> Self {
         let clock = ManualClock::new();
-        let protocol = new_protocol(at, (seed, 0), &clock);
+        let protocol = new_protocol(at, seed, 0, &clock);
         let invariants = Invariants::new(&protocol, QUEUE_SIZE, true);
         let (tombstones, delivered_events) = (vec![None; size], BTreeSet::new());
         let (up, fault_free, boot, highest) = (false, false, 0, 0);
@@ -67,7 +67,7 @@ impl Node {
     /// Starts the node without any earlier state, with all other nodes as seeds.
     pub(super) fn start(&mut self) -> Vec<GossipAction> {
         self.boot += 1;
-        self.protocol = new_protocol(self.at, (self.seed, self.boot), &self.clock);
+        self.protocol = new_protocol(self.at, self.seed, self.boot, &self.clock);
         self.invariants = Invariants::new(&self.protocol, QUEUE_SIZE, true);
         self.tombstones.fill(None);
         self.delivered_events.clear();
@@ -122,7 +122,7 @@ impl Node {
     }
 }
 
-fn new_protocol(at: usize, (seed, boot): (u8, u32), clock: &ManualClock) -> GossipProtocol {
+fn new_protocol(at: usize, seed: u8, boot: u32, clock: &ManualClock) -> GossipProtocol {
     let mut options = Options { healing_interval: 1_000, boot_epoch: boot, ..Options::local() };
     options.gossip = AdvancedGossipConfig {
         anti_entropy_interval: 5_000,

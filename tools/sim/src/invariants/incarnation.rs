@@ -36,7 +36,8 @@ impl OwnIncarnation {
     fn check_other(
         &mut self,
         moment: Moment<'_>,
-        (at, of): (MemberIdx, MemberIdx),
+        at: MemberIdx,
+        of: MemberIdx,
         incarnation: Incarnation,
         verb: &str,
     ) {
@@ -62,10 +63,10 @@ impl<N: Observed> Observer<N> for OwnIncarnation {
                     format!("had incarnation {before:#x}, now {now:#x}")
                 });
             }
-            self.check_other(moment, (at, of), now, "has");
+            self.check_other(moment, at, of, now, "has");
         }
         for rumor in io.sent.iter().flat_map(|sent| packets::rumors(&sent.packet)) {
-            self.check_other(moment, (at, rumor.member), rumor.incarnation, "sends");
+            self.check_other(moment, at, rumor.member, rumor.incarnation, "sends");
         }
         self.views.add_preloaded(moment, at, node);
     }

@@ -94,7 +94,8 @@ impl Retransmission {
     fn count_update<N: Observed>(
         &mut self,
         moment: Moment<'_>,
-        (at, node): (MemberIdx, &N),
+        at: MemberIdx,
+        node: &N,
         n: usize,
         rumor: &Rumor,
     ) {
@@ -166,7 +167,7 @@ impl<N: Observed> Observer<N> for Retransmission {
                 let goes_with_ping =
                     rumor.state == Suspect && (pinged.contains(&sent.to) || is_bridge);
                 if !goes_with_ping && !answers.contains(&(sent.to, rumor.member, rumor.state)) {
-                    self.count_update(moment, (at, node), n, rumor);
+                    self.count_update(moment, at, node, n, rumor);
                 }
             }
         }

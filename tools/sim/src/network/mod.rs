@@ -173,7 +173,8 @@ impl Network {
     pub(crate) fn carry(
         &mut self,
         now: Time,
-        (from, to): (MemberIdx, MemberIdx),
+        from: MemberIdx,
+        to: MemberIdx,
         via: Via,
         bytes: u32,
         rng: &mut SimRng,
@@ -237,7 +238,7 @@ mod tests {
 
     fn arrived(network: &mut Network, from: MemberIdx, to: MemberIdx, via: Via) -> usize {
         let mut rng = SimRng::new(5);
-        let carry = |_| network.carry(Time(1), (from, to), via, 100, &mut rng).first;
+        let carry = |_| network.carry(Time(1), from, to, via, 100, &mut rng).first;
         (0..1_000).filter_map(carry).count()
     }
 
@@ -270,7 +271,7 @@ mod tests {
     #[test]
     fn duplicated_datagrams_arrive_twice() {
         let mut network = Network { duplication: 1.0, ..Network::default() };
-        let fate = network.carry(Time(1), (A, B), Via::Datagram, 9, &mut SimRng::new(6));
+        let fate = network.carry(Time(1), A, B, Via::Datagram, 9, &mut SimRng::new(6));
         assert!(fate.first.is_some() && fate.again.is_some());
     }
 }

@@ -103,9 +103,9 @@ impl Experiment for Verdicts {
                 world.run_for(length);
                 world.release(paused);
             }
-            Disturbance::Silence(length) => self.cut_off(&mut world, (1, length), &mut groups),
+            Disturbance::Silence(length) => self.cut_off(&mut world, 1, length, &mut groups),
             Disturbance::ThirdCutOff(length) => {
-                self.cut_off(&mut world, (self.nodes / 3, length), &mut groups);
+                self.cut_off(&mut world, self.nodes / 3, length, &mut groups);
             }
             Disturbance::Crash(count) => {
                 outcome.all_know = self.end(&mut world, count, World::kill);
@@ -147,7 +147,8 @@ impl Verdicts {
     fn cut_off<N: Node>(
         &self,
         world: &mut World<N, Oracle>,
-        (count, length): (u32, Duration),
+        count: u32,
+        length: Duration,
         groups: &mut [u16],
     ) {
         self.choose(world, count).into_iter().for_each(|node| groups[node.0 as usize] = 2);

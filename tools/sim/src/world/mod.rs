@@ -373,7 +373,7 @@ impl<N: Node, W: Observer<N>> World<N, W> {
             let round_trip = 2 * self.network.latency.sample(&mut self.rng);
             return self.schedule(flight, start + round_trip, Event::Refuse);
         }
-        let fate = self.network.carry(self.now, (from, to), via, bytes, &mut self.rng);
+        let fate = self.network.carry(self.now, from, to, via, bytes, &mut self.rng);
         if let Some(delay) = fate.again {
             self.schedule(flight.clone(), start + delay, Event::Arrive);
         }

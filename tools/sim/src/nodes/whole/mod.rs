@@ -73,15 +73,15 @@ pub struct WholeNode {
 impl WholeNode {
     /// Creates a node without members.
     pub fn new(options: &Options, me: MemberIdx, boot: u32, seed: u64) -> Self {
-        Self::create(options, (me, boot), seed, false)
+        Self::create(options, me, boot, seed, false)
     }
 
     /// Creates a node whose transport has the handshakes and the limits of QUIC.
     pub fn with_handshakes(options: &Options, me: MemberIdx, boot: u32, seed: u64) -> Self {
-        Self::create(options, (me, boot), seed, true)
+        Self::create(options, me, boot, seed, true)
     }
 
-    fn create(options: &Options, (me, boot): (MemberIdx, u32), seed: u64, is_quic: bool) -> Self {
+    fn create(options: &Options, me: MemberIdx, boot: u32, seed: u64, is_quic: bool) -> Self {
         let options = Options { boot_epoch: epoch(me, boot), ..options.clone() };
         let origin = Instant::now();
         let connections = is_quic.then(|| Arc::new(Connections::new(me, origin)));
