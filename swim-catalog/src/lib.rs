@@ -4,6 +4,12 @@
 //! [keys](swim_cluster::kv). So every member can answer where the healthy instances are, however
 //! many others are down.
 //!
+//! | start with | to |
+//! |---|---|
+//! | [`Catalog`] | register services, and find those of all members |
+//! | [`Service`], [`Check`] | describe a service of this member and its health checks |
+//! | [`Instance`], [`Watch`] | read where a service runs, and follow its changes |
+//!
 //! ```
 //! use swim_catalog::{Catalog, Check, Service};
 //!

@@ -1,8 +1,16 @@
 //! Cluster membership and failure detection by gossip, as a task of your Tokio program.
 //!
 //! Start a [`Node`] and give it the address of another node. Within seconds it knows which members
-//! are alive or suspected, have died or have left. This program needs the crates `swim-cluster` and
-//! `tokio`:
+//! are alive or suspected, have died or have left.
+//!
+//! | start with | to |
+//! |---|---|
+//! | [`NodeBuilder`] | set the name, the address and the seeds, and start the node |
+//! | [`Node`] | use the cluster, and leave it |
+//! | [`Members`], [`MemberInfo`] | read the member list |
+//! | [`EventStream`] | follow joins, failures and leaves |
+//!
+//! This program needs the crates `swim-cluster` and `tokio`:
 //!
 //! ```
 //! use swim_cluster::{Node, Query};
@@ -79,6 +87,17 @@
 //! Without keys, packets are neither encrypted nor authenticated: any host that reaches the port
 //! can take part. `NodeBuilder::seal` and the module `keys` encrypt the traffic (feature `seal`);
 //! `docs/security.md` says which attacks that prevents.
+//!
+//! # Older forms
+//!
+//! These keep working, without a warning.
+//!
+//! | older | prefer |
+//! |---|---|
+//! | [`Node::on_query`] | [`Node::handle_queries`] |
+//! | [`Node::on_request`] | [`Node::handle_requests`] |
+//! | [`Node::change_metadata`] | [`Node::patch_metadata`] |
+//! | [`Node::shutdown`] | [`Node::abort`] |
 #![forbid(unsafe_code)]
 
 pub mod access;
@@ -112,6 +131,7 @@ mod requests;
 mod seeded_starts;
 mod spawn;
 pub mod state;
+mod superseded;
 mod tasks;
 mod text;
 

@@ -346,11 +346,6 @@ impl Node {
         self.stopped().await;
     }
 
-    /// The former name of [`abort`](Self::abort).
-    pub async fn shutdown(&self) {
-        self.abort().await;
-    }
-
     /// Waits until the node has stopped and its address is free again.
     pub async fn stopped(&self) {
         let mut members = self.outputs.members.clone();

@@ -1,7 +1,18 @@
 //! SWIM cluster membership and failure detection, as a state machine without sockets or threads.
 //!
 //! To run a member in a Tokio program, use the crate `swim-cluster`, which drives this one. Use
-//! `swim-core` directly for another runtime, another transport or a simulation:
+//! `swim-core` directly for another runtime, another transport or a simulation. Most drivers need
+//! only these few items, and can skip [the rest](#all-other-items):
+//!
+//! | start with | to |
+//! |---|---|
+//! | [`GossipProtocol`] | run one member |
+//! | [`Builder`], [`Options`] | configure it |
+//! | [`GossipMessage`] | pass in what you receive; the crate `swim-wire` encodes it |
+//! | [`GossipAction`] | find out what to send, and what has changed |
+//! | [`Member`], [`MemberId`], [`MemberState`] | read the member list |
+//!
+//! A driver takes five steps:
 //!
 //! 1. Create a [`GossipProtocol`] with [`GossipProtocol::builder`], and call
 //!    [`bootstrap`](GossipProtocol::bootstrap) with the addresses of some members.
@@ -27,23 +38,19 @@
 //! let (mut a, mut b) = (node("a", 1), node("b", 2));
 //!
 //! // A driver sends the messages. Here, the other node receives them at once.
-//! fn exchange(
-//!     actions: Vec<GossipAction>,
-//!     (from, at): (&mut GossipProtocol, SocketAddr),
-//!     (to, there): (&mut GossipProtocol, SocketAddr),
-//! ) {
+//! fn exchange(actions: Vec<GossipAction>, from: &mut GossipProtocol, to: &mut GossipProtocol) {
 //!     for action in actions {
 //!         if let GossipAction::Send { to: address, message } = action
-//!             && address == there
+//!             && address == to.local_member().address
 //!         {
-//!             let answers = to.handle_message(at, message);
-//!             exchange(answers, (to, there), (from, at));
+//!             let answers = to.handle_message(from.local_member().address, message);
+//!             exchange(answers, to, from);
 //!         }
 //!     }
 //! }
 //!
 //! let actions = b.bootstrap(vec![address(1)]);
-//! exchange(actions, (&mut b, address(2)), (&mut a, address(1)));
+//! exchange(actions, &mut b, &mut a);
 //! assert_eq!(a.cluster_size(), 2);
 //! assert!(b.is_alive(&MemberId::from("a")));
 //!
@@ -86,6 +93,29 @@
 //! `Builder::clock` and `Options::seed` replace time and randomness. So a cluster of any size runs
 //! on virtual time, and a seed replays a run. `docs/internals/protocol.md` in the repository
 //! explains the mechanisms and their sources.
+//!
+//! # All other items
+//!
+//! | you need them to | begin at |
+//! |---|---|
+//! | tune the protocol | [`GossipConfig`], [`AdvancedGossipConfig`], [`Mechanisms`], [`Timers`] |
+//! | follow changes and their causes | [`MemberEvent`], [`EventKind`], [`Reason`], [`ProbeReport`] |
+//! | handle events and queries | [`UserEvent`], [`UserQuery`], [`Decline`] |
+//! | place keys, or name a leader | [`coordination`] |
+//! | export metrics | [`Stats`], [`ConvergenceStats`] |
+//! | avoid allocations | [`MessageRef`], [`ActionRef`] |
+//! | write a codec | the fields of [`GossipMessage`], and [`wire_size`] |
+//! | simulate thousands of members | [`Engine`], and the types in its methods |
+//!
+//! # Older forms
+//!
+//! These keep working, without a warning.
+//!
+//! | older | prefer |
+//! |---|---|
+//! | [`GossipProtocol::new`], [`with_advanced`](GossipProtocol::with_advanced) | [`GossipProtocol::builder`], which rejects invalid settings |
+//! | [`GossipProtocol::tick`], [`handle_timer`](GossipProtocol::handle_timer) | [`GossipProtocol::handle_timeout`] on a node from the builder, which needs one timer only |
+//! | [`GossipProtocol::update_metadata`] | [`GossipProtocol::try_update_metadata`], which reports a rejected change |
 #![forbid(unsafe_code)]
 
 mod config;

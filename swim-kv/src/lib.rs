@@ -1,7 +1,13 @@
 //! Keys and values of each member, replicated to all members. It is an [`Extension`] without I/O.
 //!
 //! Each member owns a map from text to bytes, and all members hold a copy. Programs on Tokio use
-//! the feature `kv` of `swim-cluster`. Others add a [`Replicator`] to their `NodeCore`:
+//! the feature `kv` of `swim-cluster`. Others add a [`Replicator`] to their `NodeCore`.
+//!
+//! | start with | to |
+//! |---|---|
+//! | [`Replicator`] | add keys to a node |
+//! | [`Batch`] | set and remove keys of this node, at once or after a TTL |
+//! | [`Copies`], [`Snapshot`] | read the keys of all members, or of one; the feature `serde` serializes both |
 //!
 //! ```
 //! use std::time::{Instant, SystemTime};

@@ -5,6 +5,14 @@
 //! no clock and no runtime. `swim-cluster` runs it on Tokio. Use this crate for another runtime,
 //! for none, or for a simulation.
 //!
+//! | start with | to |
+//! |---|---|
+//! | [`Config`] | set the name, the address and the seeds |
+//! | [`NodeCore`] | pass in packets and the time |
+//! | [`Transmit`] | send a datagram, or open a stream |
+//! | [`Event`] | look up seeds, and follow the cluster |
+//! | [`Members`] | read the member list |
+//!
 //! ```
 //! use std::time::{Instant, SystemTime};
 //! use swim_node::{BytesMut, Config, Event, Lookup, NodeCore};

@@ -4,6 +4,12 @@
 //! datagrams (RFC 9221), all others use streams, and both need one UDP port only. Both peers of a
 //! connection have a certificate from the authority of the cluster (mutual TLS 1.3).
 //!
+//! | start with | to |
+//! |---|---|
+//! | [`Identity`] | load the authority, the certificate and the key |
+//! | [`QuicTransport`] | bind the port, for `NodeBuilder::transport` of `swim-cluster` |
+//! | [`Mode`] | move a running cluster from plaintext to QUIC |
+//!
 //! ```no_run
 //! use std::fs::read;
 //! use swim_quic::{Identity, Mode, QuicTransport};

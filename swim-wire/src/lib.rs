@@ -4,6 +4,12 @@
 //! `proto/swim/v1/swim.proto`. A datagram is one packet. In a stream, each packet follows
 //! [its length](encode_frame_header). The feature `seal` adds encryption of packets.
 //!
+//! | start with | to |
+//! |---|---|
+//! | [`ProtobufCodec`] | encode and decode the packets of one cluster |
+//! | [`Codec`] | call its methods, or write another format |
+//! | [`Limits`], [`DecodeError`] | limit what a peer may send, and see why a packet was rejected |
+//!
 //! ```
 //! use bytes::BytesMut;
 //! use swim_core::{GossipMessage, MemberId, MemberState, MemberUpdate};

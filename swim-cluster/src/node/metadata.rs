@@ -49,11 +49,10 @@ impl Node {
                 None => remove.push(key),
             }
         }
-        self.change_metadata(set, remove).await
+        self.write_metadata(set, remove).await
     }
 
-    /// The former name of [`patch_metadata`](Self::patch_metadata).
-    pub async fn change_metadata(
+    pub(crate) async fn write_metadata(
         &self,
         set: BTreeMap<String, String>,
         remove: Vec<String>,

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use swim_core::{Decline, UserQuery};
+use swim_core::UserQuery;
 use swim_transport::internal::blocking;
 use tokio::sync::broadcast;
 use tokio::task::JoinHandle;
@@ -135,7 +135,7 @@ impl Node {
     ///
     /// ```
     /// # use std::{collections::HashMap, sync::Arc};
-    /// # use swim_cluster::{Decline, Node};
+    /// # use swim_cluster::{Node};
     /// # async fn example(node: Node, db: Arc<HashMap<String, String>>) {
     /// node.handle_queries("get", async move |query| {
     ///     let key = str::from_utf8(query.payload())?;
@@ -152,9 +152,9 @@ impl Node {
     /// | reason | when |
     /// |---|---|
     /// | the handler's own | The handler returns a [`Decline`]. |
-    /// | [`Busy`](Decline::Busy) | 64 queries are waiting for the handler, or the node is leaving. |
-    /// | [`Failed`](Decline::Failed) | The handler returns another error, which this node logs. Or it panics, or its answer is too large. |
-    /// | [`NoHandler`](Decline::NoHandler) | No handler has this name, or its task was aborted. |
+    /// | [`Busy`](crate::Decline::Busy) | 64 queries are waiting for the handler, or the node is leaving. |
+    /// | [`Failed`](crate::Decline::Failed) | The handler returns another error, which this node logs. Or it panics, or its answer is too large. |
+    /// | [`NoHandler`](crate::Decline::NoHandler) | No handler has this name, or its task was aborted. |
     ///
     /// A call is dropped when its query expires. After that or a panic, the handler gets the next
     /// query as usual. Queries that expire while they wait
@@ -167,6 +167,8 @@ impl Node {
     /// the same name. The earlier handler then completes the queries that already wait for it. A
     /// handler that owns a [`Node`] keeps that node running, so give it a [weak
     /// one](Self::downgrade).
+    ///
+    /// [`Decline`]: swim_core::Decline
     pub fn handle_queries<F, Fut>(&self, name: impl Into<String>, handler: F) -> JoinHandle<()>
     where
         F: FnOnce(ReceivedQuery) -> Fut + Clone + Send + 'static,
@@ -175,17 +177,7 @@ impl Node {
         self.add_query_handler(name.into(), OnLeave::Answer, move |query| handler.clone()(query))
     }
 
-    /// Like [`handle_queries`](Self::handle_queries), for a function that is not cloned and fails
-    /// only with a [`Decline`]. Its futures cannot borrow from it.
-    pub fn on_query<F, Fut>(&self, name: impl Into<String>, handler: F) -> JoinHandle<()>
-    where
-        F: FnMut(ReceivedQuery) -> Fut + Send + 'static,
-        Fut: Future<Output = Result<Vec<u8>, Decline>> + Send + 'static,
-    {
-        self.add_query_handler(name.into(), OnLeave::Wait, handler)
-    }
-
-    fn add_query_handler<F, Fut, E>(
+    pub(crate) fn add_query_handler<F, Fut, E>(
         &self,
         name: String,
         on_leave: OnLeave,

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use swim_core::Decline;
 use swim_node::RequestError;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc::WeakSender;
@@ -90,6 +89,10 @@ impl Node {
     /// The task ends when the node stops, when it is aborted, or when another handler is added for
     /// the same name. The earlier handler then completes its requests. A handler that owns a
     /// [`Node`] keeps that node running, so give it a [weak one](Self::downgrade).
+    ///
+    /// [`Decline::Busy`]: swim_core::Decline::Busy
+    /// [`Decline::Failed`]: swim_core::Decline::Failed
+    /// [`Decline::NoHandler`]: swim_core::Decline::NoHandler
     pub fn handle_requests<F, Fut>(&self, name: impl Into<String>, handler: F) -> JoinHandle<()>
     where
         F: FnOnce(Request) -> Fut + Clone + Send + 'static,
@@ -100,17 +103,7 @@ impl Node {
         })
     }
 
-    /// Like [`handle_requests`](Self::handle_requests), for a function that is not cloned and fails
-    /// only with a [`Decline`]. Its futures cannot borrow from it.
-    pub fn on_request<F, Fut>(&self, name: impl Into<String>, handler: F) -> JoinHandle<()>
-    where
-        F: FnMut(Request) -> Fut + Send + 'static,
-        Fut: Future<Output = Result<Vec<u8>, Decline>> + Send + 'static,
-    {
-        self.add_request_handler(name.into(), OnLeave::Wait, handler)
-    }
-
-    fn add_request_handler<F, Fut, E>(
+    pub(crate) fn add_request_handler<F, Fut, E>(
         &self,
         name: String,
         on_leave: OnLeave,

@@ -169,13 +169,6 @@ impl Identity {
         Ok(self.with_rules(|rules| rules.names.allowed.extend(entries)))
     }
 
-    /// Like [`try_revoke`](Self::try_revoke), but a doubtful entry counts in each of its readings.
-    #[must_use]
-    pub fn revoke<S: Into<String>>(self, entries: impl IntoIterator<Item = S>) -> Self {
-        let entries = entries.into_iter().map(|entry| Entry::read(&entry.into()));
-        self.with_rules(|rules| entries.for_each(|entry| rules.revocations.add_entry(entry)))
-    }
-
     /// Rejects peers by a name in their certificate, or by the serial number of the certificate or
     /// of an intermediate. Numbers may be written as OpenSSL, Windows, Vault and step print them.
     ///
@@ -305,6 +298,16 @@ impl Identity {
 
     pub(crate) fn has_revocations_of(&self, other: &Self) -> bool {
         self.trust.rules.revocations == other.trust.rules.revocations
+    }
+}
+
+/// # Older forms
+impl Identity {
+    /// Prefer [`try_revoke`](Self::try_revoke). Here, a doubtful entry counts in each of its readings.
+    #[must_use]
+    pub fn revoke<S: Into<String>>(self, entries: impl IntoIterator<Item = S>) -> Self {
+        let entries = entries.into_iter().map(|entry| Entry::read(&entry.into()));
+        self.with_rules(|rules| entries.for_each(|entry| rules.revocations.add_entry(entry)))
     }
 }
 
