@@ -180,8 +180,7 @@ impl Builder {
         if !extensions.is_empty() {
             metadata.insert(Member::EXTENSIONS.to_owned(), extensions);
         }
-        let mut protocol =
-            GossipProtocol::assemble(id, address, metadata, (&options, config), clock);
+        let mut protocol = GossipProtocol::assemble(id, address, metadata, &options, config, clock);
         if prefer_neighbours {
             protocol.engine.prefer_neighbours();
         }

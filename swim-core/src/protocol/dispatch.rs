@@ -42,66 +42,66 @@ impl GossipProtocol {
         match message {
             MessageRef::Ping { seq, from: name } => {
                 let member = find(name);
-                self.handle_from_member((instant, act), from, member, Message::Ping { seq });
+                self.handle_from_member(instant, act, from, member, Message::Ping { seq });
             }
             MessageRef::Ack { seq, from: name } => {
                 let member = find(name);
                 let ack = Message::Ack { seq, member, coordinate: None };
-                self.handle_from_member((instant, act), from, member, ack);
+                self.handle_from_member(instant, act, from, member, ack);
             }
             MessageRef::LocatedAck { seq, from: name, coordinate } => {
                 let member = find(name);
                 let ack = Message::Ack { seq, member, coordinate: Some(coordinate) };
-                self.handle_from_member((instant, act), from, member, ack);
+                self.handle_from_member(instant, act, from, member, ack);
             }
             MessageRef::PingReq { seq, from: name, target } => {
                 let (member, target) = (find(name), find(target));
                 let request = Message::PingReq { seq, target };
-                self.handle_from_member((instant, act), from, member, request);
+                self.handle_from_member(instant, act, from, member, request);
             }
             MessageRef::Nack { seq, from: name } => {
                 let relay = find(name);
                 let nack = Message::Nack { seq, relay };
-                self.handle_from_member((instant, act), from, relay, nack);
+                self.handle_from_member(instant, act, from, relay, nack);
             }
             MessageRef::SyncRequest { from: name } => {
                 let member = find(name);
-                self.handle_from_member((instant, act), from, member, Message::SyncRequest);
+                self.handle_from_member(instant, act, from, member, Message::SyncRequest);
             }
             MessageRef::Gossip { updates }
             | MessageRef::Sync { members: updates }
             | MessageRef::Delta { updates, .. } => {
-                self.handle_updates((instant, act), from, (&message, updates));
+                self.handle_updates(instant, act, from, &message, updates);
             }
             MessageRef::Digest { digest } => {
                 let digest = incoming::digest(digest);
-                self.handle_from_address((instant, act), from, Message::Digest(digest));
+                self.handle_from_address(instant, act, from, Message::Digest(digest));
             }
             MessageRef::Evidence { ages, accusations } => {
-                self.handle_evidence((instant, act), from, ages, accusations);
+                self.handle_evidence(instant, act, from, ages, accusations);
             }
             MessageRef::Notices { notices } => {
                 let member = self.directory.at(cards, &from);
-                self.handle_notices((instant, act), from, member, NoticeMessage::Tell(notices));
+                self.handle_notices(instant, act, from, member, NoticeMessage::Tell(notices));
             }
             MessageRef::Fetch { stamps } => {
                 let member = self.directory.at(cards, &from);
-                self.handle_notices((instant, act), from, member, NoticeMessage::Fetch(stamps));
+                self.handle_notices(instant, act, from, member, NoticeMessage::Fetch(stamps));
             }
             MessageRef::Recent { recent } => {
                 let member = self.directory.at(cards, &from);
-                self.handle_notices((instant, act), from, member, NoticeMessage::Recent(recent));
+                self.handle_notices(instant, act, from, member, NoticeMessage::Recent(recent));
             }
             MessageRef::Held { from: name, above, upto, stamps } => {
                 let member = find(name);
                 let held = NoticeMessage::Held { above, upto, stamps };
-                self.handle_notices((instant, act), from, member, held);
+                self.handle_notices(instant, act, from, member, held);
             }
             MessageRef::QueryAnswer { query, from: name, to, relay, payload, declined } => {
                 let member = find(name);
                 let response = incoming::response(payload, declined);
                 let answer = Answer { query, from: member, to: find(to), relay, response };
-                self.handle_notices((instant, act), from, member, NoticeMessage::Answer(answer));
+                self.handle_notices(instant, act, from, member, NoticeMessage::Answer(answer));
             }
             MessageRef::Reachability { .. } | MessageRef::Signatures { .. } => {}
         }
@@ -110,15 +110,25 @@ impl GossipProtocol {
     /// Handles the updates in a `Gossip`, a `Sync` or a `Delta`.
     fn handle_updates(
         &mut self,
-        (instant, act): (Instant, Act<'_>),
+        instant: Instant,
+        act: Act<'_>,
         from: SocketAddr,
-        (message, updates): (&MessageRef<'_>, Updates<'_>),
+        message: &MessageRef<'_>,
+        updates: Updates<'_>,
     ) {
         let (mut newcomers, mut received) =
             (Newcomers::default(), std::mem::take(&mut self.received));
         let is_view = matches!(message, MessageRef::Sync { .. });
-        let names = (self.engine.profiles(), &mut newcomers);
-        incoming::translate(&mut self.directory, names, instant, (updates, is_view), &mut received);
+        let cards = self.engine.profiles();
+        incoming::translate(
+            &mut self.directory,
+            cards,
+            &mut newcomers,
+            instant,
+            updates,
+            is_view,
+            &mut received,
+        );
         self.last_gossip.forget();
         let message = match message {
             MessageRef::Sync { .. } => Message::Sync(&mut received[..]),
@@ -130,7 +140,7 @@ impl GossipProtocol {
                 Message::Gossip(&mut received[..])
             }
         };
-        self.handle_from_address((instant, act), from, message);
+        self.handle_from_address(instant, act, from, message);
         self.directory.settle(self.engine.profiles(), &newcomers);
         received.clear();
         if received.capacity() <= KEPT_UPDATES {
@@ -141,13 +151,14 @@ impl GossipProtocol {
     /// Passes a message of `member`, which may be unknown, to the engine.
     fn handle_from_member(
         &mut self,
-        (instant, act): (Instant, Act<'_>),
+        instant: Instant,
+        act: Act<'_>,
         address: SocketAddr,
         member: Option<MemberIdx>,
         message: Incoming<'_, Card>,
     ) {
         let source = Source { member, address };
-        self.drive_ref((instant, act), |engine, now, out| {
+        self.drive_ref(instant, act, |engine, now, out| {
             engine.handle_message(now, source, message, out);
         });
     }
@@ -155,24 +166,26 @@ impl GossipProtocol {
     /// Passes a message that does not name its sender to the engine.
     fn handle_from_address(
         &mut self,
-        (instant, act): (Instant, Act<'_>),
+        instant: Instant,
+        act: Act<'_>,
         from: SocketAddr,
         message: Incoming<'_, Card>,
     ) {
         let member = self.directory.at(self.engine.profiles(), &from);
-        self.handle_from_member((instant, act), from, member, message);
+        self.handle_from_member(instant, act, from, member, message);
     }
 
     /// Passes a message about user events to the engine.
     fn handle_notices(
         &mut self,
-        (instant, act): (Instant, Act<'_>),
+        instant: Instant,
+        act: Act<'_>,
         address: SocketAddr,
         member: Option<MemberIdx>,
         message: NoticeMessage<'_, UserNotice>,
     ) {
         let source = Source { member, address };
-        self.drive_ref((instant, act), |engine, now, out| {
+        self.drive_ref(instant, act, |engine, now, out| {
             engine.handle_notices(now, source, message, out);
         });
     }
@@ -180,7 +193,8 @@ impl GossipProtocol {
     /// Passes ages and accusers to the engine if the preceding `Gossip` came from that address.
     fn handle_evidence(
         &mut self,
-        (instant, act): (Instant, Act<'_>),
+        instant: Instant,
+        act: Act<'_>,
         from: SocketAddr,
         ages: &[u8],
         accusations: &[Accusation],
@@ -192,7 +206,7 @@ impl GossipProtocol {
         let source = Source { member: self.directory.at(cards, &from), address: from };
         let last = std::mem::take(&mut self.last_gossip);
         let accused = last.accused(&self.directory, cards, accusations).into_iter();
-        self.drive_ref((instant, act), |engine, now, out| {
+        self.drive_ref(instant, act, |engine, now, out| {
             engine.handle_evidence(now, source, last.ages(ages), accused, out);
         });
         self.last_gossip = last;

@@ -27,7 +27,8 @@ pub(super) fn mark<'a>(cards: &'a [Card], rumor: &Rumor) -> Option<MetadataRef<'
 #[inline]
 pub(super) fn read(
     directory: &Directory,
-    (cards, newcomers): (&[Card], &Newcomers<'_>),
+    cards: &[Card],
+    newcomers: &Newcomers<'_>,
     update: &UpdateRef<'_>,
     rumor: &mut Rumor,
 ) -> bool {

@@ -29,9 +29,11 @@ const MAX_REPEATED_COPIES: usize = 8;
 /// here without a copy. `is_view` is true for the records of a `Sync`.
 pub(super) fn translate<'a>(
     directory: &mut Directory,
-    (cards, newcomers): (&[Card], &mut Newcomers<'a>),
+    cards: &[Card],
+    newcomers: &mut Newcomers<'a>,
     now: Instant,
-    (updates, is_view): (Updates<'a>, bool),
+    updates: Updates<'a>,
+    is_view: bool,
     translated: &mut Vec<Update<Card>>,
 ) {
     if is_view {
@@ -57,7 +59,7 @@ pub(super) fn translate<'a>(
             accusers: Accusers::default(),
             removal: Removal::No,
         };
-        if force_leave::read(directory, (cards, newcomers), update, &mut rumor) {
+        if force_leave::read(directory, cards, newcomers, update, &mut rumor) {
             translated.push(Update { rumor, profile: None });
             return;
         }

@@ -113,13 +113,7 @@ impl GossipProtocol {
         // Callers of this constructor expect plain `Ack`s.
         options.coordinates = false;
         let config = options.clone().into();
-        Self::assemble(
-            self_id,
-            self_addr,
-            HashMap::new(),
-            (&options, config),
-            Box::new(SystemClock),
-        )
+        Self::assemble(self_id, self_addr, HashMap::new(), &options, config, Box::new(SystemClock))
     }
 
     /// Returns a builder for a node with any options. It checks them, and uses owned timers by
@@ -132,7 +126,8 @@ impl GossipProtocol {
         id: MemberId,
         address: SocketAddr,
         metadata: HashMap<String, String>,
-        (options, config): (&Options, Config),
+        options: &Options,
+        config: Config,
         clock: Box<dyn Clock>,
     ) -> Self {
         let origin = clock.now();
@@ -212,7 +207,7 @@ impl GossipProtocol {
         if let Some(timer) = timer_name::parse(timer_name, &self.directory, self.engine.profiles())
         {
             let now = self.clock.now();
-            self.drive_ref((now, act), |engine, now, out| engine.handle_timer(now, timer, out));
+            self.drive_ref(now, act, |engine, now, out| engine.handle_timer(now, timer, out));
         }
     }
 
@@ -228,7 +223,7 @@ impl GossipProtocol {
 
     /// Like [`handle_timeout`](Self::handle_timeout), but passes each action to `act`.
     pub fn handle_timeout_ref(&mut self, now: Instant, act: &mut dyn FnMut(ActionRef<'_>)) {
-        self.drive_ref((now, act), |engine, now, out| engine.handle_timeout(now, out));
+        self.drive_ref(now, act, |engine, now, out| engine.handle_timeout(now, out));
     }
 
     /// Handles the result of a stream to the member at `address`. With these reports, a crashed
@@ -369,26 +364,28 @@ impl GossipProtocol {
         call: impl FnOnce(&mut Engine<Card>, Time, &mut Outbox<'_>),
     ) -> Vec<GossipAction> {
         let now = self.clock.now();
-        collect(|act| self.drive_ref((now, act), call))
+        collect(|act| self.drive_ref(now, act, call))
     }
 
     /// Makes one call of the engine, with a time that was read before: reading the clock costs as
     /// much as handling a ping.
     fn drive_ref(
         &mut self,
-        (instant, act): (Instant, Act<'_>),
+        instant: Instant,
+        act: Act<'_>,
         call: impl FnOnce(&mut Engine<Card>, Time, &mut Outbox<'_>),
     ) {
-        self.drive_engine((instant, &mut *act), call);
+        self.drive_engine(instant, &mut *act, call);
         if self.pending_replies.is_due(instant) {
-            self.send_pending_replies((instant, act));
+            self.send_pending_replies(instant, act);
         }
     }
 
     /// Makes one call of the engine, without the pending replies.
     fn drive_engine(
         &mut self,
-        (instant, act): (Instant, Act<'_>),
+        instant: Instant,
+        act: Act<'_>,
         call: impl FnOnce(&mut Engine<Card>, Time, &mut Outbox<'_>),
     ) {
         let now = self.clock.to_time(instant);

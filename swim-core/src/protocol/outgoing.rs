@@ -97,7 +97,7 @@ impl Outbox<'_> {
             Message::Gossip(rumors)
             | Message::Sync(rumors)
             | Message::Delta { updates: rumors, .. } => {
-                return self.send_updates(cards, route, (&message, rumors));
+                return self.send_updates(cards, route, &message, rumors);
             }
         };
         self.act_send(route, message);
@@ -137,12 +137,13 @@ impl Outbox<'_> {
         &mut self,
         cards: &[Card],
         route: Route<'_>,
-        (message, rumors): (&Outgoing<'_>, &[Rumor]),
+        message: &Outgoing<'_>,
+        rumors: &[Rumor],
     ) {
         let is_known = |rumor: &Rumor| name(cards, rumor.member).is_some();
         if !rumors.iter().all(is_known) {
             let known: Vec<Rumor> = rumors.iter().copied().filter(is_known).collect();
-            return self.send_updates(cards, route, (message, &known));
+            return self.send_updates(cards, route, message, &known);
         }
         let is_view = matches!(message, Message::Sync(_));
         let named = NamedUpdates { cards, rumors, is_view };

@@ -108,7 +108,7 @@ impl GossipProtocol {
 
     /// Sends the pending replies to members that are live by now. Those that have waited too long
     /// count as refused.
-    pub(super) fn send_pending_replies(&mut self, (instant, act): (Instant, Act<'_>)) {
+    pub(super) fn send_pending_replies(&mut self, instant: Instant, act: Act<'_>) {
         for reply in std::mem::take(&mut self.pending_replies).replies {
             let is_expired = reply.until <= instant;
             let member = self.live_member(&reply.to);
@@ -117,7 +117,7 @@ impl GossipProtocol {
                 continue;
             }
             let to = member.filter(|_| !is_expired);
-            self.drive_engine((instant, &mut *act), |engine, now, out| {
+            self.drive_engine(instant, &mut *act, |engine, now, out| {
                 let response = response(reply.payload.as_deref(), reply.declined);
                 engine.answer_query(now, (reply.query, to), response, reply.relays, out);
             });

@@ -161,7 +161,7 @@ impl GossipProtocol {
         let asker = self.directory.find(self.engine.profiles(), &query.origin.0);
         let relays = usize::from(query.relays);
         collect(|act| {
-            self.drive_ref((instant, act), |engine, now, out| {
+            self.drive_ref(instant, act, |engine, now, out| {
                 engine.answer_query(now, (id, asker), response, relays, out);
             });
         })
