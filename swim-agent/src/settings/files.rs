@@ -37,7 +37,7 @@ impl ConfigFile {
 /// Returns the files in the order of the flags. A file that is named twice counts once.
 pub(super) fn read(given: &[PathBuf], report: &mut Report) -> Vec<ConfigFile> {
     let fail = |path: &Path, why: String, report: &mut Report| {
-        report.error(Place::default(), format!("{}: {why}", path.display()))
+        report.error(Place::default(), format!("{}: {why}", path.display()));
     };
     let mut paths = Vec::new();
     for path in given {
@@ -96,9 +96,8 @@ fn selects(path: &Path, report: &mut Report) -> bool {
         return false;
     }
     match path.extension().and_then(|it| it.to_str()) {
-        Some("toml") => true,
         // A file of Consul gets an error too, because its services would be missing.
-        Some("hcl") => true,
+        Some("toml" | "hcl") => true,
         Some("json") if ConfigFile::read(path).is_ok_and(|it| consul::is_its_file(&it)) => true,
         Some("json") => {
             let why = "ignored, because swim reads only files *.toml";
