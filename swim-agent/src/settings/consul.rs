@@ -5,7 +5,6 @@ use std::path::Path;
 use serde_json::{Map, Value};
 use toml::de::DeTable;
 
-use crate::settings::files::ConfigFile;
 use crate::settings::report::{Place, Report};
 use crate::settings::serf;
 
@@ -62,7 +61,7 @@ pub(super) fn replacement(key: &str) -> Option<&'static str> {
 }
 
 /// Returns whether a file was written for Consul.
-pub(super) fn is_its_file(ConfigFile { name, text }: &ConfigFile) -> bool {
+pub(super) fn is_its_file(name: &str, text: &str) -> bool {
     if serf::is_json(text) {
         return top_keys(text).iter().any(|(_, key)| replacement(key).is_some());
     }

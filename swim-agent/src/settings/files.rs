@@ -98,7 +98,11 @@ fn selects(path: &Path, report: &mut Report) -> bool {
     match path.extension().and_then(|it| it.to_str()) {
         // A file of Consul gets an error too, because its services would be missing.
         Some("toml" | "hcl") => true,
-        Some("json") if ConfigFile::read(path).is_ok_and(|it| consul::is_its_file(&it)) => true,
+        Some("json")
+            if ConfigFile::read(path).is_ok_and(|it| consul::is_its_file(&it.name, &it.text)) =>
+        {
+            true
+        }
         Some("json") => {
             let why = "ignored, because swim reads only files *.toml";
             report.warn(Place::default(), format!("{}: {why}", path.display()));

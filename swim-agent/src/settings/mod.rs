@@ -89,7 +89,7 @@ pub(crate) fn load(flags: &Flags, scope: Scope<'_>) -> Result<Loaded, Rejected> 
 /// Reports a file that was written for another program. Returns whether it is one.
 fn report_foreign(file: &ConfigFile, report: &mut Report) -> bool {
     let ConfigFile { name, text } = file;
-    if consul::is_its_file(file) {
+    if consul::is_its_file(name, text) {
         consul::report_file(name, text, report);
     } else if serf::is_json(text) {
         serf::report_json(name, text, &TABLE.all(), report);
