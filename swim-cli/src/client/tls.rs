@@ -38,12 +38,18 @@ pub(super) fn connect(
 }
 
 fn explain(error: io::Error) -> io::Error {
-    let hint = match error.get_ref().and_then(|cause| cause.downcast_ref()) {
-        Some(rustls::Error::InvalidCertificate(_)) => " (--ca-file sets the trusted authority)",
-        Some(rustls::Error::InvalidMessage(_)) => " (only a proxy has TLS, not the agent's port)",
-        _ => "",
+    use rustls::CertificateError::{Other, UnknownIssuer};
+    let why = match error.get_ref().and_then(|cause| cause.downcast_ref()) {
+        // The usual self-signed certificate gets the second error.
+        Some(rustls::Error::InvalidCertificate(UnknownIssuer | Other(_))) => {
+            "its certificate is not trusted: name its authority with --ca-file".to_owned()
+        }
+        Some(rustls::Error::InvalidMessage(_)) => {
+            "this port has none; only a proxy adds it".to_owned()
+        }
+        _ => error.to_string(),
     };
-    io::Error::other(format!("TLS: {error}{hint}"))
+    io::Error::other(format!("TLS: {why}"))
 }
 
 struct TlsTransport {
