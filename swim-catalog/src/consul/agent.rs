@@ -128,7 +128,10 @@ pub(super) async fn checks(State(api): State<Api>, Granted(right): Granted, uri:
 }
 
 fn host_maintenance(api: &Api) -> Option<Value> {
-    Some(bodies::host_maintenance(api.catalog.node().name(), &api.catalog.host_maintenance()?))
+    Some(
+        bodies::host_maintenance(api.catalog.node().name(), &api.catalog.host_maintenance()?)
+            .json(),
+    )
 }
 
 fn checks_of(member: &str, own: &OwnService) -> Vec<Value> {
@@ -142,17 +145,19 @@ fn checks_of(member: &str, own: &OwnService) -> Vec<Value> {
     let default_name = format!("Service '{}' check", own.service.name);
     let checks = own.checks.iter().map(|check| {
         let row = CheckRow {
-            id: &check.id,
+            id: check.id.as_str().into(),
             name: check.name.as_deref().unwrap_or(&default_name),
             kind: if check.kind == "command" { "script" } else { &check.kind },
             status: bodies::status(check.status),
-            notes: check.notes.as_deref().unwrap_or_default(),
+            notes: check.notes.as_deref().unwrap_or_default().into(),
             output: &check.output,
             ..service
         };
         row.json()
     });
-    checks.chain(own.maintenance.as_deref().map(|reason| service.maintenance(reason))).collect()
+    checks
+        .chain(own.maintenance.as_deref().map(|reason| service.maintenance(reason).json()))
+        .collect()
 }
 
 pub(super) async fn health_by_id(

@@ -3,11 +3,12 @@
 //! Each object has all fields that typed clients require. `CreateIndex` and `ModifyIndex` are
 //! positions in the log of Consul's servers, and are 0 as in the answers of its agents.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use serde::Serialize;
+use serde::{Serialize, Serializer};
 use serde_json::{Value, json};
 use swim_cluster::internal::json::JsonText;
 use swim_cluster::{MemberInfo, MemberState, Members};
@@ -30,7 +31,10 @@ macro_rules! object {
 }
 
 pub(super) fn bytes(row: impl Serialize) -> Vec<u8> {
-    serde_json::to_vec(&row).expect("all keys are text")
+    // Room for the usual row of an instance.
+    let mut bytes = Vec::with_capacity(2_048);
+    serde_json::to_writer(&mut bytes, &row).expect("all keys are text");
+    bytes
 }
 
 pub(super) fn text(value: Value) -> JsonText {
@@ -83,47 +87,60 @@ pub(super) fn tagged_addresses(all: &BTreeMap<String, TaggedAddress>) -> Option<
 #[derive(Default)]
 pub(super) struct CheckRow<'a> {
     pub(super) member: &'a str,
-    pub(super) id: &'a str,
+    pub(super) id: Cow<'a, str>,
     pub(super) name: &'a str,
     pub(super) kind: &'a str,
     pub(super) status: &'a str,
-    pub(super) notes: &'a str,
+    pub(super) notes: Cow<'a, str>,
     pub(super) output: &'a str,
     pub(super) service_id: &'a str,
     pub(super) service_name: &'a str,
     pub(super) service_tags: &'a [String],
 }
 
-impl CheckRow<'_> {
-    pub(super) fn json(&self) -> Value {
-        json!({
-            "Node": self.member, "CheckID": self.id, "Name": self.name, "Status": self.status,
-            "Notes": self.notes, "Output": self.output, "ServiceID": self.service_id,
-            "ServiceName": self.service_name, "ServiceTags": self.service_tags, "Type": self.kind,
-            "Definition": {}, "CreateIndex": 0, "ModifyIndex": 0,
-        })
+impl Serialize for CheckRow<'_> {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        let row = object! {
+            CheckID: &self.id, CreateIndex: 0, Definition: json!({}), ModifyIndex: 0,
+            Name: self.name, Node: self.member, Notes: &self.notes, Output: self.output,
+            ServiceID: self.service_id, ServiceName: self.service_name,
+            ServiceTags: self.service_tags, Status: self.status, Type: self.kind,
+        };
+        row.serialize(to)
+    }
+}
+
+impl<'a> CheckRow<'a> {
+    pub(super) fn json(self) -> Value {
+        json!(self)
     }
 
     /// Returns the check that stands for a maintenance. Clients recognise it by its ID or its name.
-    pub(super) fn maintenance(&self, reason: &str) -> Value {
+    pub(super) fn maintenance(&self, reason: &'a str) -> Self {
         let (id, name) = match self.service_id {
             "" => ("_node_maintenance".to_owned(), "Node Maintenance Mode"),
             id => (format!("_service_maintenance:{id}"), "Service Maintenance Mode"),
         };
-        CheckRow { id: &id, name, kind: "maintenance", status: "critical", notes: reason, ..*self }
-            .json()
+        CheckRow {
+            id: id.into(),
+            name,
+            kind: "maintenance",
+            status: "critical",
+            notes: reason.into(),
+            ..*self
+        }
     }
 }
 
-pub(super) fn host_maintenance(member: &str, reason: &str) -> Value {
+pub(super) fn host_maintenance<'a>(member: &'a str, reason: &'a str) -> CheckRow<'a> {
     CheckRow { member, ..CheckRow::default() }.maintenance(reason)
 }
 
-pub(super) fn member_check(member: &str, is_live: bool) -> Value {
+pub(super) fn member_check(member: &str, is_live: bool) -> CheckRow<'_> {
     let (status, output) =
         if is_live { ("passing", "") } else { ("critical", "the member is dead") };
-    let (id, name) = ("serfHealth", "Serf Health Status");
-    CheckRow { member, id, name, status, output, ..CheckRow::default() }.json()
+    let (id, name) = ("serfHealth".into(), "Serf Health Status");
+    CheckRow { member, id, name, status, output, ..CheckRow::default() }
 }
 
 /// The context of one answer about the cluster. It is cheap to clone.
@@ -221,7 +238,7 @@ impl View {
     }
 
     /// Returns one check that stands for all of an instance, because only its status is published.
-    pub(super) fn service_check(&self, it: &InstanceInfo) -> Value {
+    pub(super) fn service_check<'a>(&self, it: &'a InstanceInfo) -> CheckRow<'a> {
         let (name, reason) = (self.name(it), it.reason.as_deref().unwrap_or_default());
         let row = CheckRow {
             member: &it.member,
@@ -233,9 +250,9 @@ impl View {
         if it.status == Status::Maintenance && !it.is_host_in_maintenance {
             return row.maintenance(reason);
         }
-        let id = &format!("service:{}", it.id);
+        let id = ["service:", &it.id].concat().into();
         // Traefik reads the instances again only when one of these rows changes.
-        let notes = &it.location.to_string();
-        CheckRow { id, name, notes, status: status(it.status), output: reason, ..row }.json()
+        let notes = it.location.to_string().into();
+        CheckRow { id, name, notes, status: status(it.status), output: reason, ..row }
     }
 }

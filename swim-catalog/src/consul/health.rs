@@ -59,15 +59,15 @@ fn checks_of<F: Fn(&str) -> bool + Copy>(
     let (reasons, member_view) = (hosts_in_maintenance(api, &all), view.clone());
     let of_members = members.clone().into_iter().flat_map(move |name| {
         let is_live = member_view.member(&name).is_some_and(|it| it.state.is_live());
-        let maintenance = reasons.get(&name).map(|why| bodies::host_maintenance(&name, why));
-        [bodies::member_check(&name, is_live)].into_iter().chain(maintenance)
+        let maintenance = reasons.get(&name).map(|why| bodies::host_maintenance(&name, why).json());
+        [bodies::member_check(&name, is_live).json()].into_iter().chain(maintenance)
     });
     let instances = all.filter(move |it| {
         is_wanted(bodies::status(it.status()))
             && members.binary_search_by(|name| name.as_str().cmp(it.member())).is_ok()
     });
     let of_members = of_members.filter(move |row| row["Status"].as_str().is_some_and(is_wanted));
-    of_members.chain(instances.map(move |it| view.service_check(&it.info())))
+    of_members.chain(instances.map(move |it| view.service_check(&it.info()).json()))
 }
 
 /// Returns the reasons by member. Other members publish theirs only with their instances.
