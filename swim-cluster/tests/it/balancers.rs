@@ -10,11 +10,11 @@ use tokio::io::AsyncReadExt as _;
 use tokio::time::sleep;
 
 use crate::support::rerouted::{BALANCER, balanced};
-use crate::support::{addr, options};
+use crate::support::{addr, options, sweep};
 
 #[tokio::test(start_paused = true)]
 async fn split_heals_through_a_load_balancer() {
-    for count in [4, 40] {
+    for count in sweep([4, 40]) {
         let network = Network::new();
         // While this is 0, the load balancer keeps even and odd agents apart.
         let turn = Arc::new(AtomicU8::new(0));

@@ -3,6 +3,7 @@
 use std::io;
 use std::net::SocketAddr;
 
+use crate::support::sweep;
 use swim_cluster::conformance::{self, Check, Report};
 use swim_transport::{
     Connector, Direction, Faulty, Hooked, Hooks, MemoryTransport, Network, Transport,
@@ -24,7 +25,7 @@ async fn wrapper_without_hooks_switches_nothing_off() {
 
 #[tokio::test(start_paused = true)]
 async fn loss_of_some_datagrams_is_no_defect() {
-    for seed in 0..5 {
+    for seed in sweep(0..5) {
         let lossy = |inner| {
             let transport = Faulty::new(inner, seed);
             transport.faults().set_loss(0.1);

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::support::{addr, alive, builder, cluster, options, state, until};
+use crate::support::{addr, alive, builder, cluster, options, state, sweep, until};
 use swim_cluster::{MemberState, Node, Options};
 use swim_transport::Network;
 use tokio::time::sleep;
@@ -143,14 +143,14 @@ async fn cut_off(count: u8, first: u8, seed: u64) {
 
 #[tokio::test(start_paused = true)]
 async fn smaller_side_of_a_partition_does_not_lead() {
-    for seed in 0..3 {
+    for seed in sweep(0..3) {
         cut_off(5, 2, seed).await;
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn isolated_leader_does_not_lead() {
-    for seed in 0..3 {
+    for seed in sweep(0..3) {
         cut_off(5, 1, seed).await;
         cut_off(3, 1, seed).await;
     }
@@ -159,7 +159,7 @@ async fn isolated_leader_does_not_lead() {
 /// The leader is declared dead and returns at once: for the others it is new, so it must not lead.
 #[tokio::test(start_paused = true)]
 async fn leader_that_was_declared_dead_steps_back() {
-    for seed in 0..5 {
+    for seed in sweep(0..5) {
         let network = Network::new();
         let mut agents = Vec::new();
         for number in 1..=5 {

@@ -15,7 +15,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::sleep;
 
 use crate::support::rerouted::two_addresses;
-use crate::support::{addr, alive, builder, over};
+use crate::support::{addr, alive, builder, over, sweep};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -168,7 +168,7 @@ async fn pause_behind_rejected_streams_is_no_crash() {
 
 #[tokio::test(start_paused = true)]
 async fn sending_member_survives_the_crash_of_its_watcher() {
-    for seed in 0..5 {
+    for seed in sweep(0..5) {
         let mut cluster = Cluster::start(seed).await;
         cluster.crash(2).await;
         cluster.reject_for(3, 10 * SECOND).await;

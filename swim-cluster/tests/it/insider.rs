@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use crate::support::{Raw, addr, alive, builder, state};
+use crate::support::{Raw, addr, alive, builder, state, sweep};
 use aes_gcm::Aes256Gcm;
 use aes_gcm::aead::{AeadInOut as _, KeyInit as _};
 use bytes::BytesMut;
@@ -125,7 +125,7 @@ async fn refused(agents: &[Node]) -> u64 {
 
 #[tokio::test(start_paused = true)]
 async fn exhausted_session_causes_no_death() {
-    for count in [2, 3, 5, 12] {
+    for count in sweep([2, 3, 5, 12]) {
         let network = Network::new();
         let agents = cluster(&network, count).await;
         let mut events: Vec<_> = agents.iter().map(Node::events).collect();
@@ -145,7 +145,7 @@ async fn exhausted_session_causes_no_death() {
 
 #[tokio::test(start_paused = true)]
 async fn repeatedly_exhausted_member_recovers_after_the_attack() {
-    for count in [2, 3, 8] {
+    for count in sweep([2, 3, 8]) {
         let network = Network::new();
         let agents = cluster(&network, count).await;
         let insider = Insider::new(&network);

@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use crate::support::sweep;
 use swim_cluster::{Node, Options};
 use swim_transport::Network;
 use tokio::time::{Instant, sleep};
@@ -89,7 +90,7 @@ impl Zones {
 
 #[tokio::test(start_paused = true)]
 async fn change_enters_each_zone_at_most_twice() {
-    for count in [3, 10] {
+    for count in sweep([3, 10]) {
         let zones = Zones::start(30, count).await;
         for size in [VALUE, 20_000] {
             let copies = zones.copies_per_change(size).await;

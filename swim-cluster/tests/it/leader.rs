@@ -6,7 +6,7 @@ use swim_cluster::{MemberInfo, MemberState, Members, Node, Options, Stopped};
 use swim_transport::Network;
 use tokio::time::{Instant, sleep};
 
-use crate::support::{addr, alive, builder, cluster, options, state};
+use crate::support::{addr, alive, builder, cluster, options, state, sweep};
 
 const STABLE: Duration = Duration::from_secs(30);
 const SECOND: Duration = Duration::from_secs(1);
@@ -33,7 +33,7 @@ fn split(network: &Network, first: u8, count: u8) {
 
 #[tokio::test(start_paused = true)]
 async fn returning_followers_do_not_interrupt_the_lead() {
-    for (count, staying) in [(3, 2), (5, 3)] {
+    for (count, staying) in sweep([(3, 2), (5, 3)]) {
         let network = Network::new();
         let nodes = stable_cluster(&network, count).await;
         for outage in [3, 4, 10, 40] {

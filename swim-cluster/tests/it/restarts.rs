@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::support::{addr, alive, builder, cluster, options, spawn};
+use crate::support::{addr, alive, builder, cluster, options, spawn, sweep};
 use swim_cluster::{EventItem, Node};
 use swim_core::{MemberState, Options};
 use swim_transport::Network;
@@ -163,7 +163,7 @@ impl History {
 
 #[tokio::test(start_paused = true)]
 async fn random_restarts_and_partitions_end_in_one_cluster() {
-    for seed in 0..8 {
+    for seed in sweep(0..8) {
         let mut chance = Chance(seed);
         let mut history = History {
             network: Network::new(),

@@ -306,3 +306,9 @@ pub(crate) fn all_messages_about(
     }
     all
 }
+
+/// Returns the first of some seeds or sizes. With `SWIM_SWEEP=1`, as in CI, it returns all.
+pub(crate) fn sweep<T>(all: impl IntoIterator<Item = T>) -> impl Iterator<Item = T> {
+    let is_whole = std::env::var_os("SWIM_SWEEP").is_some_and(|it| it == "1");
+    all.into_iter().take(if is_whole { usize::MAX } else { 1 })
+}
