@@ -6,14 +6,17 @@ use std::task::Poll;
 pub(crate) use swim_node::catch;
 
 /// Returns the output of a future, or `None` if it panics, also while it is dropped.
-pub(crate) async fn catch_future<F: Future>(future: F) -> Option<F::Output> {
+pub(crate) fn catch_future<F: Future>(future: F) -> impl Future<Output = Option<F::Output>> {
+    // An `async fn` would keep room for its argument beside the box.
     let mut future = Box::pin(future);
-    let output = poll_fn(|context| match catch(|| future.as_mut().poll(context)) {
-        Some(poll) => poll.map(Some),
-        None => Poll::Ready(None),
-    });
-    let output = output.await;
-    catch(|| drop(future)).and(output)
+    async move {
+        let output = poll_fn(|context| match catch(|| future.as_mut().poll(context)) {
+            Some(poll) => poll.map(Some),
+            None => Poll::Ready(None),
+        });
+        let output = output.await;
+        catch(|| drop(future)).and(output)
+    }
 }
 
 #[cfg(test)]

@@ -105,7 +105,7 @@ impl AddressWatch {
             self.log_turn(found.is_lost);
             let change = AddressChange::Lost(found.is_lost.then_some(watched));
             // An error means that the driver has ended, and this task ends with it.
-            let _ = to.send(Input::Address(change)).await;
+            let _ = to.send(Input::Address(change.into())).await;
             if found.is_lost {
                 found.peers = None;
             }
@@ -128,7 +128,7 @@ impl AddressWatch {
         match self.follow(routed, found.is_lost).await {
             Ok(Some(change)) => {
                 found.is_lost = false;
-                let _ = to.send(Input::Address(change)).await;
+                let _ = to.send(Input::Address(change.into())).await;
             }
             Err(why) if why != found.last_error => {
                 tracing::warn!("cannot move to the new address of this host: {why}");

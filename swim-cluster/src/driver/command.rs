@@ -40,7 +40,7 @@ pub(crate) enum Command {
     /// Writes all changes so far. The reply is `None` without a data directory.
     Save(oneshot::Sender<Option<PendingSave>>),
     Query {
-        query: Query,
+        query: Box<Query>,
         sender: ReplySender,
         reply: oneshot::Sender<Result<(), EventError>>,
     },

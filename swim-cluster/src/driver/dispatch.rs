@@ -74,11 +74,11 @@ impl Driver {
             }
             Input::StreamEnd(id, result) => core.handle_stream_end(now, id, result),
             Input::Link(id, input) => self.links.handle(core, id, input, now),
-            Input::Matched(query, Ok(is_match)) => core.handle_match(now, query, is_match),
+            Input::Matched(query, Ok(is_match)) => core.handle_match(now, *query, is_match),
             Input::Matched(query, Err(why)) => core.decline_query(now, &query, why),
             Input::Resolved { found, is_last: true } => core.handle_lookup(now, found),
             Input::Resolved { found, .. } => core.handle_partial_lookup(now, found),
-            Input::Address(change) => self.handle_address(change, now),
+            Input::Address(change) => self.handle_address(*change, now),
         }
     }
 
@@ -127,7 +127,7 @@ impl Driver {
                 callers.reply(reply_with(reply, self.writer.as_mut().map(StateWriter::save)));
             }
             Command::Query { query, sender, reply } => {
-                callers.reply(reply_with(reply, queries.start(core, query, sender)));
+                callers.reply(reply_with(reply, queries.start(core, *query, sender)));
             }
             Command::Respond { query, payload, reply } => {
                 callers.reply(reply_with(reply, query_router::respond(core, &query, &payload)));

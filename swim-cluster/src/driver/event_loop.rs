@@ -25,7 +25,10 @@ const PAUSES_LATE: u32 = 4;
 const PAUSE: Duration = Duration::from_millis(2);
 
 impl Driver {
-    pub(super) async fn run<T: Transport>(mut self, mut sources: Sources<T>) -> (Self, Channels) {
+    pub(super) async fn run<T: Transport>(
+        mut self: Box<Self>,
+        mut sources: Sources<T>,
+    ) -> (Box<Self>, Channels) {
         self.pass_on_outputs();
         let mut datagram = BytesMut::new();
         let mut sleep = std::pin::pin!(sleep(IDLE_SLEEP));

@@ -12,7 +12,8 @@ use crate::discovery::Announcement;
 use crate::driver::BoundTransport;
 use crate::driver::dyn_transport::BoxStream;
 
-/// Input of the driver besides datagrams and commands.
+/// Input of the driver besides datagrams and commands. The queue and each task have room for
+/// several of these, so the large and rare ones are boxed.
 pub(crate) enum Input {
     /// The packet of an inbound stream. The reply is the packet that answers it.
     Request {
@@ -37,13 +38,13 @@ pub(crate) enum Input {
     StreamEnd(StreamId, Result<(), StreamFailure>),
     Link(LinkId, LinkInput),
     /// Whether the patterns of a query match this node's metadata, or why it is declined.
-    Matched(IncomingQuery, Result<bool, Decline>),
+    Matched(Box<IncomingQuery>, Result<bool, Decline>),
     /// Addresses of some seeds.
     Resolved {
         found: Vec<Lookup>,
         is_last: bool,
     },
-    Address(AddressChange),
+    Address(Box<AddressChange>),
 }
 
 /// A report about a link.

@@ -78,14 +78,16 @@ pub(crate) struct BoundTransport {
     run: Run,
 }
 
-/// Runs a driver until it is over, or has another transport.
-type Run = Box<dyn FnOnce(Driver, Channels) -> BoxFuture<'static, (Driver, Channels)> + Send>;
+/// Runs a driver until it is over, or has another transport. Without the box, each future on its
+/// way would have room for several copies of the driver.
+type Run =
+    Box<dyn FnOnce(Box<Driver>, Channels) -> BoxFuture<'static, (Box<Driver>, Channels)> + Send>;
 
 impl BoundTransport {
     pub(crate) fn new<T: Transport>(transport: T) -> Self {
         let transport = Arc::new(dyn_transport::Erased(transport));
         let receiver = DatagramReceiver::new(Arc::clone(&transport));
-        let run = |driver: Driver, channels| -> BoxFuture<'static, _> {
+        let run = |driver: Box<Driver>, channels| -> BoxFuture<'static, _> {
             Box::pin(driver.run(Sources { receiver, channels }))
         };
         Self { transport, run: Box::new(run) }
@@ -206,19 +208,19 @@ pub(crate) fn start(setup: Setup, bound: BoundTransport) -> (mpsc::Sender<Comman
         is_over: false,
     };
     let channels = Channels::new(received_inputs, received_commands, driver.accept_streams());
-    runtime.spawn(drive(driver, channels, run).instrument(span));
+    runtime.spawn(drive(Box::new(driver), channels, run).instrument(span));
     (commands, outputs)
 }
 
 /// Runs a driver on one transport after another, and closes it.
-async fn drive(mut driver: Driver, mut channels: Channels, mut run: Run) {
+async fn drive(mut driver: Box<Driver>, mut channels: Channels, mut run: Run) {
     loop {
         (driver, channels) = run(driver, channels).await;
         let Some(next) = driver.next_run.take().filter(|_| !driver.is_over) else { break };
         std::mem::replace(&mut channels.accepting, driver.accept_streams()).abort();
         run = next;
     }
-    driver.close(channels).await;
+    Box::pin(driver.close(channels)).await;
 }
 
 impl Driver {

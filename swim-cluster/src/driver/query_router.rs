@@ -169,7 +169,7 @@ impl QueryRouter {
             };
             // An error of the task, or of `send`, means that the runtime or the driver has ended.
             if let Ok(result) = result {
-                let _ = inputs.send(Input::Matched(incoming, result)).await;
+                let _ = inputs.send(Input::Matched(incoming.into(), result)).await;
             }
         };
         self.context.runtime.spawn(match_later.in_current_span());

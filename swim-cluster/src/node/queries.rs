@@ -77,7 +77,7 @@ impl Node {
         let expected = self.expected(&query, patterns).await?;
         let (sender, answers) =
             Answers::new(&query, expected, self.outputs.members.clone(), Arc::clone(&self.context));
-        self.send_command(|reply| Command::Query { query, sender, reply }).await??;
+        self.send_command(|reply| Command::Query { query: query.into(), sender, reply }).await??;
         Ok(answers)
     }
 

@@ -12,7 +12,7 @@ use crate::guard::rate_limit::{Bucket, Rate};
 /// Number of addresses without a member that are tolerated before a clean-up.
 const SLACK: usize = 64;
 
-/// The latest contacts with each address. They cost one hash lookup per datagram and about 120
+/// The latest contacts with each address. They cost one hash lookup per datagram and about 100
 /// bytes per member.
 #[derive(Debug, Default)]
 pub(crate) struct Contacts {
@@ -23,8 +23,8 @@ pub(crate) struct Contacts {
 #[derive(Debug, Default)]
 struct AddressContact {
     last_datagram: Option<Instant>,
-    /// When the last stream ended, and why it failed if it did.
-    last_stream: Option<(Instant, Option<String>)>,
+    /// When the last stream ended, and why it failed if it did. Most members have had none.
+    last_stream: Option<Box<(Instant, Option<String>)>>,
     /// Limits the datagrams of a member.
     bucket: Bucket,
 }
@@ -65,13 +65,13 @@ impl Contacts {
 
     /// Records that a stream worked, or why it failed.
     pub(crate) fn record_stream(&mut self, to: SocketAddr, failure: Option<String>, now: Instant) {
-        self.entry(&to).last_stream = Some((now, failure));
+        self.entry(&to).last_stream = Some(Box::new((now, failure)));
     }
 
     /// Removes a failure that was recorded before the member at this address restarted.
     pub(crate) fn forget_failure(&mut self, address: &SocketAddr) {
         if let Some(contact) = self.get_mut(address)
-            && let Some((_, Some(_))) = contact.last_stream
+            && let Some((_, Some(_))) = contact.last_stream.as_deref()
         {
             contact.last_stream = None;
         }
@@ -88,7 +88,7 @@ impl Contacts {
     pub(crate) fn of(&self, address: &SocketAddr, now: Instant) -> Contact {
         let found = self.by_address.find(self.hasher.address(address), |(at, _)| at == address);
         let Some((_, contact)) = found else { return Contact::default() };
-        let stream = contact.last_stream.as_ref().map(|(at, failure)| StreamContact {
+        let stream = contact.last_stream.as_deref().map(|(at, failure)| StreamContact {
             ago: now.saturating_duration_since(*at),
             failure: failure.clone(),
         });

@@ -83,8 +83,8 @@ impl Bucket {
 pub(crate) struct SourceLimits {
     rate: Rate,
     all: Bucket,
-    /// Allocated for the first source: 16 KiB.
-    buckets: Vec<Bucket>,
+    /// The buckets that are in use, sorted by their places in the table. All others are full.
+    buckets: Vec<(usize, Bucket)>,
     secret: Secret,
 }
 
@@ -105,13 +105,26 @@ impl SourceLimits {
         if self.rate.each.is_zero() {
             return true;
         }
-        self.buckets.resize(BUCKETS, Bucket::default());
         let hash = self.secret.hash(key) as usize;
         let first = hash % BUCKETS;
         let another = (first + 1 + hash / BUCKETS % (BUCKETS - 1)) % BUCKETS;
-        let left = [first, another].map(|at| self.buckets[at].take(self.rate, now));
+        let left = [first, another].map(|at| self.take_at(at, now));
         // The source is checked first, so that it cannot use up the common limit.
         left.contains(&true) && self.all.take(self.rate.times(TOTAL_FACTOR), now)
+    }
+
+    fn take_at(&mut self, place: usize, now: Instant) -> bool {
+        if let Ok(at) = self.buckets.binary_search_by_key(&place, |it| it.0) {
+            return self.buckets[at].1.take(self.rate, now);
+        }
+        if self.buckets.len() == self.buckets.capacity() {
+            self.buckets.retain(|(_, bucket)| bucket.0 > Some(now));
+            // Room for as many again, so that these searches stay rare.
+            self.buckets.reserve_exact(self.buckets.len().min(BUCKETS - self.buckets.len()));
+        }
+        let at = self.buckets.partition_point(|it| it.0 < place);
+        self.buckets.insert(at, (place, Bucket::default()));
+        self.buckets[at].1.take(self.rate, now)
     }
 }
 

@@ -37,7 +37,8 @@ pub(crate) enum Step<'a> {
 
 #[derive(Default)]
 pub(crate) struct OutboundLinks {
-    senders: BTreeMap<MemberId, Sender>,
+    /// Boxed, because even an empty map keeps room for eleven values.
+    senders: BTreeMap<MemberId, Box<Sender>>,
     /// The members whose links may have a packet to send.
     ready: VecDeque<MemberId>,
     /// Connections that the caller is to close.
@@ -80,7 +81,8 @@ impl OutboundLinks {
         {
             self.remove(&victim);
         }
-        let sender = self.senders.entry(to.clone()).or_insert_with(|| Sender::new(address, now));
+        let sender =
+            self.senders.entry(to.clone()).or_insert_with(|| Sender::new(address, now).into());
         if sender.queue.is_empty() {
             sender.last_progress = now;
         }
@@ -90,7 +92,7 @@ impl OutboundLinks {
 
     /// Notes that the packets or the timeouts of a link have changed.
     fn wake(&mut self, member: MemberId) {
-        let due = self.senders.get(&member).map(Sender::next_timeout);
+        let due = self.senders.get(&member).map(|it| it.next_timeout());
         self.next_timeout = self.next_timeout.into_iter().chain(due).min();
         if self.ready.back() != Some(&member) {
             self.ready.push_back(member);
@@ -140,7 +142,10 @@ impl OutboundLinks {
 
     fn find(&mut self, id: LinkId) -> Option<(&MemberId, &mut Sender)> {
         let has_id = |sender: &Sender| sender.connection.as_ref().is_some_and(|it| it.id == id);
-        self.senders.iter_mut().find(|(_, sender)| has_id(sender))
+        self.senders
+            .iter_mut()
+            .map(|(member, it)| (member, &mut **it))
+            .find(|(_, sender)| has_id(sender))
     }
 
     /// Sets the start of the chain of encrypted packets.
@@ -224,7 +229,7 @@ impl OutboundLinks {
                 self.ready.push_back(member.clone());
             }
         }
-        self.next_timeout = self.senders.values().map(Sender::next_timeout).min();
+        self.next_timeout = self.senders.values().map(|it| it.next_timeout()).min();
         if self.senders.is_empty() {
             self.content = Vec::new();
         }

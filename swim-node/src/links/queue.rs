@@ -51,7 +51,7 @@ pub(super) struct Receipt {
 #[derive(Default)]
 pub(super) struct Queue {
     /// No lane is empty.
-    lanes: BTreeMap<LaneId, Lane>,
+    lanes: BTreeMap<LaneId, Box<Lane>>,
     last_turn: LaneId,
 }
 

@@ -4,6 +4,7 @@
 mod agent_allocations;
 mod allocations;
 mod memory;
+mod nodes;
 mod profiles;
 mod seal_allocations;
 mod services;

@@ -70,7 +70,7 @@ fn ordinary(number: usize) -> String {
     record(&name, r#","tags":["v2","primary"],"metadata":{"team":"shop"}"#)
 }
 
-fn kept(info: AllocationInfo) -> i64 {
+pub(crate) fn kept(info: AllocationInfo) -> i64 {
     info.bytes_current + OVERHEAD * info.count_current
 }
 

@@ -25,7 +25,7 @@ const MAX_PACKET: usize = 128 << 10;
 /// Bytes of waiting packets that are written in one call, and the most that one call reads.
 const BATCH_BYTES: usize = 64 << 10;
 /// Bytes that an idle link keeps for reading.
-const IDLE_BYTES: usize = 4 << 10;
+const IDLE_BYTES: usize = 512;
 
 struct Link {
     task: AbortHandle,
@@ -85,9 +85,9 @@ impl Links {
         packets: Option<mpsc::UnboundedSender<BytesMut>>,
         work: impl Future<Output = Result<(), Failure>> + Send + 'static,
     ) {
-        let inputs = self.exchange.inputs.clone();
+        let (inputs, work) = (self.exchange.inputs.clone(), catch_future(work));
         let task = async move {
-            let result = catch_future(work).await.unwrap_or_else(|| Err(Failure::panic()));
+            let result = work.await.unwrap_or_else(|| Err(Failure::panic()));
             let result: Result<(), StreamFailure> = result.map_err(|failure| failure.for_core());
             // An error means that the driver has ended.
             let _ = inputs.send(Input::Link(id, LinkInput::End(result))).await;

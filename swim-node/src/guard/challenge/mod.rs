@@ -156,6 +156,11 @@ impl Challenges {
         self.by_target.remove(&challenge.target);
         self.by_age[challenge.quota as usize].remove(&challenge.number);
         self.schedule.remove(&(challenge.due, challenge.quota, challenge.number));
+        // A mass join opens hundreds at once.
+        if self.by_cookie.is_empty() {
+            self.by_cookie.shrink_to_fit();
+            self.by_target.shrink_to_fit();
+        }
         Some(challenge)
     }
 

@@ -42,16 +42,42 @@ pub(crate) fn decode<'p>(
     body: &'p [u8],
     tally: &mut Tally<'_>,
 ) -> Result<MetadataRef<'p>, DecodeError> {
-    let mut fields = Fields::of("metadata", body);
+    let mut rest = body;
+    while let Some((key, value, after)) = short_entry(rest)
+        && key.is_ascii()
+        && value.is_ascii()
+    {
+        rest = after;
+    }
+    let mut fields = Fields::of("metadata", rest);
     while next(&mut fields, &mut tally.decoded.skipped_fields)?.is_some() {}
     Ok(MetadataRef::encoded(body, next_checked))
 }
 
 fn next_checked<'p>(rest: &mut &'p [u8]) -> Option<(&'p str, &'p str)> {
+    if let Some((key, value, after)) = short_entry(rest) {
+        *rest = after;
+        return str::from_utf8(key).ok().zip(str::from_utf8(value).ok());
+    }
     let mut fields = Fields::of("metadata", rest);
     let entry = next(&mut fields, &mut 0).ok().flatten();
     *rest = fields.rest();
     entry
+}
+
+/// Returns the key, the value and the bytes after the first entry, if that is below 128 bytes and
+/// written as [`put`] does. Each update of an agent has such an entry.
+#[inline]
+fn short_entry(bytes: &[u8]) -> Option<(&[u8], &[u8], &[u8])> {
+    fn short_field(number: u32, bytes: &[u8]) -> Option<(&[u8], &[u8])> {
+        let [tag, len @ ..0x80, rest @ ..] = bytes else { return None };
+        let is_delimited_field = u32::from(*tag) == number << 3 | 2;
+        rest.split_at_checked(usize::from(*len)).filter(|_| is_delimited_field)
+    }
+    let (entry, after) = short_field(ENTRIES, bytes)?;
+    let (key, rest) = short_field(field::KEY, entry)?;
+    let (value, rest) = short_field(field::VALUE, rest)?;
+    rest.is_empty().then_some((key, value, after))
 }
 
 /// Decodes the next entry, and counts unknown fields.

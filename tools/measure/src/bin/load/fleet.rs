@@ -74,6 +74,7 @@ async fn measure(arguments: Arguments) -> Result<(), Error> {
     let start = Instant::now();
     let agents = start_all(&arguments).await?;
     let joined = start.elapsed();
+    print_join(&agents).await?;
     sleep(Duration::from_secs(arguments.settle)).await;
     let then = Count::take(&agents).await?;
     sleep(Duration::from_secs(arguments.seconds)).await;
@@ -119,6 +120,19 @@ async fn start_all(arguments: &Arguments) -> Result<Vec<Node>, Error> {
         }
     }
     Ok(agents)
+}
+
+/// Prints what the join has cost.
+async fn print_join(agents: &[Node]) -> Result<(), Error> {
+    let Count { cpu, datagrams, bytes, streams, .. } = Count::take(agents).await?;
+    let cpu = format_figure(cpu.map(|it| it.as_secs_f64()), 1);
+    let [datagrams, bytes, streams] =
+        [datagrams, bytes, streams].map(|it| it / agents.len() as u64);
+    println!(
+        "the join took {cpu} s of CPU time; each agent sent {datagrams} datagrams with {bytes} \
+         bytes, and opened {streams} streams"
+    );
+    Ok(())
 }
 
 /// Counters at one moment.

@@ -48,14 +48,14 @@ struct Arguments {
     #[arg(long, default_value = "170000", default_value_if("quick", "true", "3000"))]
     instances: u32,
     /// Values of the metadata `zone`; with 0, members have no metadata
-    #[arg(long, default_value_t = 0)]
+    #[arg(long, default_value_t = 3)]
     zones: u32,
     /// Duration of the measurement after the join
     #[arg(long, default_value = "60", default_value_if("quick", "true", "3"))]
     #[arg(value_parser = clap::value_parser!(u32).range(1..))]
     seconds: u32,
     /// Give the measured agent a data directory
-    #[arg(long)]
+    #[arg(long, default_value_t = true, action = clap::ArgAction::Set)]
     data_dir: bool,
     /// Further flags for both agents, after `--`
     #[arg(last = true)]
