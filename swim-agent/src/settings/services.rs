@@ -139,6 +139,7 @@ fn explain_check(table: &Entry<'_>, input: &Input<'_>, report: &mut Report) {
             let mut check = match entry.key {
                 kind if CHECK_KINDS.contains(&kind) => json!({}),
                 "grpc_use_tls" => json!({"grpc": "localhost:1"}),
+                "tcp_use_tls" => json!({"tcp": "localhost:1"}),
                 "warning_exit_codes" => json!({"command": "true"}),
                 _ => json!({"http": "https://localhost"}),
             };
