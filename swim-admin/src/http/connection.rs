@@ -36,6 +36,8 @@ const SMALL_HEAD: usize = 8 << 10;
 /// Unsent bytes at which a streamed response pauses. hyper alone would buffer ten times as much for
 /// each client that does not read.
 const MAX_UNSENT: usize = 8 << 10;
+/// Unsent responses at which a connection ends. hyper has no limit for those without a body.
+const MAX_UNSENT_RESPONSES: usize = 16;
 
 /// Progress of the current request of one connection. Clones share their state.
 #[derive(Debug, Clone)]
@@ -61,6 +63,8 @@ struct ProgressState {
     large_head: Option<OwnedSemaphorePermit>,
     /// Bytes of a streamed response that hyper has taken since its buffer was empty.
     unsent: usize,
+    /// Responses that have begun since then.
+    unsent_responses: usize,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -89,6 +93,7 @@ impl Progress {
             head_bytes: 0,
             large_head: None,
             unsent: 0,
+            unsent_responses: 0,
         };
         Self { state: Arc::new(Mutex::new(state)), is_client_waiting, large_heads }
     }
@@ -118,7 +123,18 @@ impl Progress {
 
     /// Records that the socket has taken all bytes. Returns true if a paused response can go on.
     pub(crate) fn on_flushed(&self) -> bool {
-        std::mem::take(&mut lock(&self.state).unsent) >= MAX_UNSENT
+        let mut state = lock(&self.state);
+        state.unsent_responses = 0;
+        std::mem::take(&mut state.unsent) >= MAX_UNSENT
+    }
+
+    /// Records that a response begins. Returns true if the connection must end with it.
+    fn begin_response(&self) -> bool {
+        let mut state = lock(&self.state);
+        state.unsent_responses += 1;
+        self.is_client_waiting.load(Relaxed)
+            || state.large_head.is_some()
+            || state.unsent_responses >= MAX_UNSENT_RESPONSES
     }
 
     /// Records that the headers have arrived and a body follows.
@@ -224,7 +240,7 @@ pub(crate) async fn record_progress(
         progress.on_headers();
     }
     let mut response = next.run(request).await;
-    if progress.is_client_waiting.load(Relaxed) || lock(&progress.state).large_head.is_some() {
+    if progress.begin_response() {
         // Otherwise, a client that sends request after request would keep the connection.
         response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
     }

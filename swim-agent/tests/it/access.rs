@@ -256,6 +256,18 @@ fn unix_socket_has_the_limits_of_a_port() {
     assert!(answer.starts_with("HTTP/1.1 403"), "{answer}");
 }
 
+#[test]
+fn agent_stops_reading_when_answers_stay_unread() {
+    let path = socket("unread");
+    let _agent = on_socket(&format!("unix:{}", path.display()), &[]);
+    let mut stream = UnixStream::connect(&path).unwrap();
+    stream.set_write_timeout(Some(Duration::from_secs(2))).unwrap();
+    // The agent refuses this request before it has read the body. No read splits 128 bytes.
+    let head = "HEAD /v1/info HTTP/1.1\r\nExpect: 100-continue\r\nContent-Length: 1\r\nHost: ";
+    let request = format!("{head:x<123}\r\n\r\nx");
+    assert!((0..20_000).any(|_| stream.write_all(request.as_bytes()).is_err()));
+}
+
 /// Returns the resident memory of an agent's process in KiB.
 fn resident(agent: &Agent) -> u64 {
     let pid = agent.process.pid().as_raw_nonzero();
