@@ -359,8 +359,11 @@ impl Catalog {
         if self.0.sources.is_configured(id) { Right::Full } else { Right::Services }
     }
 
-    pub(crate) fn restart_ttls(&self, id: &str, checks: &[Check]) {
-        self.0.sources.registry.restart_ttls(id, checks);
+    /// Restarts the TTLs of these checks, unless a registration of their service would be refused.
+    pub(crate) fn restart_ttls(&self, service: &Service, checks: &[Check]) {
+        if !self.0.sources.is_configured(service.id()) && service.validate_registration().is_ok() {
+            self.0.sources.registry.restart_ttls(service.id(), checks);
+        }
     }
 
     /// Returns the checks of a service of this member.

@@ -116,8 +116,15 @@ fn has_field(value: &Value, selector: &[String]) -> bool {
     match (value, selector) {
         (_, []) => true,
         (Value::Array(elements), _) => elements.iter().any(|it| has_field(it, selector)),
-        // Only some instances have this field.
-        (_, [name, ..]) if name.ends_with("TaggedAddresses") => true,
+        (_, [name, rest @ ..]) if name.ends_with("TaggedAddresses") => {
+            // Only some instances have this field, so look for their port.
+            let is_instance = value.get(name.replace("TaggedAddresses", "Port")).is_some();
+            match rest {
+                [] | [_] => is_instance || value.get(name).is_some(),
+                [_, part] => is_instance && (part == "Address" || part == "Port"),
+                _ => false,
+            }
+        }
         // Metadata may have any key.
         (_, [map, _]) if map.ends_with("Meta") => value[map].is_object(),
         (_, [name, rest @ ..]) => value.get(name).is_some_and(|it| has_field(it, rest)),
@@ -289,6 +296,7 @@ mod tests {
             "Service.ID contains eb and Service.Meta not contains other",
             "Service.Meta.other != x and Service.Meta.other is empty",
             "Service.Tags is not empty",
+            "Service.TaggedAddresses.wan.Port != 1",
             "Checks.Status == critical and Checks.Status != critical",
             "Service.Port == 80 or Service.Port == 1 and Service.Port == 2",
             "not (Service.Port == 1 or nothing in Service.Tags)",
@@ -306,6 +314,8 @@ mod tests {
             ("(Service.ID == \"a", "cannot read"),
             ("Service.Name == web", "unknown field \"Service.Name\""),
             ("Service.Port == 80 or ServiceMeta.a == b", "unknown field \"ServiceMeta.a\""),
+            ("ServiceTaggedAddresses.wan.Port == 1", "unknown field"),
+            ("Service.TaggedAddresses.wan.Host == a", "unknown field"),
             ("Service.Tags != v2", "type of \"Service.Tags\""),
             ("Service.Port == http", "type of \"Service.Port\""),
             ("8 in Service.Port", "type of \"Service.Port\""),

@@ -32,13 +32,14 @@ pub(super) async fn register(State(api): State<Api>, uri: Uri, body: Bytes) -> D
     let (mut service, echo) = definitions::service(Fields::parse(&body)?)?;
     let editing = api.editing.lock(service.id()).await;
     if let Some(old) = api.catalog.own_service(service.id()) {
-        // An application that has restarted sends its first report only after a while.
-        api.catalog.restart_ttls(service.id(), &service.checks);
         let mut kept = with_check_ids(&old).checks;
         if parameters.replaces_checks {
             kept.retain(|old| service.checks.iter().any(|new| new.id == old.id));
         }
-        service.checks = merged(kept, service.checks);
+        let checks = service.checks;
+        service.checks = merged(kept, checks.clone());
+        // An application that has restarted sends its first report only after a while.
+        api.catalog.restart_ttls(&service, &checks);
     }
     api.catalog.register(service.clone()).await?;
     api.echoes.set(service.id(), echo, &api.catalog);
@@ -69,8 +70,8 @@ pub(super) async fn register_check(State(api): State<Api>, uri: Uri, body: Bytes
     let unknown = || lost(format!("ServiceID {id:?} does not exist"));
     let mut service = with_check_ids(&api.catalog.own_service(&id).ok_or_else(unknown)?);
     let checks = vec![check];
-    api.catalog.restart_ttls(&id, &checks);
-    service.checks = merged(service.checks, checks);
+    service.checks = merged(service.checks, checks.clone());
+    api.catalog.restart_ttls(&service, &checks);
     store(&api, service, editing).await
 }
 

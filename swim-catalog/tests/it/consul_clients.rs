@@ -318,6 +318,22 @@ async fn repeated_registration_restarts_the_ttl() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn refused_registration_does_not_restart_the_ttl() {
+    let (_nodes, catalogs) = cluster(&Network::new(), 1).await;
+    let client = Client::new(&catalogs[0]);
+    let service = json!({"Name": "shop", "Check": {"TTL": "30s", "Status": "passing"}});
+    client.put(REGISTER, service.clone()).await;
+    let configured = (*catalogs[0].own_service("shop").unwrap().service).clone();
+    catalogs[0].deregister("shop").await.unwrap();
+    catalogs[0].configure(vec![configured]).await.unwrap();
+    for passing in [1, 0] {
+        assert_eq!(client.send("PUT", REGISTER, &service.to_string()).await.status, 409);
+        sleep(20 * SECOND).await;
+        assert_eq!(client.column("health/service/shop?passing", "/Node").await.len(), passing);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn other_members_return_tagged_addresses_and_long_tags() {
     let (_nodes, catalogs) = cluster(&Network::new(), 2).await;
     let [own, other] = [0, 1].map(|at| Client::new(&catalogs[at]));
