@@ -135,7 +135,7 @@ impl Node {
     ///
     /// ```
     /// # use std::{collections::HashMap, sync::Arc};
-    /// # use swim_cluster::{Node};
+    /// # use swim_cluster::{Decline, Node};
     /// # async fn example(node: Node, db: Arc<HashMap<String, String>>) {
     /// node.handle_queries("get", async move |query| {
     ///     let key = str::from_utf8(query.payload())?;
