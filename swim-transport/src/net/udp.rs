@@ -1,12 +1,15 @@
 //! The UDP half of a [`NetTransport`](crate::NetTransport).
 
 use std::io;
+use std::mem::MaybeUninit;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use bytes::BytesMut;
 use socket2::{Domain, SockAddr, SockRef, Socket, Type};
+use tokio::io::ReadBuf;
 use tokio::net::UdpSocket;
+use tokio::task::coop::cooperative;
 
 use super::dual_stack::{canonical, enable_dual_stack};
 use super::socket_errors::{self, Loss};
@@ -151,12 +154,28 @@ impl Udp {
     ) -> io::Result<(SocketAddr, Option<IpAddr>)> {
         #[cfg(all(feature = "pktinfo", target_os = "linux"))]
         if with_destination && let Some(wildcard) = &self.wildcard {
-            buf.resize(buf.capacity(), 0);
+            buf.resize(RECEIVE_ROOM, 0);
             let (len, from, to) = wildcard.receive(&self.socket, buf).await?;
             buf.truncate(len);
             return Ok((from, Some(to.to_canonical())));
         }
-        Ok((self.socket.recv_buf_from(buf).await?.1, None))
+        loop {
+            cooperative(self.socket.readable()).await?;
+            match self.try_receive(buf) {
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
+                received => return Ok((received?, None)),
+            }
+        }
+    }
+
+    /// Copies a datagram from the stack, so that no node keeps room for the largest one.
+    #[inline(never)]
+    fn try_receive(&self, buf: &mut BytesMut) -> io::Result<SocketAddr> {
+        let mut room = [const { MaybeUninit::uninit() }; RECEIVE_ROOM];
+        let mut datagram = ReadBuf::uninit(&mut room);
+        let (_, from) = self.socket.try_recv_buf_from(&mut datagram)?;
+        buf.extend_from_slice(datagram.filled());
+        Ok(from)
     }
 
     pub(crate) async fn receive(
@@ -168,7 +187,6 @@ impl Udp {
         let mut streak = 0;
         loop {
             buf.clear();
-            buf.reserve(RECEIVE_ROOM);
             let error = match self.receive_once(buf, with_destination).await {
                 Ok((from, destination)) => {
                     counters.received(buf.len());
