@@ -62,6 +62,7 @@ mod copies;
 mod expiry;
 mod fetch;
 mod first_fetch;
+mod floors;
 mod frame;
 mod handover;
 mod hash;

@@ -1,20 +1,18 @@
 //! The copies of all members: which version replaces which, and what fits into the limits.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use swim_node::extension::Context;
 use swim_node::swim_core::has_restarted;
 
 use crate::copies::{Copies, Freshness};
+use crate::floors::Floors;
 use crate::limits::{Limits, WriteError};
 use crate::replica::{Replica, Stamp};
 use crate::snapshot::{ChangeRef, Snapshot};
 use crate::stats::Stats;
 use crate::table::{Row, Table};
-
-/// Number of dropped copies whose stamps are remembered.
-const MAX_FLOORS: usize = 65_536;
 
 /// The relation of a version to the copy that this node has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -43,9 +41,7 @@ pub(crate) struct Store {
     by_rank: Option<BTreeSet<(Rank, Arc<str>)>>,
     /// The owners of copies that have died or left.
     departed: BTreeSet<Arc<str>>,
-    /// The last stamps of dropped copies, and their order. A reaped member may return, and another
-    /// member may still have an older version of it.
-    floors: (BTreeMap<Arc<str>, Stamp>, VecDeque<Arc<str>>),
+    floors: Floors,
     /// Live members whose copy is old or missing because of a limit, with the size of their data.
     over_limit: BTreeMap<Arc<str>, usize>,
     /// The sum of the hashes of all versions.
@@ -76,7 +72,7 @@ impl Store {
 
     /// Returns true if this node had a copy of a member, and has none now.
     pub(crate) fn has_dropped(&self, member: &str) -> bool {
-        self.floors.0.contains_key(member) && self.get(member).is_none()
+        self.floors.get(member).is_some() && self.get(member).is_none()
     }
 
     pub(crate) fn table(&self) -> &Table {
@@ -109,7 +105,7 @@ impl Store {
 
     pub(crate) fn age(&self, cx: &Context<'_>, member: &str, stamp: Stamp) -> Age {
         let is_known = self.get(member).is_some_and(|replica| stamp <= replica.stamp)
-            || self.floors.0.get(member).is_some_and(|floor| stamp < *floor);
+            || self.floors.get(member).is_some_and(|floor| stamp < floor);
         if is_known {
             return Age::Old;
         }
@@ -308,24 +304,16 @@ impl Store {
 
     fn remove(&mut self, member: &str) {
         self.subtract(member);
-        let Some(Row { member: name, replica, .. }) = self.replicas.remove(member) else { return };
+        let Some(Row { replica, .. }) = self.replicas.remove(member) else { return };
         self.departed.remove(member);
         self.copies.remove(member);
         self.has_changed = true;
-        let (floors, order) = &mut self.floors;
-        if floors.insert(Arc::clone(&name), replica.stamp).is_none() {
-            order.push_back(name);
-        }
-        if order.len() > MAX_FLOORS
-            && let Some(oldest) = order.pop_front()
-        {
-            floors.remove(&oldest);
-        }
+        self.floors.insert(member, replica.stamp);
     }
 
     #[cfg(feature = "model")]
     pub(crate) fn visit_tables(&self, visit: &mut dyn FnMut(&'static str, usize, usize)) {
         visit("kv bytes", self.stats.bytes, self.limits.total);
-        visit("kv version floors", self.floors.1.len(), MAX_FLOORS);
+        self.floors.visit_tables(visit);
     }
 }

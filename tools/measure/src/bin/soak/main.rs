@@ -19,7 +19,7 @@
 //!
 //! The archive of events and the history of incidents must fill in the first quarter. That takes
 //! 33,000 events and about 2,000 starts, so a shorter or starved run can fail without a leak. The
-//! last versions of the keys of reaped members still add up after that: about 130 bytes for each of
+//! last versions of the keys of reaped members still add up after that: about 70 bytes for each of
 //! up to 65,536 names.
 //!
 //! Virtual time runs three hours in a few minutes. It also suits `--quic` and a heap profiler:
