@@ -68,6 +68,13 @@ fn of_size(each: Duration, n: usize) -> Vec<Row> {
         [&mut |times| swim.change_members(times), &mut |times| agent.change_members(times)];
     put("ping + 1 member with new metadata", &medians(each, changes));
 
+    let first_rounds = [
+        first_round::<Swim>(n),
+        first_round::<Agent>(n),
+        median_time(each, |times| foca.run(Operation::IdleSecond, times)),
+    ];
+    put("idle second of a new node", &first_rounds);
+
     for operation in OPERATIONS {
         (swim, agent) = ours();
         let runs: [Run<'_>; 4] = [
@@ -82,6 +89,14 @@ fn of_size(each: Duration, n: usize) -> Vec<Row> {
     put("learn a view, per member", &learning(each, n, true));
     put("learn a view and gossip it, per member", &learning(each, n, false));
     rows
+}
+
+/// Returns the microseconds of an idle second while each probe goes to a new member, within the
+/// first hour. The work of foca does not depend on its age.
+fn first_round<N: Node>(n: usize) -> f64 {
+    let seconds = n.min(3_600) as u64;
+    let run = |_| Harness::<N>::new(n).run(Operation::IdleSecond, seconds).as_secs_f64();
+    median((0..TURNS).map(run).collect()) * 1e6 / seconds as f64
 }
 
 /// Returns the time to run the tasks of al8n's memberlist when they have nothing to do.
