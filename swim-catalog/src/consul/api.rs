@@ -108,8 +108,9 @@ impl Api {
             let found = candidates.into_chosen(&parameters.selection);
             let found = found.filter(move |it| selecting.selects(it.member()));
             let preferred = parameters.prefers_own.then(|| self.catalog.node().name().to_owned());
+            let first = preferred.is_some().then(|| found.clone());
             let is_first = move |it: &Listing| preferred.as_deref() == Some(it.member());
-            let first = found.clone().filter(is_first.clone());
+            let first = first.into_iter().flatten().filter(is_first.clone());
             let ordered = first.chain(found.filter(move |it| !is_first(it)));
             let rows = ordered.map(move |it| row(&view, &it.info()));
             if !parameters.filter.is_set() {
