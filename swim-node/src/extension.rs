@@ -24,6 +24,7 @@ pub(crate) mod experience;
 pub(crate) mod parcel;
 pub(crate) mod path;
 pub(crate) mod path_delay;
+mod peers;
 pub(crate) mod runner;
 
 use std::any::Any;

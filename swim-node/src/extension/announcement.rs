@@ -97,5 +97,14 @@ fn list(
 /// Returns true if a member has announced this extension.
 pub(crate) fn has(member: &Member, id: ExtensionId) -> bool {
     let list = member.metadata.get(Member::EXTENSIONS).map_or("", String::as_str);
-    list.split(',').take(4 * MAX_EXTENSIONS).any(|it| u32::from_str_radix(it, 16) == Ok(id.number))
+    let numbers = list.as_bytes().split(|byte| *byte == b',');
+    numbers.take(4 * MAX_EXTENSIONS).any(|digits| is_hexadecimal_of(digits, id.number))
+}
+
+/// Stops at the first digit that differs. Parsing each number would take a tenth of a join's time.
+fn is_hexadecimal_of(digits: &[u8], number: u32) -> bool {
+    let rest = digits.iter().rev().try_fold(number, |rest, digit| {
+        (char::from(*digit).to_digit(16) == Some(rest % 16)).then_some(rest / 16)
+    });
+    !digits.is_empty() && rest == Some(0)
 }

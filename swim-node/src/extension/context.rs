@@ -11,6 +11,7 @@ use crate::event::Event;
 use crate::extension::ExtensionId;
 use crate::extension::experience::Experience;
 use crate::extension::path::{Need, Path, Revision, Way};
+use crate::extension::peers::Peers;
 use crate::guard::rate_limit::{Bucket, Rate, SourceLimits};
 use crate::links::packet::CLASSES;
 use crate::links::transfer::Transfer;
@@ -40,8 +41,7 @@ const MIN_DELAY: Duration = Duration::from_millis(1);
 /// The state that a node keeps for one extension.
 pub(super) struct Slot {
     pub(super) id: ExtensionId,
-    /// The other live members that run the extension, sorted by name.
-    pub(super) peers: Vec<MemberId>,
+    pub(super) peers: Peers,
     pub(super) timeout: Option<Instant>,
     pub(super) received: SourceLimits,
     datagrams: SourceLimits,
@@ -57,7 +57,7 @@ impl Slot {
         };
         Self {
             id,
-            peers: Vec::new(),
+            peers: Peers::new(id),
             timeout: Some(env.now),
             received: SourceLimits::new(Rate::new(received, RECEIVED_BURST), secret),
             datagrams: SourceLimits::new(Rate::new(sent, DATAGRAM_BURST), secret),
@@ -69,11 +69,6 @@ impl Slot {
     fn stream_rate(&self) -> Rate {
         let per_second = if self.id.has_window { WINDOWED_STREAMS } else { STREAMS_PER_SECOND };
         Rate::new(per_second, Duration::from_secs(1))
-    }
-
-    /// Returns the position of a member in `peers`, or where it belongs.
-    pub(super) fn find_peer(&self, name: &str) -> Result<usize, usize> {
-        self.peers.binary_search_by(|peer| peer.as_str().cmp(name))
     }
 }
 
@@ -138,11 +133,11 @@ impl Context<'_> {
 
     /// Returns the other live members that run this extension, sorted by name.
     pub fn peers(&self) -> &[MemberId] {
-        &self.slot.peers
+        self.slot.peers.sorted(self.env, self.members)
     }
 
     pub(crate) fn is_peer(&self, member: &MemberId) -> bool {
-        self.slot.find_peer(member.as_str()).is_ok()
+        self.slot.peers.contains(self.env, member.as_str())
     }
 
     /// Returns true if this node leaves, and no longer waits for its handlers of requests and
@@ -157,7 +152,7 @@ impl Context<'_> {
 
     /// Returns one of the [`peers`](Self::peers), if there is any.
     pub fn random_peer(&mut self) -> Option<MemberId> {
-        self.slot.random.choose(&self.slot.peers).cloned()
+        self.slot.random.choose(self.slot.peers.sorted(self.env, self.members)).cloned()
     }
 
     /// Returns 64 random bits, which equal seeds repeat. They are no secret.
@@ -340,7 +335,9 @@ impl Context<'_> {
         if len > limit {
             return Err(SendError::TooLarge { len, limit });
         }
-        self.slot.find_peer(to.as_str()).map_err(|_| SendError::NoPeer)?;
+        if !self.is_peer(to) {
+            return Err(SendError::NoPeer);
+        }
         self.env.live_address(to.as_str()).ok_or(SendError::NoPeer)
     }
 

@@ -11,21 +11,16 @@ use swim_wire::{Codec, ExtensionFrame};
 
 use crate::env::Env;
 use crate::event::Event;
+use crate::extension::Extension;
 use crate::extension::context::{Context, Slot, payload_room};
-use crate::extension::{Extension, ExtensionId, announcement};
+use crate::extension::peers::Peers;
 use crate::outbox::Outbox;
 use crate::panics::catch;
 use crate::random::Secret;
 use crate::view::members::Members;
 
-/// Number of events from which new peers are sorted in together. Each insertion moves half of all.
+/// Number of events from which the peers are listed anew. Each insertion moves half of all.
 const MANY_EVENTS: usize = 1_024;
-
-fn is_peer(env: &Env, id: ExtensionId, name: &str) -> bool {
-    let member = env.protocol.member_named(name);
-    name != env.own_name()
-        && member.is_some_and(|it| it.state.is_live() && announcement::has(it, id))
-}
 
 /// An extension with its state.
 struct Running {
@@ -138,20 +133,11 @@ impl Extensions {
             _ => None,
         });
         for running in &mut self.all {
-            let id = running.slot.id;
             if events.len() >= first + MANY_EVENTS {
-                let (peers, names) =
-                    (&mut running.slot.peers, member_events.clone().map(|it| &*it.name));
-                peers.extend(names.filter(|name| is_peer(env, id, name)).map(MemberId::from));
-                peers.sort();
-                peers.dedup();
+                running.slot.peers = Peers::new(running.slot.id);
             }
             for event in member_events.clone() {
-                match (running.slot.find_peer(&event.name), is_peer(env, id, &event.name)) {
-                    (Err(at), true) => running.slot.peers.insert(at, event.name.as_str().into()),
-                    (Ok(at), false) => drop(running.slot.peers.remove(at)),
-                    _ => {}
-                }
+                running.slot.peers.follow(env, &event.name);
                 running.call(env, outbox, members, |extension, cx| extension.on_member(cx, event));
             }
         }
@@ -233,7 +219,7 @@ impl Extensions {
             }
             let Some(member) = env.protocol.member_at(&to) else { return };
             let limit = payload_room(&*self.codec, slot.id, room);
-            if limit == 0 || slot.find_peer(member.id.as_str()).is_err() {
+            if limit == 0 || !slot.peers.contains(env, member.id.as_str()) {
                 continue;
             }
             self.filled.clear();

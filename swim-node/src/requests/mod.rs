@@ -63,7 +63,7 @@ impl Requests {
         }
         let to = MemberId::from(member);
         let is_local = to == *cx.name();
-        if !is_local && cx.peers().binary_search(&to).is_err() {
+        if !is_local && !cx.is_peer(&to) {
             return Err(RequestError::Unsupported);
         }
         if is_local && cx.is_leaving() {

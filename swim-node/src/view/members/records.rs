@@ -3,6 +3,9 @@
 //! A record has the index that its member has in the protocol. So the node changes it without a
 //! search, and the order of names changes only when a member is added or removed.
 
+use std::hash::BuildHasher as _;
+
+use foldhash::quality::FixedState;
 use swim_core::MemberIdx;
 
 use super::shared_array::SharedArray;
@@ -16,11 +19,24 @@ pub(super) struct Records {
     next_index: u32,
     /// Sorted by the names in their records, so that each name is stored once.
     indices: SharedList<MemberIdx>,
+    /// Sorted by the hashes of the names, and then by name. A search reads one record here, and one
+    /// for each of its steps in `indices`.
+    by_hash: SharedList<(u32, MemberIdx)>,
+}
+
+/// Colliding names only make a search as slow as without hashes, so the key can be fixed.
+fn hash(name: &str) -> u32 {
+    FixedState::default().hash_one(name) as u32
 }
 
 impl Records {
     pub(super) fn new() -> Self {
-        Self { by_index: SharedArray::new(), next_index: 0, indices: SharedList::default() }
+        Self {
+            by_index: SharedArray::new(),
+            next_index: 0,
+            indices: SharedList::default(),
+            by_hash: SharedList::default(),
+        }
     }
 
     pub(super) fn len(&self) -> usize {
@@ -28,11 +44,16 @@ impl Records {
     }
 
     pub(super) fn index_of(&self, name: &str) -> Option<MemberIdx> {
-        self.indices.get(self.find(name).ok()?).copied()
+        self.by_hash.get(self.find_by_hash(hash(name), name).ok()?).map(|(_, index)| *index)
     }
 
     fn find(&self, name: &str) -> Result<Position, Position> {
         self.indices.search(|&index| self.name(index).cmp(name))
+    }
+
+    fn find_by_hash(&self, hash: u32, name: &str) -> Result<Position, Position> {
+        self.by_hash
+            .search(|&(other, index)| other.cmp(&hash).then_with(|| self.name(index).cmp(name)))
     }
 
     fn name(&self, index: MemberIdx) -> &str {
@@ -69,6 +90,9 @@ impl Records {
         debug_assert!(self.get(index).is_none() && self.index_of(&member.name).is_none());
         let place = self.indices.partition_point(|&other| *self.name(other) < *member.name);
         self.indices.insert(place, index);
+        let hash = hash(&member.name);
+        let (Ok(place) | Err(place)) = self.find_by_hash(hash, &member.name);
+        self.by_hash.insert(place, (hash, index));
         self.by_index.set(index.0, Some(member));
         self.next_index = self.next_index.max(index.0 + 1);
     }
@@ -76,7 +100,9 @@ impl Records {
     pub(super) fn remove(&mut self, index: MemberIdx) {
         if let Some(member) = self.get(index)
             && let Ok(place) = self.find(&member.name)
+            && let Ok(hash_place) = self.find_by_hash(hash(&member.name), &member.name)
         {
+            self.by_hash.remove(hash_place);
             self.indices.remove(place);
             self.by_index.set(index.0, None);
         }
