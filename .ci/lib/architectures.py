@@ -40,7 +40,7 @@ def run(lab: Lab, arm: str, transport: str) -> None:
     moved.start()
     for agent in lab.agents:
         wait_for_data(agent, list(programs))
-    wait("the views agree", lambda: len({it.get("/v1/info")["view_hash"] for it in lab.agents}) == 1)
+    wait("views agree", lambda: len({it.get("/v1/info")["view_hash"] for it in lab.agents}) == 1)
     print(f"both architectures form one cluster by {transport}")
 
 
