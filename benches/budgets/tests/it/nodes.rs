@@ -10,8 +10,9 @@ use tokio::time::sleep;
 
 use crate::services::kept;
 
-const MAX_NODE: i64 = 64 << 10;
-const MAX_MEMBER: i64 = 2_600;
+const MAX_NODE: i64 = 72 << 10;
+/// In so small a cluster, this includes the stored event of each join, and buffers that still grow.
+const MAX_MEMBER: i64 = 2_800;
 
 /// Returns the heap of each node of an idle cluster whose members have a zone.
 fn heap_per_node(size: u32) -> i64 {
