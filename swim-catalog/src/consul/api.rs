@@ -14,12 +14,12 @@ use tokio::time::timeout;
 
 use super::bodies::{self, View};
 use super::echoes::Echoes;
+use super::health_rows::HealthRows;
 use super::locks::Locks;
 use super::parameters::Parameters;
 use super::refusal::Refusal;
 use super::watchers::{Stamp, Topic, Watchers};
 use crate::catalog::Catalog;
-use crate::instance::InstanceInfo;
 use crate::view::index::Index;
 use crate::view::listing::Listing;
 use crate::view::selection::{Candidates, Policy};
@@ -34,13 +34,21 @@ pub(super) struct Api {
     /// take it, so they do not wait for the disk.
     pub(super) editing: Arc<Locks>,
     pub(super) echoes: Arc<Echoes>,
+    pub(super) health_rows: Arc<HealthRows>,
     watchers: Arc<Watchers>,
 }
 
 impl Api {
     pub(super) fn new(catalog: Catalog, has_writes: bool) -> Self {
         let watchers = Watchers::new(catalog.subscribe());
-        Self { catalog, has_writes, editing: Arc::default(), echoes: Arc::default(), watchers }
+        Self {
+            catalog,
+            has_writes,
+            editing: Arc::default(),
+            echoes: Arc::default(),
+            health_rows: Arc::default(),
+            watchers,
+        }
     }
 
     /// Reads the common parameters, and these of the route.
@@ -63,7 +71,7 @@ impl Api {
             // After the time, the client gets the same answer again.
             let _ = timeout(parameters.wait, self.watchers.changed(watched, known)).await;
         }
-        let (stamp, is_stale, members, found) = {
+        let (stamp, is_stale, view, found) = {
             let index = self.catalog.index();
             if !index.is_synced {
                 let why = "this agent has not fetched the services of the cluster yet";
@@ -74,13 +82,14 @@ impl Api {
                 return Err(Refusal::unavailable(why));
             }
             let stamp = self.watchers.stamp(watched, &index, known);
-            (stamp, topic.is_stale(&index), index.members.clone(), select(&index))
-        };
-        let view = View {
-            datacenter: self.catalog.node().cluster().into(),
-            members,
-            required_metadata: parameters.member_metadata.clone().into(),
-            keeps_spelling: self.has_writes,
+            let view = View {
+                datacenter: self.catalog.node().cluster().into(),
+                members: index.members.clone(),
+                metadata_version: index.metadata_version,
+                required_metadata: parameters.member_metadata.clone().into(),
+                keeps_spelling: self.has_writes,
+            };
+            (stamp, topic.is_stale(&index), view, select(&index))
         };
         let headers = [
             ("x-consul-index", stamp.0.to_string()),
@@ -96,7 +105,7 @@ impl Api {
         &self,
         name: &str,
         parameters: &Parameters,
-        row: fn(&View, &InstanceInfo) -> Vec<u8>,
+        row: impl Fn(&View, Listing) -> Vec<u8> + Send + 'static,
     ) -> Answer {
         let name = name.to_ascii_lowercase();
         let choose = |mut candidates: Candidates, view: View| {
@@ -112,7 +121,7 @@ impl Api {
             let is_first = move |it: &Listing| preferred.as_deref() == Some(it.member());
             let first = first.into_iter().flatten().filter(is_first.clone());
             let ordered = first.chain(found.filter(move |it| !is_first(it)));
-            let rows = ordered.map(move |it| row(&view, &it.info()));
+            let rows = ordered.map(move |it| row(&view, it));
             if !parameters.filter.is_set() {
                 return Ok(JsonText::list(rows.map(JsonText::raw)));
             }

@@ -148,6 +148,8 @@ pub(super) fn member_check(member: &str, is_live: bool) -> CheckRow<'_> {
 pub(super) struct View {
     pub(super) datacenter: Arc<str>,
     pub(super) members: Members,
+    /// Changes with the metadata in `members`.
+    pub(super) metadata_version: u64,
     /// The pairs of the parameter `node-meta`.
     pub(super) required_metadata: Arc<[(String, String)]>,
     /// Without it, names are in lower case, on which the clients of a read-only API may rely.

@@ -94,5 +94,6 @@ pub(super) async fn services(State(api): State<Api>, uri: Uri) -> Answer {
 
 pub(super) async fn service(State(api): State<Api>, Path(name): Path<String>, uri: Uri) -> Answer {
     let parameters = api.parameters(&uri, &["tag", "near", "node-meta", "filter"])?;
-    api.answer_instances(&name, &parameters, |view, it| bodies::bytes(view.catalog_entry(it))).await
+    let row = |view: &View, it: Listing| bodies::bytes(view.catalog_entry(&it.info()));
+    api.answer_instances(&name, &parameters, row).await
 }

@@ -1,6 +1,7 @@
 //! `/v1/health`: the instances of the cluster, and the checks of instances and members.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use axum::extract::{Path, State};
 use axum::http::Uri;
@@ -12,16 +13,22 @@ use super::refusal::Refusal;
 use super::watchers::Topic;
 use crate::status::Status;
 use crate::view::index::Index;
-use crate::view::listing::Listings;
+use crate::view::listing::{Listing, Listings};
 
 pub(super) async fn service(State(api): State<Api>, Path(name): Path<String>, uri: Uri) -> Answer {
     let parameters = api.parameters(&uri, &["passing", "tag", "near", "node-meta", "filter"])?;
-    api.answer_instances(&name, &parameters, View::health_entry).await
+    let kept = parameters.index.is_some().then(|| Arc::clone(&api.health_rows));
+    let row = move |view: &View, it: Listing| match &kept {
+        Some(kept) => kept.get(view, it),
+        None => view.health_entry(&it.info()),
+    };
+    api.answer_instances(&name, &parameters, row).await
 }
 
 pub(super) async fn checks(State(api): State<Api>, Path(name): Path<String>, uri: Uri) -> Answer {
     let parameters = api.parameters(&uri, &["near", "node-meta", "filter"])?;
-    api.answer_instances(&name, &parameters, |view, it| bodies::bytes(view.service_check(it))).await
+    let row = |view: &View, it: Listing| bodies::bytes(view.service_check(&it.info()));
+    api.answer_instances(&name, &parameters, row).await
 }
 
 pub(super) async fn node(State(api): State<Api>, Path(name): Path<String>, uri: Uri) -> Answer {

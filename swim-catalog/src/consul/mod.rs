@@ -13,6 +13,7 @@ mod echoes;
 mod fields;
 mod filter;
 mod health;
+mod health_rows;
 mod locks;
 mod parameters;
 mod refusal;

@@ -136,6 +136,18 @@ impl Listing {
         self.status.is_healthy()
     }
 
+    /// Returns the bytes from which the instance is decoded.
+    pub(crate) fn value(&self) -> &[u8] {
+        self.entry.value()
+    }
+
+    /// Returns true if both are clones of one listing. It decodes neither.
+    pub(crate) fn is_clone_of(&self, other: &Self) -> bool {
+        self.entry.has_memory_of(&other.entry)
+            && Arc::ptr_eq(&self.host, &other.host)
+            && self.status == other.status
+    }
+
     /// Returns true if both decode to the same instance.
     pub(crate) fn has_instance_of(&self, other: &Self) -> bool {
         self.host == other.host

@@ -8,11 +8,12 @@ use axum::Router;
 use axum::body::Body;
 use axum::http::Request;
 use swim_catalog::{Catalog, Service, consul};
+use swim_cluster::swim_transport::Network;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 use tower_service::Service as _;
 
-use crate::support::{SECOND, alone};
+use crate::support::{SECOND, alone, cluster};
 
 #[derive(Debug)]
 struct Answer {
@@ -85,5 +86,35 @@ async fn query_follows_service_that_comes_and_goes() {
         let late = query(&router, "web", index).await.unwrap();
         assert!(late.index > index && late.took.is_zero(), "{late:?}");
         index = late.index;
+    }
+}
+
+async fn body(router: &Router, path: &str) -> String {
+    let response = router.clone().call(Request::get(path).body(Body::empty()).unwrap()).await;
+    let bytes = axum::body::to_bytes(response.unwrap().into_body(), usize::MAX).await.unwrap();
+    String::from_utf8(bytes.into()).unwrap()
+}
+
+#[tokio::test(start_paused = true)]
+async fn blocking_and_plain_queries_get_equal_rows() {
+    let (nodes, catalogs) = cluster(&Network::new(), 2).await;
+    let router = consul::router(catalogs[0].clone());
+    let mut last = String::new();
+    for step in 0..5 {
+        match step {
+            0 | 3 => catalogs[1].register(Service::new("web", 80 + step)).await.unwrap(),
+            2 => nodes[1].update_metadata("zone", "b").await.unwrap(),
+            _ => nodes[usize::from(step % 2)]
+                .update_metadata("rack", step.to_string())
+                .await
+                .unwrap(),
+        }
+        sleep(SECOND).await;
+        let plain = body(&router, "/v1/health/service/web").await;
+        assert_ne!(plain, last, "step {step}");
+        for _ in 0..2 {
+            assert_eq!(body(&router, "/v1/health/service/web?index=1").await, plain, "step {step}");
+        }
+        last = plain;
     }
 }
