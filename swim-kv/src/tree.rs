@@ -10,9 +10,8 @@
 //! passes the version into each branch below its own, so its work grows with log zones. The members
 //! without a zone count as one more zone.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use swim_node::extension::Context;
+use swim_node::internal::{Position, SharedList};
 use swim_node::swim_core::MemberId;
 
 use crate::hash::hash_name;
@@ -36,13 +35,22 @@ pub(crate) enum Reach {
     },
 }
 
+#[derive(Debug, Clone)]
+struct Peer {
+    point: u32,
+    name: MemberId,
+    zone: Zone,
+}
+
 /// The peers that are not suspected, and the place of this node among them.
 #[derive(Debug, Default)]
 pub(crate) struct Tree {
     own_point: u32,
     own_zone: Zone,
-    ring: BTreeMap<(u32, MemberId), Zone>,
-    by_zone: BTreeSet<(Zone, u32)>,
+    /// Sorted by point and name. A `BTreeMap` would take twice the memory.
+    ring: SharedList<Peer>,
+    /// The zone and the point of each peer, sorted.
+    by_zone: SharedList<(Zone, u32)>,
 }
 
 fn point(name: &str) -> u32 {
@@ -65,30 +73,29 @@ impl Tree {
 
     /// Adds a peer or moves it to a zone. `None` removes it.
     pub(crate) fn set_peer(&mut self, name: &str, zone: Option<Zone>) {
-        let point = point(name);
-        let place = (point, name.into());
-        if self.ring.get(&place).copied() == zone {
-            return;
+        let (point, mut place) = (point(name), self.find(name));
+        if let Ok(at) = place {
+            if self.ring.get(at).map(|peer| peer.zone) == zone {
+                return;
+            }
+            let former = self.ring.remove(at);
+            self.by_zone.remove(self.position_by_zone(former.zone, point));
+            place = self.find(name);
         }
-        if let Some(former) = self.ring.remove(&place)
-            && self.member_at(point, Some(former)).is_none()
-        {
-            self.by_zone.remove(&(former, point));
-        }
-        if let Some(zone) = zone {
-            self.ring.insert(place, zone);
-            self.by_zone.insert((zone, point));
+        if let (Some(zone), Err(at)) = (zone, place) {
+            self.ring.insert(at, Peer { point, name: name.into(), zone });
+            self.by_zone.insert(self.position_by_zone(zone, point), (zone, point));
         }
     }
 
     fn has_zones(&self) -> bool {
-        let ends = [self.by_zone.first(), self.by_zone.last()];
+        let ends = [self.by_zone.iter().next(), self.by_zone.iter().next_back()];
         ends.into_iter().flatten().any(|(zone, _)| *zone != self.own_zone)
     }
 
     pub(crate) fn is_in_other_zone(&self, peer: &MemberId) -> bool {
-        let place = || (point(peer.as_str()), peer.clone());
-        self.has_zones() && self.ring.get(&place()).is_some_and(|zone| *zone != self.own_zone)
+        let peer = || self.ring.get(self.find(peer.as_str()).ok()?);
+        self.has_zones() && peer().is_some_and(|peer| peer.zone != self.own_zone)
     }
 
     /// Returns true if this node compares the data of its zone with the other zones. The first
@@ -149,9 +156,9 @@ impl Tree {
         (depth..ONE_ZONE).filter_map(move |shared| {
             let bit = 1 << (ONE_ZONE - 1 - shared);
             let first = (self.own_zone ^ bit) & !(bit - 1);
-            let from = |zone| self.by_zone.range((zone, 0)..=(first | (bit - 1), u32::MAX)).next();
+            let from = |zone| self.first_by_zone(zone, 0).filter(|it| it.0 <= first | (bit - 1));
             let (zone, _) = from(first | choice & (bit - 1)).or_else(|| from(first))?;
-            Some((shared + 1, *zone))
+            Some((shared + 1, zone))
         })
     }
 
@@ -196,15 +203,33 @@ impl Tree {
     /// Returns the first point with a peer, from this one on and around the ring.
     fn next_point(&self, from: u32, zone: Option<Zone>) -> Option<u32> {
         let first_from = |from| match zone {
-            Some(zone) => self.by_zone.range((zone, from)..=(zone, u32::MAX)).next().map(|it| it.1),
-            None => self.ring.range((from, "".into())..).next().map(|((point, _), _)| *point),
+            Some(zone) => self.first_by_zone(zone, from).filter(|it| it.0 == zone).map(|it| it.1),
+            None => self.peers_from(from).next().map(|peer| peer.point),
         };
         first_from(from).or_else(|| first_from(0))
     }
 
     fn member_at(&self, point: u32, zone: Option<Zone>) -> Option<&MemberId> {
-        let mut here = self.ring.range((point, "".into())..).take_while(|(it, _)| it.0 == point);
-        here.find(|(_, its)| zone.is_none_or(|zone| zone == **its)).map(|((_, member), _)| member)
+        let mut here = self.peers_from(point).take_while(|peer| peer.point == point);
+        here.find(|peer| zone.is_none_or(|zone| zone == peer.zone)).map(|peer| &peer.name)
+    }
+
+    fn find(&self, name: &str) -> Result<Position, Position> {
+        let place = (point(name), name);
+        self.ring.search(|peer| (peer.point, peer.name.as_str()).cmp(&place))
+    }
+
+    fn peers_from(&self, point: u32) -> impl Iterator<Item = &Peer> {
+        self.ring.range(self.ring.partition_point(|peer| peer.point < point), self.ring.end())
+    }
+
+    fn position_by_zone(&self, zone: Zone, point: u32) -> Position {
+        self.by_zone.partition_point(|it| *it < (zone, point))
+    }
+
+    /// Returns the zone and the point of the first peer from these on.
+    fn first_by_zone(&self, zone: Zone, point: u32) -> Option<(Zone, u32)> {
+        self.by_zone.get(self.position_by_zone(zone, point)).copied()
     }
 }
 

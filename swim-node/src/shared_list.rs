@@ -80,7 +80,7 @@ impl<T: Clone> SharedList<T> {
     }
 
     /// Returns all items.
-    pub fn iter(&self) -> impl Iterator<Item = &T> {
+    pub fn iter(&self) -> impl DoubleEndedIterator<Item = &T> {
         self.chunks.iter().flat_map(|items| items.iter())
     }
 
@@ -103,10 +103,7 @@ impl<T: Clone> SharedList<T> {
             at = Position { chunk: at.chunk - 1, item: chunks[at.chunk - 1].len() };
         }
         let items = Arc::make_mut(&mut chunks[at.chunk]);
-        if items.len() == items.capacity() {
-            // A vector would double its memory.
-            items.reserve_exact(1 + items.len() / 16);
-        }
+        make_room(items);
         items.insert(at.item, item);
         split_if_long(chunks, at.chunk);
         self.len += 1;
@@ -130,6 +127,13 @@ impl<T: Clone> SharedList<T> {
             split_if_long(chunks, first);
         }
         item
+    }
+}
+
+/// Makes room for one more item. A vector would double its memory.
+pub(crate) fn make_room<T>(items: &mut Vec<T>) {
+    if items.len() == items.capacity() {
+        items.reserve_exact(1 + items.len() / 16);
     }
 }
 

@@ -216,3 +216,5 @@ def heap() -> Iterator[Passage]:
     node = run.printed("a node takes # bytes").divided_by(1024)
     member = run.printed("and each member #").divided_by(1000)
     yield Passage("with keys and requests needs", [node, member])
+    further = [run.printed("a further member takes #"), run.printed("its public types #")]
+    yield Passage("each further member needs", further)

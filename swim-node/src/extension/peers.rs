@@ -6,6 +6,7 @@ use swim_core::MemberId;
 
 use crate::env::Env;
 use crate::extension::{ExtensionId, announcement};
+use crate::shared_list::make_room;
 use crate::view::members::Members;
 
 /// The peers of one extension. Their list copies each name, so it exists only once it was read.
@@ -33,7 +34,10 @@ impl Peers {
     pub(super) fn sorted(&self, env: &Env, members: &Members) -> &[MemberId] {
         self.sorted.get_or_init(|| {
             let names = members.iter().map(|member| member.name.as_str());
-            names.filter(|name| is_peer(env, self.id, name)).map(MemberId::from).collect()
+            let peers = names.filter(|name| is_peer(env, self.id, name));
+            let mut peers = Vec::from_iter(peers.map(MemberId::from));
+            peers.shrink_to_fit();
+            peers
         })
     }
 
@@ -48,7 +52,10 @@ impl Peers {
     pub(super) fn follow(&mut self, env: &Env, name: &str) {
         let Some(sorted) = self.sorted.get_mut() else { return };
         match (find(sorted, name), is_peer(env, self.id, name)) {
-            (Err(at), true) => sorted.insert(at, name.into()),
+            (Err(at), true) => {
+                make_room(sorted);
+                sorted.insert(at, name.into());
+            }
             (Ok(at), false) => drop(sorted.remove(at)),
             _ => {}
         }

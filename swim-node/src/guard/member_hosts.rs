@@ -1,27 +1,26 @@
-//! Counts the live members on each host. Each change updates the counts, so that a lookup does not
+//! Lists the hosts of the live members. Each change updates the list, so that a lookup does not
 //! walk over the members.
 
-use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::ops::Bound::{Included, Unbounded};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use crate::guard::rate_limit::source;
+use crate::shared_list::SharedList;
 
-/// Number of other live members per IP address. The node updates it, and the queue of inbound
+/// The IP address of each other live member, sorted. The node updates it, and the queue of inbound
 /// streams reads it.
 #[derive(Debug, Default)]
-pub(crate) struct Hosts(Mutex<BTreeMap<IpAddr, u32>>);
+pub(crate) struct Hosts(Mutex<SharedList<IpAddr>>);
 
 impl Hosts {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<IpAddr, u32>> {
+    fn lock(&self) -> MutexGuard<'_, SharedList<IpAddr>> {
         // No code panics while it holds the lock.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns true if another live member has this IP address, with any port. O(log n).
     pub(crate) fn has_member(&self, ip: IpAddr) -> bool {
-        self.lock().contains_key(&ip)
+        self.lock().search(|host| host.cmp(&ip)).is_ok()
     }
 
     /// Returns true if another live member has an address of the same [`source`]. O(log n).
@@ -29,8 +28,8 @@ impl Hosts {
         let network = source(ip);
         let hosts = self.lock();
         // A source is named by the first address of its network.
-        let first = hosts.range((Included(network), Unbounded)).next();
-        first.is_some_and(|(host, _)| source(*host) == network)
+        let first = hosts.get(hosts.partition_point(|host| *host < network));
+        first.is_some_and(|host| source(*host) == network)
     }
 
     /// Moves a live member from one IP address to another. `None` stands for a member that is not
@@ -39,18 +38,16 @@ impl Hosts {
         if from == to {
             return;
         }
-        let mut counts = self.lock();
-        debug_assert!(from.is_none_or(|ip| counts.contains_key(&ip)), "the member was counted");
+        debug_assert!(from.is_none_or(|ip| self.has_member(ip)), "the member was listed");
+        let mut hosts = self.lock();
         if let Some(ip) = to {
-            *counts.entry(ip).or_default() += 1;
+            let at = hosts.partition_point(|host| *host < ip);
+            hosts.insert(at, ip);
         }
         if let Some(ip) = from
-            && let Some(count) = counts.get_mut(&ip)
+            && let Ok(at) = hosts.search(|host| host.cmp(&ip))
         {
-            *count -= 1;
-            if *count == 0 {
-                counts.remove(&ip);
-            }
+            hosts.remove(at);
         }
     }
 }

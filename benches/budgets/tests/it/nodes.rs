@@ -4,8 +4,11 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use allocation_counter::measure;
+use swim_benches::member::Agent;
+use swim_benches::{Node as _, packets};
 use swim_cluster::swim_transport::Network;
 use swim_cluster::{Node, Options};
+use swim_core::GossipMessage;
 use tokio::time::sleep;
 
 use crate::services::kept;
@@ -45,4 +48,42 @@ fn node_and_members_stay_within_their_heap() {
     let node = small - 10 * member;
     println!("a node takes {node} bytes, and each member {member}");
     assert!(node <= MAX_NODE && member <= MAX_MEMBER, "{node} and {member} bytes");
+}
+
+/// Returns the heap of a `NodeCore` with keys and requests among members with a zone, and the heap
+/// of one `Member` and one `MemberInfo` for each of them.
+fn heap_and_its_public_part(size: usize) -> [i64; 2] {
+    let mut messages = packets::decode(&Agent::view(size));
+    let GossipMessage::Sync { members } = &mut messages[0] else { panic!("a view comes first") };
+    for member in &mut members[..size] {
+        member.metadata.insert("zone".to_owned(), "eu-central-1".to_owned());
+    }
+    let (view, mut agent) = (packets::encode(&messages), Agent::newcomer(size, true));
+    let all = measure(|| {
+        agent.learn(&view);
+        // The first fetch of keys ends meanwhile.
+        for _ in 0..10 {
+            agent.start_probe();
+            agent.answer_requests();
+        }
+        let members = agent.core().members().iter();
+        assert_eq!(members.filter(|it| it.has_metadata("zone", "eu-central-1")).count(), size);
+    });
+    let mut copies = Vec::new();
+    let public = measure(|| {
+        copies.reserve_exact(size + 1);
+        for listed in agent.core().members() {
+            let member = agent.core().protocol().member_named(&listed.name).unwrap();
+            copies.push((member.clone(), listed.clone()));
+        }
+    });
+    [kept(all), kept(public)]
+}
+
+#[test]
+fn public_types_are_most_of_a_member() {
+    let (small, large) = (heap_and_its_public_part(2_000), heap_and_its_public_part(10_000));
+    let [all, public] = [0, 1].map(|part| (large[part] - small[part]) / 8_000);
+    println!("a further member takes {all} bytes, and its public types {public}");
+    assert!(all <= public + public / 5, "{all} and {public} bytes");
 }
