@@ -8,7 +8,7 @@ use super::Prober;
 use super::open_probes::{PINGS, Probe, ProbeStage};
 use crate::config::MAX_RELAYS;
 use crate::engine::membership::sample::Sample;
-use crate::engine::message::{Accusers, Dest, MemberIdx, Message, Rumor, Source};
+use crate::engine::message::{Dest, MemberIdx, Message, Rumor, Source};
 use crate::engine::output::{Output, Profile};
 use crate::engine::timers::Timer;
 use crate::kind::Seq;
@@ -99,18 +99,8 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
 
     /// Sends a member that probes `target` this node's record of it. That member may have missed a
     /// refutation, and would count two outages as one.
-    pub(super) fn send_target_record(
-        &mut self,
-        source: &Source<P::Address>,
-        target: MemberIdx,
-        is_inquiry: bool,
-    ) {
-        let mut record =
-            Rumor { age: None, with_profile: true, ..self.gossiper().rumor(target, 0) };
-        if is_inquiry && record.state == MemberState::Suspect {
-            // Accusers shorten a suspicion, and that of the asking member has expired already.
-            record.accusers = Accusers::default();
-        }
+    pub(super) fn send_target_record(&mut self, source: &Source<P::Address>, target: MemberIdx) {
+        let record = Rumor { age: None, with_profile: true, ..self.gossiper().rumor(target, 0) };
         let is_member = source.member.is_some_and(|it| self.cx.table.lives_at(it, source.address));
         if is_member && record.state != MemberState::Left {
             self.gossiper().send_rumor(record, Dest::Address(source.address));

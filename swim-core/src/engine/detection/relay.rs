@@ -112,7 +112,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         let is_suspect =
             self.detection.suspicions.get(target).is_some_and(|it| it.silence().is_some());
         if inquiry.is_some() || is_suspect && self.cx.checks_verdicts() {
-            self.send_target_record(source, target, inquiry.is_some());
+            self.send_target_record(source, target);
         }
         if self.cx.table.state(target) != Some(MemberState::Left)
             && inquiry.is_some_and(|it| self.answer_inquiry(now, source, it, target))

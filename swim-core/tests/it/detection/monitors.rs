@@ -85,16 +85,6 @@ fn monitor_answers_inquiries_without_further_pings() {
 }
 
 #[test]
-fn answer_to_an_inquiry_names_no_accusers() {
-    let mut lone = following(150, 5);
-    lone.run(2.5);
-    lone.clear_log();
-    assert!(reports_failure(&mut lone));
-    assert_eq!(lone.gossip_about(5, MemberState::Suspect).len(), 1);
-    assert!(!lone.sent.iter().any(|it| matches!(it.2, GossipMessage::Evidence { .. })));
-}
-
-#[test]
 fn old_verdict_is_no_fresh_failure() {
     let mut lone = following(150, 5);
     lone.nacks(1..=150);
