@@ -213,7 +213,7 @@ impl Dispatcher {
     /// Passes the join of this agent to Serf's scripts, which expect it.
     fn announce_self(&mut self) {
         let own = self.surroundings.node.members().local().clone();
-        let join = Trigger::before_start((own.name, own.address), MemberState::Alive, own.metadata);
+        let join = Trigger::before_start(own.name, own.address, MemberState::Alive, own.metadata);
         self.dispatch_to(join, |it| it.handler.input == Input::Serf);
     }
 

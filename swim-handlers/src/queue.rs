@@ -156,8 +156,8 @@ mod tests {
     use super::*;
 
     fn event(member: u64, state: MemberState) -> Arc<Trigger> {
-        let member = (member.to_string(), ([127, 0, 0, 1], 1).into());
-        Arc::new(Trigger::before_start(member, state, BTreeMap::new()))
+        let address = ([127, 0, 0, 1], 1).into();
+        Arc::new(Trigger::before_start(member.to_string(), address, state, BTreeMap::new()))
     }
 
     /// Runs all member events. Returns their names and kinds.

@@ -131,7 +131,7 @@ impl KnownMembers {
         let seen = self.seen.take().unwrap_or_default();
         former.retain(|(name, _, state)| !state.is_live() && !seen.contains(name));
         let event = |(name, member, state): (String, Member, MemberState)| {
-            Trigger::before_start((name, member.address), state, member.metadata)
+            Trigger::before_start(name, member.address, state, member.metadata)
         };
         former.into_iter().map(event).collect()
     }

@@ -124,7 +124,8 @@ impl Trigger {
 
     /// Creates the event of a member that entered `state` before this agent started.
     pub(super) fn before_start(
-        (name, address): (String, SocketAddr),
+        name: String,
+        address: SocketAddr,
         state: MemberState,
         metadata: BTreeMap<String, String>,
     ) -> Self {
@@ -214,8 +215,9 @@ mod tests {
 
     #[test]
     fn move_is_a_failure_and_a_join_for_serf() {
-        let member = ("a".to_owned(), ([10, 0, 0, 2], 1).into());
-        let trigger = Trigger::before_start(member, MemberState::Alive, BTreeMap::new());
+        let address = ([10, 0, 0, 2], 1).into();
+        let trigger =
+            Trigger::before_start("a".to_owned(), address, MemberState::Alive, BTreeMap::new());
         let Trigger::Member(mut change) = trigger else { panic!("{trigger:?}") };
         change.kind = "member-update";
         assert!(change.as_serf_events().is_none());
