@@ -33,18 +33,33 @@ impl Floors {
 
     pub(crate) fn insert(&mut self, member: &str, stamp: Stamp) {
         let key = self.key(member);
-        if self.stamps.insert(key, stamp).is_none() {
-            self.order.push_back(key);
+        if self.stamps.insert(key, stamp).is_some() {
+            return;
         }
-        if self.order.len() > MAX_FLOORS
+        if self.order.len() == MAX_FLOORS
             && let Some(oldest) = self.order.pop_front()
         {
             self.stamps.remove(&oldest);
         }
+        self.order.push_back(key);
     }
 
     #[cfg(feature = "model")]
     pub(crate) fn visit_tables(&self, visit: &mut dyn FnMut(&'static str, usize, usize)) {
         visit("kv version floors", self.order.len(), MAX_FLOORS);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_oldest_member_is_forgotten() {
+        let (mut floors, stamp) = (Floors::default(), Stamp { version: 7, ..Stamp::default() });
+        (0..=MAX_FLOORS).for_each(|number| floors.insert(&number.to_string(), Stamp::default()));
+        floors.insert("2", stamp);
+        let found = ["0", "1", "2"].map(|member| floors.get(member));
+        assert_eq!(found, [None, Some(Stamp::default()), Some(stamp)]);
     }
 }
