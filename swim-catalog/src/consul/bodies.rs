@@ -148,7 +148,7 @@ pub(super) fn member_check(member: &str, is_live: bool) -> CheckRow<'_> {
 pub(super) struct View {
     pub(super) datacenter: Arc<str>,
     pub(super) members: Members,
-    /// Changes with the metadata in `members`.
+    /// Changes with the metadata of the members that have instances.
     pub(super) metadata_version: u64,
     /// The pairs of the parameter `node-meta`.
     pub(super) required_metadata: Arc<[(String, String)]>,

@@ -5,12 +5,18 @@
 
 use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+use tokio::time::Instant;
 
 use super::bodies::View;
 use crate::view::listing::Listing;
 
-/// Enough for about 10,000 usual instances. Outdated rows stay until this limit clears all.
+/// Enough for about 10,000 usual instances.
 const MAX_BYTES: usize = 16 << 20;
+/// Outdated rows go when the limit clears all. If that came at once, a larger service would never
+/// find one of its rows.
+const CLEARING_PAUSE: Duration = Duration::from_secs(60);
 
 /// A text, and all that it was made from.
 struct Row {
@@ -31,6 +37,21 @@ struct Kept {
     /// By the address of the listing's value.
     rows: HashMap<usize, Row>,
     bytes: usize,
+    last_clearing: Option<Instant>,
+}
+
+impl Kept {
+    fn insert(&mut self, key: usize, row: Row) {
+        self.bytes -= self.rows.remove(&key).map_or(0, |outdated| outdated.size());
+        if self.bytes + row.size() > MAX_BYTES {
+            if self.last_clearing.is_some_and(|at| at.elapsed() < CLEARING_PAUSE) {
+                return;
+            }
+            *self = Self { last_clearing: Some(Instant::now()), ..Self::default() };
+        }
+        self.bytes += row.size();
+        self.rows.insert(key, row);
+    }
 }
 
 /// The rows of `health/service`.
@@ -40,23 +61,47 @@ pub(super) struct HealthRows(Mutex<Kept>);
 impl HealthRows {
     /// Returns the same as [`View::health_entry`].
     pub(super) fn get(&self, view: &View, listing: Listing) -> Vec<u8> {
-        let mut kept = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let kept = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let (key, metadata_version) = (listing.value().as_ptr().addr(), view.metadata_version);
-        if let Some(row) = kept.rows.get(&key)
+        if let Some(row) = kept().rows.get(&key)
             && row.listing.is_clone_of(&listing)
             && row.metadata_version == metadata_version
         {
             return row.text.to_vec();
         }
         let text = view.health_entry(&listing.info());
-        let row = Row { listing, metadata_version, text: text.as_slice().into() };
-        if kept.bytes + row.size() > MAX_BYTES {
-            *kept = Kept::default();
-        }
-        kept.bytes += row.size();
-        if let Some(replaced) = kept.rows.insert(key, row) {
-            kept.bytes -= replaced.size();
-        }
+        kept().insert(key, Row { listing, metadata_version, text: text.as_slice().into() });
         text
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use swim_cluster::MemberInfo;
+    use swim_kv::Snapshot;
+
+    use super::*;
+    use crate::record::KEY_PREFIX;
+    use crate::view::listing::Host;
+
+    #[tokio::test(start_paused = true)]
+    async fn full_table_keeps_its_rows_for_a_while() {
+        let host = Arc::new(Host::new("a".into(), &MemberInfo::for_tests("a")));
+        let value = r#"{"name":"web","port":80,"status":"passing","weight":1}"#;
+        let keys = Snapshot::from_iter([(format!("{KEY_PREFIX}web"), value)]);
+        let listing = keys.entries(KEY_PREFIX).find_map(|it| Listing::read(&host, &it)).unwrap();
+        let text = || vec![0; MAX_BYTES / 4].into();
+        let row = || Row { listing: listing.clone(), metadata_version: 0, text: text() };
+        let mut kept = Kept::default();
+        for key in (0..10).chain([3]) {
+            kept.insert(key, row());
+            assert!(kept.bytes <= MAX_BYTES && kept.bytes == kept.rows.len() * row().size());
+        }
+        assert!((3..6).all(|key| kept.rows.contains_key(&key)));
+        tokio::time::advance(CLEARING_PAUSE).await;
+        kept.insert(10, row());
+        assert_eq!(Vec::from_iter(kept.rows.into_keys()), [10]);
     }
 }

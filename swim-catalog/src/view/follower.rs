@@ -226,6 +226,9 @@ impl Shown {
         if has_new_metadata || policy.impairment(before, member) != policy.impairment(now, member) {
             for listing in self.listings_of(member) {
                 index.note_new_choice(listing.service());
+                if has_new_metadata {
+                    index.metadata_version = index.version;
+                }
             }
         }
     }

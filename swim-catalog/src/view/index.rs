@@ -35,7 +35,7 @@ pub(crate) struct Index {
     pub(crate) definitions_version: u64,
     /// The version at which a member has last joined, left, died, moved or changed its metadata.
     pub(crate) members_version: u64,
-    /// The version at which a listed member has last changed its metadata.
+    /// The version at which a member with instances has last changed its metadata.
     pub(crate) metadata_version: u64,
     pub(crate) is_synced: bool,
     /// Whether this member is isolated, and keeps the instances from before.
@@ -101,9 +101,6 @@ impl Index {
         if old.map(outline) != new.map(outline) {
             self.version += 1;
             self.members_version = self.version;
-        }
-        if old.zip(new).is_some_and(|(old, new)| old.metadata != new.metadata) {
-            self.metadata_version = self.version;
         }
         let [was_live, is_live] = [old, new].map(|it| it.is_some_and(|it| it.state.is_live()));
         if was_live != is_live {
