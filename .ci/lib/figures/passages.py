@@ -198,7 +198,7 @@ def foca() -> Iterator[Passage]:
 
 def heap() -> Iterator[Passage]:
     # With `-p swim-budgets`, Cargo would not reuse what `cargo test` has built.
-    tests = "memory::protocol_ within_their_heap memory_in_proportion one_service_takes"
+    tests = "memory::protocol_ nodes:: memory_in_proportion one_service_takes"
     run = Command(f"cargo test --test it -- --nocapture {tests}")
     for after, kinds in [
         ("two tags and one pair of metadata |", "ordinary"),

@@ -179,7 +179,7 @@ async fn sending_member_survives_the_crash_of_its_watcher() {
 #[tokio::test(start_paused = true)]
 async fn crash_convicts_nobody_behind_an_earlier_firewall() {
     // The firewall of the watcher, or that of the member after the crashed one.
-    for (behind_firewall, seed) in [1, 3].into_iter().flat_map(|it| [(it, 1), (it, 2)]) {
+    for (behind_firewall, seed) in [1, 3].into_iter().flat_map(|it| sweep([(it, 1), (it, 2)])) {
         let mut cluster = Cluster::start(seed).await;
         cluster.set(behind_firewall, Some(Rejects::BothWays));
         sleep(if behind_firewall == 1 { 3 } else { 8 } * SECOND).await;
