@@ -14,8 +14,8 @@ use crate::view::listing::Listing;
 
 /// Enough for about 10,000 usual instances.
 const MAX_BYTES: usize = 16 << 20;
-/// Outdated rows go when the limit clears all. If that came at once, a larger service would never
-/// find one of its rows.
+/// A full table is cleared to remove its outdated rows, but at most this often. Otherwise a service
+/// above the limit would lose each row before the next answer needs it.
 const CLEARING_PAUSE: Duration = Duration::from_secs(60);
 
 /// A text, and all that it was made from.
