@@ -78,8 +78,9 @@ pub struct Info {
     /// Open queries of this node.
     pub queries_open: usize,
     /// Encryption sessions of other members, stored for replay protection. A member begins a new
-    /// session at each start, for each key, and when its packets seem to be dropped as replays. A
-    /// session takes about 250 bytes. Without encryption there are none.
+    /// session at each start, for each key, and when its packets seem to be dropped as replays.
+    /// The first 1,024 of each kind take about 190 bytes each, and further ones 35. Without
+    /// encryption there are none.
     pub sessions: SessionCounts,
     /// Failed attempts of the current join; `None` if no join is running.
     pub join_attempts: Option<u32>,

@@ -76,7 +76,7 @@ pub struct StateCounts {
     pub left: usize,
 }
 
-/// Number of encryption sessions, at most 16,384 of each kind.
+/// Number of encryption sessions whose replays are detected.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct SessionCounts {

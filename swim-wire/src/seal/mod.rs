@@ -215,7 +215,7 @@ impl Seal {
         }
     }
 
-    /// Decrypts a packet in place. It allocates only for the first packet of a session.
+    /// Decrypts a packet in place. It allocates only if its session has had no recent packet.
     ///
     /// A forged packet costs one key derivation and the authentication of its bytes. A replayed
     /// packet is rejected before that.
@@ -361,7 +361,7 @@ impl Seal {
         self.change(|state| state.mode = mode);
     }
 
-    /// Number of sessions of other senders with a replay window: at most 16,384 per carrier.
+    /// Number of sessions of other senders whose replays are detected.
     pub fn sessions_open(&self, carrier: Carrier) -> usize {
         self.sessions(carrier).len()
     }

@@ -1,10 +1,11 @@
 //! The sessions of other senders, each with its replay window.
 //!
 //! A session enters the table when its first packet has been authenticated, so peers without a key
-//! cannot fill the table. When the table is full, a session without recent packets is replaced.
-//! Only its next sequence number is kept, and packets below that are rejected.
+//! cannot fill the table. Each start of any member adds sessions, and most are idle for ever after.
+//! So only the recent ones have a window. Of the others, only the highest sequence number is kept,
+//! and packets up to that are rejected.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::BTreeMap;
 use std::hash::{BuildHasher as _, RandomState};
 
 use hashbrown::HashTable;
@@ -16,14 +17,14 @@ use super::replay_window::ReplayWindow;
 /// Key ID and session ID. Each pair has its own sequence numbers.
 type Name = u128;
 
-/// Maximum number of sessions with a replay window, about 190 bytes each. Each sending member has
-/// one session per carrier. With more members than this, reordered packets may be rejected.
-const OPEN: usize = 16_384;
-/// Maximum number of closed sessions whose next sequence number is kept, about 120 bytes each. A
-/// closed session can be replayed only after this many other sessions have been closed.
-const REMEMBERED: usize = 131_072;
-/// Sessions in one allocation. Each start of any member adds a session, so one list would move to
-/// a larger place again and again. The places that it left would stay in resident memory.
+/// Maximum number of sessions with a replay window, about 190 bytes each. An overtaken packet is
+/// rejected if about this many other sessions have sent between the later packet and its arrival.
+const OPEN: usize = 1_024;
+/// Number of closed sessions in a generation, about 35 bytes each. A closed session can be replayed
+/// only after this many other sessions have been closed.
+const GENERATION: usize = 150_000;
+/// Sessions in one allocation. One list would move to a larger place again and again, and the places
+/// that it left would stay in resident memory.
 const PAGE: usize = 16;
 
 /// The sessions of other senders.
@@ -51,12 +52,11 @@ struct Session {
 
 impl RecvSessions {
     pub(super) fn new() -> Self {
-        Self::with_room(OPEN, REMEMBERED)
+        Self::with_room(OPEN, GENERATION)
     }
 
-    fn with_room(room: usize, remembered: usize) -> Self {
-        let closed =
-            Closed { next: HashMap::new(), order: VecDeque::new(), times: 0, room: remembered };
+    fn with_room(room: usize, generation: usize) -> Self {
+        let closed = Closed { newer: BTreeMap::new(), older: BTreeMap::new(), generation };
         Self {
             open: Vec::new(),
             index: HashTable::new(),
@@ -67,9 +67,9 @@ impl RecvSessions {
         }
     }
 
-    /// Number of sessions with a replay window.
+    /// Number of sessions whose replays are detected.
     pub(super) fn len(&self) -> usize {
-        self.index.len()
+        self.index.len() + self.closed.len()
     }
 
     fn find(&self, name: Name) -> Option<usize> {
@@ -86,7 +86,7 @@ impl RecvSessions {
         &mut self.open[at / PAGE][at % PAGE]
     }
 
-    /// Checks for a replay before the packet is decrypted. O(1).
+    /// Checks for a replay before the packet is decrypted. O(1) for a session with a window.
     pub(super) fn check(&self, header: &Header) -> Result<(), OpenError> {
         let name = name(header);
         match self.find(name) {
@@ -96,7 +96,7 @@ impl RecvSessions {
     }
 
     /// Records an authenticated packet. It checks for a replay again, because another thread may
-    /// have received the same packet. Amortised O(1); the hand may pass all sessions once.
+    /// have received the same packet. The hand may pass all sessions once.
     pub(super) fn take(&mut self, header: &Header) -> Result<(), OpenError> {
         let name = name(header);
         if let Some(at) = self.find(name) {
@@ -106,13 +106,14 @@ impl RecvSessions {
         }
         let mut window = self.closed.window(name);
         window.take(header.counter)?;
+        self.closed.remove(name);
         // `heard` is false, so that a session with one packet is replaced before active ones.
         self.enter(Session { name, window, heard: false });
         Ok(())
     }
 
     fn enter(&mut self, session: Session) {
-        let len = self.len();
+        let len = self.index.len();
         if len < self.room {
             if len.is_multiple_of(PAGE) {
                 self.open.push(Vec::with_capacity(PAGE));
@@ -128,7 +129,7 @@ impl RecvSessions {
             entry.remove();
         }
         self.add_to_index(at);
-        self.closed.remember(old.name, old.window.next());
+        self.closed.insert(old.name, old.window.highest());
     }
 
     /// Returns the index of a session without packets since the hand last passed. This is the clock
@@ -136,7 +137,7 @@ impl RecvSessions {
     fn quiet(&mut self) -> usize {
         loop {
             let at = self.hand;
-            self.hand = (at + 1) % self.len();
+            self.hand = (at + 1) % self.index.len();
             if !std::mem::take(&mut self.session_mut(at).heard) {
                 return at;
             }
@@ -144,49 +145,36 @@ impl RecvSessions {
     }
 }
 
-/// The next sequence numbers of sessions that were replaced.
+/// The highest sequence numbers of the sessions that were replaced. When the newer generation is
+/// full, the older one is dropped. Unlike hash tables, B-trees grow without moving.
 #[derive(Debug)]
 struct Closed {
-    /// By session: the next sequence number, and the time of the last entry in `order`.
-    next: HashMap<Name, (u64, u64)>,
-    /// Times at which sessions were replaced, the oldest first. A session that was replaced several
-    /// times also has outdated entries.
-    order: VecDeque<(u64, Name)>,
-    /// Counts the replaced sessions; it serves as the time.
-    times: u64,
-    room: usize,
+    newer: BTreeMap<Name, u32>,
+    older: BTreeMap<Name, u32>,
+    /// Maximum number of sessions in each.
+    generation: usize,
 }
 
 impl Closed {
+    fn len(&self) -> usize {
+        self.newer.len() + self.older.len()
+    }
+
     fn window(&self, name: Name) -> ReplayWindow {
-        ReplayWindow::from(self.next.get(&name).map_or(0, |(next, _)| *next))
+        let highest = self.newer.get(&name).or_else(|| self.older.get(&name));
+        ReplayWindow::from(highest.map_or(0, |it| u64::from(*it) + 1))
     }
 
-    /// Records the next sequence number of a replaced session. Amortised O(1).
-    ///
-    /// A session that becomes active again keeps its entry here, with an outdated number. This is
-    /// harmless, because open sessions are looked up first.
-    fn remember(&mut self, name: Name, next: u64) {
-        self.times += 1;
-        self.next.insert(name, (next, self.times));
-        self.order.push_back((self.times, name));
-        while self.next.len() > self.room
-            && let Some((time, oldest)) = self.order.pop_front()
-        {
-            if self.is_last(time, oldest) {
-                self.next.remove(&oldest);
-            }
+    fn insert(&mut self, name: Name, highest: u32) {
+        if self.newer.len() >= self.generation {
+            self.older = std::mem::take(&mut self.newer);
         }
-        if self.order.len() > 2 * self.room {
-            let order = std::mem::take(&mut self.order);
-            self.order =
-                order.into_iter().filter(|(time, name)| self.is_last(*time, *name)).collect();
-        }
+        self.newer.insert(name, highest);
     }
 
-    /// Whether this entry of `order` is the latest one of the session.
-    fn is_last(&self, time: u64, name: Name) -> bool {
-        self.next.get(&name).is_some_and(|(_, last)| *last == time)
+    fn remove(&mut self, name: Name) {
+        self.newer.remove(&name);
+        self.older.remove(&name);
     }
 }
 
@@ -238,7 +226,7 @@ mod tests {
                 // Active sessions stay when a new one enters.
                 talkers.iter().for_each(|it| sessions.take(&header(*it, counter)).unwrap());
                 sessions.take(&header(100 + counter as u16, 0)).unwrap();
-                assert_eq!(sessions.len(), 4);
+                assert_eq!(sessions.index.len(), 4);
                 let stays = |it: &u16| sessions.find(name(&header(*it, 0))).is_some();
                 assert!(talkers.iter().all(stays), "{talkers:?}");
             }
@@ -292,21 +280,30 @@ mod tests {
             sessions.take(&header(sender, 0)).unwrap();
             // Some replaced sessions become active again.
             let _ = sessions.take(&header(sender / 2, 1 + u32::from(sender)));
-            assert!(sessions.len() <= 10 && sessions.len() == sessions.open[0].len());
-            assert!(sessions.closed.next.len() <= 50 && sessions.closed.order.len() <= 100);
+            assert!(sessions.index.len() <= 10 && sessions.index.len() == sessions.open[0].len());
+            assert!(sessions.closed.len() <= 2 * 50);
         }
     }
 
     #[test]
-    fn outdated_entries_are_compacted_rarely() {
-        let mut sessions = RecvSessions::with_room(1, 50);
-        let (mut before, mut gone_through) = (0, 0);
-        for number in 0..1_000 {
-            sessions.take(&header(number % 40, u32::from(number / 40))).unwrap();
-            let waiting = sessions.closed.order.len();
-            gone_through += usize::from(waiting < before);
-            before = waiting;
+    fn closed_session_outlasts_a_generation_of_others() {
+        let mut sessions = RecvSessions::with_room(1, 5);
+        for sender in 0..40 {
+            sessions.take(&header(sender, u32::MAX)).unwrap();
+            for earlier in sender.saturating_sub(6)..=sender {
+                assert_eq!(sessions.check(&header(earlier, u32::MAX)), replayed(u32::MAX));
+            }
         }
-        assert!((1..=1_000 / 50).contains(&gone_through), "{gone_through} times");
+    }
+
+    #[test]
+    fn returning_sessions_displace_no_idle_one() {
+        let mut sessions = RecvSessions::with_room(2, 8);
+        (0..12).for_each(|sender| sessions.take(&header(sender, 0)).unwrap());
+        for counter in 1..100 {
+            (6..12).for_each(|sender| sessions.take(&header(sender, counter)).unwrap());
+            assert_eq!(sessions.len(), 12);
+        }
+        assert_eq!(sessions.check(&header(0, 0)), replayed(0));
     }
 }

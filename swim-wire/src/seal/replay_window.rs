@@ -25,9 +25,9 @@ impl ReplayWindow {
         Self { next, came: [came; WORDS as usize] }
     }
 
-    /// Returns the highest received sequence number plus one.
-    pub(super) fn next(&self) -> u64 {
-        self.next
+    /// Returns the highest received sequence number, or 0 before the first packet.
+    pub(super) fn highest(&self) -> u32 {
+        self.next.saturating_sub(1) as u32
     }
 
     /// Returns an error if the packet was received before or is too old.

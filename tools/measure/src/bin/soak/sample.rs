@@ -149,7 +149,12 @@ impl Replay {
 
     /// Returns the bytes that the replay protection of all these agents takes.
     pub(crate) fn of(&self, infos: &[Info]) -> usize {
-        let of = |sessions: usize| self.0.get(sessions).or(self.0.last()).copied().unwrap_or(0);
+        let Some(all) = self.0.last() else { return 0 };
+        let further = (all - self.0[SESSIONS / 2]) / (SESSIONS / 2);
+        let of = |sessions: usize| match self.0.get(sessions) {
+            Some(bytes) => *bytes,
+            None => all + (sessions - SESSIONS) * further,
+        };
         infos.iter().map(|info| of(info.sessions.datagrams) + of(info.sessions.streams)).sum()
     }
 }
