@@ -1,0 +1,67 @@
+//! The methods of [`Catalog`] for the other crates of swim. They are not part of the public API.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use swim_cluster::Node;
+use swim_cluster::internal::Right;
+
+use super::Catalog;
+use crate::local::checks::Capacity;
+use crate::local::running::OwnService;
+use crate::service::Service;
+use crate::view::listing::{Listing, Listings};
+
+#[doc(hidden)]
+impl Catalog {
+    /// Like [`start`](Self::start), but the stored services leave room for a first
+    /// [`configure`](Self::configure) with these services, which must be valid.
+    pub async fn start_before(node: &Node, data_dir: Option<&Path>, services: &[Service]) -> Self {
+        Self::start_with(node, data_dir, services, Arc::default()).await
+    }
+
+    /// Like [`start_before`](Self::start_before), but other members get no output of checks.
+    pub async fn start_with_local_output(
+        node: &Node,
+        data_dir: Option<&Path>,
+        services: &[Service],
+    ) -> Self {
+        Self::start_with(node, data_dir, services, Capacity::with_local_output().into()).await
+    }
+
+    /// Like [`start`](Self::start), but only TTL checks run, and DNS looks up no host name. For
+    /// fuzzers, whose services name arbitrary hosts.
+    pub async fn start_offline(node: &Node, data_dir: Option<&Path>) -> Self {
+        Self::start_with(node, data_dir, &[], Capacity::offline().into()).await
+    }
+
+    /// Returns the service with this ID or all, with the outputs that such a client may see.
+    pub fn own_services_for(&self, id: Option<&str>, right: Right) -> Vec<OwnService> {
+        self.0.sources.registry.own_services(id, right)
+    }
+
+    /// Returns the right that the maintenance of this service needs.
+    pub fn right_to_change(&self, id: &str) -> Right {
+        if self.0.sources.is_configured(id) { Right::Full } else { Right::Services }
+    }
+
+    /// Like [`lost`](Self::lost), for one service or all, without decoding them.
+    pub fn lost_listings(
+        &self,
+        service: Option<&str>,
+    ) -> impl Iterator<Item = Listing> + Clone + use<> {
+        let (service, index) = (service.map(str::to_ascii_lowercase), self.index());
+        index.dead.lost(service.as_deref(), &index.list).flatten()
+    }
+
+    /// Returns all instances on dead members, of one service or of all.
+    pub fn dead_listings(&self, service: Option<&str>) -> Listings {
+        self.index().dead.listings(service.map(str::to_ascii_lowercase).as_deref())
+    }
+
+    /// Returns the instances of one service or of all, without decoding them.
+    pub fn listings(&self, service: Option<&str>) -> Listings {
+        let index = self.index();
+        service.map_or_else(|| index.all(), |name| index.instances(&name.to_ascii_lowercase()))
+    }
+}

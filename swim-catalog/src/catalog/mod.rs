@@ -1,0 +1,207 @@
+//! [`Catalog`]: the handle through which a program registers services and finds them.
+
+mod instances;
+mod internal;
+mod own_services;
+
+use std::fmt;
+use std::path::Path;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use swim_cluster::Node;
+use swim_cluster::diagnostics::Metric;
+use tokio::runtime::Handle;
+use tokio::sync::{oneshot, watch};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, timeout_at};
+
+use crate::local::checks::Capacity;
+use crate::local::registry::Registry;
+use crate::local::sources::Sources;
+use crate::local::storage::{Disk, Reports};
+use crate::service::Service;
+use crate::status::Status;
+use crate::view::dead_file::DeadFile;
+use crate::view::follower;
+use crate::view::index::Index;
+use crate::view::selection::Policy;
+
+/// The services of all members. Clones are handles to the same catalog. The last one ends the
+/// checks, and until then the node keeps running.
+#[derive(Clone)]
+pub struct Catalog(Arc<Shared>);
+
+struct Shared {
+    node: Node,
+    /// Runs the checks, whichever thread has registered them.
+    runtime: Handle,
+    index: watch::Receiver<Index>,
+    policy: watch::Sender<Policy>,
+    sources: Arc<Sources>,
+    /// `None` without a data directory.
+    dead_file: Option<Arc<DeadFile>>,
+    _tasks: JoinSet<()>,
+}
+
+impl fmt::Debug for Catalog {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Catalog").field("member", &self.0.node.name()).finish_non_exhaustive()
+    }
+}
+
+/// The size and the state of a catalog.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "_schemas", derive(schemars::JsonSchema), schemars(rename = "CatalogSummary"))]
+#[non_exhaustive]
+pub struct Summary {
+    /// Services with an instance on a live member.
+    pub services: usize,
+    /// Their instances.
+    pub instances: usize,
+    /// Instances with a failing check.
+    pub failing: usize,
+    /// Whether this member has fetched the services of the others.
+    pub synced: bool,
+    /// Whether this member is isolated. Its answers are then those from before.
+    pub stale: bool,
+    /// Problems with this member's stored services. `GET /v1/services` lists them.
+    #[serde(default)]
+    pub storage_problems: usize,
+    /// Services whose instances are all on dead members.
+    #[serde(default)]
+    pub lost: usize,
+}
+
+impl Catalog {
+    /// Starts the catalog of a node on the current runtime. Registrations are kept in `data_dir`,
+    /// which must exist. A disk that hangs delays the start for three seconds.
+    pub async fn start(node: &Node, data_dir: Option<&Path>) -> Self {
+        Self::start_before(node, data_dir, &[]).await
+    }
+
+    async fn start_with(
+        node: &Node,
+        data_dir: Option<&Path>,
+        services: &[Service],
+        capacity: Arc<Capacity>,
+    ) -> Self {
+        let (sender, index) = watch::channel(Index::new(node.members()));
+        let (mut tasks, deadline) = (JoinSet::new(), Instant::now() + Disk::HANG);
+        let policy = watch::Sender::new(Policy::default());
+        let registry = Registry::new(node.clone(), Reports::new(data_dir, node.run()), capacity);
+        let maintenance = registry.host_maintenance.subscribe();
+        let follow = follower::run(node.clone(), sender.clone(), policy.subscribe(), maintenance);
+        let dead_file = data_dir.map(|it| Arc::new(DeadFile::new(it)));
+        let (done, dead_restored) = oneshot::channel::<()>();
+        let keep_dead = dead_file.clone().map(|file| {
+            let node = node.clone();
+            async move { file.run(&node, &sender, || drop(done)).await }
+        });
+        // One task, because watches end only when both have dropped their sender.
+        tasks.spawn(async move {
+            let Some(keep_dead) = keep_dead else { return follow.await };
+            tokio::select! {
+                biased;
+                () = keep_dead => {}
+                () = follow => {}
+            }
+        });
+        let sources = Arc::new(Sources::new(registry, data_dir, services));
+
+        let shared = Arc::clone(&sources);
+        tasks.spawn(async move { shared.registry.publish_statuses().await });
+        let shared = Arc::clone(&sources);
+        tasks.spawn(async move { shared.remove_critical().await });
+        // The reports come first, so that no service is published without its status.
+        let (shared, (done, restored)) = (Arc::clone(&sources), oneshot::channel());
+        tasks.spawn(async move {
+            shared.registry.restore_reports().await;
+            let _ = done.send(());
+            shared.registry.reports.run().await;
+        });
+        let _ = timeout_at(deadline, restored).await;
+        let (shared, (done, restored)) = (Arc::clone(&sources), oneshot::channel());
+        tasks.spawn(async move {
+            shared.restore().await;
+            let _ = done.send(());
+            shared.repair().await;
+        });
+        let _ = timeout_at(deadline, restored).await;
+        let _ = timeout_at(deadline, dead_restored).await;
+
+        let (node, runtime) = (node.clone(), Handle::current());
+        Self(Arc::new(Shared { node, runtime, index, policy, sources, dead_file, _tasks: tasks }))
+    }
+
+    /// Counts the services and their instances.
+    pub fn summary(&self) -> Summary {
+        let storage_problems = self.storage_problems().len();
+        let index = self.index();
+        let lost = index.dead.lost(None, &index.list);
+        let summary = Summary {
+            services: index.services,
+            instances: index.list.len(),
+            failing: index.failing,
+            synced: index.is_synced,
+            stale: index.is_isolated,
+            storage_problems,
+            lost: 0,
+        };
+        // The count must not delay changes.
+        drop(index);
+        Summary { lost: lost.count(), ..summary }
+    }
+
+    /// Returns the metrics, for exporters.
+    pub fn metrics(&self) -> Vec<Metric> {
+        let Summary { services, instances, failing, stale, storage_problems, lost, .. } =
+            self.summary();
+        let all = self.listings(None);
+        let critical = all.iter().filter(|it| it.status == Status::Critical);
+        let own_failing = critical.filter(|it| it.member() == self.0.node.name()).count();
+        let down = all.count_services_down();
+        let not_run = self.0.sources.registry.capacity.not_run();
+        vec![
+            Metric::size("services", services, "Services with an instance on a live member."),
+            Metric::size("services_down", down, "Those of them without a healthy instance."),
+            Metric::size("services_lost", lost, "Services whose members are all dead."),
+            Metric::size("service_instances", instances, "Instances on live members."),
+            Metric::size("service_instances_failing", failing, "Instances with a failing check."),
+            Metric::size("own_services_failing", own_failing, "Own services with a failing check."),
+            Metric::size("checks_not_run", not_run, "Own checks that the agent cannot run."),
+            Metric::size("services_stale", stale.into(), "1 while the answers are old."),
+            Metric::size(
+                "service_storage_problems",
+                storage_problems,
+                "Problems of stored services.",
+            ),
+        ]
+    }
+
+    /// Sets the number of descriptors that running checks may hold.
+    pub fn limit_checks(&self, descriptors: usize) {
+        self.0.sources.registry.capacity.set_descriptors(descriptors);
+    }
+
+    pub(crate) fn is_offline(&self) -> bool {
+        self.0.sources.registry.capacity.is_offline
+    }
+
+    pub(crate) fn runtime(&self) -> &Handle {
+        &self.0.runtime
+    }
+
+    pub(crate) fn node(&self) -> &Node {
+        &self.0.node
+    }
+
+    /// Returns the index. Changes wait while it is borrowed.
+    pub(crate) fn index(&self) -> watch::Ref<'_, Index> {
+        self.0.index.borrow()
+    }
+
+    pub(crate) fn subscribe(&self) -> watch::Receiver<Index> {
+        self.0.index.clone()
+    }
+}
