@@ -38,6 +38,7 @@ def parse() -> argparse.Namespace:
     add("--minutes", type=float, default=0, help="begin further seeds for so long")
     add("--jobs", type=int, default=1, help="seeds that run side by side, 1 to 16 (default: 1)")
     add("--seconds", type=int, default=60, help="length of a schedule, 10 to 3600 (default: 60)")
+    add("--agents", type=int, help="size of the cluster, 6 to 50 (default: 6 to 10, by the seed)")
     add("--no-faults", action="store_true", help="keep the sizes and commands, but cause no fault")
     add("--ignore-known", action="store_true", help="report known failures as violations")
     add("--keep", type=Path, metavar="DIR", help="write logs and history.jsonl to DIR/SEED")
@@ -46,6 +47,8 @@ def parse() -> argparse.Namespace:
     options = parser.parse_args()
     if not 10 <= options.seconds <= 3600:
         parser.error(f"--seconds must be 10 to 3600, not {options.seconds}")
+    if options.agents is not None and not 6 <= options.agents <= 50:
+        parser.error(f"--agents must be 6 to 50, not {options.agents}")
     if not 1 <= options.jobs <= 16:
         parser.error(f"--jobs must be 1 to 16, not {options.jobs}")
     if options.plan and options.minutes:
@@ -65,12 +68,12 @@ def plans(options: argparse.Namespace) -> Iterator[Plan]:
         lambda _: time.monotonic() < deadline, itertools.count(max(given) + 1)
     )
     for seed in itertools.chain(dict.fromkeys(given), more):
-        yield schedule.draw(seed, options.seconds, not options.no_faults)
+        yield schedule.draw(seed, options.seconds, not options.no_faults, options.agents)
 
 
 def repeat_command(options: argparse.Namespace, plan: Plan) -> str:
     words = ["tools/strain.py", "--program", options.program, "--old", options.old]
-    words += ["--seed", plan.seed, "--seconds", plan.seconds]
+    words += ["--seed", plan.seed, "--seconds", plan.seconds, "--agents", len(plan.agents)]
     words += [] if plan.faults else ["--no-faults"]
     words += ["--ignore-known"] if options.ignore_known else []
     return shlex.join(map(str, words))

@@ -23,10 +23,11 @@ LEVELS = {
 }
 
 
-def draw(seed: int, seconds: int, has_faults: bool = True) -> Plan:
+def draw(seed: int, seconds: int, has_faults: bool = True, size: int | None = None) -> Plan:
     """Returns the plan of a seed. Without faults, its sizes and commands stay the same."""
     rng = random.Random(seed)
-    agents = [f"a{number}" for number in range(rng.randint(6, 10))]
+    drawn_size = rng.randint(6, 10)
+    agents = [f"a{number}" for number in range(size or drawn_size)]
     # Services count as keys, so the host with the most services gets no other large data.
     crowded, *others = rng.sample(agents[:-1], 3)
     plan = Plan(

@@ -19,6 +19,13 @@ class Schedule(unittest.TestCase):
     def test_plan_without_faults_keeps_all_else(self) -> None:
         self.assertEqual(draw(1, 60, has_faults=False), dataclasses.replace(draw(1, 60), faults=[]))
 
+    def test_size_can_be_chosen(self) -> None:
+        self.assertEqual(len(draw(1, 60, size=30).agents), 30)
+
+    def test_naming_the_drawn_size_changes_nothing(self) -> None:
+        plan = draw(1, 60)
+        self.assertEqual(draw(1, 60, size=len(plan.agents)), plan)
+
     def test_seeds_reach_all_faults_and_limits(self) -> None:
         plans = [draw(seed, 60) for seed in range(60)]
         self.assertEqual({it.kind for plan in plans for it in plan.faults}, set(FAULTS))
