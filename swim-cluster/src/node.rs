@@ -112,14 +112,6 @@ impl Node {
         std::mem::take(&mut lock(&self.context.stored_members))
     }
 
-    /// Returns a number that stays across restarts, but changes after a release before 0.4.0 has
-    /// used the data directory. A file that such a release does not know may be outdated then.
-    /// Returns `None` if the node has started without its stored state.
-    #[doc(hidden)]
-    pub fn series(&self) -> Option<u32> {
-        self.context.run.series
-    }
-
     /// Returns the place of this start in the history of the data directory.
     #[doc(hidden)]
     pub fn run(&self) -> crate::internal::run::Run {

@@ -41,7 +41,8 @@ pub(super) fn apply(
 
     let after = (member.address, member.state);
     if at != LOCAL && before != Some(after) {
-        env.hosts.move_member(before.and_then(host), host(after));
+        let former_host = before.and_then(|(address, state)| host(address, state));
+        env.hosts.move_member(former_host, host(member.address, member.state));
         let place = |(address, state)| (address, Standing::from(state));
         if env.is_stored && before.map(place) != Some(place(after)) {
             let name = member.id.clone();
@@ -54,12 +55,12 @@ pub(super) fn apply(
 /// Removes another member. Returns whether it was in the snapshot.
 fn remove(members: &mut Members, env: &Env, at: MemberIdx) -> bool {
     let Some(listed) = members.at(at).filter(|_| at != LOCAL) else { return false };
-    env.hosts.move_member(host((listed.address, listed.state)), None);
+    env.hosts.move_member(host(listed.address, listed.state), None);
     members.remove(at);
     true
 }
 
 /// Returns the host of a member, if it is live.
-fn host((address, state): (SocketAddr, MemberState)) -> Option<IpAddr> {
+fn host(address: SocketAddr, state: MemberState) -> Option<IpAddr> {
     state.is_live().then(|| address.ip())
 }

@@ -129,7 +129,7 @@ impl Run {
                 let (timeout, size) = (4 * pause(source), source.take(2));
                 for _ in 0..count {
                     let length = self.length(&mut Source::new(size));
-                    self.ledger.request(&mut self.cluster, (number, to), length, timeout);
+                    self.ledger.request(&mut self.cluster, number, to, length, timeout);
                 }
             }
             4..=6 => {
@@ -236,7 +236,7 @@ impl Run {
         assert!(self.cluster.links.is_empty(), "an idle link stays open");
         for (from, length) in [(0, 100), (1, 100), (0, 10_000), (1, 10_000)] {
             let serial = self.ledger.len();
-            self.ledger.request(&mut self.cluster, (from, 1 - from), length, 10 * SECOND);
+            self.ledger.request(&mut self.cluster, from, 1 - from, length, 10 * SECOND);
             self.run(SECOND / 2);
             self.ledger.respond(&mut self.cluster, length, &mut Source::new(&[]));
             self.run(SECOND / 2);

@@ -65,7 +65,8 @@ impl Ledger {
     pub(super) fn request(
         &mut self,
         cluster: &mut Cluster,
-        (from, to): (usize, usize),
+        from: usize,
+        to: usize,
         length: usize,
         timeout: Duration,
     ) {

@@ -51,7 +51,7 @@ impl Completeness {
             let since = last_alive.get(&of).map_or(healthy, |at| healthy.max(*at)).max(crash);
             let Some(state) = node.state(of).filter(|state| state.is_live()) else { continue };
             if moment.now > since + self.within && self.reported.insert((at, of)) {
-                self.violations.add(moment.now, (at, of), || {
+                self.violations.add(moment.now, at, of, || {
                     format!("still {state}, crashed at {crash}, no Alive update since {since}")
                 });
             }

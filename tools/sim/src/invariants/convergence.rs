@@ -51,7 +51,7 @@ impl Convergence {
             .collect();
         for at in differing {
             let views = node_counts.len();
-            self.violations.add(now, (at, at), || {
+            self.violations.add(now, at, at, || {
                 format!("its view differs from most; there are {views} different views")
             });
         }

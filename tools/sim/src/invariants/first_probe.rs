@@ -52,7 +52,7 @@ impl FirstProbe {
             let waited = rounds.periods - *last;
             if waited > max {
                 *last = rounds.periods;
-                self.violations.add(moment.now, (at, of), || {
+                self.violations.add(moment.now, at, of, || {
                     format!("not pinged for {waited} periods, at most {max} of them allowed")
                 });
             }

@@ -26,7 +26,7 @@ impl OwnIncarnation {
         let own = self.own.of(at);
         if now < *own {
             let before = *own;
-            self.violations.add(moment.now, (at, at), || {
+            self.violations.add(moment.now, at, at, || {
                 format!("its own incarnation fell from {before:#x} to {now:#x}")
             });
         }
@@ -43,7 +43,7 @@ impl OwnIncarnation {
     ) {
         let own = *self.own.of(of);
         if incarnation > own {
-            self.violations.add(moment.now, (at, of), || {
+            self.violations.add(moment.now, at, of, || {
                 format!("{verb} incarnation {incarnation:#x}, its owner never had above {own:#x}")
             });
         }
@@ -59,7 +59,7 @@ impl<N: Observed> Observer<N> for OwnIncarnation {
             let (of, now) = (change.member, change.incarnation);
             let before = self.views.apply(moment.now, at, change).map(|record| record.incarnation);
             if let Some(before) = before.filter(|&before| now < before) {
-                self.violations.add(moment.now, (at, of), || {
+                self.violations.add(moment.now, at, of, || {
                     format!("had incarnation {before:#x}, now {now:#x}")
                 });
             }

@@ -49,10 +49,10 @@ impl IndirectProbe {
         match indirect_since.map(|indirect_since| moment.now.since(indirect_since)) {
             None if !is_alone() => self
                 .violations
-                .add(moment.now, (at, of), || "suspected without an indirect probe".to_owned()),
+                .add(moment.now, at, of, || "suspected without an indirect probe".to_owned()),
             Some(waited) if waited < self.wait => {
                 let wait = self.wait;
-                self.violations.add(moment.now, (at, of), || {
+                self.violations.add(moment.now, at, of, || {
                     format!("suspected {waited:?} after the indirect probe, minimum {wait:?}")
                 });
             }

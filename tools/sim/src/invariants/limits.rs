@@ -98,7 +98,7 @@ impl<N: Node<Packet = SwimPacket>> Observer<N> for Fanout {
         self.reached.extend(gossip.map(|sent| sent.to));
         let (reached, max) = (self.reached.len(), self.max);
         if reached > max {
-            self.violations.add(moment.now, (at, at), || {
+            self.violations.add(moment.now, at, at, || {
                 format!("gossiped to {reached} members at once, at most {max} allowed")
             });
         }
@@ -138,13 +138,13 @@ impl<N: Node<Packet = SwimPacket>> Observer<N> for Piggyback {
             let longest = packets::gossips(&sent.packet).map(<[_]>::len).max().unwrap_or(0);
             if longest > self.updates {
                 let max = self.updates;
-                self.violations.add(moment.now, (at, sent.to), || {
+                self.violations.add(moment.now, at, sent.to, || {
                     format!("{longest} updates in one gossip, at most {max} allowed")
                 });
             }
             if sent.via == Via::Datagram && sent.bytes as usize > self.bytes {
                 let (bytes, max) = (sent.bytes, self.bytes);
-                self.violations.add(moment.now, (at, sent.to), || {
+                self.violations.add(moment.now, at, sent.to, || {
                     format!("{bytes} bytes in one datagram, at most {max} allowed")
                 });
             }
@@ -181,7 +181,7 @@ impl<N: Node> Observer<N> for Queue {
     fn node_called(&mut self, moment: Moment<'_>, at: MemberIdx, node: &N, _: &Io<N::Packet>) {
         let (waiting, max) = (node.queue_len(), self.max);
         if waiting > max {
-            self.violations.add(moment.now, (at, at), || {
+            self.violations.add(moment.now, at, at, || {
                 format!("{waiting} updates wait, at most {max} allowed")
             });
         }

@@ -53,7 +53,7 @@ impl Refutation {
             .map(|rumor| rumor.incarnation)
             .max();
         if answer.is_none_or(|answer| answer <= incarnation) || now <= Some(incarnation) {
-            self.violations.add(moment.now, (at, at), || {
+            self.violations.add(moment.now, at, at, || {
                 let by = by.0;
                 let (answer, now) = (format_incarnation(answer), format_incarnation(now));
                 format!("called {state} at {incarnation:#x} by {by}, answers {answer}, is at {now}")

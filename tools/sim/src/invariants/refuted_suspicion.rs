@@ -55,16 +55,16 @@ impl RefutedSuspicion {
         });
         let lasted = suspect.map(|suspect| moment.now.since(suspect.since));
         if alive > incarnation {
-            self.violations.add(moment.now, (at, of), || {
+            self.violations.add(moment.now, at, of, || {
                 format!("a suspicion at {incarnation:#x} expired, refuted at {alive:#x}")
             });
         } else if lasted.is_none() {
-            self.violations.add(moment.now, (at, of), || {
+            self.violations.add(moment.now, at, of, || {
                 format!("a suspicion at {incarnation:#x} expired, but the record was {before:?}")
             });
         } else if let Some(lasted) = lasted.filter(|&lasted| lasted < self.min) {
             let min = self.min;
-            self.violations.add(moment.now, (at, of), || {
+            self.violations.add(moment.now, at, of, || {
                 format!("a suspicion expired after {lasted:?}, minimum {min:?}")
             });
         }

@@ -40,11 +40,11 @@ impl Resurrection {
         if let Some(Record { state, incarnation: died, .. }) = dead
             && incarnation <= died
         {
-            self.violations.add(moment.now, (at, of), || {
+            self.violations.add(moment.now, at, of, || {
                 format!("was {state} at {died:#x}, live again at {incarnation:#x}")
             });
         } else if let Some(&died) = tombstone.filter(|&&died| incarnation <= died) {
-            self.violations.add(moment.now, (at, of), || {
+            self.violations.add(moment.now, at, of, || {
                 format!("crashed and recorded dead at {died:#x}, live again at {incarnation:#x}")
             });
         }

@@ -113,7 +113,7 @@ impl Retransmission {
         let max = self.limit(n).max(at_once);
         if times > max {
             let (state, incarnation, _) = update;
-            self.violations.add(moment.now, (at, rumor.member), || {
+            self.violations.add(moment.now, at, rumor.member, || {
                 format!("sent {state} at {incarnation:#x} {times} times, {max} allowed among {n}")
             });
         }

@@ -33,7 +33,7 @@ impl StraightToDead {
             _ => (*expired < Some(incarnation)).then_some("no suspicion had expired"),
         };
         if let Some(wrong) = wrong {
-            self.violations.add(moment.now, (at, of), || {
+            self.violations.add(moment.now, at, of, || {
                 format!("from {old:?} to Dead by {}: {wrong}", reason.as_str())
             });
         }

@@ -48,7 +48,8 @@ impl Violations {
     pub(super) fn add(
         &mut self,
         now: Time,
-        (at, of): (MemberIdx, MemberIdx),
+        at: MemberIdx,
+        of: MemberIdx,
         what: impl FnOnce() -> String,
     ) {
         self.count += 1;
@@ -66,7 +67,7 @@ mod tests {
     fn all_violations_are_counted_and_the_first_kept() {
         let mut violations = Violations::default();
         for i in 0..100 {
-            violations.add(Time(i), (MemberIdx(1), MemberIdx(2)), || format!("{i}"));
+            violations.add(Time(i), MemberIdx(1), MemberIdx(2), || format!("{i}"));
         }
         assert_eq!((violations.count(), violations.first().len()), (100, MAX_KEPT));
         assert_eq!(violations.first()[0].to_string(), "0.000000s node 1 of 2: 0");

@@ -85,7 +85,7 @@ impl WholeNode {
         let options = Options { boot_epoch: epoch(me, boot), ..options.clone() };
         let origin = Instant::now();
         let connections = is_quic.then(|| Arc::new(Connections::new(me, origin)));
-        let config = config(me, (options.clone(), seed), connections.as_ref());
+        let config = config(me, options.clone(), seed, connections.as_ref());
         let node = Self::with_origin(config, boot, origin);
         Self { settings: Some((options, seed)), connections, ..node }
     }
@@ -155,8 +155,8 @@ impl WholeNode {
 
     /// Creates the member again with the right system time, which only the first call shows.
     fn start_at(&mut self, now: Time) {
-        let Some(settings) = self.settings.take() else { return };
-        let mut config = config(self.me, settings, self.connections.as_ref());
+        let Some((options, seed)) = self.settings.take() else { return };
+        let mut config = config(self.me, options, seed, self.connections.as_ref());
         config.started += now.since(Time::ZERO);
         self.core = NodeCore::new(config, self.origin).expect("valid options");
         self.inbound = self.core.stream_queue();
@@ -239,7 +239,8 @@ impl WholeNode {
 /// Returns the settings of a node that starts with the simulation.
 fn config(
     me: MemberIdx,
-    (options, seed): (Options, u64),
+    options: Options,
+    seed: u64,
     connections: Option<&Arc<Connections>>,
 ) -> Config {
     let mut config = Config::new(name(me), address(me), UNIX_EPOCH + FIRST_TIME);
