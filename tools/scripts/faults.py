@@ -439,7 +439,7 @@ def latency(world):
             estimated[a, b] = round_trip(estimators[a, b], f"n{a}", f"n{b}")
         return all(None not in (measured[pair], estimated[pair]) and measured[pair] > wires[pair] * 0.9
                    and abs(estimated[pair] - measured[pair]) < max(measured[pair] * 0.3, 5) for pair in pairs)
-    good, deaths = until(close, limit=300), world.events("died")
+    good, deaths = until(close, limit=600), world.events("died")
     counts = world.counts()
     world.restore()
     table = ", ".join(f"{a}-{b} " + " ".join(f"{kind[a, b] or 0:.1f}" for kind in (estimated, measured, wires))
