@@ -7,7 +7,7 @@
 //! roof sinks. Unknown events at or above the roof are not delivered until the clock reaches it. So
 //! a flood of forged IDs does not make the next events of honest members look old.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound::{Excluded, Included};
 use std::time::Duration;
 
@@ -53,6 +53,9 @@ pub(crate) struct Archive<B> {
     begin: u64,
     /// Latest Lamport time of an event whose body was dropped. Times above the clock do not count.
     dropped: u64,
+    /// The delivered events that [`clear`](Self::clear) has removed, up to [`MAX_IDS`]. A former
+    /// member may send them again.
+    cleared: BTreeSet<Stamp>,
 }
 
 impl<B: Body> Archive<B> {
@@ -65,6 +68,7 @@ impl<B: Body> Archive<B> {
             roof: 0,
             begin: 0,
             dropped: 0,
+            cleared: BTreeSet::new(),
         }
     }
 
@@ -87,14 +91,16 @@ impl<B: Body> Archive<B> {
 
     /// Returns true if an unknown event may have been forgotten, so that it is not delivered.
     pub(crate) fn is_past(&self, stamp: Stamp, clock: u64) -> bool {
-        stamp.ltime <= self.floor || (self.roof > clock && stamp.ltime >= self.roof)
+        stamp.ltime <= self.floor
+            || (self.roof > clock && stamp.ltime >= self.roof)
+            || self.cleared.contains(&stamp)
     }
 
     /// Returns true if events that follow this one need not wait for it.
     pub(crate) fn is_settled(&self, stamp: Stamp) -> bool {
         match self.get(stamp) {
             Some(entry) => entry.missing == 0,
-            None => stamp.ltime <= self.floor.max(self.begin),
+            None => stamp.ltime <= self.floor.max(self.begin) || self.cleared.contains(&stamp),
         }
     }
 
@@ -183,9 +189,15 @@ impl<B: Body> Archive<B> {
         self.floor = self.floor.max(clock);
     }
 
-    /// Removes all events, but keeps the floor.
+    /// Removes all events, but keeps the floor. Those that were delivered are not delivered again.
     pub(crate) fn clear(&mut self) {
-        *self = Self { begin: self.begin, ..Self::new(self.floor) };
+        let mut cleared = std::mem::take(&mut self.cleared);
+        let delivered = self.entries.iter().filter(|(_, entry)| entry.missing == 0);
+        cleared.extend(delivered.map(|(stamp, _)| *stamp));
+        while cleared.len() > MAX_IDS {
+            cleared.pop_first();
+        }
+        *self = Self { begin: self.begin, cleared, ..Self::new(self.floor) };
     }
 
     /// Returns the IDs of events with times above `above`, up to `upto`.
@@ -249,6 +261,7 @@ impl<B: Body> Archive<B> {
     #[cfg(feature = "model")]
     pub(crate) fn visit_tables(&self, visit: &mut dyn FnMut(&'static str, usize, usize)) {
         visit("event IDs", self.entries.len(), MAX_IDS);
+        visit("cleared event IDs", self.cleared.len(), MAX_IDS);
         visit("event bodies", self.arrivals.len(), MAX_BODIES);
         visit("event bytes", self.bytes, MAX_BYTES);
         visit("event bodies in a burst", self.arrivals.len(), MAX_BURST_BODIES);

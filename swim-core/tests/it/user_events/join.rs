@@ -2,9 +2,12 @@
 
 use std::time::Duration;
 
-use crate::support::lone::Lone;
+use crate::support::events::{event, receive_events};
+use crate::support::lone::{Lone, alive, claim};
 use crate::support::{Cluster, addr, id};
-use swim_core::{EventError, GossipProtocol, Options, UserEvent, UserQuery};
+use swim_core::{
+    EventError, GossipMessage, GossipProtocol, MemberState, Options, UserEvent, UserQuery,
+};
 
 /// Creates a cluster whose members joined it after 20 events, and reject earlier ones.
 pub(super) fn cluster_with_history(seed: u64) -> Cluster {
@@ -67,6 +70,40 @@ fn old_events_do_not_reach_later_members() {
     cluster.join(0, 1);
     cluster.run(60.0);
     assert!(cluster.agree(2) && cluster.received_by(0).is_empty());
+}
+
+/// Lets the only other member leave, and starts a join without any member.
+fn rejoin_as_single_node(lone: &mut Lone) {
+    lone.gossip(1, vec![claim(1, MemberState::Left)]);
+    assert_eq!(lone.state(1), Some(MemberState::Left));
+    lone.protocol.bootstrap(vec![addr(2)]);
+}
+
+#[test]
+fn second_join_repeats_no_received_event() {
+    let mut lone = Lone::knowing(0, Options::default());
+    lone.protocol.bootstrap(vec![addr(1)]);
+    lone.gossip(1, vec![alive(1)]);
+    receive_events(&mut lone, 1, vec![event(1, 0)]);
+    rejoin_as_single_node(&mut lone);
+    receive_events(&mut lone, 1, vec![event(1, 0)]);
+    let stats = lone.protocol.stats();
+    assert_eq!((stats.notices_heard, stats.notices_old), (1, 1));
+}
+
+#[test]
+fn join_repeats_no_gossiped_own_event() {
+    let mut lone = Lone::knowing(0, Options::default());
+    lone.gossip(1, vec![alive(1)]);
+    let actions = lone.protocol.send_event("hello", []).unwrap();
+    lone.act(actions);
+    lone.run(0.2);
+    let mut messages = lone.sent.iter().map(|(_, _, message)| message.clone());
+    let gossip = messages.find(|it| matches!(it, GossipMessage::Notices { .. })).unwrap();
+    rejoin_as_single_node(&mut lone);
+    lone.receive(1, gossip);
+    let stats = lone.protocol.stats();
+    assert_eq!((stats.notices_heard, stats.notices_old), (0, 1));
 }
 
 #[test]
