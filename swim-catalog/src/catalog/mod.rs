@@ -61,9 +61,10 @@ pub struct Summary {
     pub instances: usize,
     /// Instances with a failing check.
     pub failing: usize,
-    /// Whether this member has fetched the services of the others.
+    /// Whether this member has fetched the services of the members that it reaches.
     pub synced: bool,
-    /// Whether this member is isolated. Its answers are then those from before.
+    /// Whether this member is isolated, or misses all others after its restart. Its answers may then
+    /// be old or incomplete.
     pub stale: bool,
     /// Problems with this member's stored services. `GET /v1/services` lists them.
     #[serde(default)]
@@ -143,8 +144,8 @@ impl Catalog {
             services: index.services,
             instances: index.list.len(),
             failing: index.failing,
-            synced: index.is_synced,
-            stale: index.is_isolated,
+            synced: index.is_synced(),
+            stale: index.is_cut_off(),
             storage_problems,
             lost: 0,
         };

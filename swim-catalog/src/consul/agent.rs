@@ -26,7 +26,7 @@ fn json(value: Value) -> Response {
 
 /// Each member answers from its own copy, so it is its own leader once it has that copy.
 fn leader_address(api: &Api) -> Option<SocketAddr> {
-    let is_synced = api.catalog.index().is_synced;
+    let is_synced = api.catalog.index().is_synced();
     is_synced.then(|| api.catalog.node().advertise_addr())
 }
 

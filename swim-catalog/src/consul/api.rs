@@ -73,11 +73,11 @@ impl Api {
         }
         let (stamp, is_stale, view, found) = {
             let index = self.catalog.index();
-            if !index.is_synced {
+            if !index.is_synced() || topic.is_awaited(&index) {
                 let why = "this agent has not fetched the services of the cluster yet";
                 return Err(Refusal::unavailable(why));
             }
-            if index.is_isolated && parameters.is_consistent {
+            if index.is_cut_off() && parameters.is_consistent {
                 let why = "this agent reaches no other member, so it has no consistent answer";
                 return Err(Refusal::unavailable(why));
             }

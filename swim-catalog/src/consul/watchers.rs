@@ -32,10 +32,19 @@ pub(super) enum Topic {
 }
 
 impl Topic {
+    /// Returns true if the answer would deny a service or member that may exist.
+    pub(super) fn is_awaited(&self, index: &Index) -> bool {
+        match self {
+            Self::Service(name) => index.awaits_service(name),
+            Self::Member(name) => index.awaits_member(&name.to_ascii_lowercase()),
+            Self::Definitions | Self::Members | Self::Everything => false,
+        }
+    }
+
     /// Returns true if the answer may be old.
     pub(super) fn is_stale(&self, index: &Index) -> bool {
         let mut stale = index.stale_members.iter();
-        index.is_isolated
+        index.is_cut_off()
             || match self {
                 Self::Members => false,
                 Self::Definitions | Self::Everything => stale.next().is_some(),

@@ -121,7 +121,7 @@ impl Responder {
             request.queries.first().and_then(|it| self.domain.subject(it.name(), cluster));
         let is_stale = match &subject {
             Some(Subject::Service { name, .. }) => self.catalog.index().is_stale(name),
-            _ => self.catalog.index().is_isolated,
+            _ => self.catalog.index().is_cut_off(),
         };
         let options = if is_stale && !origin.is_over_rate { STALE } else { &[] };
         let mut reply = Reply::new(header, limit, request.edns.as_ref().map(|_| options));
@@ -189,9 +189,14 @@ impl Answer<'_> {
         }
         // An empty answer would make a load balancer drop all of its servers.
         let needs_cluster = matches!(subject, Subject::Service { .. } | Subject::Member(_));
-        if needs_cluster && !self.catalog.index().is_synced {
+        if needs_cluster && !self.catalog.index().is_synced() {
             return ResponseCode::ServFail;
         }
+        let is_awaited = match &subject {
+            Subject::Service { name, .. } => self.catalog.index().awaits_service(name),
+            Subject::Member(name) => self.catalog.index().awaits_member(name),
+            _ => false,
+        };
         // NXDOMAIN also says that no name below this one exists (RFC 8020).
         let exists = match subject {
             Subject::Apex => {
@@ -211,6 +216,9 @@ impl Answer<'_> {
             Subject::Branch => true,
             Subject::Nothing => false,
         };
+        if is_awaited && !exists {
+            return ResponseCode::ServFail;
+        }
         self.reply.set_authoritative();
         if !self.reply.has_answers() {
             self.add_soa(Section::Authority);

@@ -15,12 +15,10 @@ use crate::record::KEY_PREFIX;
 use crate::view::index::Index;
 use crate::view::listing::{Host, Listing};
 use crate::view::selection::Policy;
+use crate::view::startup::Phase;
 
 /// Operators filter by this name, so it does not follow the module.
 const LOG_TARGET: &str = "swim_catalog::follower";
-/// Time after the join after which the catalog answers with the services that it has. The members
-/// that had the others may be gone for good.
-const MAX_FIRST_FETCH: Duration = Duration::from_secs(300);
 
 /// Time after an isolation in which the others can refute the deaths that this member has declared.
 const RETURN_TIME: Duration = Duration::from_secs(3);
@@ -51,20 +49,20 @@ pub(crate) async fn run(
     mut host_maintenance: watch::Receiver<Option<String>>,
 ) {
     let (kv, mut shown) = (node.kv(), Shown::default());
-    let (mut views, mut is_synced) = (kv.views(), false);
+    let (mut views, mut phase) = (kv.views(), Phase::Fetching);
     views.mark_changed();
-    let mut synced = std::pin::pin!(async {
-        node.joined().await?;
-        tokio::time::timeout(MAX_FIRST_FETCH, kv.synced()).await.unwrap_or(Ok(()))
-    });
+    let mut next_phase = std::pin::pin!(phase.next(&node));
     loop {
         let due = shown.restarts.values().copied().chain(shown.stale_until).min();
         tokio::select! {
             // In a fixed order, so that equal seeds give equal runs.
             biased;
             () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => {}
-            result = &mut synced, if !is_synced => match result {
-                Ok(()) => is_synced = true,
+            result = &mut next_phase, if phase != Phase::Complete => match result {
+                Ok(next) => {
+                    phase = next;
+                    next_phase.set(phase.next(&node));
+                }
                 Err(error) => {
                     return tracing::debug!(target: LOG_TARGET, "the catalog ends: {error}");
                 }
@@ -76,13 +74,16 @@ pub(crate) async fn run(
         }
         let (policy, view) = (*policy.borrow_and_update(), views.borrow_and_update().clone());
         index.send_if_modified(|index| {
-            let before = (index.version, index.is_synced, index.policy);
+            let before = (index.version, index.phase, index.policy);
             if std::mem::replace(&mut index.policy, policy) != policy {
                 index.note_new_choices();
             }
             shown.update(index, &view);
-            index.is_synced = is_synced;
-            before != (index.version, is_synced, policy)
+            if std::mem::replace(&mut index.phase, phase) == Phase::Alone && phase != Phase::Alone {
+                // Blocking queries must see that their answer is no longer stale.
+                index.note_new_choices();
+            }
+            before != (index.version, phase, policy)
         });
     }
 }

@@ -15,6 +15,7 @@ use crate::status::Status;
 use crate::view::dead::Dead;
 use crate::view::listing::{Host, Listing, Listings};
 use crate::view::selection::{Candidates, Policy};
+use crate::view::startup::Phase;
 
 /// All that lookups read.
 #[derive(Debug)]
@@ -37,7 +38,7 @@ pub(crate) struct Index {
     pub(crate) members_version: u64,
     /// The version at which a member with instances has last changed its metadata.
     pub(crate) metadata_version: u64,
-    pub(crate) is_synced: bool,
+    pub(crate) phase: Phase,
     /// Whether this member is isolated, and keeps the instances from before.
     pub(crate) is_isolated: bool,
     /// The live members whose latest keys do not arrive, and the services that they had before.
@@ -85,7 +86,7 @@ impl Index {
             definitions_version: version,
             members_version: version,
             metadata_version: version,
-            is_synced: false,
+            phase: Phase::Fetching,
             is_isolated: false,
             stale_members: BTreeSet::new(),
             stale_services: BTreeSet::new(),
@@ -120,11 +121,31 @@ impl Index {
         (self.stale_members, self.stale_services) = (members, services);
     }
 
+    /// Returns true once clients get answers.
+    pub(crate) fn is_synced(&self) -> bool {
+        self.phase != Phase::Fetching
+    }
+
+    /// Returns true if this member reaches no other, so that all of its answers may be old.
+    pub(crate) fn is_cut_off(&self) -> bool {
+        self.is_isolated || self.phase == Phase::Alone
+    }
+
+    /// Returns true if an unknown service may still exist, by its name in lower case.
+    pub(crate) fn awaits_service(&self, service: &str) -> bool {
+        self.phase == Phase::Alone && self.first_of(service).is_none()
+    }
+
+    /// Returns true if an unknown member may still exist, by its name in lower case.
+    pub(crate) fn awaits_member(&self, name: &str) -> bool {
+        self.phase == Phase::Alone && self.address_of(name).is_none()
+    }
+
     /// Returns true if the instances of a service may be old, by its name in lower case.
     pub(crate) fn is_stale(&self, service: &str) -> bool {
         // A stale member may have added the service.
         let may_be_missing = !self.stale_members.is_empty() && self.first_of(service).is_none();
-        self.is_isolated || may_be_missing || self.stale_services.contains(service)
+        self.is_cut_off() || may_be_missing || self.stale_services.contains(service)
     }
 
     /// Returns the address of a live member, by its name in lower case.

@@ -7,4 +7,5 @@ pub(crate) mod index;
 mod key;
 pub(crate) mod listing;
 pub(crate) mod selection;
+pub(crate) mod startup;
 pub(crate) mod watch;

@@ -2,23 +2,40 @@
 
 use std::path::Path;
 
+use axum::body::Body;
+use axum::http::Request;
+use hickory_proto::op::ResponseCode::{self, NXDomain, NoError, ServFail};
 use hickory_proto::op::{Message, Query};
 use hickory_proto::rr::{Name, RecordType};
 use swim_catalog::dns::{Carrier, Domain, Responder};
-use swim_catalog::{Catalog, Service};
+use swim_catalog::{Catalog, Service, consul};
 use swim_cluster::swim_transport::Network;
 use swim_cluster::{Node, Options};
 use tokio::time::sleep;
+use tower_service::Service as _;
 
 use crate::storage::directory;
 use crate::support::{SECOND, address, cluster, healthy, node, until};
 
-fn count_records(catalog: &Catalog, name: &str) -> usize {
+fn ask(catalog: &Catalog, name: &str) -> Message {
     let mut question = Message::query();
     question.queries.push(Query::query(Name::from_ascii(name).unwrap(), RecordType::SRV));
     let mut responder = Responder::new(catalog.clone(), Domain::default());
     let answer = responder.answer(&question.to_vec().unwrap(), Carrier::Stream).unwrap();
-    Message::from_vec(&answer).unwrap().answers.len()
+    Message::from_vec(&answer).unwrap()
+}
+
+fn count_records(catalog: &Catalog, name: &str) -> usize {
+    ask(catalog, name).answers.len()
+}
+
+fn code(catalog: &Catalog, name: &str) -> ResponseCode {
+    ask(catalog, name).metadata.response_code
+}
+
+async fn consul_status(catalog: &Catalog, path: &str) -> u16 {
+    let request = Request::get(path).body(Body::empty()).unwrap();
+    consul::router(catalog.clone()).call(request).await.unwrap().status().as_u16()
 }
 
 #[tokio::test(start_paused = true)]
@@ -98,5 +115,91 @@ async fn seeds_that_restart_together_wait_for_others() {
     for catalog in &catalogs {
         until(|| catalog.summary().synced).await;
         assert_eq!(healthy(catalog), ["n3"]);
+    }
+}
+
+/// Returns a seed with `db` that has restarted while cut off, and the other member, which has `web`.
+/// Time becomes virtual once the data directory is open.
+async fn restart_cut_off(
+    network: &Network,
+    folder: &Path,
+    is_other_dead: bool,
+) -> (Node, [Catalog; 2]) {
+    let seed = start_seed(network, 1, 1, folder).await;
+    let other = Catalog::start(&node(network, 3, "n3").await, None).await;
+    other.register(Service::new("web", 80)).await.unwrap();
+    until(|| seed.members().live_count() == 2).await;
+    if is_other_dead {
+        network.cut(address(1), address(3));
+        tokio::time::pause();
+        until(|| seed.members().live_count() == 1).await;
+        tokio::time::resume();
+    }
+    seed.leave().await.unwrap();
+    network.cut(address(1), address(3));
+    let node = start_seed(network, 1, 2, folder).await;
+    let seed = Catalog::start(&node, None).await;
+    tokio::time::pause();
+    seed.register(Service::new("db", 81)).await.unwrap();
+    assert!(until(|| seed.summary().synced).await < 11 * SECOND);
+    (node, [seed, other])
+}
+
+#[tokio::test]
+async fn cut_off_seed_denies_no_service_after_restart() {
+    let (network, folder) = (Network::new(), directory("restart-cut-off"));
+    let (_, [seed, _other]) = restart_cut_off(&network, &folder, false).await;
+    for (name, expected) in [
+        ("web.service.swim.", ServFail),
+        ("_web._tcp.service.swim.", ServFail),
+        ("n3.node.swim.", ServFail),
+        ("db.service.swim.", NoError),
+        ("_tcp.service.swim.", NoError),
+        ("n1.node.swim.", NoError),
+    ] {
+        assert_eq!(code(&seed, name), expected, "{name}");
+    }
+    for (path, expected) in [
+        ("/v1/health/service/web", 503),
+        ("/v1/catalog/service/web", 503),
+        ("/v1/catalog/node/n3", 503),
+        ("/v1/health/service/db", 200),
+        ("/v1/catalog/node/N1", 200),
+        ("/v1/catalog/services", 200),
+    ] {
+        assert_eq!(consul_status(&seed, path).await, expected, "{path}");
+    }
+
+    network.heal_all();
+    // The member is then known well before its services.
+    network.set_delay(address(3), SECOND / 3);
+    until(|| code(&seed, "web.service.swim.") != ServFail).await;
+    assert_eq!(count_records(&seed, "web.service.swim."), 1);
+    until(|| code(&seed, "other.service.swim.") == NXDomain).await;
+}
+
+#[tokio::test]
+async fn cut_off_seed_stops_waiting_in_the_end() {
+    let (network, folder) = (Network::new(), directory("restart-last"));
+    let (_, [seed, _other]) = restart_cut_off(&network, &folder, false).await;
+    seed.set_maintenance("db", true).await.unwrap();
+    sleep(290 * SECOND).await;
+    assert_eq!(code(&seed, "db.service.swim."), NXDomain);
+    assert_eq!(code(&seed, "web.service.swim."), ServFail);
+    sleep(20 * SECOND).await;
+    assert_eq!(code(&seed, "web.service.swim."), NXDomain);
+}
+
+#[tokio::test]
+async fn removal_of_missing_members_ends_the_wait() {
+    for is_other_dead in [false, true] {
+        let (network, folder) = (Network::new(), directory(&format!("removal-{is_other_dead}")));
+        let (node, [seed, _other]) = restart_cut_off(&network, &folder, is_other_dead).await;
+        assert_eq!(code(&seed, "web.service.swim."), ServFail);
+        assert!(seed.summary().stale);
+        node.force_leave("n3", false).await.unwrap();
+        assert!(until(|| code(&seed, "web.service.swim.") == NXDomain).await < SECOND);
+        assert!(!seed.summary().stale);
+        tokio::time::resume();
     }
 }
