@@ -12,7 +12,7 @@ const MAX_WAIT: Duration = Duration::from_secs(300);
 /// The removal of a missing member has no event, so the node is asked again after this time.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Which services a member knows. It never returns to an earlier phase.
+/// The progress of a member in learning the services. It never returns to an earlier phase.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Phase {
     /// It has not joined, or still fetches.
