@@ -42,6 +42,7 @@ use axum::Router;
 use axum::extract::State;
 use axum::middleware;
 use swim_cluster::internal::Right;
+use swim_cluster::swim_transport::internal::boxed;
 use swim_cluster::{Node, SaveError};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
 use tokio::task::JoinSet;
@@ -169,7 +170,7 @@ impl Admin {
         let requests_dropped = Arc::default();
         let mut recorders = JoinSet::new();
         let samples = series::record_samples(node.clone(), Arc::clone(&series));
-        recorders.spawn_on(samples, node.runtime());
+        recorders.spawn_on(boxed(samples), node.runtime());
         Self {
             node,
             settings,
@@ -202,7 +203,7 @@ impl Admin {
     #[cfg(feature = "catalog")]
     pub fn with_catalog(mut self, catalog: swim_catalog::Catalog) -> Self {
         let events = self.service_events.clone().record(self.node.clone(), catalog.clone());
-        self.recorders.spawn_on(events, self.node.runtime());
+        self.recorders.spawn_on(boxed(events), self.node.runtime());
         Self { catalog: Some(catalog), ..self }
     }
 

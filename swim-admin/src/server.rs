@@ -7,6 +7,7 @@ use std::time::Duration;
 use axum::http::Uri;
 use axum::middleware;
 use futures_util::FutureExt as _;
+use swim_cluster::swim_transport::internal::boxed;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio::time;
@@ -42,7 +43,7 @@ impl Server {
             .with_state(admin);
         let (stop, stopped) = oneshot::channel();
         let serving = http::serve(sockets, router, MAX_CONNECTIONS, dropped, stopped.map(drop));
-        Ok(Self { task: tokio::spawn(serving), stop })
+        Ok(Self { task: tokio::spawn(boxed(serving)), stop })
     }
 
     /// Stops the server when the open responses are complete. Event streams end with the agent.

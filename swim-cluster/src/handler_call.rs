@@ -5,6 +5,7 @@ use std::fmt::Write as _;
 use std::sync::{Arc, Weak};
 
 use swim_core::Decline;
+use swim_transport::internal::{BoxFuture, boxed};
 use tokio::sync::Notify;
 
 use crate::shared::NodeContext;
@@ -60,21 +61,50 @@ tokio::task_local! {
     static CALL: Call;
 }
 
-/// Awaits the call of a handler of this node.
-pub(crate) async fn run(
+/// The answer of a handler.
+pub(crate) type Answer = Result<Vec<u8>, Refusal>;
+
+/// A handler of any type, so that a program compiles the code around its handlers only once.
+pub(crate) struct Handler<T> {
     node: Weak<NodeContext>,
     on_leave: OnLeave,
-    call: impl Future<Output = Result<Vec<u8>, impl Into<HandlerError>>> + Send + 'static,
-) -> Result<Vec<u8>, Refusal> {
+    function: Box<dyn FnMut(T) -> BoxFuture<'static, Answer> + Send>,
+}
+
+impl<T> Handler<T> {
+    pub(crate) fn new<F, Fut, E>(node: &Arc<NodeContext>, on_leave: OnLeave, mut handler: F) -> Self
+    where
+        F: FnMut(T) -> Fut + Send + 'static,
+        Fut: Future<Output = Result<Vec<u8>, E>> + Send + 'static,
+        E: Into<HandlerError> + 'static,
+    {
+        let function = Box::new(move |input| {
+            let call = handler(input);
+            boxed(async move { call.await.map_err(|error| Refusal::from(error.into())) })
+        });
+        Self { node: Arc::downgrade(node), on_leave, function }
+    }
+
+    /// Calls the handler at once, and returns a future for its answer.
+    pub(crate) fn call(&mut self, input: T) -> impl Future<Output = Answer> + Send + use<T> {
+        run(self.node.clone(), self.on_leave, (self.function)(input))
+    }
+}
+
+/// Awaits the call of a handler of this node.
+async fn run(
+    node: Weak<NodeContext>,
+    on_leave: OnLeave,
+    call: BoxFuture<'static, Answer>,
+) -> Answer {
     let leaves = Arc::new(Notify::new());
-    let call = async move { call.await.map_err(|error| Refusal::from(error.into())) };
     let mut call = Box::pin(CALL.scope(Call { node, on_leave, leaves: Arc::clone(&leaves) }, call));
     tokio::select! {
         // In a fixed order, so that equal seeds give equal runs.
         biased;
         result = &mut call => result,
         () = leaves.notified() => {
-            tokio::spawn(call);
+            tokio::spawn(boxed(async { drop(call.await) }));
             Err(Refusal::Declined(Decline::Failed))
         }
     }

@@ -15,6 +15,7 @@ use std::time::Instant;
 use swim_core::{MemberId, MemberState};
 use swim_node::extension::{Context, Extension};
 use swim_node::{Members, NodeCore};
+use swim_transport::internal::{BoxFuture, boxed};
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
@@ -131,7 +132,7 @@ impl Node {
     pub fn watch(&self) -> watch::Receiver<Members> {
         let mut source = self.outputs.members.clone();
         let (sender, receiver) = watch::channel(source.borrow_and_update().clone());
-        self.context.runtime.spawn(forward(source, sender));
+        self.context.runtime.spawn(boxed(forward(source, sender)));
         receiver
     }
 
@@ -326,7 +327,7 @@ impl Node {
     async fn start_stop(&self, start: fn(&mut NodeCore, Instant)) -> Result<(), Stopped> {
         self.call(start).await?;
         let node = self.clone();
-        self.context.runtime.spawn(async move { node.stopped().await });
+        self.context.runtime.spawn(boxed(async move { node.stopped().await }));
         Ok(())
     }
 
@@ -359,10 +360,7 @@ impl Node {
 
     /// Starts the task of a handler, which ends with the node. `handler` is `None` if that has
     /// stopped already.
-    fn spawn_handler(
-        &self,
-        handler: Option<impl Future<Output = ()> + Send + 'static>,
-    ) -> JoinHandle<()> {
+    fn spawn_handler(&self, handler: Option<BoxFuture<'static, ()>>) -> JoinHandle<()> {
         let mut members = self.outputs.members.clone();
         let task = async move {
             let Some(handler) = handler else { return };
@@ -377,7 +375,7 @@ impl Node {
         callers
             .as_ref()
             .unwrap_or(&self.context.runtime)
-            .spawn(task.instrument(self.context.span()))
+            .spawn(boxed(task.instrument(self.context.span())))
     }
 
     /// Calls the core in the node's task, and waits until the outputs of the call are passed on.

@@ -1,12 +1,12 @@
 //! Starts a node on a thread and a runtime of its own.
 
 use swim_transport::Transport;
+use swim_transport::internal::BoxFuture;
 use swim_wire::Codec;
 use tokio::runtime::Builder;
 use tokio::sync::oneshot;
 
 use crate::builder::NodeBuilder;
-use crate::driver::dyn_transport::BoxFuture;
 use crate::error::SpawnError;
 use crate::node::Node;
 

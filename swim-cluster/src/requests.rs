@@ -10,7 +10,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 use tracing::Instrument as _;
 
-use crate::handler_call::Refusal;
+use crate::handler_call::{Answer, Handler, Refusal};
 use crate::handler_queues::HandlerQueues;
 use crate::panics::{catch, catch_future};
 
@@ -92,21 +92,17 @@ impl<R: Reporter> Drop for Call<R> {
 }
 
 /// Calls a handler for each request of a queue.
-pub(crate) fn run<F, Fut>(
+pub(crate) fn run(
     queue: mpsc::Receiver<Arc<IncomingRequest>>,
-    mut handler: F,
+    mut handler: Handler<Request>,
     reporter: impl Reporter,
-) -> impl Future<Output = ()> + Send
-where
-    F: FnMut(Request) -> Fut + Send,
-    Fut: Future<Output = Result<Vec<u8>, Refusal>> + Send + 'static,
-{
+) -> impl Future<Output = ()> + Send {
     let (mut queue, mut calls) = (Queue(queue, reporter), JoinSet::new());
     async move {
         while let Some(request) = queue.0.recv().await {
             let deadline = Instant::from_std(request.deadline);
             if deadline > Instant::now() {
-                let result = catch(|| handler(Request(Arc::clone(&request))));
+                let result = catch(|| handler.call(Request(Arc::clone(&request))));
                 let call = Call(Some(request), queue.1.clone());
                 calls.spawn(answer(call, result, deadline).in_current_span());
             }
@@ -122,7 +118,7 @@ where
 /// Reports the result of a handler, which is `None` if it has panicked already.
 async fn answer(
     mut call: Call<impl Reporter>,
-    result: Option<impl Future<Output = Result<Vec<u8>, Refusal>>>,
+    result: Option<impl Future<Output = Answer>>,
     deadline: Instant,
 ) {
     let result = timeout_at(deadline, async { catch_future(result?).await }).await;

@@ -7,6 +7,7 @@ use std::time::{Duration, SystemTime};
 
 use swim_node::{Config, NodeCore};
 use swim_transport::Transport;
+use swim_transport::internal::BoxFuture;
 use swim_wire::Codec;
 use tokio::time::{Instant, sleep};
 
@@ -17,7 +18,7 @@ use crate::diagnostics::meter::Meter;
 use crate::discovery::host::{host_name, is_local};
 use crate::discovery::{Lookup, Resolver, advertised_address};
 use crate::driver::address_watch::AddressWatch;
-use crate::driver::dyn_transport::{BoxFuture, DynTransport};
+use crate::driver::dyn_transport::DynTransport;
 use crate::driver::{self, BoundTransport, Setup};
 use crate::error::SpawnError;
 use crate::internal::DEFAULT_PORT;

@@ -8,7 +8,7 @@ use swim_core::Decline;
 use tokio::task::JoinHandle;
 
 use crate::error::UpdateMetadataError;
-use crate::handler_call::OnLeave;
+use crate::handler_call::{Handler, OnLeave};
 use crate::node::Node;
 use crate::queries::received::ReceivedQuery;
 use crate::requests::Request;
@@ -26,7 +26,7 @@ impl Node {
         F: FnMut(ReceivedQuery) -> Fut + Send + 'static,
         Fut: Future<Output = Result<Vec<u8>, Decline>> + Send + 'static,
     {
-        self.add_query_handler(name.into(), OnLeave::Wait, handler)
+        self.add_query_handler(name.into(), Handler::new(&self.context, OnLeave::Wait, handler))
     }
 
     /// Prefer [`handle_requests`](Self::handle_requests).
@@ -38,7 +38,7 @@ impl Node {
         F: FnMut(Request) -> Fut + Send + 'static,
         Fut: Future<Output = Result<Vec<u8>, Decline>> + Send + 'static,
     {
-        self.add_request_handler(name.into(), OnLeave::Wait, handler)
+        self.add_request_handler(name.into(), Handler::new(&self.context, OnLeave::Wait, handler))
     }
 
     /// Prefer [`abort`](Self::abort), which does the same.

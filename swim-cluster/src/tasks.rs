@@ -1,5 +1,6 @@
 //! Timers and tasks for callers that may be on a thread without Tokio.
 
+use swim_transport::internal::boxed;
 use tokio::runtime::Handle;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -13,7 +14,7 @@ pub(crate) async fn run_on<R: Send + 'static>(
     future: impl Future<Output = R> + Send + 'static,
 ) -> Result<R, Stopped> {
     let mut task = JoinSet::new();
-    task.spawn_on(future, runtime);
+    task.spawn_on(boxed(future), runtime);
     // The task is cancelled if the runtime has ended.
     task.join_next().await.and_then(Result::ok).ok_or(Stopped)
 }

@@ -7,6 +7,7 @@ use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
 use swim_cluster::diagnostics::Shortage;
+use swim_cluster::swim_transport::internal::boxed;
 use swim_cluster::{Decline, Node, RespondError};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::process::{Child, ChildStdout};
@@ -151,10 +152,10 @@ async fn wait(
     if let Some(mut pipe) = pipe {
         // Background processes may still write to the pipe, and a closed pipe would end them.
         let timeout = handler.timeout;
-        tokio::spawn(async move {
+        tokio::spawn(boxed(async move {
             let _ =
                 time::timeout(timeout, tokio::io::copy(&mut pipe, &mut tokio::io::sink())).await;
-        });
+        }));
     }
     group.release();
     if !status.success() {

@@ -1,6 +1,7 @@
 //! Turns the changes of the catalog into events for handlers.
 
 use swim_catalog::{Catalog, InfoChange, Watch};
+use swim_cluster::swim_transport::internal::boxed;
 use tokio::sync::mpsc;
 
 use crate::trigger::{ServiceChange, Subscription};
@@ -9,12 +10,12 @@ use crate::trigger::{ServiceChange, Subscription};
 pub async fn forward(catalog: Catalog, mut subscriptions: mpsc::UnboundedReceiver<Subscription>) {
     while let Some(changes) = subscriptions.recv().await {
         let watch = catalog.watch();
-        tokio::spawn(async move {
+        tokio::spawn(boxed(async move {
             tokio::select! {
                 () = send_changes(watch, &changes) => {}
                 () = changes.closed() => {}
             }
-        });
+        }));
     }
 }
 

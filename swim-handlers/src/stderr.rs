@@ -6,6 +6,7 @@
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use swim_cluster::swim_transport::internal::boxed;
 use tokio::io::AsyncReadExt as _;
 use tokio::process::ChildStderr;
 use tokio::sync::Semaphore;
@@ -101,10 +102,10 @@ impl Stderr {
             return result;
         }
         match Arc::clone(&self.quota.background).try_acquire_owned() {
-            Ok(permit) => drop(tokio::spawn(async move {
+            Ok(permit) => drop(tokio::spawn(boxed(async move {
                 self.read_to_end().await;
                 drop(permit);
-            })),
+            }))),
             Err(_) => warn!(
                 "event handler {}: further output is dropped: {MAX_BACKGROUND} commands have left \
                  background processes already",

@@ -11,7 +11,7 @@ use quinn::{
     ClientConfig, Connecting, Connection, ConnectionError, Endpoint, RecvStream, SendStream, Side,
 };
 use rustls::pki_types::CertificateDer;
-use swim_transport::internal::canonical;
+use swim_transport::internal::{boxed, canonical};
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use tokio::task::{AbortHandle, yield_now};
@@ -84,7 +84,7 @@ impl Active {
         if let Some(shared) = self.0.take() {
             shared.connections().release();
             // In a task of its own, because a runtime that shuts down drops the next one at once.
-            shared.runtime.clone().spawn(async move { shared.start_handshakes() });
+            shared.runtime.clone().spawn(boxed(async move { shared.start_handshakes() }));
         }
     }
 }
@@ -201,21 +201,21 @@ impl Shared {
     /// before they end.
     fn replace_connections(self: &Arc<Self>, delay: Duration) {
         let (shared, now) = (Arc::downgrade(self), Instant::now());
-        self.runtime.spawn(async move {
+        self.runtime.spawn(boxed(async move {
             sleep(delay).await;
             let retired = shared.upgrade().map(|shared| shared.connections().retire(now));
             sleep(RETIRED_LINGER).await;
             for connection in retired.into_iter().flatten() {
                 connection.close(0_u32.into(), b"the certificates have changed");
             }
-        });
+        }));
     }
 
     /// Closes the connections to a member that is gone. Those that still receive packets stay,
     /// because the member has returned or restarted.
     pub(crate) fn close_when_silent(self: &Arc<Self>, peer: SocketAddr) {
         let shared = Arc::downgrade(self);
-        self.runtime.spawn(async move {
+        self.runtime.spawn(boxed(async move {
             let received = |connection: &Connection| connection.stats().udp_rx.datagrams;
             sleep(GONE_LINGER).await;
             let open = shared.upgrade()?.connections().with(peer);
@@ -230,7 +230,7 @@ impl Shared {
             sleep(2 * RETENTION).await;
             shared.upgrade()?.connections().remove_if_over(peer);
             Some(())
-        });
+        }));
     }
 
     /// Sends a datagram, and starts a handshake if there is no connection that works.
@@ -276,16 +276,18 @@ impl Shared {
             let shared = Arc::clone(self);
             // The task may be aborted before it runs.
             let active = Active(Some(Arc::clone(self)));
-            let task = self.runtime.spawn(async move {
+            let task = self.runtime.spawn(boxed(async move {
                 match shared.open_connection(to, active).await {
                     // Not in this task, which can be aborted.
-                    Ok(proved) => drop(shared.runtime.spawn(Arc::clone(&shared).serve(proved))),
+                    Ok(proved) => {
+                        drop(shared.runtime.spawn(boxed(Arc::clone(&shared).serve(proved))))
+                    }
                     Err(failure) => {
                         shared.log_failure(to, &failure);
                         shared.connections().fail(to, attempt, failure);
                     }
                 }
-            });
+            }));
             self.connections().set_task(to, attempt, task.abort_handle());
         }
     }
@@ -363,7 +365,7 @@ impl Shared {
             match self.handshakes.decide(peer, incoming.remote_address_validated(), is_known) {
                 Decision::Accept(open_handshake) => {
                     let shared = Arc::clone(&self);
-                    self.runtime.spawn(async move {
+                    self.runtime.spawn(boxed(async move {
                         let (connecting, driver) = shared.drivers.create(|| incoming.accept());
                         let accepted = match connecting {
                             Ok(connecting) => shared.finish_handshake(connecting).await,
@@ -378,7 +380,7 @@ impl Shared {
                                 driver.inspect(AbortHandle::abort);
                             }
                         }
-                    });
+                    }));
                 }
                 // Fails only if the peer has already answered one.
                 Decision::ValidateFirst => drop(incoming.retry()),
@@ -408,10 +410,10 @@ impl Shared {
         let ends_attempt = is_inbound && self.prefers_own_handshake(from) == Some(false);
         let replaced = self.connections().add(&connection, &certificate, from, ends_attempt);
         if let Some(replaced) = replaced {
-            self.runtime.spawn(async move {
+            self.runtime.spawn(boxed(async move {
                 sleep(REPLACED_LINGER).await;
                 replaced.close(0_u32.into(), b"there are two newer connections");
-            });
+            }));
         }
         // The identity may have changed since the check.
         if self.identity().rejects(&certificate) {

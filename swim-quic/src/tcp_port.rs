@@ -13,6 +13,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use swim_transport::Transport;
+use swim_transport::internal::boxed;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::sync::{Mutex, mpsc, oneshot};
 use tokio::task::{AbortHandle, JoinSet};
@@ -85,7 +86,7 @@ impl<S: AsyncRead + AsyncWrite + Send + Unpin + 'static> TcpPort<S> {
             turn: Mutex::default(),
         };
         let (release, released) = mpsc::channel(1);
-        let task = tokio::spawn(Arc::new(server).accept(inner, released)).abort_handle();
+        let task = tokio::spawn(boxed(Arc::new(server).accept(inner, released))).abort_handle();
         Self { task, release, plain: Mutex::new(plain), is_watched }
     }
 
@@ -133,7 +134,7 @@ impl<S: AsyncRead + AsyncWrite + Send + Unpin + 'static> Server<S> {
                 Some(ended) = handshakes.join_next() => {
                     if let Ok(Ok(Ok(Some(watch)))) = ended {
                         let (eviction, evicted) = oneshot::channel();
-                        watches.spawn(stay_open(watch, evicted));
+                        watches.spawn(boxed(stay_open(watch, evicted)));
                         evictions.push_back(eviction);
                         evictions.drain(..evictions.len().saturating_sub(MAX_WATCHES));
                     }

@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime};
 
 use bytes::BytesMut;
 use quinn::Endpoint;
-use swim_transport::internal::canonical;
+use swim_transport::internal::{boxed, canonical};
 use swim_transport::{
     BindError, CertificateProblem, NetStats, NetTransport, Oversize, Protocol, Transport, WatchPort,
 };
@@ -146,8 +146,8 @@ impl<T: Transport> QuicTransport<T> {
             datagram_sender,
             stream_sender,
         ));
-        tokio::spawn(Arc::clone(&shared).accept());
-        let expiry_warning = tokio::spawn(expiry::warn(Arc::clone(&shared))).abort_handle();
+        tokio::spawn(boxed(Arc::clone(&shared).accept()));
+        let expiry_warning = tokio::spawn(boxed(expiry::warn(Arc::clone(&shared)))).abort_handle();
         let current_mode = Arc::new(CurrentMode::new(mode));
         let has_watches = inner.reports_crashes();
         Self {
@@ -382,11 +382,11 @@ impl<T: Transport> Drop for QuicTransport<T> {
         let (socket, shared) = (Arc::clone(&self.socket), Arc::clone(&self.shared));
         // No peer can open a connection from here on.
         shared.endpoint.set_server_config(None);
-        self.shared.runtime.spawn(async move {
+        self.shared.runtime.spawn(boxed(async move {
             sleep(LINGER).await;
             shared.endpoint.close(0_u32.into(), b"the node has stopped");
             let _ = timeout(LINGER, shared.endpoint.wait_idle()).await;
             socket.close();
-        });
+        }));
     }
 }

@@ -19,6 +19,7 @@ use hyper::service::{Service as _, service_fn};
 use hyper_util::rt::TokioIo;
 use hyper_util::server::graceful::GracefulShutdown;
 use hyper_util::service::TowerToHyperService;
+use swim_cluster::swim_transport::internal::boxed;
 
 use listener::LimitedListener;
 use sockets::Sockets;
@@ -61,7 +62,7 @@ pub(crate) async fn serve(
         let connection =
             http1::Builder::new().max_buf_size(MAX_HEAD).serve_connection(stream, service);
         // An error concerns only this client.
-        tokio::spawn(open.watch(connection));
+        tokio::spawn(boxed(open.watch(connection)));
     }
     drop(listener);
     open.shutdown().await;

@@ -14,6 +14,7 @@ use swim_catalog::dns::{self, Responder};
 use swim_catalog::{Catalog, Policy};
 use swim_cli::output::failure::{Failure, cannot};
 use swim_cluster::Node;
+use swim_cluster::swim_transport::internal::boxed;
 use swim_handlers::Subscription;
 use tokio::runtime::{self, Handle};
 use tokio::sync::{mpsc, oneshot, watch};
@@ -107,20 +108,20 @@ impl Services {
         let policy = policy(node, settings);
         let (own, data_dir) = (node.clone(), settings.data_dir.clone());
         let (services, publishes) = (settings.services.clone(), settings.publish_check_output);
-        let started = runtime.spawn(async move {
+        let started = runtime.spawn(boxed(async move {
             match publishes {
                 true => Catalog::start_before(&own, data_dir.as_deref(), &services).await,
                 false => {
                     Catalog::start_with_local_output(&own, data_dir.as_deref(), &services).await
                 }
             }
-        });
+        }));
         let catalog = started.await.map_err(|error| failed(error.into()))?;
         catalog.set_policy(policy).await;
         catalog.limit_checks(shares.checks);
         let configured = catalog.configure(settings.services.clone()).await;
         configured.map_err(|error| Failure::Usage(format!("services: {error}")))?;
-        runtime.spawn(swim_handlers::services::forward(catalog.clone(), changes));
+        runtime.spawn(boxed(swim_handlers::services::forward(catalog.clone(), changes)));
         let servers = serve(node, &catalog, settings, ports, access, shares).map_err(failed)?;
         Ok(Self { catalog, checks, _servers: servers })
     }
@@ -166,7 +167,7 @@ fn serve(
         let (runtime, stop) = spawn_thread("dns")?;
         for server in ports.dns {
             let serving = server.max_connections(connections).serve(responder.clone());
-            runtime.spawn(async move { log("DNS", serving.await) });
+            runtime.spawn(boxed(async move { log("DNS", serving.await) }));
         }
         threads.push(stop);
     }
@@ -175,7 +176,7 @@ fn serve(
         let (routes, shortages) = (router(catalog.clone()), node.shortages().clone());
         let serving = consul::serve(ports.consul, routes, access.clone(), shares.consul, shortages);
         let (runtime, stop) = spawn_thread("consul")?;
-        runtime.spawn(async move { log("Consul's clients", serving.await) });
+        runtime.spawn(boxed(async move { log("Consul's clients", serving.await) }));
         threads.push(stop);
     }
     Ok(threads)

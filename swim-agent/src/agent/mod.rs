@@ -19,7 +19,7 @@ use swim_cli::output::failure::{Failure, cannot};
 use swim_cli::output::{log_line, printable};
 use swim_cli::signals::{Hangups, Signals};
 use swim_cluster::swim_core::ConfigError;
-use swim_cluster::swim_transport::internal::blocking;
+use swim_cluster::swim_transport::internal::{blocking, boxed};
 use swim_cluster::{Node, SpawnError, state};
 use swim_handlers::{Handlers, Surroundings};
 use tokio::sync::{mpsc, oneshot, watch};
@@ -100,7 +100,7 @@ async fn serve(
     let mut signals = Signals::new().map_err(cannot("handle signals"))?;
     let hangups = Hangups::new().map_err(cannot("handle signals"))?;
     early_signals.finish();
-    tokio::spawn(orphans::reap());
+    tokio::spawn(boxed(orphans::reap()));
     let certificates = Certificates::default();
     #[cfg(feature = "catalog")]
     let ports = catalog::Ports::bind(&settings)?;
@@ -157,12 +157,12 @@ async fn serve(
     // The start does not wait for this output, because a stopped terminal must not stop the agent.
     let banner = blocking::spawn(&runtime::Handle::current(), move || banner::print(&banner));
     let watched = handle.clone();
-    let ready = tokio::spawn(async move {
+    let ready = tokio::spawn(boxed(async move {
         // This fails only when the runtime ends.
         let _ = banner.await;
         banner::print_when_ready(&watched).await;
-    });
-    let renewal = tokio::spawn(certificates.clone().renew(handle.name().to_owned(), tls));
+    }));
+    let renewal = tokio::spawn(boxed(certificates.clone().renew(handle.name().to_owned(), tls)));
     let targets = Targets {
         node: handle.clone(),
         handlers: handlers.lists.clone(),
@@ -173,8 +173,9 @@ async fn serve(
         #[cfg(feature = "catalog")]
         catalog: services.catalog.clone(),
     };
-    let reloading = tokio::spawn(Reload::new(flags, &settings, targets).run(hangups, reloads));
-    let supervision = tokio::spawn(systemd::supervise(handle.clone()));
+    let reloading =
+        tokio::spawn(boxed(Reload::new(flags, &settings, targets).run(hangups, reloads)));
+    let supervision = tokio::spawn(boxed(systemd::supervise(handle.clone())));
     let ending = wait_for_stop(&handle, &settings, &mut signals, &mut leave).await;
     let deadline = time::Instant::now() + STOP_TIMEOUT;
     supervision.abort();
@@ -347,13 +348,13 @@ async fn leave_cluster(
 ) {
     // This fails when the node has already stopped, or waits for a disk that hangs.
     let _ = time::timeout(LEAVE_TIMEOUT, handle.leave()).await;
-    tokio::spawn(async move {
+    tokio::spawn(boxed(async move {
         // The clients may have gone.
         let _ = first.map(|request| request.send(()));
         while let Some(request) = further.recv().await {
             let _ = request.send(());
         }
-    });
+    }));
     info!("left the cluster");
 }
 

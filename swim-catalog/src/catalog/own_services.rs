@@ -6,6 +6,7 @@ use std::sync::Arc;
 use swim_cluster::Stopped;
 use swim_cluster::internal::Right;
 use swim_cluster::kv::{KvError, Limits};
+use swim_transport::internal::boxed;
 use tokio::time::timeout;
 
 use super::Catalog;
@@ -147,7 +148,7 @@ impl Catalog {
         R: Send + 'static,
         F: Future<Output = Result<R, CatalogError>> + Send + 'static,
     {
-        let done = self.0.runtime.spawn(change(Arc::clone(&self.0.sources))).await;
+        let done = self.0.runtime.spawn(boxed(change(Arc::clone(&self.0.sources)))).await;
         done.unwrap_or_else(|_| Err(KvError::from(Stopped).into()))
     }
 

@@ -7,6 +7,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use swim_transport::internal::boxed;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
@@ -135,7 +136,7 @@ impl Watchers {
                 return;
             }
             if watched.task.is_empty() {
-                watched.task.spawn(Arc::clone(self).follow());
+                watched.task.spawn(boxed(Arc::clone(self).follow()));
             }
             let entry = watched.topics.entry(topic.clone());
             let sender = entry.or_insert_with(|| watch::Sender::new(current));

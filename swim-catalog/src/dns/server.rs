@@ -4,6 +4,7 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
+use swim_transport::internal::boxed;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
@@ -71,7 +72,7 @@ impl Server {
     pub async fn serve(self, mut responder: Responder) -> io::Result<()> {
         let (udp, tcp) = (self.udp.register()?, TcpListener::from_std(self.tcp)?);
         let mut tasks = JoinSet::new();
-        tasks.spawn(serve_datagrams(udp, responder.fork()));
+        tasks.spawn(boxed(serve_datagrams(udp, responder.fork())));
         let mut connections = std::collections::VecDeque::<tokio::task::AbortHandle>::new();
         loop {
             let Ok((stream, _)) = tcp.accept().await else {
@@ -85,7 +86,7 @@ impl Server {
             {
                 oldest.abort();
             }
-            connections.push_back(tasks.spawn(serve_stream(stream, responder.fork())));
+            connections.push_back(tasks.spawn(boxed(serve_stream(stream, responder.fork()))));
         }
     }
 }

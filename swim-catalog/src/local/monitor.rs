@@ -4,6 +4,7 @@ use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
 
 use swim_cluster::internal::lock;
+use swim_transport::internal::boxed;
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -164,11 +165,14 @@ impl Monitor {
         self.running.get_or_init(|| {
             let monitor = Arc::downgrade(self);
             let task = match self.check.ttl {
-                Some(ttl) => tokio::spawn(expire(monitor, ttl)),
-                None if capacity.is_offline => tokio::spawn(async {}),
+                Some(ttl) => tokio::spawn(boxed(expire(monitor, ttl))),
+                None if capacity.is_offline => tokio::spawn(boxed(async {})),
                 None => {
                     let (check, last_run) = (self.check.clone(), lock(&self.health).last_run);
-                    tokio::spawn(probe(monitor, Runner::new(check, Arc::clone(capacity), last_run)))
+                    tokio::spawn(boxed(probe(
+                        monitor,
+                        Runner::new(check, Arc::clone(capacity), last_run),
+                    )))
                 }
             };
             (task.abort_handle(), listener)

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use swim_cluster::internal::file::is_unconfirmed;
 use swim_cluster::internal::lock;
+use swim_transport::internal::boxed;
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
@@ -202,7 +203,7 @@ impl Sources {
                     turn = self.disk.turn() => turn,
                 };
                 // The task goes on when the disk answers, so that memory then agrees with it.
-                tokio::spawn(Arc::clone(&self).commit_waiting(turn));
+                tokio::spawn(boxed(Arc::clone(&self).commit_waiting(turn)));
             }
         };
         if let Some(Ok(result)) = self.disk.unless_hanging(decided).await {
@@ -422,7 +423,7 @@ impl Sources {
         let mut saved = None;
         if let Some(mut turn) = self.disk.unless_hanging(self.disk.turn()).await {
             let sources = Arc::clone(&self);
-            let write = tokio::spawn(async move { sources.write(&mut turn).await });
+            let write = tokio::spawn(boxed(async move { sources.write(&mut turn).await }));
             saved = self.disk.unless_hanging(write).await.and_then(Result::ok);
         }
         let saved = saved.unwrap_or_else(|| Err(NO_RESPONSE.to_owned()));

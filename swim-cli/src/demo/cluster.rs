@@ -3,6 +3,7 @@
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Instant;
 
+use swim_cluster::swim_transport::internal::boxed;
 use swim_cluster::{EventItem, EventStream, MemberEvent, Members, Node, Options};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
@@ -70,7 +71,7 @@ impl Cluster {
             .spawn()
             .await
             .map_err(|error| Failure::Failed(format!("cannot start {name}: {error}")))?;
-        tokio::spawn(forward_events(name.to_owned(), node.events(), self.events.clone()));
+        tokio::spawn(boxed(forward_events(name.to_owned(), node.events(), self.events.clone())));
         Ok(node)
     }
 
@@ -95,7 +96,7 @@ impl Cluster {
         let mut tasks = JoinSet::new();
         for index in 0..self.agents.len() {
             if let Some(node) = self.mark_left(index) {
-                tasks.spawn(async move { node.leave().await });
+                tasks.spawn(boxed(async move { node.leave().await }));
             }
         }
         while tasks.join_next().await.is_some() {}

@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use swim_cluster::swim_transport::internal::boxed;
 use swim_cluster::{EventKind, MemberInfo, MemberState, Members};
 
 use crate::demo::cluster::Cluster;
@@ -126,7 +127,7 @@ pub(crate) async fn leave(runner: &mut Runner) -> Result<StepResult, Failure> {
     runner.print_title(4, "leave", &format!("{name} leaves gracefully"))?;
     let start = Instant::now();
     if let Some(node) = runner.cluster.mark_left(index) {
-        tokio::spawn(async move { node.leave().await });
+        tokio::spawn(boxed(async move { node.leave().await }));
     }
     let find_problem = |cluster: &Cluster| {
         let observer = cluster.first_mismatch(|it| has_state(it, &name, MemberState::Left))?;

@@ -7,6 +7,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
+use swim_transport::internal::BoxFuture;
 use swim_transport::{BindError, Shortage};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep};
@@ -16,7 +17,6 @@ use crate::discovery::advertised_address::{self, has_address};
 use crate::discovery::announcement::Discovery;
 use crate::discovery::{Announcement, Resolver};
 use crate::driver::BoundTransport;
-use crate::driver::dyn_transport::BoxFuture;
 use crate::driver::input::{AddressChange, Input};
 
 /// Pause between two checks. A member must be back within the tolerated pause.

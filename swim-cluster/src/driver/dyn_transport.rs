@@ -6,15 +6,13 @@
 
 use std::io;
 use std::net::SocketAddr;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::time::SystemTime;
 
 use swim_node::TransportInfo;
+use swim_transport::internal::BoxFuture;
 use swim_transport::{CertificateProblem, NetStats, Transport, WatchPort};
 use tokio::io::{AsyncRead, AsyncWrite};
-
-pub(crate) type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// Bytes in both directions.
 pub(crate) trait Duplex: AsyncRead + AsyncWrite + Send + Unpin {}

@@ -32,6 +32,7 @@ use std::time::Duration;
 use bytes::BytesMut;
 use swim_node::NodeCore;
 use swim_transport::Transport;
+use swim_transport::internal::{BoxFuture, boxed};
 use tokio::sync::{broadcast, mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout};
@@ -50,7 +51,7 @@ use crate::shared::NodeContext;
 use crate::state::StateWriter;
 use address_watch::AddressWatch;
 use callers::Callers;
-use dyn_transport::{BoxFuture, DynTransport};
+use dyn_transport::DynTransport;
 use input::Input;
 use publisher::Publisher;
 use query_router::QueryRouter;
@@ -183,7 +184,7 @@ pub(crate) fn start(setup: Setup, bound: BoundTransport) -> (mpsc::Sender<Comman
                 () = watch.run(members, inputs.clone()) => {}
             }
         };
-        runtime.spawn(watching.instrument(span.clone()));
+        runtime.spawn(boxed(watching.instrument(span.clone())));
     }
     let driver = Driver {
         links: Links::new(Arc::clone(&exchange)),
@@ -208,7 +209,7 @@ pub(crate) fn start(setup: Setup, bound: BoundTransport) -> (mpsc::Sender<Comman
         is_over: false,
     };
     let channels = Channels::new(received_inputs, received_commands, driver.accept_streams());
-    runtime.spawn(drive(Box::new(driver), channels, run).instrument(span));
+    runtime.spawn(boxed(drive(Box::new(driver), channels, run).instrument(span)));
     (commands, outputs)
 }
 
@@ -228,7 +229,7 @@ impl Driver {
         let (transport, exchange) = (Arc::clone(&self.transport), &self.streams.exchange);
         let accept =
             streams::server::accept(transport, Arc::clone(exchange), self.core.stream_queue());
-        self.context.runtime.spawn(accept.instrument(self.context.span()))
+        self.context.runtime.spawn(boxed(accept.instrument(self.context.span())))
     }
 
     /// Ends all tasks and frees the address before the callers of `leave` get their replies.

@@ -2,6 +2,7 @@
 
 use swim_core::EventKind;
 use swim_node::Event;
+use swim_transport::internal::boxed;
 use tracing::Instrument as _;
 
 use super::input::Input;
@@ -69,6 +70,6 @@ impl Driver {
                 let _ = inputs.send(Input::Resolved { found, is_last }).await;
             }
         };
-        self.context.runtime.spawn(lookup.in_current_span());
+        self.context.runtime.spawn(boxed(lookup.in_current_span()));
     }
 }

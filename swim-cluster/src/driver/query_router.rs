@@ -10,7 +10,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use swim_core::{Decline, EventError, UserQuery};
 use swim_node::{IncomingQuery, NodeCore};
 use swim_transport::Shortage;
-use swim_transport::internal::blocking;
+use swim_transport::internal::{blocking, boxed};
 use tokio::sync::{Semaphore, broadcast, mpsc};
 use tokio::time::Instant;
 use tracing::Instrument as _;
@@ -172,7 +172,7 @@ impl QueryRouter {
                 let _ = inputs.send(Input::Matched(incoming.into(), result)).await;
             }
         };
-        self.context.runtime.spawn(match_later.in_current_span());
+        self.context.runtime.spawn(boxed(match_later.in_current_span()));
     }
 
     /// Answers a query that reads or changes the keys. This may write a file, so a task does it.

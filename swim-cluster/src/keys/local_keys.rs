@@ -4,7 +4,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use swim_transport::internal::{blocking, is_shortage};
+use swim_transport::internal::{blocking, boxed, is_shortage};
 use swim_wire::seal::{Keyring, KeyringError, Mode, Seal, SealError};
 use tokio::runtime;
 use tokio::sync::{Mutex, OwnedMutexGuard};
@@ -54,13 +54,13 @@ impl Keyholder {
     ) {
         let mut last_request = lock(&self.last_request);
         let before = last_request.take();
-        *last_request = Some(runtime.spawn(async move {
+        *last_request = Some(runtime.spawn(boxed(async move {
             if let Some(before) = before {
                 // An error means that the earlier task has ended too.
                 let _ = before.await;
             }
             work.await;
-        }));
+        })));
     }
 
     /// Executes the request of a member, and returns the resulting list of keys.

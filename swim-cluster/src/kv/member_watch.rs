@@ -7,10 +7,10 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use futures_core::Stream;
+use swim_transport::internal::BoxFuture;
 
 use super::member_change::MemberChange;
 use super::member_follower::{Follower, Step};
-use crate::driver::dyn_transport::BoxFuture;
 use crate::node::Node;
 
 /// The live members with their keys, this node included; from

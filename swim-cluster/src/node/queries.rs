@@ -5,14 +5,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use swim_core::UserQuery;
-use swim_transport::internal::blocking;
+use swim_transport::internal::{blocking, boxed};
 use tokio::sync::broadcast;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use crate::driver::Command;
 use crate::error::{BroadcastError, Stopped};
-use crate::handler_call::{self, HandlerError, OnLeave};
+use crate::handler_call::{Handler, HandlerError, OnLeave};
 use crate::node::Node;
 use crate::queries::handlers;
 use crate::queries::received::{QueryStream, ReceivedQuery};
@@ -174,23 +174,16 @@ impl Node {
         F: FnOnce(ReceivedQuery) -> Fut + Clone + Send + 'static,
         Fut: Future<Output = Result<Vec<u8>, HandlerError>> + Send + 'static,
     {
-        self.add_query_handler(name.into(), OnLeave::Answer, move |query| handler.clone()(query))
+        let handler = move |query| handler.clone()(query);
+        self.add_query_handler(name.into(), Handler::new(&self.context, OnLeave::Answer, handler))
     }
 
-    pub(crate) fn add_query_handler<F, Fut, E>(
+    pub(crate) fn add_query_handler(
         &self,
         name: String,
-        on_leave: OnLeave,
-        mut handler: F,
-    ) -> JoinHandle<()>
-    where
-        F: FnMut(ReceivedQuery) -> Fut + Send + 'static,
-        Fut: Future<Output = Result<Vec<u8>, E>> + Send + 'static,
-        E: Into<HandlerError> + 'static,
-    {
+        handler: Handler<ReceivedQuery>,
+    ) -> JoinHandle<()> {
         let queue = self.outputs.query_handlers.upgrade().map(|handlers| handlers.add(name));
-        let node = Arc::downgrade(&self.context);
-        let handler = move |query| handler_call::run(node.clone(), on_leave, handler(query));
-        self.spawn_handler(queue.map(|queue| handlers::run(queue, handler)))
+        self.spawn_handler(queue.map(|queue| boxed(handlers::run(queue, handler))))
     }
 }

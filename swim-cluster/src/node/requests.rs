@@ -1,9 +1,9 @@
 //! Requests to one member, and their handlers.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use swim_node::RequestError;
+use swim_transport::internal::boxed;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc::WeakSender;
 use tokio::sync::mpsc::error::TrySendError;
@@ -11,7 +11,7 @@ use tokio::task::JoinHandle;
 
 use crate::driver::Command;
 use crate::driver::request_router::NewRequest;
-use crate::handler_call::{self, HandlerError, OnLeave};
+use crate::handler_call::{Handler, HandlerError, OnLeave};
 use crate::node::Node;
 use crate::requests::{self, Outcome, Reporter, Request};
 
@@ -98,26 +98,18 @@ impl Node {
         F: FnOnce(Request) -> Fut + Clone + Send + 'static,
         Fut: Future<Output = Result<Vec<u8>, HandlerError>> + Send + 'static,
     {
-        self.add_request_handler(name.into(), OnLeave::Answer, move |request| {
-            handler.clone()(request)
-        })
+        let handler = move |request| handler.clone()(request);
+        self.add_request_handler(name.into(), Handler::new(&self.context, OnLeave::Answer, handler))
     }
 
-    pub(crate) fn add_request_handler<F, Fut, E>(
+    pub(crate) fn add_request_handler(
         &self,
         name: String,
-        on_leave: OnLeave,
-        mut handler: F,
-    ) -> JoinHandle<()>
-    where
-        F: FnMut(Request) -> Fut + Send + 'static,
-        Fut: Future<Output = Result<Vec<u8>, E>> + Send + 'static,
-        E: Into<HandlerError> + 'static,
-    {
+        handler: Handler<Request>,
+    ) -> JoinHandle<()> {
         let queue = self.outputs.request_handlers.upgrade().map(|handlers| handlers.add(name));
-        let (node, commands) = (Arc::downgrade(&self.context), self.commands.downgrade());
-        let handler = move |request| handler_call::run(node.clone(), on_leave, handler(request));
-        self.spawn_handler(queue.map(|queue| requests::run(queue, handler, commands)))
+        let commands = self.commands.downgrade();
+        self.spawn_handler(queue.map(|queue| boxed(requests::run(queue, handler, commands))))
     }
 }
 
@@ -135,7 +127,7 @@ impl Reporter for WeakSender<Command> {
             && let Ok(runtime) = Handle::try_current()
         {
             // An aborted handler ends hundreds of requests at once.
-            drop(runtime.spawn(async move { commands.send(outcome).await }));
+            drop(runtime.spawn(boxed(async move { commands.send(outcome).await })));
         }
     }
 }

@@ -12,7 +12,7 @@ use tokio::sync::mpsc;
 use tokio::time::timeout_at;
 
 use crate::error::RespondError;
-use crate::handler_call::Refusal;
+use crate::handler_call::{Answer, Handler, Refusal};
 use crate::handler_queues::HandlerQueues;
 use crate::panics::{catch, catch_future};
 use crate::queries::received::{ReceivedQuery, SharedQuery};
@@ -23,11 +23,10 @@ const MAX_WAITING: usize = 64;
 pub(crate) type QueryHandlers = HandlerQueues<SharedQuery, MAX_WAITING>;
 
 /// Answers the queries of a queue until it ends.
-pub(crate) async fn run<F, Fut>(mut queue: mpsc::Receiver<Arc<SharedQuery>>, mut handler: F)
-where
-    F: FnMut(ReceivedQuery) -> Fut,
-    Fut: Future<Output = Result<Vec<u8>, Refusal>>,
-{
+pub(crate) async fn run(
+    mut queue: mpsc::Receiver<Arc<SharedQuery>>,
+    mut handler: Handler<ReceivedQuery>,
+) {
     let mut waiting = VecDeque::new();
     loop {
         if waiting.is_empty() {
@@ -66,12 +65,8 @@ fn enqueue_or_decline(waiting: &mut VecDeque<ReceivedQuery>, query: ReceivedQuer
 }
 
 /// Calls a handler and sends its answer.
-async fn answer<F, Fut>(handler: &mut F, query: ReceivedQuery)
-where
-    F: FnMut(ReceivedQuery) -> Fut,
-    Fut: Future<Output = Result<Vec<u8>, Refusal>>,
-{
-    let result = match catch(|| handler(query.clone())) {
+async fn answer(handler: &mut Handler<ReceivedQuery>, query: ReceivedQuery) {
+    let result = match catch(|| handler.call(query.clone())) {
         Some(call) => match timeout_at(query.shared.open.until, catch_future(call)).await {
             Ok(result) => result,
             Err(_) => {
@@ -85,7 +80,7 @@ where
 }
 
 /// Sends the result of a handler, which is `None` if it has panicked.
-async fn finish(query: ReceivedQuery, result: Option<Result<Vec<u8>, Refusal>>) {
+async fn finish(query: ReceivedQuery, result: Option<Answer>) {
     let payload = match result {
         Some(Ok(payload)) => payload,
         Some(Err(Refusal::Declined(why))) => return query.decline(why),

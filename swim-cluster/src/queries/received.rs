@@ -11,6 +11,7 @@ use std::time::Duration;
 use futures_core::Stream;
 use swim_core::Decline;
 use swim_node::IncomingQuery;
+use swim_transport::internal::boxed;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{broadcast, mpsc, oneshot};
@@ -52,7 +53,7 @@ impl Drop for SharedQuery {
         let decline = Command::Decline(Arc::clone(&self.open), self.open.reason());
         if let Err(TrySendError::Full(decline)) = commands.try_send(decline) {
             // A program may drop many queries at once. Each of them waits for room.
-            drop(self.runtime.spawn(async move { commands.send(decline).await }));
+            drop(self.runtime.spawn(boxed(async move { commands.send(decline).await })));
         }
     }
 }

@@ -11,7 +11,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use swim_node::stored::{Change, Overlay, Place};
-use swim_transport::internal::blocking;
+use swim_transport::internal::{blocking, boxed};
 use tokio::runtime::Handle;
 use tokio::time::timeout;
 
@@ -241,10 +241,10 @@ impl PendingSave {
     pub(crate) async fn finish(self, runtime: &Handle) -> Result<(), SaveError> {
         // All blocking threads may be busy. The task has the timer, because the caller may have
         // another runtime, or none.
-        let waiting = runtime.spawn(async move {
+        let waiting = runtime.spawn(boxed(async move {
             let saved = blocking::spawn(&Handle::current(), move || self.wait());
             timeout(SAVE_TIMEOUT, saved).await
-        });
+        }));
         match waiting.await {
             Ok(Ok(Ok(saved))) => saved,
             Ok(Err(_)) => Err(SaveError::Timeout),

@@ -1,8 +1,10 @@
 //! For the other crates of swim only. This module is not part of the public API.
 
 pub mod blocking;
+mod boxed;
 #[cfg(feature = "_wildcard")]
 pub mod wildcard;
 
+pub use self::boxed::{BoxFuture, boxed};
 pub use crate::net::{canonical, explain_connect_error, refuse_self_connection};
 pub use crate::shortage::is_shortage;

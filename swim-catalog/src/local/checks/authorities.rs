@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use swim_cluster::internal::{file, home};
-use swim_cluster::swim_transport::internal::is_shortage;
+use swim_cluster::swim_transport::internal::{boxed, is_shortage};
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, timeout_at};
 use tokio_rustls::rustls::ClientConfig;
@@ -88,7 +88,7 @@ impl Authorities {
             true
         });
         if is_due {
-            tokio::spawn(read(Arc::clone(&source), file, Arc::clone(&self.file_threads)));
+            tokio::spawn(boxed(read(Arc::clone(&source), file, Arc::clone(&self.file_threads))));
         }
         source
     }

@@ -10,6 +10,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 use std::{fs, io};
 
+use swim_transport::internal::boxed;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::Instant;
 
@@ -130,11 +131,11 @@ impl Lookups {
             let (host, system) = (host.to_owned(), self.system);
             if let Ok(thread) = Arc::clone(threads).try_acquire_owned() {
                 state.phase = Phase::Running;
-                tokio::spawn(look_up(Arc::clone(&name), host, system, thread));
+                tokio::spawn(boxed(look_up(Arc::clone(&name), host, system, thread)));
             } else {
                 state.phase = Phase::Queued;
                 let threads = [&self.hosts_threads, threads].map(Arc::clone);
-                tokio::spawn(look_up_later(Arc::downgrade(&name), host, system, threads));
+                tokio::spawn(boxed(look_up_later(Arc::downgrade(&name), host, system, threads)));
             }
             true
         });

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 use swim_node::{OutboundStream, StreamId};
+use swim_transport::internal::boxed;
 use tokio::sync::oneshot;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::timeout;
@@ -49,7 +50,7 @@ impl OutboundStreams {
             // An error means that the driver has ended.
             let _ = exchange.inputs.send(end).await;
         };
-        let task = self.tasks.spawn(task.in_current_span());
+        let task = self.tasks.spawn(boxed(task.in_current_span()));
         if stream.is_watch {
             self.watches.retain(|(_, task)| !task.is_finished());
             self.watches.push((stream.id, task));
@@ -65,9 +66,9 @@ impl OutboundStreams {
         while self.tasks.try_join_next().is_some() {}
         let failure = Failure::lost_address();
         let inputs = self.exchange.inputs.clone();
-        self.tasks.spawn(async move {
+        self.tasks.spawn(boxed(async move {
             let _ = inputs.send(Input::StreamEnd(stream.id, Err(failure.for_core()))).await;
-        });
+        }));
     }
 
     /// Closes all streams.

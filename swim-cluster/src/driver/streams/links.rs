@@ -8,6 +8,7 @@ use std::time::Instant;
 
 use bytes::{Buf as _, BytesMut};
 use swim_node::{LinkAction, LinkId, NodeCore, StreamFailure};
+use swim_transport::internal::boxed;
 use swim_wire::{FRAME_HEADER_LEN, decode_frame_header, encode_frame_header};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::sync::{mpsc, oneshot};
@@ -92,7 +93,7 @@ impl Links {
             // An error means that the driver has ended.
             let _ = inputs.send(Input::Link(id, LinkInput::End(result))).await;
         };
-        let task = self.tasks.spawn(task.in_current_span());
+        let task = self.tasks.spawn(boxed(task.in_current_span()));
         self.open.insert(id, Link { task, packets });
     }
 

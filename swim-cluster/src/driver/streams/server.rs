@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use swim_node::StreamQueue;
+use swim_transport::internal::boxed;
 use tokio::io::AsyncWriteExt as _;
 use tokio::sync::oneshot;
 use tokio::task::{AbortHandle, JoinSet};
@@ -142,14 +143,14 @@ pub(crate) async fn accept(
         while let Some(task) = ended.take().or_else(|| tasks.try_join_next()) {
             if let Ok(Some(watch)) = task {
                 let (eviction, evicted) = oneshot::channel();
-                let task = tasks.spawn(stay_open(watch, evicted));
+                let task = tasks.spawn(boxed(stay_open(watch, evicted)));
                 queue.keep_watch(Serving { task, eviction: Some(eviction) });
             }
         }
         queue.finish(|serving| serving.task.is_finished());
         queue.serve_by_host(now(), |stream, from, is_member| {
             let served = serve_with_timeout(Arc::clone(&exchange), stream, from, is_member);
-            Serving { task: tasks.spawn(served.in_current_span()), eviction: None }
+            Serving { task: tasks.spawn(boxed(served.in_current_span())), eviction: None }
         });
         exchange.meter.streams_dropped.add(queue.take_closed());
     }
@@ -157,7 +158,7 @@ pub(crate) async fn accept(
     while let Some(task) = tasks.join_next().await {
         if let Ok(Some(watch)) = task {
             let (_, evicted) = oneshot::channel();
-            tasks.spawn(stay_open(watch, evicted));
+            tasks.spawn(boxed(stay_open(watch, evicted)));
         }
     }
     transport.release_watches().await;
