@@ -10,6 +10,7 @@ use std::net::IpAddr;
 use std::num::NonZeroU16;
 use std::rc::Rc;
 
+use foldhash::fast::RandomState;
 use hickory_proto::rr::RecordType;
 use rand::seq::SliceRandom as _;
 use rand_pcg::Pcg64;
@@ -21,6 +22,8 @@ use crate::view::selection::Family;
 
 /// Bytes of the priority, the weight and the port in an SRV record.
 const SRV_NUMBERS: usize = 6;
+/// Size limit of a name, in bytes (RFC 1035, section 2.3.4).
+const MAX_NAME: usize = 255;
 
 /// Writes the records for one client.
 pub(super) struct Records<'a> {
@@ -102,7 +105,7 @@ impl Records<'_> {
     ) -> bool {
         let ranked =
             self.ranked(found.iter(), |it| (it.listing.ip, it.host_name(), it.listing.port));
-        let (mut targets, mut room) = (Vec::new(), reply.room());
+        let (mut targets, mut room) = (Vec::with_capacity(ranked.len()), reply.room());
         for instance in &ranked {
             let name = instance.target(domain);
             let size = QUESTION.len() + RECORD + SRV_NUMBERS + name.len();
@@ -112,10 +115,13 @@ impl Records<'_> {
         }
         let mut shuffled: Vec<_> = targets.iter_mut().collect();
         shuffled.shuffle(self.random);
+        let mut data = Vec::with_capacity(SRV_NUMBERS + MAX_NAME);
         for Target { instance, name, offset } in shuffled {
             let port = instance.listing.port.map_or(0, NonZeroU16::get);
             let numbers = [1, instance.listing.weight, port].map(u16::to_be_bytes);
-            let data = [numbers.as_flattened(), name].concat();
+            data.clear();
+            data.extend_from_slice(numbers.as_flattened());
+            data.extend_from_slice(name);
             reply.add(Section::Answer, &QUESTION, RecordType::SRV, &data);
             *offset = reply.len() - name.len();
         }
@@ -142,7 +148,7 @@ fn add_additional_addresses(reply: &mut Reply, targets: &[Target<'_>]) {
     let uses_pointers = reply.len() <= POINTER_RANGE;
     // HAProxy uses an address for one SRV record only, and by default leaves the other instances
     // of that host without one. So the address is repeated for each, if there is room.
-    let mut names = HashSet::new();
+    let mut names = HashSet::with_capacity_and_hasher(targets.len(), RandomState::default());
     let (firsts, repeats): (Vec<_>, Vec<_>) = targets.iter().partition(|it| names.insert(&it.name));
     for target in firsts.into_iter().chain(repeats) {
         let name = if uses_pointers { &pointer(target.offset)[..] } else { &target.name };

@@ -131,9 +131,14 @@ impl Domain {
 /// valid.
 pub(super) fn encode(parts: &[&str]) -> Vec<u8> {
     let mut name = Vec::with_capacity(parts.iter().map(|part| part.len() + 1).sum::<usize>() + 1);
-    for label in parts.iter().flat_map(|part| part.split_terminator('.')) {
-        name.push(label.len() as u8);
-        name.extend_from_slice(label.as_bytes());
+    for part in parts {
+        for label in part.as_bytes().split(|byte| *byte == b'.') {
+            // A host name may end with a dot.
+            if !label.is_empty() {
+                name.push(label.len() as u8);
+                name.extend_from_slice(label);
+            }
+        }
     }
     name.push(0);
     name

@@ -142,9 +142,10 @@ impl Reply {
 
     /// The fields are the type, the class and the two halves of the TTL.
     fn write(&mut self, section: Section, name: &[u8], fields: [u16; 4], data: &[u8]) {
+        let [kind, class, ttl_high, ttl_low] = fields;
+        let fields = [kind, class, ttl_high, ttl_low, data.len() as u16];
         self.bytes.extend_from_slice(name);
         self.bytes.extend_from_slice(fields.map(u16::to_be_bytes).as_flattened());
-        self.bytes.extend_from_slice(&(data.len() as u16).to_be_bytes());
         self.bytes.extend_from_slice(data);
         self.count(section);
     }
