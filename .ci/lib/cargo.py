@@ -31,11 +31,19 @@ def cargo(workspace: Path, command: str, *arguments: str, **variables: str) -> N
     subprocess.run(words, cwd=ROOT, env=environment, check=True)
 
 
-def packages(workspace: Path) -> dict[str, Json]:
+def program_of_checkout() -> Path:
+    """Returns the program that the variable SWIM names, or else builds one as `cargo test` does."""
+    if not os.environ.get("SWIM"):
+        cargo(ROOT, "build", "--bin", "swim", "--examples")
+    return Path(os.environ.get("SWIM") or TARGET / "debug/swim")
+
+
+def packages(workspace: Path, *, only_default: bool = False) -> dict[str, Json]:
     """Returns what the manifests of a workspace declare, by package."""
     command = ["cargo", "metadata", "--no-deps", "--format-version", "1", "--manifest-path"]
     metadata = json.loads(subprocess.check_output([*command, workspace / "Cargo.toml"]))
-    return {package["name"]: package for package in metadata["packages"]}
+    members = metadata["workspace_default_members" if only_default else "workspace_members"]
+    return {it["name"]: it for it in metadata["packages"] if it["id"] in members}
 
 
 def shipped_crates() -> list[str]:
@@ -73,11 +81,11 @@ def add_dependency(manifest: Json, dependency: Json, table: str = "dependencies"
     return entry
 
 
-def write_features_package(folder: Path) -> None:
-    """Writes a package that has all foreign dependencies of the checkout, with their features."""
+def write_features_package(folder: Path, like: Iterable[Json]) -> None:
+    """Writes a package that has all foreign dependencies of these packages, with their features."""
     package = {"name": FEATURES_PACKAGE, "edition": "2024"}
     manifest: Json = {"package": package, "lib": {"path": "lib.rs", "test": False}}
-    for ours in packages(ROOT).values():
+    for ours in like:
         forwarded = [word.partition("/") for words in ours["features"].values() for word in words]
         for dependency in ours["dependencies"]:
             if "path" not in dependency:
@@ -96,5 +104,5 @@ def write_workspace(folder: Path, members: Iterable[str], **tables: Json) -> Non
     workspace |= {"resolver": "3", "members": members, "default-members": members}
     profile = tomllib.loads((ROOT / "Cargo.toml").read_text("utf-8"))["profile"]["dev"]
     write_manifest(folder, {"workspace": workspace, "profile": {"dev": profile}, **tables})
-    write_features_package(folder / FEATURES_PACKAGE)
+    write_features_package(folder / FEATURES_PACKAGE, packages(ROOT).values())
     shutil.copy(ROOT / "Cargo.lock", folder)

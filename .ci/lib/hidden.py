@@ -3,18 +3,12 @@
 from __future__ import annotations
 
 import copy
-import re
 from collections.abc import Collection
 
 from lib import signatures
 from lib.cargo import Json
 
 ATTRIBUTE = {"other": "#[doc(hidden)]"}
-# The head and the body of a function, as rustfmt writes it.
-FUNCTION = re.compile(
-    r"^(?P<head>(?P<indent> *)(?:pub\S* )?(?:async )?fn [^{;]*\{\n).*?(?=^(?P=indent)\})",
-    re.DOTALL | re.MULTILINE,
-)
 
 
 def without_items(api: Json, kept: Collection[str]) -> Json:
@@ -46,15 +40,3 @@ def find(api: Json, path: str) -> Json:
             if method["name"] == name:
                 return method
     raise KeyError(path)
-
-
-def without_uses(code: str, names: Collection[str]) -> str:
-    """Returns a module without the imports of these names, and the bodies that use them."""
-    name = rf"\b(?:{'|'.join(names)})\b"
-
-    def function(found: re.Match[str]) -> str:
-        is_user = re.search(rf"[.:]{name}\(|{name}::", found[0])
-        return f"{found['head']}unimplemented!()\n" if is_user else found[0]
-
-    code = re.sub(r"(?m)^use [^;]*", lambda found: re.sub(f"{name},? ?", "", found[0]), code)
-    return "#![allow(unused)]\n" + FUNCTION.sub(function, code)

@@ -1,17 +1,33 @@
-"""The releases whose programs, data and agents must keep working, and their sources."""
+"""The releases whose programs, data and agents must keep working, and their sources.
+
+As a program, this builds the last release and prints the path of its `swim`.
+"""
 
 from __future__ import annotations
 
+import argparse
 import shutil
 import subprocess
-from dataclasses import dataclass, field
+import sys
+from collections.abc import Sequence
+from dataclasses import dataclass
 from pathlib import Path
 
-from lib.cargo import ROOT, TARGET, write_workspace
+from lib.cargo import (
+    FEATURES_PACKAGE,
+    ROOT,
+    TARGET,
+    cargo,
+    packages,
+    write_features_package,
+    write_workspace,
+)
 
 FIRST_CRATES = ("swim-core", "swim-wire", "swim-transport", "swim-agent")
 SECOND_CRATES = (*FIRST_CRATES, "swim-quic", "swim-cluster")
 THIRD_CRATES = (*SECOND_CRATES, "swim-node", "swim-kv", "swim-catalog")
+FOURTH_CRATES = (*THIRD_CRATES, "swim-admin", "swim-handlers", "swim-cli")
+NAMED = ("swim_cluster::Node::shutdown", "swim_cluster::Node::change_metadata")
 
 
 @dataclass(frozen=True)
@@ -26,9 +42,6 @@ class Release:
     later_variants: tuple[str, ...] = ()
     # The hidden items that must stay, because the manual names them. With None, all must stay.
     kept_hidden: tuple[str, ...] | None = None
-    # Tests that use other hidden items, each with their names. Without names, the whole file is
-    # about such items.
-    hidden_uses: dict[str, tuple[str, ...]] = field(default_factory=dict)
 
     @property
     def folder(self) -> Path:
@@ -48,8 +61,29 @@ class Release:
         # With the times of the commit, Cargo could take other builds of these paths for current.
         subprocess.run(["tar", "-xm", "-C", source], input=archive, check=True)
         write_workspace(source, self.crates)
-        print(f"release {self.version}: built with today's lock file and profile", flush=True)
+        print(f"release {self.version}: built with today's lock file and profile", file=sys.stderr)
         return source
+
+    def build(self) -> Path:
+        """Builds the programs of the release unless they are there, and returns its `swim`."""
+        program = self.folder / "swim"
+        if program.exists():
+            return program
+        source = self.unpack("source")
+        # A build reuses the dependencies of `cargo test`, and not those of the linter.
+        tested = packages(ROOT, only_default=True).values()
+        write_features_package(source / FEATURES_PACKAGE, tested)
+        # Under their own names, the programs would replace those of the checkout.
+        manifest = source / "swim-agent/Cargo.toml"
+        manifest.write_text(manifest.read_text("utf-8").replace('= "swim"', '= "old"'), "utf-8")
+        if self.is_since("0.3.0"):
+            shutil.copy(ROOT / "swim-quic/examples/shout.rs", source / "swim-quic/examples/old.rs")
+            cargo(source, "build", "--workspace", "--bin=old", "--example=old")
+            shutil.move(TARGET / "debug/examples/old", self.folder / "shout")
+        else:
+            cargo(source, "build", "--workspace", "--bin=old")
+        shutil.move(TARGET / "debug/old", program)
+        return program
 
 
 RELEASES = (
@@ -61,21 +95,17 @@ RELEASES = (
     ),
     Release("0.2.0", "b25c57971cb3f9208cdb2cf1156672a6662fc262", SECOND_CRATES),
     Release("0.3.0", "fea295480fdf279a10d92a1aeb03e14a61d16691", THIRD_CRATES),
-    Release(
-        "0.4.0",
-        "77b81af75edb468cc2c082b097037d3f5df243ac",
-        (*THIRD_CRATES, "swim-admin", "swim-handlers", "swim-cli"),
-        kept_hidden=("swim_cluster::Node::shutdown", "swim_cluster::Node::change_metadata"),
-        hidden_uses={
-            "swim-catalog/tests/it/choice.rs": ("avoided",),
-            "swim-catalog/tests/it/edits.rs": ("limit_checks",),
-            "swim-catalog/tests/it/reasons.rs": ("dead_listings",),
-            "swim-catalog/tests/it/storage.rs": ("start_before", "check_configuration"),
-            "swim-cluster/tests/it/firewalls.rs": ("Kind", "Seq"),
-            "swim-cluster/tests/it/kv_large.rs": ("views",),
-            "swim-cluster/tests/it/support/mod.rs": ("Kind",),
-            "swim-core/tests/it/detection/crash.rs": (),
-            "swim-wire/tests/it/kinds.rs": (),
-        },
-    ),
+    Release("0.4.0", "77b81af75edb468cc2c082b097037d3f5df243ac", FOURTH_CRATES, kept_hidden=NAMED),
+    Release("0.5.0", "ebc2c1e224b16404eaf8936e52d0807fbc2c289e", FOURTH_CRATES, kept_hidden=NAMED),
 )
+
+
+def from_arguments(description: str | None) -> Sequence[Release]:
+    """Returns the releases that the command line asks for."""
+    parser = argparse.ArgumentParser(description=description)
+    parser.add_argument("--older", action="store_true", help="check all releases but the last")
+    return RELEASES[:-1] if parser.parse_args().older else RELEASES[-1:]
+
+
+if __name__ == "__main__":
+    print(RELEASES[-1].build())

@@ -15,6 +15,11 @@ jobs:
   test:
     uses: ./.github/workflows/test.yml
 
+  stages:
+    uses: ./.github/workflows/stages.yml
+    with:
+      group: release
+
   build:
     strategy:
       matrix:
@@ -49,7 +54,7 @@ jobs:
           path: target/packages/swim*
 
   publish:
-    needs: [test, build]
+    needs: [test, stages, build]
     runs-on: ubuntu-24.04
     permissions:
       contents: write

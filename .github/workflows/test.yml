@@ -22,18 +22,7 @@ jobs:
       - run: rustup default stable
       - run: cargo test --locked --no-fail-fast
 
-  all-checks:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 90
-    steps:
-      - uses: actions/checkout@v4
-        with:
-          # The checks build the earlier releases.
-          fetch-depth: 0
-      # The counts of instructions and the lints are those of this compiler.
-      - run: rustup default 1.95.0 && rustup component add clippy rustfmt
-      - uses: mamba-org/setup-micromamba@v2
-        with:
-          init-shell: none
-      # As root, the checks can install their tools and make network namespaces.
-      - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run
+  stages:
+    uses: ./.github/workflows/stages.yml
+    with:
+      group: default

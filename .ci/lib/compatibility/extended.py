@@ -9,12 +9,20 @@ from typing import Any
 
 from lab import Agent, Failure, wait
 from lib.compatibility.cluster import Cluster, step
+from lib.releases import Release
 
 LONG_ID = "x" * 200
 REPORTS = {
     "passing": {"passing": True},
     "warning": {"passing": True, "warning": True},
     "critical": {"passing": False},
+}
+# Release 0.5.0 is the first that runs all of these.
+TAGGED: dict[str, dict[str, Any]] = {
+    "long-tag": {"tags": ["v2", "x" * 3_000]},
+    "many-tags": {"tags": [f"tag-{number}" for number in range(100)]},
+    "tagged": {"tagged_addresses": {"wan": {"address": "127.0.0.9", "port": 9}}},
+    "plain": {},
 }
 
 
@@ -24,8 +32,8 @@ def send(agent: Agent, method: str, path: str, **body: object) -> None:
         raise Failure(f"{agent.name} refuses {method} {path} with {body}: {answer.text}")
 
 
-def register(agent: Agent, target: Agent) -> None:
-    """Adds services with the fields and values that `services.json` cannot hold."""
+def register(agent: Agent, target: Agent, release: Release) -> dict[str, Any]:
+    """Adds services that `services.json` cannot hold, and returns their statuses for `expect`."""
     # The target refuses a request with this header, so only both options give a warning.
     check = {
         "http": f"http://{target.http}/v1/info",
@@ -48,11 +56,19 @@ def register(agent: Agent, target: Agent) -> None:
         {"name": "portless"},
         *({"name": status, "port": 1, "checks": [{"ttl": "1h"}]} for status in REPORTS),
     ]
+    statuses = {"options": "warning", "initial": "passing", "portless": "maintenance"}
+    statuses |= {status: status for status in REPORTS} | {LONG_ID: "passing"}
+    if release.is_since("0.5.0"):
+        # Nothing listens at this port.
+        grpc = {"checks": [{"grpc": "127.0.0.1:1", "interval": "200ms"}]}
+        services += [{"name": id, "port": 1, **it} for id, it in (TAGGED | {"grpc": grpc}).items()]
+        statuses |= dict.fromkeys(TAGGED, "passing") | {"grpc": "critical"}
     for service in services:
         send(agent, "PUT", "/v1/services", **service)
     send(agent, "POST", "/v1/services/maintenance", id="portless", on=True, reason="new disk")
     for status, report in REPORTS.items():
         send(agent, "POST", "/v1/services/report", id=status, output=f"is {status}", **report)
+    return {id: {"status": status} for id, status in statuses.items()}
 
 
 def instances(agent: Agent) -> dict[str, Any]:
@@ -60,7 +76,7 @@ def instances(agent: Agent) -> dict[str, Any]:
     answer = agent.get("/v1/services")
     if answer.get("storage_problems"):
         raise Failure(f"{agent.program} reports {answer['storage_problems']}")
-    return {it["id"]: it for it in answer["instances"] + answer["other_instances"]}
+    return {it["id"]: it for it in answer["instances"] + answer.get("other_instances", [])}
 
 
 def has_all(new: Any, old: Any) -> bool:
@@ -89,10 +105,7 @@ def try_extended_services(cluster: Cluster) -> None:
         old = cluster.add("old-peer")
         new = cluster.add("new-peer", "--join", old.gossip)
         agent = cluster.add("old-extended", "--join", old.gossip)
-        register(agent, old)
-        statuses = {"options": "warning", "initial": "passing", "portless": "maintenance"}
-        statuses |= {status: status for status in REPORTS} | {LONG_ID: "passing"}
-        expected = {id: {"status": status} for id, status in statuses.items()}
+        expected = register(agent, old, cluster.release)
         own, remote = expect(agent, expected), expect(old, expected)
         expect(new, remote)
         # Since 0.5.0, the reason lacks the response if the request may have a secret.

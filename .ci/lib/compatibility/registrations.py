@@ -9,14 +9,7 @@ from typing import Any
 
 from lab import Agent, Failure, wait
 from lib.compatibility.cluster import Cluster, step
-from lib.compatibility.extended import expect, has_all, send
-
-SERVICES: dict[str, dict[str, Any]] = {
-    "long-tag": {"tags": ["v2", "x" * 3_000]},
-    "many-tags": {"tags": [f"tag-{number}" for number in range(100)]},
-    "tagged": {"tagged_addresses": {"wan": {"address": "127.0.0.9", "port": 9}}},
-    "plain": {},
-}
+from lib.compatibility.extended import TAGGED, expect, has_all, send
 
 
 def expect_only(agent: Agent, statuses: dict[str, str]) -> None:
@@ -36,19 +29,17 @@ def expect_only(agent: Agent, statuses: dict[str, str]) -> None:
 
 def try_registrations(cluster: Cluster) -> None:
     """An older peer reads such a service rightly or skips it. A rollback keeps it for later."""
-    if cluster.release.is_since("0.5.0"):
-        return
     with step("gRPC checks, tagged addresses and long tags"):
         old = cluster.add("old-peer")
         agent = cluster.add("new-owner", "--join", old.gossip)
         # The port is open but has no gRPC, so the check would pass as one by TCP.
         grpc = {"grpc": {"checks": [{"grpc": old.http, "interval": "200ms"}]}}
-        for name, fields in (grpc | SERVICES).items():
+        for name, fields in (grpc | TAGGED).items():
             send(agent, "PUT", "/v1/services", name=name, port=80, **fields)
         readable = {"grpc": "critical", "tagged": "passing", "plain": "passing"}
         expect_only(old, readable)
         # The peer must not keep the earlier form of an instance that it now skips.
-        send(agent, "PUT", "/v1/services", name="plain", port=80, **SERVICES["long-tag"])
+        send(agent, "PUT", "/v1/services", name="plain", port=80, **TAGGED["long-tag"])
         expect_only(old, {"grpc": "critical", "tagged": "passing"})
         send(agent, "PUT", "/v1/services", name="plain", port=80)
         file = cluster.place / f"{agent.name}.data/services.extended.json"
@@ -70,7 +61,7 @@ def try_registrations(cluster: Cluster) -> None:
             expect_only(member, {"plain": "passing", "added": "passing"})
 
         restart(cluster.today)
-        expect(agent, SERVICES | {"grpc": {"checks": [{"kind": "grpc"}]}})
+        expect(agent, TAGGED | {"grpc": {"checks": [{"kind": "grpc"}]}})
         expect_only(old, readable | {"added": "passing"})
         if not has_all(json.loads(file.read_bytes())["services"], stored):
             raise Failure(f"services before the rollback: {stored}; now: {file.read_text()}")

@@ -7,7 +7,7 @@ import signal
 from pathlib import Path
 from typing import Any
 
-from lab import Failure, wait
+from lab import Agent, Failure, wait
 from lib.compatibility.cluster import Cluster, step
 from lib.compatibility.membership import check_keys
 
@@ -58,17 +58,22 @@ def try_upgrade(cluster: Cluster) -> None:
         )
 
 
+def add_first_services(agent: Agent, target: Agent) -> None:
+    """Adds services with all fields of release 0.3.0."""
+    flags = f"""--id web-1 --port 8080 --address 127.0.0.2 --tag v2 --meta zone=a --weight 3
+        --check-http http://{target.http}/healthz --check-tls-skip-verify
+        --check-tcp {target.http} --check-interval 90s --check-timeout 1500ms
+        --check-failures 2 --check-successes 3"""
+    agent.swim("service", "add", "web", *flags.split())
+    agent.swim("service", "maintenance", "web-1", "on")
+    agent.swim("service", "add", "db", "--port", "5432", "--check-ttl", "1h")
+
+
 def try_stored_services(cluster: Cluster) -> None:
     """`services.json` means the same to both programs, also after each has written it again."""
     with step("services.json"):
         target, agent = cluster.add("new-target"), cluster.add("old-services")
-        flags = f"""--id web-1 --port 8080 --address 127.0.0.2 --tag v2 --meta zone=a --weight 3
-            --check-http http://{target.http}/healthz --check-tls-skip-verify
-            --check-tcp {target.http} --check-interval 90s --check-timeout 1500ms
-            --check-failures 2 --check-successes 3"""
-        agent.swim("service", "add", "web", *flags.split())
-        agent.swim("service", "maintenance", "web-1", "on")
-        agent.swim("service", "add", "db", "--port", "5432", "--check-ttl", "1h")
+        add_first_services(agent, target)
 
         def state() -> Any:
             instances = agent.get("/v1/services")["instances"]

@@ -1,0 +1,178 @@
+# The stages of .ci/run, which supplies `step`, `run`, $target and $kept. Each stage builds and
+# installs what it needs, so that it can run alone.
+#
+# Cargo builds a dependency again if the selected packages ask for other features. So a new command
+# should select the same packages as one that is here.
+
+default_stages=(sources test lints simulations budgets api faults compatibility clients tutorials)
+release_stages=(older-releases platforms packages applications foreign-tests arm slow-figures)
+
+# The packages of `cargo test`, and the tools that need no other features.
+with_product() { cargo "$1" --workspace --exclude=swim-{chitchat,model,sim} "${@:2}"; }
+# The tools that need the feature `model` or optimization. `swim-core` has slow tests.
+with_simulator() { cargo "$1" --package=swim-{benches,core,model,sim} "${@:2}"; }
+optimized() { with_simulator "$1" --config .cargo/simulations.toml "${@:2}"; }
+
+build_programs() {
+  [ ! -e "$kept/swim" ] || return 0
+  # With examples, the dependencies have the features of `cargo test`.
+  step with_product build --bin={swim,load,pool,soak} --example={counter,std_net,shout}
+  cp "$target"/debug/{swim,load,pool,soak} "$kept"
+  export SWIM=$kept/swim
+}
+
+build_simulator() {
+  [ ! -e "$kept/swim-sim" ] || return 0
+  step optimized test --no-run --test it --bin swim-model
+  cp "$target/debug/swim-sim" "$kept"
+}
+
+build_last_release() { PYTHONPATH=.ci step python3 -B -m lib.releases; }
+
+check_layout() {
+  step cargo fmt --all --check
+  step .ci/imports
+  step .ci/circles swim-{core,wire,node,kv,transport,quic,cluster,catalog,admin,handlers,cli,agent}
+  step .ci/circles tools/{chitchat,driver-faults,model,sim}
+  step .ci/promises
+  step .ci/links
+}
+
+check_code() {
+  step .ci/python
+  step cargo clippy --workspace --all-targets --all-features -- -D warnings
+}
+
+# Runs a check that judges only agents which got enough CPU time, and says if some did not.
+judged() {
+  "$@" 2>&1 | tee "$kept/judged" || return
+  if grep -qE 'not judged|false deaths ignored' "$kept/judged"; then
+    echo "SKIPPED: some results above were not judged: the agents had too little CPU time"
+    [ "${SWIM_REQUIRE-}" != 1 ]
+  fi
+}
+
+# A thousand whole nodes: equal arguments give equal reports.
+simulate() { "$kept/swim-sim" crash --nodes 1000 --seeds 1 --quiet --format "$1"; }
+simulation_repeats() { simulate json > "$kept/once" && simulate json | cmp - "$kept/once"; }
+
+stage_quick() {
+  check_layout
+  check_code
+  step cargo test
+}
+
+stage_sources() {
+  check_layout
+  step .ci/workflows
+  step .ci/deny
+}
+
+stage_test() {
+  step .ci/readme
+  SWIM_SWEEP=1 step cargo test
+}
+
+stage_lints() {
+  check_code
+  # With an example, the dependencies have the features that clippy has checked first.
+  step cargo clippy --no-default-features --features swim-agent/cli --lib --bin swim \
+    --example embed -- -D warnings
+  RUSTDOCFLAGS=-Dwarnings step cargo doc --workspace --no-deps --lib --bin load --bin soak \
+    --example embed
+}
+
+stage_simulations() {
+  step with_product test --quiet --tests --config .cargo/only-tools.toml
+  step with_simulator test --lib
+  step with_simulator test --doc
+  build_simulator
+  step optimized test --test it --bin swim-model -- --include-ignored
+  step .ci/search "$kept/swim-sim"
+  step simulate table
+  step simulation_repeats
+  # Runs each criterion bench once.
+  step optimized test --bench={engine,protocol,datagram,dissemination,seal,kv}
+  step optimized test --bench table -- --quick
+}
+
+stage_budgets() {
+  build_programs
+  build_simulator
+  step .ci/copies
+  step .ci/figures --sim "$kept/swim-sim"
+  step .ci/instructions
+}
+
+stage_api() {
+  # These tests of the check need cargo-semver-checks, so .ci/python leaves them out.
+  PYTHONPATH=.ci step python3 -B -m unittest discover -s .ci/tests/api -p '*_test.py'
+  step .ci/public-api
+  step .ci/old-programs
+}
+
+stage_faults() {
+  build_programs
+  step judged .ci/strain
+  step judged .ci/netns
+  step judged "$kept/load" --quick
+  step judged "$kept/pool" --quick --swim "$SWIM"
+  step judged "$kept/soak" --quick
+}
+
+stage_compatibility() {
+  build_programs
+  step .ci/stored-files
+  step .ci/compatibility
+}
+
+stage_clients() {
+  build_programs
+  step deploy/check
+  step .ci/browser
+  step .ci/clients
+  step .ci/consul
+  step .ci/openapi
+}
+
+stage_tutorials() {
+  build_programs
+  step .ci/tutorials
+}
+
+stage_older_releases() {
+  build_programs
+  step .ci/compatibility --older
+  step .ci/public-api --older
+  step .ci/old-programs --older
+}
+
+stage_platforms() { step .ci/platforms; }
+
+stage_packages() {
+  source .ci/lib/programs.sh
+  local host system
+  host=$(rustc --print host-tuple)
+  system=${host/linux-gnu/linux-musl}
+  if [ ! -d "$(rustc --print target-libdir --target "$system")" ]; then
+    step skipped "the files are built for $host: run \`rustup target add $system\`"
+    system=$host
+  fi
+  step tools/release/build --target "$system"
+  step .ci/installed --built
+  step .ci/packages --all
+}
+
+stage_applications() {
+  build_programs
+  step .ci/applications
+}
+
+stage_foreign_tests() { step .ci/foreign-tests; }
+
+stage_arm() {
+  build_programs
+  step .ci/arm
+}
+
+stage_slow_figures() { step .ci/figures --all; }

@@ -1,0 +1,1 @@
+"""Samples of the files that agents store. One program writes them, and another opens them."""

@@ -1,0 +1,56 @@
+name: Stages
+
+on:
+  workflow_call:
+    inputs:
+      group:
+        description: The stages of .ci/run, `default` or `release`. Each becomes a job.
+        type: string
+        required: true
+
+permissions:
+  contents: read
+
+defaults:
+  run:
+    shell: bash
+
+jobs:
+  list:
+    runs-on: ubuntu-24.04
+    outputs:
+      stages: ${{ steps.list.outputs.stages }}
+    steps:
+      - uses: actions/checkout@v4
+      - id: list
+        run: .ci/run --list "$GROUP" | jq -Rnr '"stages=\([inputs])"' >> "$GITHUB_OUTPUT"
+        env:
+          GROUP: ${{ inputs.group }}
+
+  stage:
+    name: ${{ matrix.stage }}
+    needs: list
+    strategy:
+      fail-fast: false
+      matrix:
+        stage: ${{ fromJSON(needs.list.outputs.stages) }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: ${{ inputs.group == 'release' && 180 || 45 }}
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          # The checks build the earlier releases.
+          fetch-depth: 0
+      # The counts of instructions and the lints are those of this compiler.
+      - run: rustup default 1.95.0 && rustup component add clippy rustfmt
+      - if: matrix.stage == 'packages'
+        run: |
+          sudo apt-get update && sudo apt-get install --yes musl-tools
+          rustup target add x86_64-unknown-linux-musl
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      # As root, the checks can install their tools and make network namespaces.
+      - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run "$STAGE"
+        env:
+          STAGE: ${{ matrix.stage }}
