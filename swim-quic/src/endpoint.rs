@@ -280,7 +280,7 @@ impl Shared {
                 match shared.open_connection(to, active).await {
                     // Not in this task, which can be aborted.
                     Ok(proved) => {
-                        drop(shared.runtime.spawn(boxed(Arc::clone(&shared).serve(proved))))
+                        shared.runtime.spawn(boxed(Arc::clone(&shared).serve(proved)));
                     }
                     Err(failure) => {
                         shared.log_failure(to, &failure);

@@ -12,7 +12,7 @@ use swim_transport::{Faults, Faulty, Network};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::support::{addr, alive, builder, cluster, over, state, sweep};
+use crate::support::{addr, alive, builder, cluster, over, state};
 
 const SECOND: Duration = Duration::from_secs(1);
 const LIMIT: Duration = Duration::from_secs(5);
@@ -457,7 +457,7 @@ mod keys {
 
     #[tokio::test(start_paused = true)]
     async fn leaving_members_without_keys_are_no_holders() {
-        for seed in sweep(0..7) {
+        for seed in crate::support::sweep(0..7) {
             let (network, writer) = (Network::new(), 1 + seed % 7);
             let (nodes, _) = faulty(&network, 8, seed as u64).await;
             (1..=8).for_each(|number| network.set_delay(addr(number), SECOND / 500));
