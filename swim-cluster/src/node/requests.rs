@@ -77,7 +77,7 @@ impl Node {
     /// ```
     ///
     /// Each call gets a clone of `handler` with all that it has captured. So keep shared or large
-    /// state in an [`Arc`].
+    /// state in an [`Arc`](std::sync::Arc).
     ///
     /// | the handler | the member gets |
     /// |---|---|
