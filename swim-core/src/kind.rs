@@ -18,7 +18,7 @@ pub enum Seq {
     Refused(u64),
     /// Goes with the question whether a member reaches a joining node.
     Reachability,
-    /// Checks that a neighbour accepts streams.
+    /// Checks that a neighbour accepts streams. Only agents before 0.6.0 send it.
     StreamCheck,
     /// Asks to leave the stream open. An older agent repeats this, and closes the stream.
     Watch,

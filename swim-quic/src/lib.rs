@@ -39,9 +39,10 @@
 //! # Watches
 //!
 //! A crashed process closes no QUIC connection, but its host closes those of TCP. So each node
-//! keeps one idle TCP connection to another member, at the same port number. Both ends prove their
-//! certificates with TLS, and the connection carries nothing else. Without that port, a crash is
-//! reported like a silent host. To keep it closed, pass `NetTransport::bind_udp` to
+//! keeps idle TCP connections to about two other members, at the same port number. Both ends prove
+//! their certificates with TLS, and the connection carries nothing else. A node grants a watch only
+//! from the IP that the peer advertises, so not through a proxy. Without a watch, a crash is
+//! reported like a silent host. To keep the port closed, pass `NetTransport::bind_udp` to
 //! [`QuicTransport::over`].
 //!
 //! # Certificates

@@ -8,12 +8,11 @@ use std::cmp::Reverse;
 use std::collections::VecDeque;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{self, Arc, PoisonError};
 use std::time::Duration;
 
-use swim_transport::Transport;
 use swim_transport::internal::boxed;
+use swim_transport::{MembersAt, Transport, WatchPort};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::sync::{Mutex, mpsc, oneshot};
 use tokio::task::{AbortHandle, JoinSet};
@@ -32,7 +31,7 @@ const TLS_HANDSHAKE: u8 = 0x16;
 /// The alert `handshake_failure`. It shows a peer without certificates that this port needs TLS.
 const TLS_ALERT: [u8; 7] = [0x15, 3, 3, 0, 2, 2, 40];
 const GRANT: u8 = 1;
-/// Maximum number of watches. A node has one, and more for a moment when its neighbours check it.
+/// Maximum number of watches. A node has two, and more for a moment when others probe it.
 /// A further one replaces the oldest.
 const MAX_WATCHES: usize = 32;
 /// Time after which a watch is closed. Nodes replace theirs sooner.
@@ -50,13 +49,31 @@ const HANDSHAKE_PAUSE: Duration = Duration::from_millis(10);
 
 type PlainStream<S> = io::Result<(QuicStream<S>, SocketAddr)>;
 
+#[derive(Default)]
+struct Watches {
+    is_any_open: bool,
+    /// `None` until a node uses the transport.
+    members_at: Option<MembersAt>,
+    /// The source of the last request, if that was not direct.
+    indirect_source: Option<IpAddr>,
+}
+
+#[derive(Clone, Default)]
+struct SharedWatches(Arc<sync::Mutex<Watches>>);
+
+impl SharedWatches {
+    fn lock(&self) -> sync::MutexGuard<'_, Watches> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
 /// The task that serves the port. Dropping this closes all its connections.
 pub(crate) struct TcpPort<S> {
     task: AbortHandle,
     /// Ends the task in order. The channel closes when that is done.
     release: mpsc::Sender<()>,
     plain: Mutex<mpsc::Receiver<PlainStream<S>>>,
-    is_watched: Arc<AtomicBool>,
+    watches: SharedWatches,
 }
 
 /// State that the connections of the port share.
@@ -64,7 +81,7 @@ struct Server<S> {
     shared: Arc<Shared>,
     mode: Arc<CurrentMode>,
     plain: mpsc::Sender<PlainStream<S>>,
-    is_watched: Arc<AtomicBool>,
+    watches: SharedWatches,
     /// Locked during the pause before a handshake.
     turn: Mutex<()>,
 }
@@ -77,17 +94,17 @@ impl<S: AsyncRead + AsyncWrite + Send + Unpin + 'static> TcpPort<S> {
         mode: &Arc<CurrentMode>,
     ) -> Self {
         let (sender, plain) = mpsc::channel(1);
-        let is_watched = Arc::default();
+        let watches = SharedWatches::default();
         let server = Server {
             shared: Arc::clone(shared),
             mode: Arc::clone(mode),
             plain: sender,
-            is_watched: Arc::clone(&is_watched),
+            watches: watches.clone(),
             turn: Mutex::default(),
         };
         let (release, released) = mpsc::channel(1);
         let task = tokio::spawn(boxed(Arc::new(server).accept(inner, released))).abort_handle();
-        Self { task, release, plain: Mutex::new(plain), is_watched }
+        Self { task, release, plain: Mutex::new(plain), watches }
     }
 
     /// Waits for the next stream without TLS. This is cancel safe.
@@ -101,8 +118,16 @@ impl<S: AsyncRead + AsyncWrite + Send + Unpin + 'static> TcpPort<S> {
         self.release.closed().await;
     }
 
-    pub(crate) fn is_watched(&self) -> bool {
-        self.is_watched.load(Relaxed)
+    pub(crate) fn restrict_watches(&self, members_at: MembersAt) {
+        self.watches.lock().members_at = Some(members_at);
+    }
+
+    pub(crate) fn state(&self) -> WatchPort {
+        let watches = self.watches.lock();
+        if watches.is_any_open {
+            return WatchPort::Watched;
+        }
+        watches.indirect_source.map_or(WatchPort::Unwatched, WatchPort::Indirect)
     }
 }
 
@@ -125,7 +150,7 @@ impl<S: AsyncRead + AsyncWrite + Send + Unpin + 'static> Server<S> {
         loop {
             new.retain(|it| !it.task.is_finished());
             evictions.retain(|eviction| !eviction.is_closed());
-            self.is_watched.store(!evictions.is_empty(), Relaxed);
+            self.watches.lock().is_any_open = !evictions.is_empty();
             let replaced = next_to_replace(&new);
             let room_at = replaced.map_or_else(Instant::now, |(_, due)| due);
             tokio::select! {
@@ -183,12 +208,27 @@ impl<S: AsyncRead + AsyncWrite + Send + Unpin + 'static> Server<S> {
         let turn = self.turn.lock().await;
         sleep(HANDSHAKE_PAUSE).await;
         drop(turn);
-        let (_, settings) = tls_settings(&self.shared.identity());
+        let identity = self.shared.identity();
+        let (_, settings) = tls_settings(&identity);
         let stream = whole(stream, PlainUse::Watch);
         let mut stream = TlsAcceptor::from(Arc::new(settings)).accept(stream).await?;
+        let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
+        let Ok(peer) = identity.verify_chain(chain, Usage::Client) else { return Ok(None) };
+        let is_direct = self.is_direct(&identity, &peer.names, from.ip());
+        self.watches.lock().indirect_source = (!is_direct).then_some(from.ip());
+        if !is_direct {
+            return Ok(None);
+        }
         stream.write_u8(GRANT).await?;
         stream.flush().await?;
         Ok(Some(stream.into_inner().0))
+    }
+
+    /// Returns true if a member with one of the `proved` names advertises `source`.
+    fn is_direct(&self, identity: &Identity, proved: &[String], source: IpAddr) -> bool {
+        let Some(members_at) = self.watches.lock().members_at.clone() else { return true };
+        let is_proved = |name: &String| proved.iter().any(|it| identity.matches_name(it, name));
+        members_at(source).iter().any(is_proved)
     }
 }
 

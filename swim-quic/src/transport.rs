@@ -10,7 +10,8 @@ use bytes::BytesMut;
 use quinn::Endpoint;
 use swim_transport::internal::{boxed, canonical};
 use swim_transport::{
-    BindError, CertificateProblem, NetStats, NetTransport, Oversize, Protocol, Transport, WatchPort,
+    BindError, CertificateProblem, MembersAt, NetStats, NetTransport, Oversize, Protocol,
+    Transport, WatchPort,
 };
 use tokio::sync::{Mutex, mpsc};
 use tokio::task::AbortHandle;
@@ -274,6 +275,10 @@ impl<T: Transport> Transport for QuicTransport<T> {
         }
     }
 
+    fn restrict_watches(&self, members_at: MembersAt) {
+        self.tcp_port.restrict_watches(members_at);
+    }
+
     async fn release_watches(&self) {
         self.tcp_port.release_watches().await;
     }
@@ -281,8 +286,7 @@ impl<T: Transport> Transport for QuicTransport<T> {
     fn watch_port(&self) -> Option<WatchPort> {
         Some(match &self.why_unwatched {
             Some(why) => WatchPort::Closed(why.clone()),
-            None if self.tcp_port.is_watched() => WatchPort::Watched,
-            None => WatchPort::Unwatched,
+            None => self.tcp_port.state(),
         })
     }
 

@@ -171,4 +171,4 @@ pub use memory::stream::MemoryStream;
 pub use memory::{MemoryTransport, Network};
 pub use net::{NetStats, NetTransport};
 pub use shortage::Shortage;
-pub use transport::{Transport, WatchPort};
+pub use transport::{MembersAt, Transport, WatchPort};

@@ -250,7 +250,7 @@ pub trait Transport: Send + Sync + 'static {
 
     /// Returns true if the host of a process that has ended closes its streams and refuses new ones
     /// with [`ConnectionRefused`](io::ErrorKind::ConnectionRefused), as with TCP. Nodes then keep
-    /// one idle stream open, and report a crash within a second.
+    /// two idle streams open, and report a crash within a second.
     ///
     /// The default returns false. A crashed member then looks like a paused one, and is reported
     /// after the tolerated pause.
@@ -283,6 +283,15 @@ pub trait Transport: Send + Sync + 'static {
     ) -> impl Future<Output = io::Result<(Self::Stream, Arc<[String]>)>> + Send {
         let _ = to;
         async { Err(io::ErrorKind::Unsupported.into()) }
+    }
+
+    /// Makes the [port for watches](Self::watch_port) grant only direct ones: the peer must prove
+    /// the name of a member that advertises the IP from which it connects. A proxy that restarts
+    /// would otherwise look like a crash. A node calls this at its start.
+    ///
+    /// The default does nothing: this transport has no such port.
+    fn restrict_watches(&self, members_at: MembersAt) {
+        let _ = members_at;
     }
 
     /// Closes the watches at this transport's [own port](Self::watch_port) so that no peer takes that
@@ -329,6 +338,10 @@ pub trait Transport: Send + Sync + 'static {
     }
 }
 
+/// Returns the names of the other live members that advertise an IP; for
+/// [`Transport::restrict_watches`]. O(n).
+pub type MembersAt = Arc<dyn Fn(IpAddr) -> Vec<String> + Send + Sync>;
+
 /// The state of the port at which members watch a node; from [`Transport::watch_port`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
@@ -339,6 +352,8 @@ pub enum WatchPort {
     Unwatched,
     /// The port is not open, for this reason.
     Closed(String),
+    /// Nobody watches. The last request came from this IP, which its sender does not advertise.
+    Indirect(IpAddr),
 }
 
 #[deny(clippy::missing_trait_methods, reason = "a wrapper must forward every method")]
@@ -421,6 +436,10 @@ impl<T: Transport> Transport for Arc<T> {
         to: SocketAddr,
     ) -> impl Future<Output = io::Result<(Self::Stream, Arc<[String]>)>> + Send {
         (**self).open_watch(to)
+    }
+
+    fn restrict_watches(&self, members_at: MembersAt) {
+        (**self).restrict_watches(members_at);
     }
 
     fn release_watches(&self) -> impl Future<Output = ()> + Send {

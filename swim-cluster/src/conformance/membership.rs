@@ -65,10 +65,14 @@ pub(super) async fn watched(node: &Node) -> Outcome {
             return Err(Finding::SwitchedOff(why.into()));
         }
         WatchState::PortClosed(why) => return Err(Finding::SwitchedOff(why)),
-        WatchState::Watched | WatchState::Unwatched => {}
+        WatchState::Watched | WatchState::Unwatched | WatchState::Indirect(_) => {}
     }
     let is_watched = async || node.info().await.is_ok_and(|it| it.watch == WatchState::Watched);
-    until(&format!("no member opened a watch to {}", node.name()), is_watched).await?;
+    let waited = until(&format!("no member opened a watch to {}", node.name()), is_watched).await;
+    if let state @ WatchState::Indirect(_) = node.info().await?.watch {
+        return Err(Finding::SwitchedOff(state.to_string()));
+    }
+    waited?;
     sleep(GRANT_TIME).await;
     Ok(())
 }

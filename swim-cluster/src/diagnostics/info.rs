@@ -161,7 +161,7 @@ impl Info {
             probe_interval: protocol.probe_interval(),
             suspicion_timeout: protocol.suspicion_timeout(),
             tolerate_pause: protocol.tolerated_pause(),
-            watch: WatchState::new(status.is_watched),
+            watch: WatchState::new(status.is_watched, status.indirect_watch),
             coordinate: protocol.coordinate(),
             view_hash: protocol.view_hash(),
             standstill: status.standstill,

@@ -1,6 +1,7 @@
 //! Whether other members would notice a crash of this node at once.
 
 use std::fmt;
+use std::net::IpAddr;
 
 use swim_transport::WatchPort;
 
@@ -17,13 +18,16 @@ pub enum WatchState {
     Off,
     /// The transport needs a port for watches, which is not open for this reason.
     PortClosed(String),
+    /// The node grants no watch, because the requests come from this IP, which their sender does
+    /// not advertise.
+    Indirect(IpAddr),
 }
 
 impl WatchState {
-    pub(crate) fn new(is_watched: Option<bool>) -> Self {
+    pub(crate) fn new(is_watched: Option<bool>, indirect: Option<IpAddr>) -> Self {
         match is_watched {
             Some(true) => Self::Watched,
-            Some(false) => Self::Unwatched,
+            Some(false) => indirect.map_or(Self::Unwatched, Self::Indirect),
             None => Self::Off,
         }
     }
@@ -33,6 +37,7 @@ impl WatchState {
         match port {
             Some(WatchPort::Watched) => Self::Watched,
             Some(WatchPort::Closed(why)) => Self::PortClosed(why),
+            Some(WatchPort::Indirect(source)) => Self::Indirect(source),
             _ => self,
         }
     }
@@ -48,6 +53,13 @@ impl fmt::Display for WatchState {
             }
             Self::Off => "crash evidence is off, or the transport gives none",
             Self::PortClosed(why) => why,
+            Self::Indirect(source) => {
+                return write!(
+                    f,
+                    "no watch is direct: members connect from {source}, which they do not \
+                     advertise, as through a proxy or NAT"
+                );
+            }
         })
     }
 }

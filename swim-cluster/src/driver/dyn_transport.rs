@@ -11,7 +11,7 @@ use std::time::SystemTime;
 
 use swim_node::TransportInfo;
 use swim_transport::internal::BoxFuture;
-use swim_transport::{CertificateProblem, NetStats, Transport, WatchPort};
+use swim_transport::{CertificateProblem, MembersAt, NetStats, Transport, WatchPort};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 /// Bytes in both directions.
@@ -29,6 +29,7 @@ pub(crate) trait DynTransport: TransportInfo {
     fn connect(&self, to: SocketAddr) -> BoxFuture<'_, io::Result<BoxStream>>;
     fn accept(&self) -> BoxFuture<'_, io::Result<(BoxStream, SocketAddr)>>;
     fn open_watch(&self, to: SocketAddr) -> BoxFuture<'_, io::Result<(BoxStream, Arc<[String]>)>>;
+    fn restrict_watches(&self, members_at: MembersAt);
     fn release_watches(&self) -> BoxFuture<'_, ()>;
     fn disconnect(&self, peer: SocketAddr);
     fn reset_connections(&self);
@@ -66,6 +67,10 @@ impl<T: Transport> DynTransport for Erased<T> {
             let (stream, names) = self.0.open_watch(to).await?;
             Ok((Box::new(stream) as BoxStream, names))
         })
+    }
+
+    fn restrict_watches(&self, members_at: MembersAt) {
+        self.0.restrict_watches(members_at);
     }
 
     fn release_watches(&self) -> BoxFuture<'_, ()> {
@@ -124,7 +129,7 @@ impl<T: Transport> TransportInfo for Erased<T> {
     }
 
     fn has_watch_port(&self) -> bool {
-        matches!(self.0.watch_port(), Some(WatchPort::Watched | WatchPort::Unwatched))
+        !matches!(self.0.watch_port(), None | Some(WatchPort::Closed(_)))
     }
 
     fn authenticated_names(&self, peer: SocketAddr) -> Option<Arc<[String]>> {

@@ -227,6 +227,12 @@ async fn drive(mut driver: Box<Driver>, mut channels: Channels, mut run: Run) {
 impl Driver {
     fn accept_streams(&self) -> JoinHandle<()> {
         let (transport, exchange) = (Arc::clone(&self.transport), &self.streams.exchange);
+        let snapshots = self.publisher.members.subscribe();
+        transport.restrict_watches(Arc::new(move |ip| {
+            let members = snapshots.borrow().clone();
+            let others = members.live().filter(|it| it.name != members.local().name);
+            others.filter(|it| it.address.ip() == ip).map(|it| it.name.clone()).collect()
+        }));
         let accept =
             streams::server::accept(transport, Arc::clone(exchange), self.core.stream_queue());
         self.context.runtime.spawn(boxed(accept.instrument(self.context.span())))

@@ -98,6 +98,11 @@ impl<P: Profile> Engine<P> {
         table.schedule = Some(Box::new(ProbeSchedule::new(table.me, identity, origin, interval)));
     }
 
+    /// The members after this node in the ring of the probe schedule.
+    pub(crate) fn successors_by_hash(&self) -> impl Iterator<Item = MemberIdx> {
+        self.cx.table.schedule.iter().flat_map(|schedule| schedule.successors())
+    }
+
     /// The time from the start of a period to the next one. A node that has slowed down does not
     /// keep the times of the schedule.
     pub(super) fn until_next_period(&self, now: Time) -> Duration {

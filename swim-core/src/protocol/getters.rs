@@ -66,6 +66,16 @@ impl GossipProtocol {
         self.shown(self.directory.at_of(self.engine.profiles(), address, shown)?)
     }
 
+    /// Returns the other live members in the order of a hash of their names, from the one after
+    /// this node on. All members have the same order, so a driver can choose the member to
+    /// [watch](Self::handle_connection) by it. O(1) for each member.
+    ///
+    /// The order is that of the probe schedule, and is empty without
+    /// [`Builder::unix_time`](crate::Builder::unix_time).
+    pub fn successors_by_hash(&self) -> impl Iterator<Item = &Member> {
+        self.engine.successors_by_hash().filter_map(|member| self.shown(member))
+    }
+
     /// Returns true if a member has or had this address, even if it was pruned.
     pub fn remembers(&self, address: &SocketAddr) -> bool {
         self.directory.at(self.engine.profiles(), address).is_some()

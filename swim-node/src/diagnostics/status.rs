@@ -1,5 +1,6 @@
 //! The state of a node besides that of its protocol.
 
+use std::net::IpAddr;
 use std::time::{Duration, SystemTime};
 
 use crate::diagnostics::counters::Counters;
@@ -40,6 +41,9 @@ pub struct Status {
     /// Whether a member has recently asked this node for a watch; `None` if the node looks for no
     /// evidence of crashes. Watches at a port of the transport do not count.
     pub is_watched: Option<bool>,
+    /// The source of the last request for a watch, if its sender advertises another IP. Such a
+    /// watch may have passed a proxy, and is not granted.
+    pub indirect_watch: Option<IpAddr>,
 }
 
 /// A time in which the node could not run, because it was paused, suspended or had no CPU time.

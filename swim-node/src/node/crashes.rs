@@ -18,11 +18,12 @@ impl NodeCore {
         self.input(now, |node| {
             let Some(&mut stream) = node.outbox.streams.get_mut(id) else { return false };
             let Self { env, watcher, .. } = node;
-            let is_member = env.proved_member_at(names, &stream.to).is_some();
-            if let Some(watcher) = watcher.as_mut().filter(|_| is_member) {
-                let is_watch = stream.purpose == Purpose::Watch;
-                let seq = if is_watch { Seq::LongGrant } else { Seq::StreamCheck };
-                watcher.handle_acceptance(stream.to, seq, env.now);
+            if let (Some(watcher), Some(member)) =
+                (watcher, env.proved_member_at(names, &stream.to))
+            {
+                if stream.purpose == Purpose::Watch {
+                    watcher.handle_grant(stream.to, member.id.as_str(), Seq::LongGrant, env.now);
+                }
                 node.report_acceptance(&stream);
             }
             node.is_watch(id)
@@ -60,7 +61,8 @@ impl NodeCore {
         }
         let is_evidence = self.is_evidence(stream);
         if let Some(watcher) = self.watcher.as_mut().filter(|_| is_evidence)
-            && let Some(connection) = watcher.handle_stream_end(id, stream, failure, self.env.now)
+            && let Some(connection) =
+                watcher.handle_stream_end(&self.env, self.view.members(), id, stream, failure)
         {
             self.report(stream.to, connection);
         }

@@ -77,6 +77,7 @@ impl NodeCore {
             standstill: view.isolation.standstill(now),
             isolation: view.isolation.isolation(now),
             is_watched: self.watcher.as_ref().map(|watcher| watcher.is_watched(now)),
+            indirect_watch: self.watcher.as_ref().and_then(|watcher| watcher.indirect_source),
             members_missing: joiner.expected.count_missing(),
         }
     }

@@ -23,8 +23,8 @@ const FOR_PROBES: usize = 16;
 /// Number of further streams that gossip and transfers must leave free for requests, so that they
 /// delay no join. Lost gossip is repeated by the next comparison of views, and transfers wait.
 const FOR_REQUESTS: usize = 16;
-/// Maximum further streams that validate addresses, and as many for checks of neighbours and for
-/// watches. They are separate, so that they delay nothing else.
+/// Maximum further streams that validate addresses, and as many for watches. They are separate, so
+/// that they delay nothing else.
 const MAX_SEPARATE_STREAMS: usize = 8;
 /// Maximum further streams with frames, to members without links.
 const MAX_FRAME_STREAMS: usize = 64;
@@ -62,8 +62,6 @@ pub(crate) enum Purpose {
     Validate,
     /// Sends the frame of an extension to a member without links.
     Frame,
-    /// Pings a neighbour, to learn that it accepts streams.
-    Check,
     /// Stays open, so that its end shows a crash.
     Watch,
     /// Goes to the port for watches beside a probe, because other streams are never refused.
@@ -79,26 +77,25 @@ impl Purpose {
             Self::Transfer | Self::Gossip => (0, MAX_STREAMS - FOR_PROBES - FOR_REQUESTS),
             Self::Validate => (1, MAX_SEPARATE_STREAMS),
             Self::Frame => (2, MAX_FRAME_STREAMS),
-            Self::Check => (3, MAX_SEPARATE_STREAMS),
-            Self::Watch => (4, MAX_SEPARATE_STREAMS),
-            Self::PortProbe => (5, FOR_PROBES),
+            Self::Watch => (3, MAX_SEPARATE_STREAMS),
+            Self::PortProbe => (4, FOR_PROBES),
         }
     }
 
     /// Returns true if the stream carries one ping, and only its ack is accepted.
     pub(crate) fn is_challenge(self) -> bool {
-        matches!(self, Self::Validate | Self::Check | Self::Watch)
+        matches!(self, Self::Validate | Self::Watch)
     }
 
     /// Returns true if the stream serves only to notice a crash.
     pub(crate) fn is_about_crashes(self) -> bool {
-        matches!(self, Self::Check | Self::Watch | Self::PortProbe)
+        matches!(self, Self::Watch | Self::PortProbe)
     }
 
     /// Returns the timeouts for the first byte of an answer, and of the whole exchange.
     fn timeouts(self) -> (Duration, Duration) {
         match self {
-            Self::Probe | Self::Gossip | Self::Check => (FIRST_BYTE_TIMEOUT, EXCHANGE_TIMEOUT),
+            Self::Probe | Self::Gossip => (FIRST_BYTE_TIMEOUT, EXCHANGE_TIMEOUT),
             Self::Watch => (FIRST_BYTE_TIMEOUT, WATCH_LIFETIME),
             Self::Request | Self::Transfer | Self::Frame => (EXCHANGE_TIMEOUT, EXCHANGE_TIMEOUT),
             Self::Validate => (STREAM_TIMEOUT, STREAM_TIMEOUT),
@@ -140,7 +137,7 @@ pub(crate) struct OutboundStreams {
     /// The packets of the open streams that fetch user events.
     fetches: BTreeMap<StreamId, BytesMut>,
     /// Number of open streams in each set of slots.
-    used: [usize; 6],
+    used: [usize; 5],
     next_id: u64,
     /// Streams that the caller has not polled, with their packets.
     ready: VecDeque<(OutboundStream, BytesMut)>,
@@ -297,7 +294,6 @@ impl OutboundStreams {
             ("gossip streams", Purpose::Gossip),
             ("validation streams", Purpose::Validate),
             ("frame streams", Purpose::Frame),
-            ("check streams", Purpose::Check),
             ("watch streams", Purpose::Watch),
             ("port probes", Purpose::PortProbe),
         ] {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use bytes::BytesMut;
-use swim_transport::{CertificateProblem, NetStats, NetTransport, Transport, WatchPort};
+use swim_transport::{CertificateProblem, MembersAt, NetStats, NetTransport, Transport, WatchPort};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::transport::QuicTransport;
@@ -105,6 +105,10 @@ impl Transport for UdpOrQuic {
 
     fn reports_crashes(&self) -> bool {
         forward!(self, transport => transport.reports_crashes())
+    }
+
+    fn restrict_watches(&self, members_at: MembersAt) {
+        forward!(self, transport => transport.restrict_watches(members_at));
     }
 
     async fn release_watches(&self) {

@@ -40,7 +40,7 @@ use bytes::BytesMut;
 
 use crate::error::Oversize;
 use crate::net::stats::NetStats;
-use crate::transport::{Transport, WatchPort};
+use crate::transport::{MembersAt, Transport, WatchPort};
 use delay::DelayQueue;
 use faults::Faults;
 
@@ -145,6 +145,10 @@ impl<T: Transport> Transport for Faulty<T> {
     async fn open_watch(&self, to: SocketAddr) -> io::Result<(T::Stream, Arc<[String]>)> {
         self.faults.admit_outbound_stream(to)?;
         self.inner.open_watch(to).await
+    }
+
+    fn restrict_watches(&self, members_at: MembersAt) {
+        self.inner.restrict_watches(members_at);
     }
 
     async fn release_watches(&self) {

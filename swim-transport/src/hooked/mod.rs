@@ -14,7 +14,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::error::{CertificateProblem, Oversize};
 use crate::net::stats::NetStats;
-use crate::transport::{Transport, WatchPort};
+use crate::transport::{MembersAt, Transport, WatchPort};
 use connector::Connector;
 use hooks::Hooks;
 
@@ -179,6 +179,10 @@ where
 
     fn reports_crashes(&self) -> bool {
         self.hooks.reports_crashes(&self.inner)
+    }
+
+    fn restrict_watches(&self, members_at: MembersAt) {
+        self.inner.restrict_watches(members_at);
     }
 
     async fn release_watches(&self) {

@@ -67,7 +67,7 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         if self.cx.table.state(member) == Some(MemberState::Dead) {
             crashed.insert(member);
         } else if is_other && self.cx.checks_verdicts() && crashed.insert(member) {
-            self.detection.crashes.record_refusal(now, member);
+            self.detection.crashes.record_refusal(member);
             self.schedule_check(now, member, incarnation, by);
         }
     }

@@ -80,7 +80,15 @@ impl ProbeSchedule {
 
     /// The member that this node is to probe in the present round.
     pub(crate) fn target(&self, now: Time) -> Option<MemberIdx> {
-        let mut place = self.place_of_target(self.unix_micros(now) / self.interval)?;
+        self.member_at(self.place_of_target(self.unix_micros(now) / self.interval)?)
+    }
+
+    /// The other members, from the one after this node around to the one before it.
+    pub(crate) fn successors(&self) -> impl Iterator<Item = MemberIdx> {
+        (1..self.len).filter_map(|shift| self.member_at((self.own_place + shift) % self.len))
+    }
+
+    fn member_at(&self, mut place: usize) -> Option<MemberIdx> {
         for part in &self.parts {
             match part.get(place) {
                 Some(&(_, member)) => return Some(member),

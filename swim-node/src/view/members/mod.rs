@@ -170,11 +170,10 @@ impl Members {
         self.iter().filter(|member| member.state.is_live())
     }
 
-    /// Returns the other live members, from the one after this node around to the one before it.
-    pub(crate) fn live_after_local(&self) -> impl Iterator<Item = &MemberInfo> {
-        let local: &str = &self.local;
-        let later = self.records.sorted_after(local);
-        let earlier = self.iter().take_while(move |member| member.name != local);
+    /// Returns the live members from the one after this name around to the one before it.
+    pub(crate) fn live_after<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a MemberInfo> {
+        let later = self.records.sorted_after(name);
+        let earlier = self.iter().take_while(move |member| member.name != name);
         later.chain(earlier).filter(|member| member.state.is_live())
     }
 
