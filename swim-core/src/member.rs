@@ -113,6 +113,10 @@ impl Member {
     /// [`Builder::extensions`](crate::Builder::extensions).
     pub const EXTENSIONS: &str = "swim.ext";
 
+    /// Metadata key whose value changes when a member
+    /// [steps back](crate::GossipProtocol::step_back).
+    pub const TERM: &str = "swim.term";
+
     /// Prefix of the metadata keys that only the protocol sets.
     pub const RESERVED: &str = "swim.";
 

@@ -13,8 +13,8 @@ pub(super) const MAX_PIGGYBACK: usize = 255;
 pub(super) const MAX_QUEUE: usize = 65_534;
 pub(super) const MIN_DATAGRAM: usize = 1_024;
 pub(super) const MAX_DATAGRAM: usize = 65_000;
-/// Bytes of a datagram that metadata leaves free: for the envelope, the longest name and an
-/// address.
+/// Bytes of a datagram that metadata leaves free: for the envelope, the longest name, an address,
+/// the mark as degraded and the term.
 pub(super) const BESIDE_METADATA: usize = 512;
 /// Beside an envelope of this size, the smallest datagram still has room for the longest name with
 /// the most metadata.

@@ -12,6 +12,8 @@ pub struct ChangedRecord {
     pub index: MemberIdx,
     /// Whether its address or metadata may be new.
     pub has_new_profile: bool,
+    /// Whether the member has stepped back.
+    pub has_new_term: bool,
 }
 
 #[doc(hidden)]

@@ -329,6 +329,16 @@ impl GossipProtocol {
         self.drive(|engine, now, out| engine.update_profile(now, card, out))
     }
 
+    /// Announces that this node counts as live only from now on, so that all members choose the
+    /// same [leader](crate::coordination::leader). This changes [`Member::TERM`], which causes no
+    /// event.
+    pub fn step_back(&mut self) -> Vec<GossipAction> {
+        let mut member = self.local_member().clone();
+        let term = member.metadata.entry(Member::TERM.to_owned()).or_default();
+        *term = term.parse::<u16>().unwrap_or(0).wrapping_add(1).to_string();
+        self.drive(|engine, now, out| engine.update_profile(now, Card(Some(member)), out))
+    }
+
     /// Reports a name conflict that the caller has found: a node at `other` uses a member's name.
     pub fn report_conflict(&mut self, name: &str, other: SocketAddr) -> Vec<GossipAction> {
         let Some(member) = self.directory.find(self.engine.profiles(), name) else {

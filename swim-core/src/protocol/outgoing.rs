@@ -281,18 +281,22 @@ impl Output<Card> for Outbox<'_> {
         }
         let was_live = change.old.is_some_and(|state| state.is_live());
         self.has_new_member |= !was_live && change.new.is_some_and(|state| state.is_live());
-        let updated = replaced.is_some();
         let before = replaced.as_ref().and_then(Card::member);
-        let has_new_metadata = match (before, cards[at].member()) {
-            (Some(before), Some(now)) => before.metadata != now.metadata,
-            _ => false,
-        };
+        let (mut updated, mut has_new_metadata, mut has_new_term) = (false, false, false);
+        if let (Some(before), Some(now)) = (before, cards[at].member()) {
+            has_new_term = before.metadata.get(Member::TERM) != now.metadata.get(Member::TERM);
+            has_new_metadata = match has_new_term {
+                true => has_own_pair(before, now) || has_own_pair(now, before),
+                false => before.metadata != now.metadata,
+            };
+            updated = !has_new_term || has_new_metadata || before.address != now.address;
+        }
         let from = before.map(|member| &member.address);
         let claimed = self.claimed.take();
         let other = from.or(claimed.as_ref());
-        let has_new_profile = change.old.is_none() || updated;
+        let has_new_profile = change.old.is_none() || replaced.is_some();
         if let Some(changes) = self.changes {
-            changes.push(ChangedRecord { index: change.member, has_new_profile });
+            changes.push(ChangedRecord { index: change.member, has_new_profile, has_new_term });
         }
         if has_new_profile {
             self.directory.moved(cards, change.member, from);
@@ -332,6 +336,12 @@ impl Output<Card> for Outbox<'_> {
             (self.act)(ActionRef::Other(GossipAction::ScheduleTimer { name, delay }));
         }
     }
+}
+
+/// Returns true if `one` has a pair of metadata that `other` lacks, apart from its term.
+fn has_own_pair(one: &Member, other: &Member) -> bool {
+    let mut pairs = one.metadata.iter().filter(|(key, _)| *key != Member::TERM);
+    pairs.any(|(key, value)| other.metadata.get(key) != Some(value))
 }
 
 /// Returns a separate event for a new address or new metadata that came together with another

@@ -207,6 +207,7 @@ impl NodeCore {
     fn complete_outputs(&mut self) {
         self.execute_queued();
         self.joiner.send_delayed_events(&mut self.env);
+        self.view.step_back(&mut self.env);
         if self.leave.is_finishing() {
             self.continue_leave();
         }

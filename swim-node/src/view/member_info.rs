@@ -34,9 +34,9 @@ pub struct MemberInfo {
     pub(super) first_incarnation: Incarnation,
 }
 
-/// Returns the metadata of a member, without the list of its extensions.
+/// Returns the metadata of a member, without its term and the list of its extensions.
 pub(crate) fn shown_metadata(member: &Member) -> impl Iterator<Item = (&String, &String)> {
-    member.metadata.iter().filter(|(key, _)| *key != Member::EXTENSIONS)
+    member.metadata.iter().filter(|(key, _)| *key != Member::EXTENSIONS && *key != Member::TERM)
 }
 
 fn copy_metadata(member: &Member) -> BTreeMap<String, String> {
@@ -131,9 +131,7 @@ impl MemberInfo {
 
     /// Counts the member as live only from now on.
     pub(super) fn interrupt(&mut self, now: Instant) {
-        if let Presence::Observed(observed) = &mut self.presence {
-            observed.live_since = now;
-        }
+        self.presence.record_change(now, [self.state; 2], true);
     }
 
     /// Returns the time of the last change to the record on the monotonic clock.
@@ -153,9 +151,9 @@ impl MemberInfo {
     }
 
     /// Returns how long this node has seen the member live without interruption; zero if it is not
-    /// live. A death, a leave and a restart interrupt that, a refuted suspicion does not. For this
-    /// node itself, it is the time since it started, or since the other members
-    /// declared it dead.
+    /// live. A death, a leave and a restart interrupt that, a refuted suspicion does not. The
+    /// member announces a death that only other members have seen, and that counts too. For this
+    /// node itself, it is the time since it started, or since it was cut off until a verdict.
     pub fn live_for(&self) -> Duration {
         if !self.state.is_live() {
             return Duration::ZERO;

@@ -123,9 +123,7 @@ impl View {
                 self.announce(env);
             }
             Some(Turn::Resumed(silence)) => {
-                if self.own_death.record_outage(silence, env.now) {
-                    self.members.restart_local(env.now);
-                }
+                self.own_death.record_outage(silence, env.now);
                 self.resume(env);
             }
             None => {}
@@ -190,14 +188,16 @@ impl View {
         self.isolation.unreachable_since(member).filter(|_| name != self.members.local().name)
     }
 
-    /// Restarts the time for which this node has been live, if a message reports that it died or
-    /// left: the other members do the same when it returns.
-    pub(crate) fn note_own_death(
-        &mut self,
-        env: &mut Env,
-        from: SocketAddr,
-        message: MessageRef<'_>,
-    ) {
+    /// Announces that this node steps back, if that is due.
+    #[inline]
+    pub(crate) fn step_back(&mut self, env: &mut Env) {
+        if self.own_death.take_step_back(env.now) {
+            env.actions.extend(env.protocol.step_back());
+        }
+    }
+
+    /// Notes a message that reports this node's death or leave.
+    pub(crate) fn note_own_death(&mut self, env: &Env, from: SocketAddr, message: MessageRef<'_>) {
         let own = env.protocol.local_member();
         // This node may have refuted a suspicion meanwhile, so a lower incarnation counts too.
         let is_own_death = |update: UpdateRef<'_>| {
@@ -210,8 +210,7 @@ impl View {
         }
         let sender = env.protocol.member_at(&from).and_then(|it| self.members.get(it.id.as_str()));
         if self.members.is_isolated() || self.own_death.is_credible(sender, env.now) {
-            self.members.restart_local(env.now);
-            self.announce(env);
+            self.own_death.record_death();
         }
     }
 
@@ -239,6 +238,7 @@ impl View {
         self.log.log_event(&event, is_own, &mut env.counters, env.now);
         self.update_failed(env, &event);
         if !is_own {
+            self.own_death.handle_event(&event, env.now);
             self.outliers.handle_event(&event, self.members.is_isolated(), env.now);
         }
         self.left.handle_event(&event, env.clock.system_time());

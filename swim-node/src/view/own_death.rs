@@ -1,11 +1,14 @@
-//! Decides whether the cluster has taken this node for dead, so that it must give up the lead.
+//! Decides whether the cluster has taken this node for dead, so that it must *step back*.
+//!
+//! Each member reaches its verdicts alone, so they differ if an outage ends about then. A node
+//! therefore announces that it steps back, and all members count it as live only from then on.
 //!
 //! Members that were cut off report everybody dead when they return, and the others do not accept
 //! that. An outage of this node is no death either, until somebody says so.
 
 use std::time::{Duration, Instant};
 
-use swim_core::MemberState;
+use swim_core::{EventKind, MemberEvent, MemberState, Reason};
 
 use crate::env::Env;
 use crate::view::lease::Lease;
@@ -33,6 +36,10 @@ pub(super) struct OwnDeath {
     is_minority: bool,
     /// When this node's last outage or time in a minority ended.
     recovered: Option<Instant>,
+    /// Whether this node has declared a member dead in its latest time in a minority.
+    has_minority_verdict: bool,
+    must_step_back: bool,
+    stepped_back: Option<Instant>,
 }
 
 impl OwnDeath {
@@ -41,7 +48,17 @@ impl OwnDeath {
         let max_gap = env.protocol.tolerated_pause().max(interval * IDLE_INTERVALS);
         let lease = Lease::new(env.clock.clone(), max_gap);
         let reaped_after = tombstone_retention.max(max_gap);
-        Self { lease, interval, max_gap, reaped_after, is_minority: false, recovered: None }
+        Self {
+            lease,
+            interval,
+            max_gap,
+            reaped_after,
+            is_minority: false,
+            recovered: None,
+            has_minority_verdict: false,
+            must_step_back: false,
+            stepped_back: None,
+        }
     }
 
     pub(super) fn lease(&self) -> Lease {
@@ -49,14 +66,14 @@ impl OwnDeath {
     }
 
     /// Notes that this node has received nothing until now. It does not lead until
-    /// a report of its death would have arrived. Returns true if it must count as dead without one.
-    pub(super) fn record_outage(&mut self, lasted: Duration, now: Instant) -> bool {
+    /// a report of its death would have arrived.
+    pub(super) fn record_outage(&mut self, lasted: Duration, now: Instant) {
         if lasted <= self.max_gap {
-            return false;
+            return;
         }
         self.recovered = Some(now);
         self.lease.suspend(Some(now + self.interval * REPORT_INTERVALS));
-        lasted >= self.reaped_after
+        self.must_step_back |= lasted >= self.reaped_after;
     }
 
     /// Notes that this node has not run until now. Its network may return later, so it does not
@@ -66,6 +83,33 @@ impl OwnDeath {
             self.recovered = Some(now);
             self.lease.suspend(Some(now + self.interval * ISOLATION_INTERVALS));
         }
+    }
+
+    /// Notes that other members have taken this node for dead.
+    pub(super) fn record_death(&mut self) {
+        self.must_step_back = true;
+    }
+
+    /// Handles an event of another member. If the verdict of a minority proves wrong, this node was
+    /// the one that was cut off. It has then lost its quorum or its leader, and the others have not.
+    pub(super) fn handle_event(&mut self, event: &MemberEvent, now: Instant) {
+        if event.kind == EventKind::Died && event.reason != Reason::Crashed {
+            self.has_minority_verdict = self.is_minority;
+        } else if event.old_state == Some(MemberState::Dead) && event.reason == Reason::Refutation {
+            self.must_step_back |= self.has_minority_verdict && self.was_cut_off(now);
+        }
+    }
+
+    /// Returns true if this node is to step back now. Many members report the same outage, and each
+    /// announcement costs a message to all. So the reports of one probe interval count once.
+    #[inline]
+    pub(super) fn take_step_back(&mut self, now: Instant) -> bool {
+        let is_due = std::mem::take(&mut self.must_step_back)
+            && self.stepped_back.is_none_or(|at| now >= at + self.interval);
+        if is_due {
+            self.stepped_back = Some(now);
+        }
+        is_due
     }
 
     /// Follows a change of the members.
@@ -80,11 +124,18 @@ impl OwnDeath {
     /// Returns true if a report of this node's death shows the view of the majority. `sender` is
     /// `None` if the packet does not show it.
     pub(super) fn is_credible(&self, sender: Option<&MemberInfo>, now: Instant) -> bool {
-        let is_recent =
-            |at: Option<Instant>| at.is_some_and(|at| now < at + self.interval * GOSSIP_INTERVALS);
-        let stayed_in_contact =
-            |it: &MemberInfo| it.state == MemberState::Alive && !is_recent(it.recovered());
-        self.is_minority || is_recent(self.recovered) || sender.is_some_and(stayed_in_contact)
+        let stayed_in_contact = |it: &MemberInfo| {
+            it.state == MemberState::Alive && !self.is_recent(it.recovered(), now)
+        };
+        self.was_cut_off(now) || sender.is_some_and(stayed_in_contact)
+    }
+
+    fn was_cut_off(&self, now: Instant) -> bool {
+        self.is_minority || self.is_recent(self.recovered, now)
+    }
+
+    fn is_recent(&self, time: Option<Instant>, now: Instant) -> bool {
+        time.is_some_and(|time| now < time + self.interval * GOSSIP_INTERVALS)
     }
 }
 

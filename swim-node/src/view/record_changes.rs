@@ -29,6 +29,9 @@ pub(super) fn apply(
         if record.has_new_profile {
             listed.follow_metadata(member);
         }
+        if record.has_new_term {
+            listed.interrupt(member.last_update);
+        }
         before
     });
     if before.is_none() {

@@ -262,13 +262,6 @@ impl Members {
         }
     }
 
-    /// Notes that this node is new to the other members, and may have missed changes.
-    pub(super) fn restart_local(&mut self, now: Instant) {
-        if let Some(local) = self.records.get_mut(LOCAL) {
-            local.interrupt(now);
-        }
-    }
-
     pub(super) fn index_of(&self, name: &str) -> Option<MemberIdx> {
         self.records.index_of(name)
     }
