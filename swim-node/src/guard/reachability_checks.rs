@@ -33,12 +33,13 @@ impl ReachabilityCheck<'_> {
         node: &MemberId,
         address: SocketAddr,
         incarnation: Incarnation,
+        source: SocketAddr,
     ) -> GossipMessage {
         let listed = self.env.live_address(node.as_str());
         let rejection = self.rejection_of(node, address, incarnation).map(Reachability::Unreached);
         let answer = match rejection.or(self.namesakes.refusal()) {
             Some(answer) => answer,
-            None => self.check_reachability(node, address, listed),
+            None => self.check_reachability(node, address, listed, source),
         };
         let address = listed.unwrap_or(address);
         let node = node.clone();
@@ -74,6 +75,7 @@ impl ReachabilityCheck<'_> {
         node: &MemberId,
         address: SocketAddr,
         listed: Option<SocketAddr>,
+        source: SocketAddr,
     ) -> Reachability {
         let now = self.env.now;
         // This host reaches its own loopback addresses, but other members do not.
@@ -81,7 +83,7 @@ impl ReachabilityCheck<'_> {
         let is_local =
             is_loopback(address) && !is_loopback(self.env.protocol.local_member().address);
         let result = if is_host_address(&address) && !is_local {
-            ping_result(self.challenges, node, address, now)
+            ping_result(self.challenges, node, address, source, now)
         } else {
             PingResult::Unanswered
         };
@@ -106,6 +108,7 @@ fn ping_result(
     challenges: &mut Challenges,
     node: &MemberId,
     address: SocketAddr,
+    source: SocketAddr,
     now: Instant,
 ) -> PingResult {
     let (target, quota) = (Target::JoiningNode(address, node.clone()), Quota::JoiningNodes);
@@ -113,7 +116,8 @@ fn ping_result(
         return check.result(now);
     }
     if challenges.count(quota) < quota.limit() {
-        challenges.open(target, quota, State::Check(Check::new(now)), now);
+        let check = Check::new(source.ip() == address.ip(), now);
+        challenges.open(target, quota, State::Check(check), now);
     }
     PingResult::Pending
 }
@@ -131,8 +135,10 @@ pub(super) fn advance(
     if let Some(number) = number {
         let ping = cookie::ping_to(node, cookie);
         outbox.send(address, ping);
-        // The first ping was not answered, so a stream is tried too.
-        if number == 2 && env.live_address(node.as_str()) == Some(address) {
+        // The first ping was not answered, so a stream is tried too, but to no third party.
+        let member = env.protocol.member(node);
+        let is_known = member.is_some_and(|it| it.address == address);
+        if number == 2 && (is_known || check.is_to_asking_host) {
             outbox.ask_by_stream(address, &[ping], Purpose::Validate);
         }
     }
@@ -150,7 +156,10 @@ mod tests {
         let (address, now) = (SocketAddr::from(([10, 0, 0, 1], 7946)), Instant::now());
         let nodes: Vec<_> = (0..2_000).map(|number| MemberId(format!("n{number}"))).collect();
         for node in &nodes {
-            assert_eq!(ping_result(&mut challenges, node, address, now), PingResult::Pending);
+            assert_eq!(
+                ping_result(&mut challenges, node, address, address, now),
+                PingResult::Pending
+            );
         }
         let mut pings = 0;
         while let Some(due) = challenges.next_timeout() {

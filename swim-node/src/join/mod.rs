@@ -8,6 +8,7 @@ mod expected_members;
 mod failure_text;
 pub(crate) mod lookup;
 pub(crate) mod own_address;
+mod own_port;
 mod pending_calls;
 pub(crate) mod reachability;
 pub(crate) mod referral;
@@ -410,6 +411,7 @@ impl Joiner {
         let address = env.protocol.local_member().address;
         self.seeds.own_address.advertised = address;
         self.calls.own_address.advertised = address;
+        self.reachability.handle_open_port();
         if let Some(member) = reachability::other_member(env, address) {
             self.send_requests(env, Some(member));
         }

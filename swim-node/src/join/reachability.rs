@@ -4,6 +4,8 @@
 //! Each join request contains the question, so a member that rejects this node can say why. After
 //! the join, this node repeats the question until the member has pinged it. Together with the
 //! question goes a ping: a member that answers only the ping is an older agent.
+//!
+//! The node asks again whenever [its port](super::own_port) is in doubt.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -13,6 +15,7 @@ use swim_core::{GossipProtocol, Kind, MessageRef, Reachability, Seq, UnreachedRe
 use crate::diagnostics::unreached::Unreached;
 use crate::env::Env;
 use crate::join::has_live_member;
+use crate::join::own_port::OwnPort;
 use crate::outbox::Outbox;
 
 /// First and longest pause between two questions while the member does not know the answer. The
@@ -50,6 +53,7 @@ pub(crate) struct ReachabilityQuestion {
     /// The latest "no", and when it came.
     unreached: Option<(Unreached, Instant)>,
     last_logged: Option<Instant>,
+    pub(crate) port: OwnPort,
 }
 
 impl ReachabilityQuestion {
@@ -97,6 +101,29 @@ impl ReachabilityQuestion {
         self.next_question = Some(now);
     }
 
+    /// Notes that this node has refuted an accusation.
+    pub(crate) fn handle_refutation(&mut self, env: &mut Env) {
+        self.port.record_refutation();
+        if self.port.needs_question()
+            && self.next_question.is_none()
+            && let Some(member) = other_member(env, env.protocol.local_member().address)
+        {
+            (self.member, self.seed) = (Some(member), Some(member));
+            self.next_question = Some(env.now);
+            self.pause = PAUSES[0];
+        }
+    }
+
+    /// Notes that others reach this node's port. A join still needs its "yes".
+    #[inline]
+    pub(crate) fn handle_open_port(&mut self) {
+        if std::mem::take(&mut self.port).needs_question()
+            && let Some(member) = self.member.filter(|_| !self.is_pending())
+        {
+            self.handle_reached(member);
+        }
+    }
+
     /// Returns the member to ask, if the question is due.
     fn start_question(&mut self, now: Instant) -> Option<SocketAddr> {
         self.next_question.take_if(|at| *at <= now)?;
@@ -114,6 +141,7 @@ impl ReachabilityQuestion {
     }
 
     fn settle(&mut self) {
+        self.port = OwnPort::Open;
         self.is_settled = true;
         self.is_asked = false;
         self.next_question = None;
@@ -223,7 +251,7 @@ impl ReachabilityQuestion {
     ) -> Option<String> {
         let now = env.now;
         let advertise_addr = env.protocol.local_member().address;
-        if self.is_settled {
+        if self.is_settled && !self.port.needs_question() {
             return None;
         }
         let reason = match answer {
@@ -238,6 +266,16 @@ impl ReachabilityQuestion {
                 let is_listed = has_live_member(&env.protocol, &from);
                 let listed = if is_listed { None } else { other_member(env, from) };
                 self.handle_pending(from, listed, now);
+                return None;
+            }
+            Reachability::Unreached(UnreachedReason::NoAnswer) => {
+                self.port.record_no_answer(now);
+                UnreachedReason::NoAnswer
+            }
+            // The member's ping has arrived, but it lists this node as dead.
+            Reachability::Unreached(UnreachedReason::Rejected) if self.port.needs_question() => {
+                self.handle_pending(from, None, now);
+                self.handle_open_port();
                 return None;
             }
             Reachability::Unreached(reason) => reason,

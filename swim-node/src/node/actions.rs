@@ -198,6 +198,9 @@ impl NodeCore {
             }
             _ => {}
         }
+        if event.kind == EventKind::Refuted && event.member.as_str() == self.env.own_name() {
+            self.joiner.reachability.handle_refutation(&mut self.env);
+        }
         self.renewal.after_refutation(&self.env, &event);
         self.view.handle_event(&mut self.env, event);
     }

@@ -207,6 +207,11 @@ impl NodeCore {
     fn complete_outputs(&mut self) {
         self.execute_queued();
         self.joiner.send_delayed_events(&mut self.env);
+        let is_port_closed = self.joiner.reachability.port.is_closed(self.env.now);
+        if is_port_closed != self.outbox.withheld_member.is_some() {
+            self.outbox.withheld_member = is_port_closed.then(|| self.env.own_name().into());
+            self.view.set_port_closed(&mut self.env, is_port_closed);
+        }
         self.view.step_back(&mut self.env);
         if self.leave.is_finishing() {
             self.continue_leave();

@@ -15,13 +15,14 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use bytes::BytesMut;
-use swim_core::MessageRef;
+use swim_core::{MemberId, MessageRef};
 use swim_wire::{Codec, EncodedGossip, ExtensionFrame};
 
 use crate::access::Allowed;
 use crate::clock::NodeClock;
 use crate::encryption::Carrier;
 use crate::env::Env;
+use crate::guard::rules::updates;
 use crate::links::transfer::Tracker;
 use crate::signatures::Signatures;
 use crate::transport::{StreamId, Transmit, TransportInfo};
@@ -67,6 +68,8 @@ pub(crate) struct Outbox {
     spare: Vec<BytesMut>,
     /// Receivers of requests that were not sent, mostly because no stream was free.
     pub(crate) unsent_requests: Vec<SocketAddr>,
+    /// The name of this node while its port is closed. No message then says that it is live.
+    pub(crate) withheld_member: Option<MemberId>,
     /// The counters of the same names.
     pub(crate) answers_withheld: u64,
     pub(crate) sends_refused: u64,
@@ -103,6 +106,7 @@ impl Outbox {
             datagrams: VecDeque::new(),
             spare: Vec::new(),
             unsent_requests: Vec::new(),
+            withheld_member: None,
             answers_withheld: 0,
             sends_refused: 0,
         }
@@ -149,13 +153,19 @@ impl Outbox {
     /// Queues a message to a live member. If the last message of this kind was the same, `again` is
     /// true, and the bytes of a `Gossip` are used again.
     pub(crate) fn send_to_live(&mut self, to: SocketAddr, message: MessageRef<'_>, again: bool) {
-        if !again || self.open.to == Some(to) {
+        if !again || self.open.to == Some(to) || self.withheld_member.is_some() {
             return self.send(to, message);
         }
         self.flush();
         self.start_packet(to);
         self.append(message, true);
         self.open.by_stream = self.open.packet.len() > self.budget;
+    }
+
+    #[inline]
+    fn is_withheld(&self, message: MessageRef<'_>) -> bool {
+        let Some(name) = &self.withheld_member else { return false };
+        updates(message).any(|update| update.id == name.as_str() && update.state.is_live())
     }
 
     /// Signs what this node states in a message, if its transport proves names.
@@ -172,6 +182,9 @@ impl Outbox {
 
     /// Sends one message by stream. Consecutive messages to the same address share a stream.
     pub(crate) fn send_by_stream(&mut self, to: SocketAddr, message: MessageRef<'_>) {
+        if self.is_withheld(message) {
+            return;
+        }
         self.sign(message);
         if self.open.to != Some(to) || !self.open.stream_requested {
             self.flush();

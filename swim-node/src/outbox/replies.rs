@@ -12,6 +12,9 @@ use crate::guard::rules::{Delivery, rule};
 impl Outbox {
     /// Like [`send`](Self::send), for a message that a received packet has caused.
     pub(crate) fn reply(&mut self, to: SocketAddr, message: MessageRef<'_>, origin: &mut Origin) {
+        if self.is_withheld(message) {
+            return;
+        }
         self.sign(message);
         match origin {
             Origin::Stream { from, answer } if *from == to => {

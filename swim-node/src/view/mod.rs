@@ -62,6 +62,7 @@ pub(crate) struct View {
     pub(crate) isolation: IsolationMonitor,
     pub(crate) outliers: Outliers,
     own_death: OwnDeath,
+    is_port_closed: bool,
     log: MemberLog,
 }
 
@@ -103,6 +104,7 @@ impl View {
                 env.now,
             ),
             own_death,
+            is_port_closed: false,
             log: MemberLog::default(),
         }
     }
@@ -166,7 +168,16 @@ impl View {
 
     /// Publishes that this node receives messages again.
     fn resume(&mut self, env: &mut Env) {
-        self.members.set_isolated(false);
+        self.members.set_isolated(self.is_port_closed);
+        self.announce(env);
+    }
+
+    /// Publishes whether nobody reaches this node's port. The others take it for dead meanwhile, so
+    /// it counts as isolated. It steps back afterwards, which also announces its return.
+    pub(crate) fn set_port_closed(&mut self, env: &mut Env, is_closed: bool) {
+        self.is_port_closed = is_closed;
+        self.own_death.record_death();
+        self.members.set_isolated(is_closed || self.isolation.isolation(env.now).is_some());
         self.announce(env);
     }
 
@@ -191,7 +202,7 @@ impl View {
     /// Announces that this node steps back, if that is due.
     #[inline]
     pub(crate) fn step_back(&mut self, env: &mut Env) {
-        if self.own_death.take_step_back(env.now) {
+        if !self.is_port_closed && self.own_death.take_step_back(env.now) {
             env.actions.extend(env.protocol.step_back());
         }
     }

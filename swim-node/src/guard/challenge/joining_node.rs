@@ -14,6 +14,8 @@ const VALIDITY: Duration = Duration::from_secs(8);
 #[derive(Debug)]
 pub(crate) struct Check {
     started: Instant,
+    /// Whether the question has come from the host that is pinged.
+    pub(crate) is_to_asking_host: bool,
     /// Number of pings that were sent.
     pings: usize,
     /// Whether the node itself answered, or another member; `None` without an answer.
@@ -32,8 +34,8 @@ pub(crate) enum PingResult {
 }
 
 impl Check {
-    pub(crate) fn new(now: Instant) -> Self {
-        Self { started: now, pings: 0, is_answered: None }
+    pub(crate) fn new(is_to_asking_host: bool, now: Instant) -> Self {
+        Self { started: now, is_to_asking_host, pings: 0, is_answered: None }
     }
 
     /// Takes the step that is due. Returns the number of the ping to send, from 1, and the time of

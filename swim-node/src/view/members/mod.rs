@@ -143,7 +143,8 @@ impl Members {
     }
 
     /// Returns true if this node has received nothing for a while, although it had other members.
-    /// It cannot know then whether they have failed, or its own network.
+    /// It cannot know then whether they have failed, or its own network. A node is also isolated
+    /// while it can send, but nobody reaches its port.
     pub fn is_isolated(&self) -> bool {
         self.is_isolated
     }
