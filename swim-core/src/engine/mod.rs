@@ -57,6 +57,7 @@ use vivaldi::Coordinates;
 
 use crate::config::{Config, Timers};
 use crate::hash::mix;
+use crate::kind::Seq;
 use crate::member::{Incarnation, MemberState};
 use crate::rng::SwimRng;
 use crate::stats::Stats;
@@ -158,7 +159,10 @@ impl<P: Profile> Engine<P> {
     ) {
         self.start(now, out);
         self.cx.stats.messages_received += 1;
-        if source.member != Some(self.cx.table.me) {
+        // Any agent sends a challenge when it gets a packet, also one of another cluster.
+        let is_challenge =
+            matches!(message, Message::Ping { seq } if matches!(Seq::read(seq), Seq::Cookie(_)));
+        if source.member != Some(self.cx.table.me) && !is_challenge {
             self.detection.receive_clock.record_message(now);
         }
         if let Some(sender) = source.member.filter(|_| self.detection.crashes.has_evidence()) {

@@ -10,6 +10,7 @@ use std::hash::{Hash, Hasher};
 use super::Engine;
 use super::detection::Detection;
 use super::detection::accusers::Confirmations;
+use super::detection::probe_state::ProbePhase;
 use super::detection::suspicion::Silence;
 use super::output::Profile;
 use crate::rng::SwimRng;
@@ -98,16 +99,23 @@ impl<P: Profile> Engine<P> {
             probes.late_acks.fingerprint(now).hash(to);
         }
         for probe in &probes.open {
-            (probe.member, probe.seq, probe.pings, probe.measurable).hash(to);
-            (probe.asked_relays(), probe.nacked, probe.tried).hash(to);
-            (probe.reached, probe.stream_pings, probe.refused, probe.relay_refused).hash(to);
+            let (pings, relays) = (&probe.pings, probe.relays());
+            (probe.member, probe.seq, pings.times().len(), pings.is_first_repeated).hash(to);
+            (relays.members(), relays.nacked, relays.tried, relays.reached).hash(to);
+            (probe.stream.is_refused, relays.has_refusal).hash(to);
+            (probe.messages_before == messages).hash(to);
             if !self.cx.config.tolerate_pause.is_zero() {
-                now.since(probe.sent[0]).hash(to);
+                now.since(pings.first()).hash(to);
             }
-            (now.since(probe.asked_at), probe.messages_before == messages).hash(to);
-            hash_text(&probe.stage, to);
+            std::mem::discriminant(&probe.phase).hash(to);
+            let waited = now.since(relays.asked_at);
+            match probe.phase {
+                ProbePhase::Direct => now.since(pings.first()).hash(to),
+                ProbePhase::Indirect { repetitions, .. } => (waited, repetitions).hash(to),
+                ProbePhase::Inquiry { max_pings, .. } => (waited, max_pings).hash(to),
+            }
             if self.measures() {
-                probe.sent[..probe.pings].iter().for_each(|&sent| now.since(sent).hash(to));
+                pings.times().iter().for_each(|&sent| now.since(sent).hash(to));
             }
         }
         for relay in &self.detection.relays.open {
@@ -124,6 +132,9 @@ impl<P: Profile> Engine<P> {
         let listened = if self.cx.has_listening_clock() { receive_clock.time(now) } else { now };
         for (member, suspicion) in &suspicions.suspects {
             (member, now.since(suspicion.started), suspicion.first_seq).hash(to);
+            if self.cx.tries_streams() {
+                suspicion.last_stream.map(|at| now.since(at)).hash(to);
+            }
             std::mem::discriminant(&suspicion.phase).hash(to);
             if let Some(Silence { since, messages_before, role }) = suspicion.silence() {
                 (listened.since(since), self.detection.own_outage.after(since), role).hash(to);

@@ -20,6 +20,7 @@ use std::time::Duration;
 use super::Engine;
 use super::budget::Budget;
 use super::membership::probe_schedule::ProbeSchedule;
+use super::message::MemberIdx;
 use super::output::{Output, Profile};
 use crate::member::MemberState;
 use crate::time::Time;
@@ -51,6 +52,7 @@ impl<P: Profile> Engine<P> {
             return;
         }
         let Some(member) = self.cx.target_of_period(now) else { return };
+        let member = self.replace_lone_suspect(member);
         let carried_updates = self.probe(now, member, out);
         let carried_death = self.gossiper(out).repeat_latest_death(member, carried_updates);
         if !carried_updates && !carried_death {
@@ -73,6 +75,19 @@ impl<P: Profile> Engine<P> {
         if self.must_resume_search(now) {
             self.search_for_failures(now, out);
         }
+    }
+
+    /// Returns another target if `member` is the only suspect. Its monitors ping it already, and a
+    /// whole probe would fill the queue of a slow member. With more suspects, probes find bridges.
+    #[inline]
+    fn replace_lone_suspect(&mut self, member: MemberIdx) -> MemberIdx {
+        let suspicions = &self.detection.suspicions;
+        let is_lone_suspect = suspicions.suspects.len() == 1
+            && suspicions.get(member).is_some_and(|it| it.silence().is_some());
+        if !is_lone_suspect || !self.cx.checks_verdicts() {
+            return member;
+        }
+        self.cx.sample(1, |other| other != member).first().copied().unwrap_or(member)
     }
 
     /// Returns true if a mass failure may have victims that this node has not found. The schedule

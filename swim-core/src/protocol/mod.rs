@@ -336,7 +336,7 @@ impl GossipProtocol {
         let mut member = self.local_member().clone();
         let term = member.metadata.entry(Member::TERM.to_owned()).or_default();
         *term = term.parse::<u16>().unwrap_or(0).wrapping_add(1).to_string();
-        self.drive(|engine, now, out| engine.update_profile(now, Card(Some(member)), out))
+        self.drive(|engine, now, out| engine.gossip_profile(now, Card(Some(member)), out))
     }
 
     /// Reports a name conflict that the caller has found: a node at `other` uses a member's name.

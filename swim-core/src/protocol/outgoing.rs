@@ -15,7 +15,7 @@ use crate::engine::{
     Output, Removal, Response, Rumor, Timer,
 };
 use crate::event_envelope::{Notice, Said, Stamp};
-use crate::member::{MemberId, MemberState};
+use crate::member::{Member, MemberId, MemberState};
 use crate::message::{Accusation, Digest};
 use crate::message_ref::{MessageRef, UpdateList, UpdateRef, Updates};
 use crate::time::Time;

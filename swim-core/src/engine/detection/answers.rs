@@ -1,7 +1,7 @@
 //! The way in which a member has answered a ping, for a caller that judges the paths to members.
 
 use super::Prober;
-use super::open_probes::Probe;
+use super::probe_state::Probe;
 use crate::engine::message::{MemberIdx, Source};
 use crate::engine::output::{Output, Profile};
 
@@ -22,7 +22,8 @@ pub enum ProbeAnswer {
 impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
     /// Notes the ack with `seq` that has closed a probe.
     pub(super) fn note_answer(&mut self, source: &Source<P::Address>, probe: &Probe, seq: u64) {
-        let answer = if probe.asked > 0 && !self.cx.table.lives_at(probe.member, source.address) {
+        let has_relays = !probe.relays().members().is_empty();
+        let answer = if has_relays && !self.cx.table.lives_at(probe.member, source.address) {
             ProbeAnswer::Relayed
         } else {
             let lost_pings = if seq == probe.stream_seq() { 0 } else { (seq - probe.seq) as u8 };

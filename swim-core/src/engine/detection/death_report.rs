@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use super::Suspector;
 use super::accusers::Confirmations;
-use super::open_probes::Probe;
+use super::probe_state::Probe;
 use crate::engine::message::{Accusers, Dest, MemberIdx, Rumor};
 use crate::engine::output::{Cause, Output, Profile, Reason};
 use crate::engine::timers::{Timer, TimerKey};
@@ -97,8 +97,12 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
         let Some(report) = self.detection.suspicions.reports.get_mut(&member) else { return false };
         let Some(timer) = report.timer.take_if(|timer| timer.at <= now) else { return false };
         self.cx.deadlines.cancel(timer);
-        if self.detection.suspicions.crashed.contains(&member) {
-            // An open probe may wait for relays, which the reporter has asked already.
+        // An open probe may wait for relays, which the reporter has asked already. That of an old
+        // suspect goes on, or repeated reports would keep each probe from its end.
+        let suspicion = self.detection.suspicions.get(member);
+        let is_old =
+            suspicion.is_some_and(|it| now.since(it.started) > self.cx.config.probe_interval);
+        if self.detection.suspicions.crashed.contains(&member) && !is_old {
             self.detection.probes.close_of(member, &mut self.cx.deadlines);
         }
         true

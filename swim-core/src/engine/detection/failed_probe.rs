@@ -1,7 +1,7 @@
 //! A probe without an ack: decides whether it is evidence against its member or against this node.
 
 use super::Prober;
-use super::open_probes::{Probe, ProbeStage};
+use super::probe_state::{Probe, ProbePhase};
 use crate::engine::message::Accusers;
 use crate::engine::output::{FailedProbe, Output, Profile};
 use crate::member::MemberState;
@@ -16,14 +16,14 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         };
         let member = probe.member;
         self.cx.stats.probes_failed += 1;
-        probe.silent_relays().for_each(|it| self.detection.contacts.record_silent_relay(now, it));
-        if probe.refused {
+        probe.relays().silent().for_each(|it| self.detection.contacts.record_silent_relay(now, it));
+        if probe.stream.is_refused {
             // The report may have arrived after the refusal.
             self.suspector().confirm_report(now, member);
         }
-        if let ProbeStage::Inquiry { pings } = probe.stage {
+        if let ProbePhase::Inquiry { max_pings, .. } = probe.phase {
             if !self.suspector().apply_report(now, &probe) {
-                self.inquiry_failed(now, &probe, pings);
+                self.inquiry_failed(now, &probe, max_pings);
             }
             return false;
         }
@@ -35,7 +35,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
             return false;
         }
         let needs_stream = self.only_streams_reach(member) || self.cx.table.is_degraded(member);
-        if probe.lacks_stream && needs_stream {
+        if probe.stream.is_missing && needs_stream {
             // The member was not asked in a way that reaches it.
             return false;
         }
@@ -58,10 +58,10 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         }
         let report = FailedProbe {
             member: probe.member,
-            pings: &probe.sent[..probe.pings],
-            asked_at: probe.asked_at,
-            relays: probe.asked_relays(),
-            nacked: probe.nacked,
+            pings: probe.pings.times(),
+            asked_at: probe.relays().asked_at,
+            relays: probe.relays().members(),
+            nacked: probe.relays().nacked,
             by_stream: self.cx.config.mechanisms.stream_ping,
             silence: self.has_received_nothing(probe),
         };
@@ -74,34 +74,37 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         let expects_nacks = self.cx.config.indirect_probes > 0 && self.cx.config.mechanisms.nack;
         if expects_nacks && !probe.has_reached_others() && self.cx.detects_isolation() {
             if self.cx.checks_verdicts() {
-                self.detection.receive_clock.stop(now, probe.sent[0]);
+                self.detection.receive_clock.stop(now, probe.pings.first());
             }
             if self.has_received_nothing(probe) {
                 self.detection.path_health.record_isolation(now);
             }
             return Accusers::default();
         }
-        self.detection.recent_pings.record_ping(now, probe.member, probe.sent[0]);
+        self.detection.recent_pings.record_ping(now, probe.member, probe.pings.first());
         let mut accusers = Accusers::one(self.cx.table.me, self.detection.local_health.score());
         // Relays ping by datagram, so they confirm nothing about a member that only streams reach.
         if self.cx.probes_twice() && !self.only_streams_reach(probe.member) {
-            probe.relays_in(probe.tried).for_each(|relay| _ = accusers.insert(relay, 0));
+            let relays = probe.relays();
+            relays.among(relays.tried).for_each(|relay| _ = accusers.insert(relay, 0));
         }
         accusers
     }
 
-    /// Counts a failed probe for or against this node. Only the first failure of a member, which
-    /// `is_new`, can count against it.
+    /// Counts a failed probe for or against this node. The first failure of a member, which `is_new`,
+    /// can count against it. So can the last one, whose nacks may wait behind other packets.
     fn update_local_health(&mut self, probe: &Probe, is_new: bool) {
         let mechanisms = self.cx.config.mechanisms;
         if !mechanisms.local_health {
             return;
         }
+        let is_last =
+            self.detection.suspicions.is_expired(probe.member) && self.cx.detects_isolation();
         if probe.has_reached_others() && self.cx.detects_isolation() && mechanisms.absolve {
             // The silent relays are dead or cut off, because others answer in time.
             self.detection.local_health.improve();
-        } else if is_new {
-            let silent_relays = if mechanisms.nack { probe.silent_relays().count() } else { 0 };
+        } else if is_new || is_last && !self.has_received_nothing(probe) {
+            let silent_relays = if mechanisms.nack { probe.relays().silent().count() } else { 0 };
             self.detection.local_health.worsen(silent_relays as u8 + u8::from(!mechanisms.absolve));
         }
     }

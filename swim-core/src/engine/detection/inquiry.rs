@@ -5,7 +5,7 @@
 //! the request like any other, and pings.
 
 use super::Prober;
-use super::open_probes::{PINGS, Probe, ProbeStage};
+use super::probe_state::{AskedRelays, NextPing, PINGS, Probe, ProbePhase};
 use crate::config::MAX_RELAYS;
 use crate::engine::membership::sample::Sample;
 use crate::engine::message::{Dest, MemberIdx, Message, Rumor, Source};
@@ -43,16 +43,18 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         let timer = self.cx.arm(Timer::Probe(member), now, wait, self.out);
         let place = self.open_probe(member, now, now + wait, timer);
         let probe = &mut self.detection.probes[place];
-        probe.stage = ProbeStage::Inquiry { pings };
-        probe.ping_delay = ping_delay;
-        probe.set_relays(now, &relays);
-        probe.by_stream = by_stream;
+        let timer = self.cx.arm(Timer::PingAgain(member), now, ping_delay, self.out);
+        probe.phase = ProbePhase::Inquiry {
+            relays: AskedRelays::new(now, &relays),
+            next_ping: Some(NextPing { timer, delay: ping_delay }),
+            max_pings: pings,
+        };
+        probe.stream.is_requested = by_stream;
         let (seq, stream_seq) = (probe.seq, probe.stream_seq());
         if pings > 0 {
-            self.detection.probes[place].lacks_stream =
+            self.detection.probes[place].stream.is_missing =
                 !self.ping_suspect(now, member, seq, wants_stream);
         }
-        self.arm_next_ping(now, place, ping_delay);
         for &relay in relays.iter() {
             let request = Message::PingReq { seq: Seq::inquiry(seq), target: Some(member) };
             self.cx.transmit(Dest::Member(relay), request, self.out);
@@ -127,17 +129,18 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
 
     /// Ends an inquiry without an ack, in which this node has sent so many `pings` itself.
     pub(super) fn inquiry_failed(&mut self, now: Time, probe: &Probe, pings: usize) {
-        let is_conclusive = if probe.lacks_stream {
+        let relays = probe.relays();
+        let is_conclusive = if probe.stream.is_missing {
             // The member was not asked in a way that reaches it, and monitors may have no way.
             false
         } else if pings > 0 {
             // Relays that have reaped the member never report a failure.
             let is_retry =
                 self.detection.suspicions.get(probe.member).is_some_and(|it| it.retries() > 0);
-            (probe.tried | probe.reached) != 0 || is_retry && probe.has_reached_others()
+            (relays.tried | relays.reached) != 0 || is_retry && probe.has_reached_others()
         } else {
-            let mut objectors = probe.relays_in(probe.nacked & !probe.tried);
-            probe.tried.count_ones() >= FAILURES
+            let mut objectors = relays.among(relays.nacked & !relays.tried);
+            relays.tried.count_ones() >= FAILURES
                 && !objectors
                     .any(|it| self.cx.table.is_live(it) && self.is_monitor(it, probe.member, 0))
         };

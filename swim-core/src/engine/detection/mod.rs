@@ -19,6 +19,7 @@ pub(crate) mod open_probes;
 pub(crate) mod own_outage;
 pub(crate) mod path_health;
 pub(crate) mod probe;
+pub(crate) mod probe_state;
 pub(crate) mod probe_timeout;
 pub(crate) mod receive_clock;
 pub(crate) mod recent_pings;

@@ -6,7 +6,7 @@
 //! knows which others to [ask](super::inquiry).
 
 use super::Prober;
-use super::open_probes::{PINGS, SEQS};
+use super::probe_state::{PINGS, SEQS};
 use super::suspicion::{Phase, Role};
 use crate::engine::message::{Accusers, Dest, MemberIdx, Message, Rumor};
 use crate::engine::output::{Output, Profile};
@@ -15,7 +15,8 @@ use crate::time::Time;
 
 /// The packets that a member receives in its last probe: directly, by stream and from relays.
 const WHOLE_PROBE: usize = 2 * PINGS;
-/// The packets of one stream to a silent host, because TCP repeats its opening for some seconds.
+/// The packets of one stream to a silent host, and the probe intervals in which TCP repeats its
+/// opening.
 const STREAM: usize = 5;
 
 impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
@@ -71,10 +72,18 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
             self.suspector().confirm(now, member, &own);
         }
         let seq = self.detection.probes.next_seqs();
-        let suspicion = self.detection.suspicions.get(member);
-        let is_first =
-            suspicion.is_some_and(|it| now.since(it.started) < self.cx.config.probe_interval);
-        self.ping_suspect(now, member, seq, share > if is_first { 1 } else { STREAM });
+        self.ping_suspect(now, member, seq, self.wants_stream(now, member, share));
+    }
+
+    /// Returns true if a monitor's ping is to go by stream too. One stream at a time is enough: TCP
+    /// repeats its opening, or it waits in the queue of a slow member. A refusal ends it early.
+    fn wants_stream(&self, now: Time, member: MemberIdx, share: usize) -> bool {
+        let last = self.detection.suspicions.get(member).and_then(|it| it.last_stream);
+        let lifetime = self.cx.config.probe_interval * STREAM as u32;
+        if last.is_some_and(|opened| now.since(opened) < lifetime) {
+            return share > STREAM && self.detection.crashes.may_have_refused(member);
+        }
+        share > 1
     }
 
     /// Sends a ping with the suspicion in one datagram, under the sequence numbers of a probe.
@@ -97,8 +106,12 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         let needs_stream = self.only_streams_reach(member);
         let has_stream = (wants_stream || needs_stream)
             && self.cx.tries_streams()
-            && self.cx.budget.take_monitor_stream();
+            && (self.cx.budget.take_monitor_stream()
+                || needs_stream && self.cx.budget.take_needed_stream());
         if has_stream {
+            if let Some(suspicion) = self.detection.suspicions.get_mut(member) {
+                suspicion.last_stream = Some(now);
+            }
             self.cx.send_by_stream(to, Message::Ping { seq: seq + SEQS - 1 }, self.out);
             if let Some(rumor) = accusation {
                 self.cx.send_by_stream(to, Message::Gossip(&[rumor]), self.out);

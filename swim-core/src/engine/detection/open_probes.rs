@@ -2,143 +2,18 @@
 
 use std::collections::VecDeque;
 use std::ops::{Index, IndexMut};
-use std::time::Duration;
 
 use hashbrown::HashTable;
 
+use super::probe_state::{Probe, SEQS, is_stream_seq};
 use super::rtt::{LateAcks, Rtt};
-use crate::config::MAX_RELAYS;
 use crate::engine::message::MemberIdx;
-use crate::engine::timers::{Deadlines, TimerKey};
+use crate::engine::timers::Deadlines;
 use crate::hash::mix;
-use crate::time::Time;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum ProbeStage {
-    /// Waiting for the member's own answer.
-    Direct,
-    /// Waiting for relays and for the ping by stream. The member's own answer still counts.
-    Indirect,
-    /// The only stage of an [inquiry](super::inquiry), which may send so many pings by datagram.
-    Inquiry { pings: usize },
-}
-
-/// Maximum number of datagram pings in the direct stage of a probe.
-pub(crate) const DIRECT_PINGS: usize = 2;
-/// Maximum number of datagram pings in one probe.
-pub(crate) const PINGS: usize = 7;
-/// Sequence numbers of one probe. Each ping has its own, so that any ack gives a round trip. The
-/// last one belongs to the ping by stream.
-pub(crate) const SEQS: u64 = PINGS as u64 + 1;
 /// Number of sequence numbers for which a late ack counts. They last for up to two minutes, and
 /// are few among those that a node can start with.
 const RECENT_SEQS: u64 = 1_024;
-
-/// An open probe. A member has at most one.
-#[derive(Debug, Clone)]
-pub(crate) struct Probe {
-    pub(crate) member: MemberIdx,
-    /// The first of the [`SEQS`] sequence numbers of this probe.
-    pub(crate) seq: u64,
-    /// When each ping was sent.
-    pub(crate) sent: [Time; PINGS],
-    pub(crate) pings: usize,
-    pub(crate) stage: ProbeStage,
-    /// True if the member was also pinged by stream.
-    pub(crate) by_stream: bool,
-    /// True if this process could not open such a stream.
-    pub(crate) lacks_stream: bool,
-    /// True if an ack to the first ping gives a round trip. False if that ping was repeated under
-    /// the same sequence number, because the ack may answer either ping.
-    pub(crate) measurable: bool,
-    pub(crate) relays: [MemberIdx; MAX_RELAYS],
-    /// Number of `relays` that were asked.
-    pub(crate) asked: usize,
-    /// When the relays were asked.
-    pub(crate) asked_at: Time,
-    /// Bit `i`: relay `i` sent a nack.
-    pub(crate) nacked: u8,
-    /// Bit `i`: relay `i` sent its nack after it had time to ping the member.
-    pub(crate) tried: u8,
-    /// Bit `i`: relay `i` answered this node's ping by stream.
-    pub(crate) reached: u8,
-    /// True if the member's host has refused a connection during this probe.
-    pub(crate) refused: bool,
-    /// True if it has refused the connection of a relay too.
-    pub(crate) relay_refused: bool,
-    /// Pings by stream since the relays were asked.
-    pub(crate) stream_pings: u8,
-    /// Messages that this node had received before the first ping.
-    pub(crate) messages_before: u64,
-    /// When the stage ends.
-    pub(crate) ends: Time,
-    /// Ends the stage. In the direct stage, it first sends the second ping, if there is one.
-    pub(crate) timer: TimerKey,
-    /// Sends the next ping by datagram while relays ping the member too.
-    pub(crate) ping_timer: Option<TimerKey>,
-    /// The delay between these pings.
-    pub(crate) ping_delay: Duration,
-}
-
-/// Returns true if a probe would use `seq` for its ping by stream.
-pub(crate) fn is_stream_seq(seq: u64) -> bool {
-    seq % SEQS == SEQS - 1
-}
-
-impl Probe {
-    /// The sequence number of the ping by stream.
-    pub(crate) fn stream_seq(&self) -> u64 {
-        self.seq + SEQS - 1
-    }
-
-    /// Records that these relays are asked now.
-    pub(super) fn set_relays(&mut self, now: Time, relays: &[MemberIdx]) {
-        self.relays[..relays.len()].copy_from_slice(relays);
-        self.asked = relays.len();
-        self.asked_at = now;
-        (self.nacked, self.tried, self.reached) = (0, 0, 0);
-    }
-
-    /// Returns true for an inquiry whose relays have all reported a failure, and that has no
-    /// stream.
-    pub(super) fn is_complete_inquiry(&self) -> bool {
-        matches!(self.stage, ProbeStage::Inquiry { .. })
-            && !self.by_stream
-            && self.relays_in(!self.tried).next().is_none()
-    }
-
-    /// Returns true if a relay has answered, or the member's host has refused a connection.
-    pub(super) fn has_reached_others(&self) -> bool {
-        (self.nacked | self.reached) != 0 || self.refused
-    }
-
-    /// The relays that were asked.
-    pub(crate) fn asked_relays(&self) -> &[MemberIdx] {
-        &self.relays[..self.asked]
-    }
-
-    /// The bit of a relay that was asked.
-    pub(crate) fn relay_bit(&self, member: MemberIdx) -> Option<u8> {
-        let at = self.asked_relays().iter().position(|&relay| relay == member)?;
-        Some(1 << at)
-    }
-
-    /// Returns true if a ping of this probe was sent under `seq`.
-    fn has_sent(&self, seq: u64) -> bool {
-        let number = seq - self.seq;
-        number < self.pings as u64 || (number == SEQS - 1 && self.by_stream)
-    }
-
-    /// The relays that sent nothing at all.
-    pub(crate) fn silent_relays(&self) -> impl Iterator<Item = MemberIdx> {
-        self.relays_in(!(self.nacked | self.reached))
-    }
-
-    /// The asked relays that have one of these `bits`.
-    pub(crate) fn relays_in(&self, bits: u8) -> impl Iterator<Item = MemberIdx> {
-        (0..self.asked).filter(move |i| bits & 1 << i != 0).map(|i| self.relays[i])
-    }
-}
 
 /// The open probes, oldest first. A healthy node has one or two open probes. A node that lost half
 /// of a large cluster has thousands, so a search must not be linear: with 5,000 probes, it would
@@ -229,7 +104,7 @@ impl Probes {
 
     /// Removes an open probe and cancels its timers.
     pub(crate) fn close(&mut self, place: usize, deadlines: &mut Deadlines) -> Option<Probe> {
-        let probe = self.open.remove(place)?;
+        let mut probe = self.open.remove(place)?;
         // `members` omits the newest probe. If that was closed, the one before it is removed.
         let unlisted = if place == self.open.len() { self.open.back() } else { Some(&probe) };
         if let Some(&Probe { member, .. }) = unlisted
@@ -238,10 +113,7 @@ impl Probes {
         {
             entry.remove();
         }
-        deadlines.cancel(probe.timer);
-        if let Some(timer) = probe.ping_timer {
-            deadlines.cancel(timer);
-        }
+        probe.cancel_timers(deadlines);
         Some(probe)
     }
 

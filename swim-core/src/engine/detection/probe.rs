@@ -1,10 +1,8 @@
 //! Probes (SWIM, sections 3.1 and 4.3; Lifeguard, section 4.1): ping a member, then ping it through
 //! relays.
 
-use std::time::Duration;
-
 use super::Prober;
-use super::open_probes::{DIRECT_PINGS, PINGS, Probe, ProbeStage};
+use super::probe_state::{AskedRelays, NextPing, Pings, Probe, ProbePhase, StreamPing};
 use crate::config::MAX_RELAYS;
 use crate::coordinate::Coordinate;
 use crate::engine::context::{Context, LEAST_DELAY};
@@ -39,7 +37,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         let place = match open {
             Some(place) => {
                 // The deadline does not move. Otherwise the probe of a dead member would never end.
-                self.detection.probes[place].measurable = false;
+                self.detection.probes[place].pings.is_first_repeated = true;
                 place
             }
             None => self.open_timed_probe(now, member),
@@ -57,13 +55,13 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
             self.out.timer_set(&self.cx.table.profiles, Timer::Probe(member), ends);
         } else if self.needs_both_paths(member) {
             let probe = &mut self.detection.probes[ping.place];
-            probe.by_stream = true;
+            probe.stream.is_requested = true;
             let ping = Message::Ping { seq: probe.stream_seq() };
             self.cx.send_by_stream(Dest::Member(member), ping, self.out);
         }
     }
 
-    /// Opens a probe with the timer of its direct stage, and returns its place.
+    /// Opens a probe with the timer of its direct phase, and returns its place.
     fn open_timed_probe(&mut self, now: Time, member: MemberIdx) -> usize {
         let ping_timeout = self.ping_timeout(member);
         let direct_timeout = self.direct_timeout(member, ping_timeout);
@@ -77,43 +75,29 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         self.open_probe(member, now, ends, timer)
     }
 
-    pub(super) fn arm_next_ping(&mut self, now: Time, place: usize, delay: Duration) {
-        let member = self.detection.probes[place].member;
-        let timer = self.cx.arm(Timer::PingAgain(member), now, delay, self.out);
-        self.detection.probes[place].ping_timer = Some(timer);
-    }
-
     /// Sends the next ping of an open probe, because a single datagram may be lost.
     pub(crate) fn ping_again(&mut self, now: Time, member: MemberIdx) {
         let Some(place) = self.detection.probes.of(member) else { return };
         let probe = &mut self.detection.probes[place];
-        let is_direct = probe.stage == ProbeStage::Direct;
-        let limit = match probe.stage {
-            ProbeStage::Direct => DIRECT_PINGS,
-            ProbeStage::Indirect => PINGS,
-            ProbeStage::Inquiry { pings } => pings,
-        };
-        if probe.pings >= limit {
+        if !probe.can_ping_again() {
             if probe.is_complete_inquiry() {
                 let _ = self.probe_failed(now, place);
             }
             return;
         }
-        let fired = if is_direct { Some(probe.timer) } else { probe.ping_timer.take() };
-        let (seq, ends, delay) = (probe.seq + probe.pings as u64, probe.ends, probe.ping_delay);
-        probe.sent[probe.pings] = now;
-        probe.pings += 1;
-        if let Some(timer) = fired {
-            self.cx.deadlines.cancel(timer);
-        }
+        let seq = probe.seq + probe.pings.push(now);
         self.cx.transmit(Dest::Member(member), Message::Ping { seq }, self.out);
-        if is_direct {
+        if let ProbePhase::Direct = probe.phase {
+            self.cx.deadlines.cancel(probe.timer);
             // One in the past would keep other timers from firing in the same call.
-            let timer = self.cx.deadlines.arm(Timer::Probe(member), ends.max(now + LEAST_DELAY));
-            self.detection.probes[place].timer = timer;
-        } else {
-            self.ping_again_by_stream(place);
-            self.arm_next_ping(now, place, delay);
+            let ends = probe.ends.max(now + LEAST_DELAY);
+            probe.timer = self.cx.deadlines.arm(Timer::Probe(member), ends);
+            return;
+        }
+        self.ping_again_by_stream(place);
+        if let Some(next) = self.detection.probes[place].next_ping() {
+            self.cx.deadlines.cancel(next.timer);
+            next.timer = self.cx.arm(Timer::PingAgain(member), now, next.delay, self.out);
         }
     }
 
@@ -133,30 +117,16 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         self.detection.probes.open(Probe {
             member,
             seq,
-            sent: [now; PINGS],
-            pings: 1,
-            stage: ProbeStage::Direct,
-            by_stream: false,
-            lacks_stream: false,
-            measurable: true,
-            relays: [member; MAX_RELAYS],
-            asked: 0,
-            asked_at: now,
-            nacked: 0,
-            tried: 0,
-            reached: 0,
-            refused: false,
-            relay_refused: false,
-            stream_pings: 0,
+            pings: Pings::new(now),
+            stream: StreamPing::default(),
             messages_before: self.detection.receive_clock.messages(),
+            phase: ProbePhase::Direct,
             ends,
             timer,
-            ping_timer: None,
-            ping_delay: Duration::ZERO,
         })
     }
 
-    /// Handles the timeout of a probe's stage. `room` is for updates beside a ping by stream.
+    /// Handles the timeout of a probe's phase. `room` is for updates beside a ping by stream.
     /// Returns true if the caller must search for further failed members.
     #[must_use]
     pub(crate) fn probe_timed_out(&mut self, now: Time, member: MemberIdx, room: Room) -> bool {
@@ -177,7 +147,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
                 self.open_probe(member, now, now, timer)
             }
         };
-        let is_direct = self.detection.probes[place].stage == ProbeStage::Direct;
+        let is_direct = matches!(self.detection.probes[place].phase, ProbePhase::Direct);
         if is_direct && !self.is_confirmed_without_relays(now, member) {
             self.probe_indirectly(now, place, room);
             return false;
@@ -194,14 +164,12 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
     }
 
     /// Asks relays to ping a member that did not answer, and pings it by stream. A refused
-    /// connection starts this stage at once, or again, and the relays then connect too.
+    /// connection starts this phase at once, or again, and the relays then connect too.
     pub(super) fn probe_indirectly(&mut self, now: Time, place: usize, room: Room) {
         let probe = &mut self.detection.probes[place];
         let (member, seq, stream_seq) = (probe.member, probe.seq, probe.stream_seq());
-        for timer in [Some(probe.timer), probe.ping_timer.take()].into_iter().flatten() {
-            self.cx.deadlines.cancel(timer);
-        }
-        let shows_crash = probe.refused && self.detection.crashes.has_sign(now, member);
+        probe.cancel_timers(&mut self.cx.deadlines);
+        let shows_crash = probe.stream.is_refused && self.detection.crashes.has_sign(now, member);
         let request = if shows_crash { Seq::TryStream(seq) } else { Seq::Probe(seq) };
         let relays = self.pick_relays(now, member, shows_crash);
         for &relay in relays.iter() {
@@ -212,23 +180,34 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         if by_stream {
             self.ping_by_stream(member, stream_seq, room);
         }
-        let probe = &mut self.detection.probes[place];
-        probe.stage = ProbeStage::Indirect;
-        probe.by_stream |= by_stream;
-        probe.set_relays(now, &relays);
-        if relays.is_empty() && !by_stream {
+        let is_hopeless = relays.is_empty() && !by_stream;
+        let mut next_ping = None;
+        if !is_hopeless {
+            let timeout = self.indirect_wait(member);
+            let probe = &mut self.detection.probes[place];
+            probe.ends = now + timeout;
+            probe.timer = self.cx.arm(Timer::Probe(member), now, timeout, self.out);
+            if self.repeats_pings(member, &relays, shows_crash) {
+                let (first, delay) = self.delays_beside_relays(member, timeout);
+                let timer = self.cx.arm(Timer::PingAgain(member), now, first, self.out);
+                next_ping = Some(NextPing { timer, delay });
+            }
+        }
+        let (probe, relays) = (&mut self.detection.probes[place], AskedRelays::new(now, &relays));
+        probe.stream.is_requested |= by_stream;
+        probe.phase = ProbePhase::Indirect { relays, next_ping, repetitions: 0 };
+        if is_hopeless {
             let _ = self.probe_failed(now, place);
-            return;
         }
-        let timeout = self.indirect_wait(member);
-        let timer = self.cx.arm(Timer::Probe(member), now, timeout, self.out);
-        let probe = &mut self.detection.probes[place];
-        (probe.ends, probe.timer) = (now + timeout, timer);
-        if self.cx.config.mechanisms.repeated_pings {
-            let (first, later) = self.delays_beside_relays(member, timeout);
-            self.detection.probes[place].ping_delay = later;
-            self.arm_next_ping(now, place, first);
-        }
+    }
+
+    /// Returns true if this node goes on pinging while the relays try. That would fill the queue of
+    /// a slow member, so only a probe that can end in a verdict does it, or one that needs streams.
+    fn repeats_pings(&self, member: MemberIdx, relays: &[MemberIdx], shows_crash: bool) -> bool {
+        let is_expired = self.detection.suspicions.is_expired(member);
+        let may_be_last = shows_crash || is_expired || !self.cx.checks_verdicts();
+        let needs_streams = relays.iter().chain([&member]).any(|&it| self.only_streams_reach(it));
+        self.cx.config.mechanisms.repeated_pings && (may_be_last || needs_streams)
     }
 
     /// Picks Alive members as relays. Up to half of them, rounded up, come from the recent
@@ -340,11 +319,10 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         if self.cx.config.mechanisms.local_health {
             self.detection.local_health.improve();
         }
-        let directly = probe.stage != ProbeStage::Indirect && !by_stream;
+        let directly = !matches!(probe.phase, ProbePhase::Indirect { .. }) && !by_stream;
         self.detection.path_health.record_answer(now, directly);
-        let ping = (seq - probe.seq) as usize;
-        if ping < probe.pings && (ping > 0 || probe.measurable) {
-            self.measure(now, source, member, probe.sent[ping], coordinate);
+        if let Some(sent) = probe.pings.start_of_round_trip(seq - probe.seq) {
+            self.measure(now, source, member, sent, coordinate);
         }
         self.suspector().confirm_alive(now, member);
     }
@@ -391,14 +369,15 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         let Some(place) = self.detection.probes.by_seq(seq) else { return };
         let time_to_try = formulas::nack_delay(self.indirect_timeout()) / 2;
         let probe = &mut self.detection.probes[place];
-        let Some(bit) = probe.relay_bit(relay) else { return };
-        probe.nacked |= bit;
-        let had_time = now.since(probe.asked_at) >= time_to_try;
-        let is_inquiry = matches!(probe.stage, ProbeStage::Inquiry { .. });
+        let is_inquiry = matches!(probe.phase, ProbePhase::Inquiry { .. });
+        let Some(relays) = probe.relays_mut() else { return };
+        let Some(bit) = relays.bit_of(relay) else { return };
+        relays.nacked |= bit;
+        let had_time = now.since(relays.asked_at) >= time_to_try;
         let has_tried = if is_inquiry { inquired.is_some() } else { had_time };
         if has_tried && self.cx.table.lives_at(relay, source.address) {
-            probe.tried |= bit;
-            probe.relay_refused |= nack == Seq::Refused(seq);
+            relays.tried |= bit;
+            relays.has_refusal |= nack == Seq::Refused(seq);
         }
         self.detection.contacts.record_sender(relay);
         self.detection.receive_clock.record_answer(now);

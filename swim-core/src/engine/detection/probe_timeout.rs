@@ -1,4 +1,4 @@
-//! Timeouts of each stage of a probe: learned from round trips, scaled by local health.
+//! Timeouts of each phase of a probe: learned from round trips, scaled by local health.
 //!
 //! A member that answers late may have a queue, and each further ping makes that longer. So a
 //! routine probe sends its extra packets late. The probe of a suspect sends them at once.

@@ -2,7 +2,7 @@
 //! arrives in time, the relay sends a nack (Lifeguard, section 4.1).
 
 use super::Prober;
-use super::open_probes::SEQS;
+use super::probe_state::SEQS;
 use crate::coordinate::Coordinate;
 use crate::engine::message::{Dest, MemberIdx, Message, Removal, Source};
 use crate::engine::output::{Output, Profile};

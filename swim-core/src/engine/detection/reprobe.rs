@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use super::accusers::Confirmations;
-use super::open_probes::{Probe, is_stream_seq};
+use super::probe_state::{Probe, is_stream_seq};
 use super::suspicion::{Phase, Role};
 use super::{Prober, Suspector};
 use crate::config::Timers;
@@ -44,6 +44,7 @@ impl<P: Profile, O: Output<P>> Suspector<'_, P, O> {
             }
             Phase::Inconclusive | Phase::Local => {
                 suspicion.confirmations.add(accusers);
+                suspicion.last_stream = Some(now);
                 self.gossip_suspicion(now, member, Role::Finder, Some(0));
                 self.inform_suspect(member);
             }
@@ -137,7 +138,8 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         if !is_own || !self.cx.checks_verdicts() && !self.cx.probes_twice() {
             return;
         }
-        if is_direct {
+        // An older ack by stream may follow one by datagram, which has ended another suspicion.
+        if is_direct && (seq >= suspicion.first_seq || !is_stream_seq(seq)) {
             self.cx.table.record_path(member, is_stream_seq(seq));
         }
         if !self.detection.crashes.has_sign(now, member) {

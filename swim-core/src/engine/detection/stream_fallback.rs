@@ -13,8 +13,7 @@
 use std::time::Duration;
 
 use super::Prober;
-use super::open_probes::{Probe, ProbeStage};
-use super::suspicion::Phase;
+use super::probe_state::{Probe, ProbePhase};
 use crate::config::Config;
 use crate::engine::anti_entropy::view_hash::buckets_for;
 use crate::engine::context::Context;
@@ -138,7 +137,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         let by_stream = by_stream && from_member;
         self.cx.stats.answers_by_stream += u64::from(by_stream);
         self.detection.stream_fallback.record_answer(by_stream);
-        let mut relays = probe.asked_relays().iter().filter(|_| !from_member);
+        let mut relays = probe.relays().members().iter().filter(|_| !from_member);
         match relays.find(|&&relay| self.cx.table.lives_at(relay, source.address)) {
             Some(&relay) => self.detection.contacts.record_useful_relay(now, relay),
             None => {
@@ -200,25 +199,22 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
     /// is not isolated.
     pub(crate) fn ping_again_by_stream(&mut self, place: usize) {
         let probe = &mut self.detection.probes[place];
-        probe.stream_pings += 1;
-        let member = probe.member;
-        let nth = probe.stream_pings;
-        let relays = probe.relays;
-        let asked = probe.asked;
-        let seq = probe.stream_seq();
+        let (member, seq) = (probe.member, probe.stream_seq());
+        let ProbePhase::Indirect { relays, repetitions, .. } = &mut probe.phase else { return };
+        *repetitions += 1;
+        let (nth, relays) = (*repetitions, relays.clone());
         // The answer to a fourth ping would arrive too late.
-        if nth > 3 || probe.stage != ProbeStage::Indirect {
+        if nth > 3 {
             return;
         }
         let by_stream_only = nth != 2 && self.only_streams_reach(member);
         // Earlier probes of a suspect need no repetitions, because further probes follow.
-        let may_be_last =
-            matches!(self.detection.suspicions.phase(member), Some(Phase::Expired(..)));
+        let may_be_last = self.detection.suspicions.is_expired(member);
         let needs_stream = by_stream_only || may_be_last && self.needs_both_paths(member);
         if needs_stream {
             self.cx.send_by_stream(Dest::Member(member), Message::Ping { seq }, self.out);
         }
-        for &relay in &relays[..asked] {
+        for &relay in relays.members() {
             if nth == 1 && self.only_streams_reach(relay) {
                 self.cx.send_by_stream(Dest::Member(relay), Message::Ping { seq }, self.out);
             }
@@ -236,11 +232,12 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
     ) {
         let probe = &mut self.detection.probes[place];
         let by_stream = seq == probe.stream_seq();
-        if let Some(bit) = probe.relay_bit(relay)
+        if let Some(relays) = probe.relays_mut()
+            && let Some(bit) = relays.bit_of(relay)
             && by_stream
             && self.cx.table.lives_at(relay, source.address)
         {
-            probe.reached |= bit;
+            relays.reached |= bit;
         }
     }
 

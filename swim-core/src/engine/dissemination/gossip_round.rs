@@ -7,7 +7,7 @@ use super::Gossiper;
 use super::piggyback::{Filled, Room};
 use crate::engine::Engine;
 use crate::engine::membership::sample::Sample;
-use crate::engine::message::{Dest, Message};
+use crate::engine::message::{Dest, MemberIdx, Message};
 use crate::engine::output::{Output, Profile};
 use crate::engine::timers::Timer;
 use crate::time::Time;
@@ -116,7 +116,21 @@ impl<P: Profile> Engine<P> {
                 return targets;
             }
         }
-        self.cx.sample(fanout, |_| true)
+        let subject = self.subject_of_round();
+        self.cx.sample(fanout, |member| Some(member) != subject)
+    }
+
+    /// Returns the member whose suspicion or refutation is all that this round has to send. It gets
+    /// a suspicion with its monitors' pings, and further copies would keep a slow member behind.
+    fn subject_of_round(&self) -> Option<MemberIdx> {
+        let queue = &self.dissemination.queue;
+        let has_other_work = queue.len() != 1 || self.user_events.has_waiting();
+        if has_other_work || !self.cx.checks_verdicts() || self.cx.table.others() < 2 {
+            return None;
+        }
+        let (priority, update) = queue.heap.at(0)?;
+        let is_suspect = self.detection.suspicions.get(update.member).is_some();
+        (is_suspect || !priority.is_calm()).then_some(update.member)
     }
 
     /// Arms the next gossip round if there is something to send.

@@ -16,6 +16,16 @@ impl<P: Profile> Engine<P> {
         }
     }
 
+    /// Like [`update_profile`](Self::update_profile), but only by gossip. The update then shares its
+    /// packets with a refutation that is under way.
+    pub(crate) fn gossip_profile<O: Output<P>>(&mut self, now: Time, profile: P, out: &mut O) {
+        self.start(now, out);
+        if self.membership.leave.is_none() {
+            self.records(out).change_profile(profile);
+            self.gossiper(out).enqueue_own(now);
+        }
+    }
+
     /// This node's own incarnation.
     pub fn incarnation(&self) -> Incarnation {
         self.cx.table.own_incarnation()

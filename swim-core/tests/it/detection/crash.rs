@@ -144,37 +144,15 @@ fn crash_is_seen_after_a_firewall_has_rejected() {
 }
 
 #[test]
-fn next_neighbour_needs_a_crash_and_four_probes() {
-    for (first, expected) in [(Refused, MemberState::Dead), (Accepted, MemberState::Suspect)] {
-        let mut lone = closed(8);
-        lone.connection(2, Accepted);
-        keep_refusing(&mut lone, 1, first, 1);
-        keep_refusing(&mut lone, 2, RefusedAfterClose, 3);
-        assert_eq!(lone.state(2), Some(MemberState::Suspect));
-        keep_refusing(&mut lone, 2, Refused, 9);
-        assert_eq!(lone.state(2), Some(expected));
-    }
-}
-
-#[test]
-fn next_neighbour_must_have_accepted_in_this_run() {
-    let never_accepted = |_: &mut Lone| {};
-    let restarted = |lone: &mut Lone| {
-        lone.connection(2, Accepted);
-        lone.gossip(2, vec![MemberUpdate { incarnation: 1 << 32, ..alive(2) }]);
-    };
-    let answered_behind_a_firewall = |lone: &mut Lone| {
-        lone.connection(2, Accepted);
-        lone.connection(2, Refused);
-        lone.run(0.01);
-    };
-    for prepare in [never_accepted, restarted, answered_behind_a_firewall] {
-        let mut lone = closed(8);
-        keep_refusing(&mut lone, 1, Refused, 1);
-        prepare(&mut lone);
-        keep_refusing(&mut lone, 2, RefusedAfterClose, 12);
-        assert_ne!(lone.state(2), Some(MemberState::Dead));
-    }
+fn crash_is_no_sign_against_another_member() {
+    let mut lone = closed(8);
+    lone.connection(2, Accepted);
+    keep_refusing(&mut lone, 1, RefusedAfterClose, 1);
+    keep_refusing(&mut lone, 2, RefusedAfterClose, 12);
+    assert_eq!(
+        [1, 2].map(|it| lone.state(it)),
+        [MemberState::Dead, MemberState::Suspect].map(Some)
+    );
 }
 
 /// Returns the members that a node has gossiped as crashed.
