@@ -139,6 +139,18 @@ groups:
             firewall and its network link. Meanwhile the agent has `swim.degraded=1` in its
             metadata, and its confirmations of suspicions do not count.
 
+      - alert: SwimUnreached
+        expr: swim_unreached == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: >-
+            Other members do not reach or accept agent {{ or $labels.pod $labels.instance }}
+          runbook: >-
+            The agent can send, but the others list it as dead or not at all. The line `unreached`
+            of `swim info` on its host has the reason. Usually a firewall blocks its port for
+            incoming UDP and TCP, or it advertises a wrong address. It rejoins when the port opens.
+
       - alert: SwimFlapping
         expr: increase(swim_own_refutations_total[10m]) > 3
         labels: {severity: warning}

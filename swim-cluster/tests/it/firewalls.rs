@@ -63,7 +63,7 @@ impl<T: Transport> Hooks<T> for BehindRules {
     }
 }
 
-/// Six members that tolerate a pause of two minutes. Each watches the next.
+/// Six members that tolerate a pause of two minutes.
 struct Cluster {
     network: Network,
     rules: Rules,
@@ -268,18 +268,62 @@ async fn lag_of_keys_grows_while_streams_are_rejected() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn member_watches_from_its_second_address() {
+async fn watcher_with_a_second_address_hides_no_crash() {
     let mut cluster = Cluster::start(1).await;
+    // It precedes the first member by name, and gets no watch.
     let watcher = over(two_addresses(&cluster.network, 7, 17), 7)
         .options(Options { seed: Some(1), ..Options::lan() })
         .tolerate_pause(120 * SECOND);
     let _watcher = watcher.spawn().await.unwrap();
     sleep(15 * SECOND).await;
-    // The previous watcher of the first member.
-    cluster.crash(6).await;
-    sleep(60 * SECOND).await;
-    cluster.deaths();
     cluster.crash(1).await;
     sleep(2 * SECOND).await;
-    assert_eq!(cluster.deaths(), [("n1".to_owned(), 4)]);
+    assert_eq!(cluster.deaths(), [("n1".to_owned(), 5)]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn crash_during_firewall_reloads_has_one_victim() {
+    let mut cluster = Cluster::start(1).await;
+    [3, 4].into_iter().for_each(|number| cluster.set(number, Some(Rejects::BothWays)));
+    cluster.crash(2).await;
+    sleep(4 * SECOND).await;
+    [3, 4].into_iter().for_each(|number| cluster.set(number, None));
+    sleep(15 * SECOND).await;
+    assert_eq!(cluster.deaths(), [("n2".to_owned(), 5)]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn crash_beside_planned_restarts_has_one_victim() {
+    let mut cluster = Cluster::start(1).await;
+    for number in [3, 4] {
+        cluster.nodes.remove(&number).unwrap().0.stop_for_restart().await.unwrap();
+    }
+    cluster.crash(2).await;
+    sleep(15 * SECOND).await;
+    assert_eq!(cluster.deaths(), [("n2".to_owned(), 3)]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn closed_port_is_one_death_until_it_opens() {
+    let mut cluster = Cluster::start(1).await;
+    let closed = cluster.nodes[&1].0.clone();
+    cluster.set(1, Some(Rejects::All));
+    sleep(150 * SECOND).await;
+    assert_eq!(cluster.deaths(), [("n1".to_owned(), 5)]);
+    assert!(closed.info().await.unwrap().unreached.is_some());
+    assert!(!closed.members().has_quorum(6));
+
+    // Neither a new record nor the end of the tombstones brings it back.
+    closed.update_metadata("role", "db").await.unwrap();
+    for _ in 0..40 {
+        sleep(10 * SECOND).await;
+        assert_eq!(cluster.nodes[&2].0.members().live_count(), 5);
+    }
+
+    cluster.set(1, None);
+    sleep(20 * SECOND).await;
+    assert_eq!(cluster.deaths(), []);
+    assert!(closed.info().await.unwrap().unreached.is_none());
+    assert!(closed.members().has_quorum(6));
+    assert!(cluster.nodes[&2].0.members().get("n1").unwrap().has_metadata("role", "db"));
 }

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use swim_cluster::{MemberInfo, MemberState, Members, Node, Options, Stopped};
+use swim_cluster::{
+    EventItem, EventKind, MemberInfo, MemberState, Members, Node, Options, Stopped,
+};
 use swim_transport::Network;
 use tokio::time::{Instant, sleep};
 
@@ -141,4 +143,44 @@ fn test_members_need_a_stable_quorum() {
     dead.state = MemberState::Dead;
     assert!(with([MemberInfo::for_tests("b"), dead.clone()]).is_leader(STABLE, 3));
     assert!(!with([MemberInfo::for_tests("b").with_live_for(SECOND), dead]).is_leader(STABLE, 3));
+}
+
+#[tokio::test(start_paused = true)]
+async fn return_at_the_verdict_leaves_a_leader() {
+    let (network, mut nodes) = (Network::new(), Vec::new());
+    let stable_for = 10 * SECOND;
+    for number in 1..=5 {
+        network.set_delay(addr(number), SECOND / 1_000);
+        let options = Options { seed: Some(number.into()), boot_epoch: 1, ..Options::lan() };
+        nodes.push(builder(&network, number).options(options).spawn().await.unwrap());
+    }
+    for side in sweep([2, 1]) {
+        for tenths in 52..72 {
+            sleep(2 * stable_for).await;
+            split(&network, side, 5);
+            sleep(tenths * SECOND / 10).await;
+            network.heal_all();
+            sleep(5 * SECOND).await;
+            let leaders = nodes.iter().filter(|node| node.members().is_leader(stable_for, 5));
+            assert_eq!(leaders.count(), 1, "{side} members return after {tenths} tenths");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn step_back_is_no_change_of_metadata() {
+    let network = Network::new();
+    let nodes = stable_cluster(&network, 3).await;
+    let mut events = nodes[1].events();
+    split(&network, 1, 3);
+    state(&nodes[1], "n1", MemberState::Dead).await;
+    network.heal_all();
+    sleep(10 * SECOND).await;
+    for node in &nodes {
+        let returned = node.members().get("n1").unwrap().clone();
+        assert!(returned.live_for() < STABLE && returned.metadata.is_empty(), "{returned:?}");
+    }
+    while let Some(item) = events.try_next() {
+        assert!(!matches!(item, EventItem::Event(event) if event.kind == EventKind::Updated));
+    }
 }

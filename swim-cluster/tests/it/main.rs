@@ -50,6 +50,7 @@ mod own_thread;
 mod packets;
 #[cfg(feature = "kv")]
 mod paths;
+mod proxies;
 mod rate_limits;
 mod reachability;
 mod replay;

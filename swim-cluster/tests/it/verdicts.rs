@@ -10,7 +10,7 @@ use swim_cluster::{
 use swim_transport::{MemoryTransport, Network};
 use tokio::time::{Instant, sleep};
 
-use crate::support::{addr, alive, builder, state};
+use crate::support::{addr, alive, builder, state, sweep};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -69,13 +69,25 @@ async fn crash_is_known_within_a_second() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn crash_of_most_members_is_known_within_seconds() {
-    for survivors in [1, 3] {
-        let mut nodes = settled(&Network::new(), 12, |it| it.tolerate_pause(120 * SECOND)).await;
-        for node in nodes.drain(survivors..) {
+async fn adjacent_crashes_are_known_within_seconds() {
+    for first in sweep(0..7) {
+        let mut nodes = settled(&Network::new(), 8, |it| it.tolerate_pause(120 * SECOND)).await;
+        for node in nodes.drain(first..first + 2) {
             node.abort().await;
         }
         sleep(3 * SECOND).await;
+        assert!(nodes.iter().all(|node| node.members().live_count() == 6), "from {first}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn crash_of_most_members_waits_for_the_pause() {
+    for survivors in [1, 3] {
+        let mut nodes = settled(&Network::new(), 12, |it| it).await;
+        for node in nodes.drain(survivors..) {
+            node.abort().await;
+        }
+        sleep(10 * SECOND).await;
         for node in &nodes {
             let live: Vec<_> = node.members().live().map(|it| it.name.clone()).collect();
             assert_eq!(live.len(), survivors, "{live:?}");
@@ -112,12 +124,12 @@ async fn quick_restart_causes_no_death() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn idle_member_renews_one_stream_in_three_minutes() {
+async fn idle_member_renews_two_streams_in_three_minutes() {
     let network = Network::new();
     let _nodes = settled(&network, 20, |it| it).await;
     let before = network.total_traffic().streams;
     sleep(200 * SECOND).await;
-    assert_eq!(network.total_traffic().streams - before, 20);
+    assert_eq!(network.total_traffic().streams - before, 40);
 }
 
 #[tokio::test(start_paused = true)]

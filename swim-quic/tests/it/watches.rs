@@ -1,12 +1,13 @@
 //! The TCP port beside QUIC, at which members watch each other.
 
 use std::io;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use swim_cluster::diagnostics::WatchState;
 use swim_cluster::{MemberState, Node};
 use swim_quic::{Mode, QuicTransport};
-use swim_transport::{Network, Transport, WatchPort};
+use swim_transport::{Hooked, Hooks, Network, Transport, WatchPort};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::{Instant, sleep};
 
@@ -45,13 +46,13 @@ async fn stop_for_a_restart_is_no_crash() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn crash_of_most_members_is_known_within_seconds() {
+async fn crash_of_most_members_waits_for_the_pause() {
     let mut nodes = cluster(&Network::new(), &Authority::new(), &[Mode::Require; 7]).await;
     sleep(5 * SECOND).await;
     for node in nodes.drain(2..) {
         node.abort().await;
     }
-    sleep(3 * SECOND).await;
+    sleep(10 * SECOND).await;
     assert_eq!(count_dead(&nodes), [5; 2]);
 }
 
@@ -127,4 +128,31 @@ async fn taken_tcp_port_only_costs_the_watches() -> io::Result<()> {
         }
     }
     panic!("the transport must start without TCP");
+}
+
+/// All inbound connections come from this IP.
+struct Proxy(IpAddr);
+
+impl<T: Transport> Hooks<T> for Proxy {
+    async fn accept(&self, inner: &T) -> io::Result<(T::Stream, SocketAddr)> {
+        let (stream, from) = inner.accept().await?;
+        Ok((stream, (self.0, from.port()).into()))
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn certificate_gets_no_watch_through_a_proxy() {
+    let (network, authority) = (Network::new(), Authority::new());
+    let others = cluster(&network, &authority, &[Mode::Require; 3]).await;
+    let inner = Hooked::new(network.bind(addr(4)).unwrap(), Proxy(addr(4).ip()));
+    let transport = QuicTransport::over(inner, authority.identity("n4"), Mode::Require);
+    let proxied = Node::builder().name("n4").transport(transport).join([addr(1).to_string()]);
+    let proxied = proxied.spawn().await.unwrap();
+    sleep(15 * SECOND).await;
+    assert_eq!(proxied.info().await.unwrap().watch, WatchState::Indirect(addr(4).ip()));
+    proxied.abort().await;
+    sleep(4 * SECOND).await;
+    assert_eq!(count_dead(&others), [0; 3]);
+    sleep(8 * SECOND).await;
+    assert_eq!(count_dead(&others), [1; 3]);
 }

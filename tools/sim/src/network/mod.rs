@@ -185,7 +185,7 @@ impl Network {
             Via::Datagram => self.carry_datagram(loss, rng),
             Via::Answer => self.carry_stream(loss, Some(Duration::ZERO), bytes, rng),
             Via::Stream => {
-                let back = self.loss_between(now, to, from, via, rng);
+                let back = self.loss_between(now, to, from, Via::Answer, rng);
                 let dialled = self.streams.dial(Losses { forth: loss, back }, rng);
                 let handshake = self.latency.sample(rng) + self.latency.sample(rng);
                 self.carry_stream(loss, dialled.map(|late| late + handshake), bytes, rng)

@@ -21,12 +21,19 @@ pub enum Protocols {
     Udp,
     /// Only streams.
     Tcp,
+    /// All that goes to the receiver's port. Answers on open streams pass.
+    Port,
 }
 
 impl Protocols {
     /// Returns true if the firewall stops packets that travel in this way.
     pub fn has(self, via: Via) -> bool {
-        self == Self::Both || (self == Self::Udp) == (via == Via::Datagram)
+        match self {
+            Self::Both => true,
+            Self::Udp => via == Via::Datagram,
+            Self::Tcp => via != Via::Datagram,
+            Self::Port => via != Via::Answer,
+        }
     }
 }
 

@@ -8,7 +8,7 @@ use clap::Parser;
 use rayon::prelude::*;
 
 use super::generator::Space;
-use super::known::KNOWN;
+use super::known;
 use super::notation::parse_range;
 use super::outcome::Outcome;
 use super::schedule::{MAX_MEMBERS, Schedule};
@@ -16,13 +16,14 @@ use super::shrink::shrink;
 use super::summary::Summary;
 use crate::report::run_seeds;
 
-/// Number of seeds after which the example of a known failure counts as repaired.
+/// Number of seeds after which a known failure counts as repaired. Any change to the protocol gives
+/// its members other random numbers.
 const EXAMPLE_SEEDS: usize = 300;
 
 /// Runs whole members under random faults, and checks the promises of the manual.
 ///
-/// A violation is shrunk, and printed with a line that replays it. The exit code is 1 if it is not
-/// among the known failures.
+/// A violation is shrunk, and printed with a line that replays it. The exit code is 1 unless
+/// that very schedule is a known failure.
 #[derive(Debug, Parser)]
 #[command(bin_name = "swim-sim search")]
 pub(crate) struct Args {
@@ -44,14 +45,10 @@ pub(crate) struct Args {
     /// Print them as they were found.
     #[arg(long)]
     no_shrink: bool,
-    /// Treat the known failures like new ones if there are more than this many. A new fault can
-    /// look like a known one.
-    #[arg(long, value_name = "K")]
-    max_known: Option<usize>,
     /// Run this schedule alone, and print its timeline.
     #[arg(long, value_name = "LINE", exclusive = true)]
     replay: Option<Schedule>,
-    /// List the known failures, each with a schedule that shows it. Fails if one is gone.
+    /// List the schedules that are known to fail. Fails if one is gone.
     #[arg(long, exclusive = true)]
     known: bool,
     /// Show no progress.
@@ -68,7 +65,7 @@ impl Args {
         let Some(schedule) = self.replay.take() else { return self.search(out) };
         let outcome = Outcome::of(schedule);
         write!(out, "{}", outcome.timelines())?;
-        Ok(outcome.has_passed())
+        Ok(outcome.is_clean())
     }
 
     fn search(self, out: &mut impl Write) -> io::Result<bool> {
@@ -82,21 +79,17 @@ impl Args {
         let mut summary = summary.into_inner().expect("adding does not panic");
         write!(out, "{}", summary.report().text())?;
 
-        summary.findings.retain(|class, _| !class.kind.is_coincidence());
-        let known = summary.findings.iter().filter(|(class, _)| class.known.is_some());
-        let known: usize = known.map(|(_, findings)| findings.len()).sum();
-        match self.max_known {
-            Some(most) if known > most => {
-                writeln!(out, "{known} known failures are more than {most}.")?;
-            }
-            _ => summary.findings.retain(|class, _| class.known.is_none()),
-        }
-        for (&class, findings) in &mut summary.findings {
+        let known = Vec::from_iter(known::schedules());
+        summary.findings.retain(|_, findings| {
+            findings.retain(|finding| !known.contains(&space.schedule(finding.seed)));
+            !findings.is_empty()
+        });
+        for (&kind, findings) in &mut summary.findings {
             findings.sort_unstable();
             let texts = findings.par_iter().take(self.show.into()).map(|finding| {
                 let found = Outcome::of(space.schedule(finding.seed));
-                let shown = if self.no_shrink { found } else { shrink(found, class) };
-                format!("\nSeed {}: {}", finding.seed, shown.describe(class))
+                let shown = if self.no_shrink { found } else { shrink(found, kind) };
+                format!("\nSeed {}: {}", finding.seed, shown.describe(kind))
             });
             write!(out, "{}", texts.collect::<String>())?;
         }
@@ -107,14 +100,15 @@ impl Args {
 /// Returns true if each known failure still happens.
 fn list_known(out: &mut impl Write) -> io::Result<bool> {
     let mut has_all = true;
-    for known in KNOWN {
-        let example: Schedule = known.example.parse().expect("a valid example");
-        let mut outcomes = example.with_next_seeds().take(EXAMPLE_SEEDS).map(Outcome::of);
-        let found = outcomes.find(|it| it.violations.keys().any(|it| it.known == Some(known.name)));
-        has_all &= found.is_some();
-        let line =
-            found.map_or("no longer happens: remove the entry".to_owned(), |it| it.command());
-        writeln!(out, "{}\n    {line}", known.name)?;
+    for known in known::schedules() {
+        let mut outcomes = known.with_next_seeds().take(EXAMPLE_SEEDS).map(Outcome::of);
+        match outcomes.find(|outcome| !outcome.is_clean()) {
+            Some(outcome) => writeln!(out, "{}", outcome.command())?,
+            None => {
+                has_all = false;
+                writeln!(out, "no longer fails, so move it to regressions.txt: {known}")?;
+            }
+        }
     }
     Ok(has_all)
 }

@@ -9,7 +9,9 @@ use std::time::Duration;
 
 use swim_core::{MemberIdx, Time};
 
-use super::schedule::{Action, Cluster, Comeback, Direction, Ending, Hosts, Schedule, Step, Work};
+use super::schedule::{
+    Action, Cluster, Comeback, Direction, Ending, Hosts, Proxy, Schedule, Step, Work,
+};
 use crate::network::{Effect, Protocols};
 use crate::rng::SimRng;
 
@@ -35,6 +37,7 @@ enum Family {
     Firewall,
     BadPath,
     Proxy,
+    ClosedPort,
     Pause,
     Slow,
     Failure,
@@ -42,11 +45,12 @@ enum Family {
 }
 
 /// The families of faults, each with the chance that a schedule has it.
-const FAMILIES: [(Family, f64); 8] = [
+const FAMILIES: [(Family, f64); 9] = [
     (Family::Cut, 0.6),
     (Family::Firewall, 0.25),
     (Family::BadPath, 0.25),
     (Family::Proxy, 0.1),
+    (Family::ClosedPort, 0.1),
     (Family::Pause, 0.5),
     (Family::Slow, 0.1),
     (Family::Failure, 0.4),
@@ -64,7 +68,10 @@ impl Space {
         let schedule = Schedule { cluster: Cluster::new(seed, members), steps: Vec::new() };
         let mut generator = Generator { rng, racks, schedule };
         generator.pick_settings();
-        generator.add_faults();
+        match generator.rng.chance(0.1) {
+            true => generator.add_single_fault(),
+            false => generator.add_faults(),
+        }
         if self.has_work && generator.rng.chance(0.5) {
             (0..=generator.rng.below(8)).for_each(|_| generator.add_work());
             let millis = generator.rng.pick(&[0, 0, 300, 4_000, 40_000]);
@@ -148,6 +155,33 @@ impl Generator {
         }
     }
 
+    /// Adds one fault to a calm cluster, for which the manual promises more.
+    fn add_single_fault(&mut self) {
+        let family =
+            self.rng.pick(&[Family::Cut, Family::Pause, Family::Proxy, Family::ClosedPort]);
+        let at = Time::ZERO + duration(self.between(12.0, 14.0));
+        let mut step = Step { at, hosts: self.some_hosts(1), ..self.fault(family) };
+        let pause = self.pause();
+        match family {
+            Family::ClosedPort => step.lasts = Some(duration(pause + self.between(30.0, 70.0))),
+            // The member sends to all just after its proxy has stopped.
+            Family::Proxy => self.schedule.steps.push(Step {
+                at: at + duration(0.1),
+                lasts: None,
+                action: Action::Work(Work::Request, 0),
+                hosts: step.hosts.clone(),
+                others: self.schedule.cluster.hosts().collect(),
+            }),
+            // The leader returns about when the others decide on its death.
+            _ => {
+                step.hosts.insert(MemberIdx(0));
+                step.lasts = Some(duration(pause + self.between(0.5, 2.5)));
+            }
+        }
+        step.others = &step.others - &step.hosts;
+        self.schedule.steps.push(step);
+    }
+
     /// Adds a failure long after all other steps. The cluster must detect it as a new one would.
     fn add_late_failure(&mut self) {
         let ends = self.schedule.steps.iter().map(|step| step.end().unwrap_or(step.at));
@@ -188,7 +222,14 @@ impl Generator {
                 let rate = Effect::Rate(rng.pick(&[64, 512, 4_000]));
                 Action::Network(rng.pick(&[loss, loss, delay, rate]), direction)
             }
-            Family::Proxy => rng.pick(&[Action::Sidecar, Action::ProxyRestart]),
+            Family::Proxy => {
+                let restart = rng.pick(&[Proxy::Mesh, Proxy::Port, Proxy::Transparent]);
+                if rng.chance(0.3) { Action::Sidecar } else { Action::ProxyRestart(restart) }
+            }
+            Family::ClosedPort => {
+                let effects = [Effect::Drop(Protocols::Port), Effect::Reject(Protocols::Port)];
+                Action::Network(rng.pick(&effects), In)
+            }
             Family::Pause => Action::Pause,
             Family::Slow => Action::Slow(Duration::from_millis(rng.pick(&[1, 5, 30, 100]))),
             Family::Failure => Action::Stop(ending, Comeback::Stored),

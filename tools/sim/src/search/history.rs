@@ -14,6 +14,8 @@ pub(super) struct History {
     pub(super) hosts: Vec<Vec<Process>>,
     /// The steps that had another effect than the schedule says, for the timeline.
     pub(super) notes: Vec<(Time, String)>,
+    /// The number of members that claimed the lead, about once a second.
+    pub(super) leaders: Vec<(Time, usize)>,
     pub(super) end: Time,
 }
 
@@ -32,6 +34,15 @@ pub(super) struct Process {
     /// The times at which it has received each event and request, by their numbers.
     pub(super) received: BTreeMap<u64, Vec<Time>>,
     pub(super) requests: Vec<Request>,
+    pub(super) events: Vec<SentEvent>,
+}
+
+/// An event that a process has accepted from its user.
+#[derive(Debug, PartialEq)]
+pub(super) struct SentEvent {
+    pub(super) number: u64,
+    pub(super) sent: Time,
+    pub(super) bytes: u32,
 }
 
 /// A request that a process has sent.
@@ -39,6 +50,7 @@ pub(super) struct Process {
 pub(super) struct Request {
     pub(super) number: u64,
     pub(super) sent: Time,
+    pub(super) bytes: u32,
     pub(super) receiver: String,
     /// The number in the answer; `None` while the request is open.
     pub(super) result: Option<Result<u64, RequestError>>,
@@ -64,6 +76,11 @@ impl History {
 
     pub(super) fn running(&self, host: MemberIdx, at: Time) -> Option<&Process> {
         self.hosts[host.0 as usize].iter().find(|process| process.is_running(at))
+    }
+
+    /// Returns true if more than half of the hosts run a process.
+    pub(super) fn has_quorum(&self, at: Time) -> bool {
+        2 * self.processes().filter(|process| process.is_running(at)).count() > self.hosts.len()
     }
 
     /// Returns the processes that have had a name.
@@ -96,6 +113,15 @@ impl History {
 }
 
 impl Process {
+    /// Returns its entry of a member at this time.
+    pub(super) fn listing_of(&self, name: &str, at: Time) -> Option<&Listing> {
+        self.listings.iter().rfind(|listing| listing.at <= at && listing.name == name)
+    }
+
+    pub(super) fn state_of(&self, name: &str, at: Time) -> Option<MemberState> {
+        self.listing_of(name, at)?.state
+    }
+
     pub(super) fn is_running(&self, at: Time) -> bool {
         self.started <= at && self.ended.is_none_or(|(end, _)| at < end)
     }

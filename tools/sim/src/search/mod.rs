@@ -7,7 +7,7 @@
 //! | `run`, `site`, `work` | Carry a schedule out on whole nodes. |
 //! | `history` | Records what the users of the members see. |
 //! | `judge` | Compares the history with the promises. |
-//! | `known` | Lists the violations that are not repaired yet. |
+//! | `known` | Lists the schedules whose violations are not repaired yet. |
 //! | `shrink`, `timeline` | Make a violation easy to read. |
 //! | `command`, `summary` | `swim-sim search` and its report. |
 

@@ -15,7 +15,8 @@ use std::time::Duration;
 use swim_core::{MemberIdx, Time};
 
 use super::schedule::{
-    Action, BOOT, Cluster, Comeback, Direction, Ending, Hosts, MAX_MEMBERS, Schedule, Step, Work,
+    Action, BOOT, Cluster, Comeback, Direction, Ending, Hosts, MAX_MEMBERS, Proxy, Schedule, Step,
+    Work,
 };
 use crate::network::{Effect, Protocols};
 
@@ -24,8 +25,13 @@ const MAX_BYTES: u32 = 1 << 20;
 
 type Words<T> = &'static [(&'static str, T)];
 
-const PROTOCOLS: Words<Protocols> =
-    &[("all", Protocols::Both), ("udp", Protocols::Udp), ("tcp", Protocols::Tcp)];
+const PROTOCOLS: Words<Protocols> = &[
+    ("all", Protocols::Both),
+    ("udp", Protocols::Udp),
+    ("tcp", Protocols::Tcp),
+    ("port", Protocols::Port),
+];
+const PROXIES: Words<Proxy> = &[("in", Proxy::Port), ("transparent", Proxy::Transparent)];
 const DIRECTIONS: Words<Direction> =
     &[("out", Direction::Out), ("in", Direction::In), ("each", Direction::Each)];
 const ENDINGS: Words<Ending> =
@@ -104,7 +110,7 @@ impl fmt::Display for Step {
             Action::Network(Effect::Delay(delay), _) => write!(f, "delay={}", seconds(delay)),
             Action::Network(Effect::Rate(kilobits), _) => write!(f, "kbit={kilobits}"),
             Action::Sidecar => write!(f, "sidecar"),
-            Action::ProxyRestart => write!(f, "proxy-restart"),
+            Action::ProxyRestart(_) => write!(f, "proxy-restart"),
             Action::Pause => write!(f, "pause"),
             Action::Slow(per_packet) => write!(f, "slow={}", seconds(per_packet)),
             Action::Stop(ending, _) => write!(f, "{}", word(ENDINGS, ending)),
@@ -114,6 +120,7 @@ impl fmt::Display for Step {
         let option = match self.action {
             Action::Network(_, direction) => word(DIRECTIONS, direction),
             Action::Stop(_, comeback) => word(COMEBACKS, comeback),
+            Action::ProxyRestart(proxy) => word(PROXIES, proxy),
             _ => "",
         };
         if !option.is_empty() {
@@ -141,6 +148,19 @@ impl FromStr for Schedule {
             return Err("all members stop for good".to_owned());
         }
         Ok(schedule)
+    }
+}
+
+impl Schedule {
+    /// Reads a file of commands as the search prints them, with comments between them.
+    ///
+    /// # Panics
+    /// A schedule is invalid.
+    pub fn listed_in(file: &str) -> impl Iterator<Item = Self> {
+        file.lines().filter(|line| !line.is_empty() && !line.starts_with('#')).map(|line| {
+            let schedule = line.trim_start_matches("swim-sim search --replay ").trim_matches('\'');
+            schedule.parse().expect("a valid schedule")
+        })
     }
 }
 
@@ -191,6 +211,7 @@ fn parse_step(text: &str, members: u32) -> Result<Step, String> {
             }
             (Action::Network(_, direction), _) => *direction = meaning(DIRECTIONS, option)?,
             (Action::Stop(_, comeback), _) => *comeback = meaning(COMEBACKS, option)?,
+            (Action::ProxyRestart(proxy), _) => *proxy = meaning(PROXIES, option)?,
             _ => return Err(format!("{option:?} is unknown")),
         }
     }
@@ -212,7 +233,7 @@ fn parse_action(text: &str) -> Result<Action, String> {
         ("delay", delay) => network(Effect::Delay(parse_seconds(delay)?)),
         ("kbit", kilobits) => network(Effect::Rate(parse_number(kilobits, 1..=u32::MAX)?)),
         ("sidecar", "") => Action::Sidecar,
-        ("proxy-restart", "") => Action::ProxyRestart,
+        ("proxy-restart", "") => Action::ProxyRestart(Proxy::Mesh),
         ("pause", "") => Action::Pause,
         ("slow", per_packet) => Action::Slow(parse_seconds(per_packet)?),
         (ending, "") => Action::Stop(meaning(ENDINGS, ending)?, Comeback::Stored),

@@ -8,13 +8,16 @@ use swim_core::{MemberIdx, Time};
 use swim_kv::Replicator;
 use swim_node::NodeCore;
 
-use super::history::{History, Request};
+use super::history::{History, Request, SentEvent};
 use super::judge::agreement::{self, View};
+use super::judge::deliveries;
+use super::judge::leader::STABLE_FOR;
 use super::judge::violation::{Kind, Violation};
 use super::schedule::{Action, BOOT, Comeback, Ending, Schedule, Step, Work};
 use super::site::Site;
-use super::work::Job;
+use super::work::{Job, Submitted};
 use crate::network::{Network, Streams};
+use crate::node::Node as _;
 use crate::nodes::whole::WholeNode;
 use crate::rng::SimRng;
 use crate::world::{Backlog, Condition, Cpu, World};
@@ -23,8 +26,9 @@ use crate::world::{Backlog, Condition, Cpu, World};
 const COMPARISON: Duration = Duration::from_secs(2);
 /// Number of comparisons in a row that must find no difference.
 const EQUAL_COMPARISONS: u32 = 3;
-/// Interval at which the tables of one member are read. It is out of step with the periods.
-const SAMPLE: Duration = Duration::from_millis(230);
+/// Interval at which the leaders are counted, and the tables of one member are read. It is out of
+/// step with the periods.
+const SAMPLE: Duration = Duration::from_millis(690);
 /// Largest drift of a clock, in parts per million.
 const DRIFT: u64 = 200;
 const SIDECAR: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 6);
@@ -121,10 +125,19 @@ impl Run<'_> {
                 self.stop(host, Ending::Leave);
             }
             self.sample_tables();
+            self.count_leaders();
             if self.world.now() == end {
                 return;
             }
         }
+    }
+
+    fn count_leaders(&mut self) {
+        let (now, expected) = (self.world.now(), self.schedule.members() as usize);
+        let leaders =
+            self.world.running().filter(|(_, it)| it.is_leader(now, STABLE_FOR, expected));
+        let count = leaders.count();
+        self.world.observer.history.leaders.push((now, count));
     }
 
     /// Reads the tables of the next member. Reading all after each packet would be much slower.
@@ -163,7 +176,9 @@ impl Run<'_> {
                 Action::Stop(ending, _) => self.stop(host, ending),
                 Action::Work(work, bytes) if takes_commands => self.work(host, step, work, bytes),
                 Action::Work(..) => self.note(host, "takes no commands"),
-                Action::ProxyRestart => self.world.call(host, |node, _, io| node.close_watches(io)),
+                Action::ProxyRestart(_) => {
+                    self.world.call(host, |node, _, io| node.close_watches(io))
+                }
                 _ => self.apply_conditions(host),
             }
         }
@@ -184,7 +199,7 @@ impl Run<'_> {
     /// Starts a process, unless one runs. One that is still leaving is killed.
     fn start(&mut self, host: MemberIdx, comeback: Comeback) {
         if self.world.truth().of(host).left {
-            self.stop(host, Ending::Leave);
+            self.stop(host, Ending::Crash);
         }
         if !self.world.truth().is_running(host) {
             let now = self.world.now();
@@ -209,12 +224,12 @@ impl Run<'_> {
     /// Gives a process the sum of the faults that its host has now.
     fn apply_conditions(&mut self, host: MemberIdx) {
         let now = self.world.now();
-        let (mut is_paused, mut sidecar, mut per_packet) = (false, None, None);
+        let sidecar = self.schedule.is_behind_proxy(host, now).then_some(SIDECAR.into());
+        let (mut is_paused, mut per_packet) = (false, None);
         for step in &self.schedule.steps {
             match step.action {
                 _ if !step.is_active(now) || !step.hosts.contains(&host) => {}
                 Action::Pause => is_paused = true,
-                Action::Sidecar => sidecar = Some(SIDECAR.into()),
                 Action::Slow(time) => per_packet = per_packet.max(Some(time)),
                 _ => {}
             }
@@ -235,10 +250,18 @@ impl Run<'_> {
             self.jobs += 1;
             let (number, receiver) = (self.jobs, self.world.observer.name(receiver).to_owned());
             let job = Job { work, number, bytes: bytes as usize, receiver };
-            if let Some(id) = self.command(host, |core, now| job.submit(core, now)).flatten() {
-                let request =
-                    Request { number, sent: step.at, receiver: job.receiver, result: None };
-                self.world.observer.record_request(host, id, request);
+            let submitted = self.command(host, |core, now| job.submit(core, now)).flatten();
+            let (site, sent) = (&mut self.world.observer, step.at);
+            let request = |result| Request { number, sent, bytes, receiver: job.receiver, result };
+            match submitted {
+                Some(Submitted::Event) => {
+                    site.process(host).events.push(SentEvent { number, sent, bytes })
+                }
+                Some(Submitted::Request(Ok(id))) => site.record_request(host, id, request(None)),
+                Some(Submitted::Request(Err(error))) => {
+                    site.process(host).requests.push(request(Some(Err(error))))
+                }
+                None => {}
             }
         }
     }
@@ -273,11 +296,20 @@ impl Run<'_> {
             self.advance(self.world.now() + COMPARISON);
             let differences = agreement::judge(self.world.now(), &self.views());
             equal = if differences.is_empty() { equal + 1 } else { 0 };
-            let is_settled = equal >= EQUAL_COMPARISONS && !self.world.observer.has_open_requests();
+            let is_settled = equal >= EQUAL_COMPARISONS && !self.has_open_work();
             if is_settled || self.world.now() >= deadline {
                 return differences;
             }
         }
+    }
+
+    /// Returns true if the judge still awaits a result, an event or a leader.
+    fn has_open_work(&self) -> bool {
+        let (now, site) = (self.world.now(), &self.world.observer);
+        let has_leader = matches!(site.history.leaders.last(), Some((_, 1)));
+        site.has_open_requests()
+            || deliveries::awaits_event(&site.history, now)
+            || site.history.has_quorum(now) && !has_leader
     }
 
     fn views(&mut self) -> Vec<View> {

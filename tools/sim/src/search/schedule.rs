@@ -62,7 +62,7 @@ pub(super) enum Action {
     /// All streams to the hosts come from the address of a proxy.
     Sidecar,
     /// A proxy for UDP and TCP closes the watches in order, and refuses new connections.
-    ProxyRestart,
+    ProxyRestart(Proxy),
     /// The processes stop, as with SIGSTOP.
     Pause,
     /// Each packet takes the processes this much time.
@@ -71,6 +71,17 @@ pub(super) enum Action {
     Stop(Ending, Comeback),
     /// Work of this many bytes.
     Work(Work, u32),
+}
+
+/// A proxy that stands before its host for the whole run.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Proxy {
+    /// It carries all packets in both directions.
+    Mesh,
+    /// It publishes the port. The member's own packets leave directly.
+    Port,
+    /// The same, and it keeps the source IP.
+    Transparent,
 }
 
 /// The packets that a fault of the network applies to.
@@ -152,6 +163,15 @@ impl Schedule {
         self.steps.iter().any(|step| !step.is_work() && step.hosts.contains(&host))
     }
 
+    /// Returns true if streams reach a host from the address of a proxy.
+    pub(super) fn is_behind_proxy(&self, host: MemberIdx, now: Time) -> bool {
+        self.steps.iter().filter(|step| step.hosts.contains(&host)).any(|step| match step.action {
+            Action::Sidecar => step.is_active(now),
+            Action::ProxyRestart(proxy) => proxy != Proxy::Transparent,
+            _ => false,
+        })
+    }
+
     /// Returns the hosts through which members join. They run in the end, so that all can.
     pub(super) fn join_hosts(&self) -> Vec<MemberIdx> {
         let is_final =
@@ -179,7 +199,8 @@ impl Step {
     pub(super) fn rules(&self, cluster: &Cluster) -> Vec<Rule> {
         let (effect, direction) = match self.action {
             Action::Network(effect, direction) => (effect, direction),
-            Action::ProxyRestart => (Effect::Reject(Protocols::Both), Direction::Each),
+            Action::ProxyRestart(Proxy::Mesh) => (Effect::Reject(Protocols::Both), Direction::Each),
+            Action::ProxyRestart(_) => (Effect::Reject(Protocols::Port), Direction::In),
             _ => return Vec::new(),
         };
         let flags = |has: &dyn Fn(&MemberIdx) -> bool| cluster.hosts().map(|it| has(&it)).collect();

@@ -7,7 +7,8 @@ use std::ops::Range;
 
 use swim_core::MemberIdx;
 
-use super::outcome::{Class, Outcome};
+use super::judge::violation::Kind;
+use super::outcome::Outcome;
 use super::schedule::{Action, Cluster, Hosts, Schedule, Work};
 
 /// Seeds that each smaller schedule gets, in the rounds of the search.
@@ -15,8 +16,8 @@ const ATTEMPTS: [usize; 3] = [1, 4, 16];
 /// Simulated packets after which the search ends: a minute or two.
 const BUDGET: u64 = 5_000_000;
 
-/// Returns the smallest outcome that was found with a violation of this class.
-pub(super) fn shrink(mut best: Outcome, class: Class) -> Outcome {
+/// Returns the smallest outcome that was found with a violation of this kind.
+pub(super) fn shrink(mut best: Outcome, kind: Kind) -> Outcome {
     let mut packets = 0;
     for attempts in ATTEMPTS {
         let mut candidates = smaller(&best.schedule);
@@ -25,7 +26,7 @@ pub(super) fn shrink(mut best: Outcome, class: Class) -> Outcome {
             let candidate = &candidates[next % candidates.len()];
             let outcomes = candidate.with_next_seeds().take(attempts).map(Outcome::of);
             let mut outcomes = outcomes.inspect(|outcome| packets += outcome.record.packets);
-            if let Some(outcome) = outcomes.find(|it| it.violations.contains_key(&class)) {
+            if let Some(outcome) = outcomes.find(|it| it.violations.contains_key(&kind)) {
                 best = outcome;
                 next %= candidates.len();
                 candidates = smaller(&best.schedule);

@@ -104,6 +104,7 @@ impl<'a> Site<'a> {
             listings: stored_deaths.collect(),
             received: BTreeMap::new(),
             requests: Vec::new(),
+            events: Vec::new(),
         });
         node
     }
@@ -161,7 +162,7 @@ impl<'a> Site<'a> {
         self.hosts.iter().any(|host| !host.requests.is_empty())
     }
 
-    fn process(&mut self, host: MemberIdx) -> &mut Process {
+    pub(super) fn process(&mut self, host: MemberIdx) -> &mut Process {
         self.history.hosts[host.0 as usize].last_mut().expect("the host has started")
     }
 

@@ -6,13 +6,14 @@ use std::time::Duration;
 use swim_core::Time;
 
 use super::judge::accuracy::have_short_faults_killed;
-use super::outcome::{Class, Outcome};
+use super::judge::violation::Kind;
+use super::outcome::Outcome;
 use super::run::Peak;
 use crate::report::{Cell, Report, Table};
 
 /// Size from which a cluster counts as large.
 const LARGE: u32 = 30;
-/// Number of seeds that are shown for each class of violations.
+/// Number of seeds that are shown for each kind of violations.
 const SHOWN_SEEDS: usize = 5;
 
 /// A schedule with a violation. The order puts those first that shrink soonest.
@@ -29,7 +30,7 @@ pub(super) struct Summary {
     added_up: u64,
     simulated: Duration,
     packets: u64,
-    pub(super) findings: BTreeMap<Class, Vec<Finding>>,
+    pub(super) findings: BTreeMap<Kind, Vec<Finding>>,
     /// Number of reports for each delay, in tenths of a second.
     delays: BTreeMap<u128, u64>,
     peaks: BTreeMap<&'static str, Peak>,
@@ -44,8 +45,8 @@ impl Summary {
             u64::from(have_short_faults_killed(&outcome.schedule, &outcome.record.history));
         self.simulated += outcome.record.history.end.since(Time::ZERO);
         self.packets += packets;
-        for &class in outcome.violations.keys() {
-            self.findings.entry(class).or_default().push(Finding { packets, seed });
+        for &kind in outcome.violations.keys() {
+            self.findings.entry(kind).or_default().push(Finding { packets, seed });
         }
         for delay in &outcome.delays {
             *self.delays.entry(delay.as_millis().div_ceil(100)).or_default() += 1;
@@ -98,15 +99,14 @@ impl Summary {
     }
 
     fn violations(&self) -> Table {
-        let columns = [("violation", ""), ("known as", ""), ("schedules", ""), ("first seeds", "")];
+        let columns = [("violation", ""), ("schedules", ""), ("first seeds", "")];
         let mut table = Table::new("Violations", columns);
-        for (class, findings) in &self.findings {
+        for (kind, findings) in &self.findings {
             let mut seeds: Vec<_> = findings.iter().map(|it| it.seed).collect();
             seeds.sort_unstable();
             let seeds: Vec<_> = seeds.iter().take(SHOWN_SEEDS).map(u64::to_string).collect();
             table.row([
-                format!("{:?}", class.kind).into(),
-                class.known.unwrap_or("NEW").into(),
+                format!("{kind:?}").into(),
                 Cell::count(findings.len() as u64),
                 seeds.join(" ").into(),
             ]);

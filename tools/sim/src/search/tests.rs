@@ -11,7 +11,7 @@ fn outcome(line: &str) -> Outcome {
 }
 
 fn kinds(outcome: &Outcome) -> Vec<Kind> {
-    outcome.violations.keys().map(|class| class.kind).collect()
+    outcome.violations.keys().copied().collect()
 }
 
 #[test]
@@ -66,10 +66,10 @@ fn lasting_faults_leave_differences() {
 
 #[test]
 fn violation_shrinks_to_its_cause() {
-    let found = outcome("members=5 zones=2; 3s+1s pause 0; 4s keys=20 1; 9s+2s proxy-restart 3");
-    let class = *found.violations.keys().next().unwrap();
-    let shrunk = shrink(found, class).schedule.to_string();
-    assert!(shrunk.contains(" members=2 tolerate=5s; 9s+2s proxy-restart "), "{shrunk}");
+    let found = outcome("members=5 zones=2; 3s+1s pause 0; 4s keys=20 1; 9s drop=all 3");
+    let kind = *found.violations.keys().next().unwrap();
+    let shrunk = shrink(found, kind).schedule.to_string();
+    assert!(shrunk.contains(" members=2 tolerate=5s; 9s drop=all "), "{shrunk}");
 }
 
 #[test]

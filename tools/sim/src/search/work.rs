@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use swim_kv::{Batch, Replicator};
-use swim_node::{NodeCore, RequestId};
+use swim_node::{NodeCore, RequestError, RequestId};
 
 use super::schedule::Work;
 
@@ -24,13 +24,19 @@ pub(super) struct Job {
     pub(super) receiver: String,
 }
 
+/// Work whose result comes later.
+pub(super) enum Submitted {
+    Event,
+    Request(Result<RequestId, RequestError>),
+}
+
 pub(super) fn number_of(payload: &[u8]) -> u64 {
     u64::from_le_bytes(*payload.first_chunk().expect("each payload starts with its number"))
 }
 
 impl Job {
-    /// The member may refuse the work, and has then promised nothing. Returns the ID of a request.
-    pub(super) fn submit(&self, core: &mut NodeCore, now: Instant) -> Option<RequestId> {
+    /// The member may refuse a write or an event, and has then promised nothing.
+    pub(super) fn submit(&self, core: &mut NodeCore, now: Instant) -> Option<Submitted> {
         let Self { work, number, bytes, ref receiver } = *self;
         let mut payload = number.to_le_bytes().to_vec();
         payload.resize(bytes.max(payload.len()), 0);
@@ -44,15 +50,25 @@ impl Job {
             }
             Work::Keys => {
                 let mut batch = Batch::default();
-                match bytes {
-                    0 => batch.remove_prefix(NAME),
-                    _ => batch.set(format!("{NAME}/{}", number % KEYS), payload),
+                if bytes == 0 {
+                    batch.remove_prefix(NAME);
+                } else {
+                    batch.set(format!("{NAME}/{}", number % KEYS), payload);
+                    // So each further write removes a single key.
+                    batch.remove_prefix(format!("{NAME}/last/"));
+                    batch.set(format!("{NAME}/last/{number}"), []);
                 }
                 core.with_extension(now, |kv: &mut Replicator, cx| kv.write(cx, batch));
             }
-            Work::Event => drop(core.send_event(now, NAME.to_owned(), payload)),
+            Work::Event => {
+                return core
+                    .send_event(now, NAME.to_owned(), payload)
+                    .is_ok()
+                    .then_some(Submitted::Event);
+            }
             Work::Request => {
-                return core.request(now, receiver, (NAME, &payload), REQUEST_TIMEOUT).ok();
+                let sent = core.request(now, receiver, (NAME, &payload), REQUEST_TIMEOUT);
+                return Some(Submitted::Request(sent));
             }
         }
         None

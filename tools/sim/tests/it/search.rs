@@ -1,13 +1,11 @@
 //! The schedules of `regressions.txt` keep all promises.
 
-use swim_sim::search::Outcome;
+use swim_sim::search::{Outcome, Schedule};
 
 #[test]
 fn repaired_faults_stay_repaired() {
-    let lines = include_str!("regressions.txt").lines();
-    for line in lines.filter(|line| !line.is_empty() && !line.starts_with('#')) {
-        let schedule = line.trim_start_matches("swim-sim search --replay ").trim_matches('\'');
-        let outcome = Outcome::of(schedule.parse().unwrap());
+    for schedule in Schedule::listed_in(include_str!("regressions.txt")) {
+        let outcome = Outcome::of(schedule);
         assert!(outcome.is_clean(), "{}", outcome.timelines());
     }
 }

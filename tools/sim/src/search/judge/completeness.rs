@@ -10,11 +10,12 @@ use std::time::Duration;
 
 use swim_core::{MemberIdx, MemberState, Reason, Time};
 
+use super::assumptions::only_fault;
 use super::paths::Paths;
 use super::violation::{Kind, Violation};
 use crate::nodes::identity::member_named;
 use crate::search::history::{History, Listing, Process};
-use crate::search::schedule::{Action, Ending, Schedule, Step};
+use crate::search::schedule::{Action, Ending};
 
 /// Time for a report beyond the tolerated pause, among any other faults.
 const AMONG_FAULTS: Duration = Duration::from_secs(30);
@@ -22,10 +23,6 @@ const AMONG_FAULTS: Duration = Duration::from_secs(30);
 const SILENT_HOST: Duration = Duration::from_secs(12);
 /// Time for the report of a single crash or leave in a calm cluster.
 const CRASH: Duration = Duration::from_secs(2);
-/// Time after a fault and the tolerated pause from which a cluster is calm again.
-const CALM: Duration = Duration::from_secs(60);
-/// Time after which all members have joined and watch each other.
-const FORMED: Time = Time(10_000_000);
 
 /// The judgement of all reports of failures.
 #[derive(Debug, Default)]
@@ -63,9 +60,12 @@ pub(in crate::search) fn judge(paths: &Paths<'_>, history: &History) -> Reports 
             let start = last_renewal(process, subject, &listed);
             // The host of a successor refuses no connection.
             let is_replaced = history.running(subject, listed.start + CRASH).is_some();
-            let is_silent = ending == Ending::PowerOff || ending == Ending::Crash && is_replaced;
+            let lacks_evidence = is_replaced || schedule.is_behind_proxy(subject, listed.start);
+            let is_silent = ending == Ending::PowerOff || ending == Ending::Crash && lacks_evidence;
             let quick = if is_silent { pause + SILENT_HOST } else { CRASH };
-            let is_alone = is_only_fault(schedule, listed.start..listed.start + quick);
+            let fault = only_fault(schedule, listed.start..listed.start + quick);
+            let is_alone = fault.is_some_and(|it| matches!(it.action, Action::Stop(..)))
+                && schedule.cluster.skew.is_zero();
             if is_alone && took > quick
                 || longest_in(&in_clear_majority, start).min(took) > pause + AMONG_FAULTS
                 || longest_in(&connected, start) > 2 * pause + AMONG_FAULTS
@@ -93,19 +93,6 @@ fn last_renewal(observer: &Process, subject: MemberIdx, time: &Range<Time>) -> T
             && member_named(&it.name) == subject
     };
     observer.listings.iter().rfind(is_renewal).map_or(time.start, |it| it.at)
-}
-
-/// Returns true if a calm cluster has no fault in this time but the failure at its start.
-fn is_only_fault(schedule: &Schedule, time: Range<Time>) -> bool {
-    let disturbs = |step: &&Step| {
-        let end = step.end().or(matches!(step.action, Action::Stop(..)).then_some(step.at));
-        let calm = end.map(|end| end + schedule.cluster.tolerate_pause + CALM);
-        !step.is_work() && step.at < time.end && calm.is_none_or(|calm| time.start < calm)
-    };
-    let victims: usize = schedule.steps.iter().filter(disturbs).map(|it| it.hosts.len()).sum();
-    let has_failure =
-        schedule.steps.iter().filter(disturbs).any(|it| matches!(it.action, Action::Stop(..)));
-    time.start >= FORMED && victims == 1 && has_failure
 }
 
 /// A time in which a member was listed as live, although no process had its name.

@@ -1,14 +1,22 @@
 //! No process receives a request or an event twice. A request runs only at its receiver, and ends
-//! with that receiver's answer or with an error.
+//! with that receiver's answer or with an error. Between members that are well, requests succeed
+//! and events arrive.
 
-use swim_core::MemberIdx;
+use std::time::Duration;
+
+use swim_core::{MemberState, Time};
 use swim_node::RequestError;
 
-use super::paths::Paths;
+use super::assumptions::is_short;
+use super::paths::{GAP, Paths};
 use super::violation::{Kind, Violation};
 use crate::nodes::identity::member_named;
-use crate::search::history::{History, Process, Request};
+use crate::search::history::{History, Process, Request, SentEvent};
+use crate::search::schedule::{Action, Step};
 use crate::search::work::REQUEST_TIMEOUT;
+
+/// Time for which two members must stay well, so that work is sure to arrive.
+const DELIVERY: Duration = REQUEST_TIMEOUT;
 
 pub(in crate::search) fn judge(paths: &Paths<'_>, history: &History) -> Vec<Violation> {
     let mut violations = Vec::new();
@@ -28,6 +36,8 @@ pub(in crate::search) fn judge(paths: &Paths<'_>, history: &History) -> Vec<Viol
         }
         let requests = process.requests.iter();
         violations.extend(requests.filter_map(|it| judge_request(paths, history, process, it)));
+        let events = process.events.iter();
+        violations.extend(events.filter_map(|it| judge_event(paths, history, process, it)));
     }
     violations
 }
@@ -38,7 +48,7 @@ fn judge_request(
     sender: &Process,
     request: &Request,
 ) -> Option<Violation> {
-    let Request { number, sent, ref receiver, ref result } = *request;
+    let Request { number, sent, bytes, ref receiver, ref result } = *request;
     let (observer, subject) = (sender.host, member_named(receiver));
     let runners = || history.processes().filter(|it| it.received.contains_key(&number));
     if let Some(other) = runners().find(|it| it.name != *receiver) {
@@ -49,17 +59,71 @@ fn judge_request(
     let at = sent + REQUEST_TIMEOUT;
     let is_right = match result {
         Some(Ok(answer)) => *answer == number && runners().next().is_some(),
-        Some(Err(RequestError::TimedOut)) => may_time_out(paths, observer, subject),
-        Some(Err(_)) => true,
+        Some(Err(RequestError::TimedOut))
+            if paths.schedule.cluster.handler_time >= REQUEST_TIMEOUT =>
+        {
+            true
+        }
+        Some(Err(_)) => {
+            !history.named(receiver).any(|it| are_well(paths, [sender, it], sent, bytes))
+        }
         None => sender.ended.is_some() || history.end <= at,
     };
     let text = format!("a request of {} to {} has the result {result:?}", observer.0, subject.0);
     (!is_right).then_some(Violation { kind: Kind::WrongResult, at, observer, subject, text })
 }
 
-fn may_time_out(paths: &Paths<'_>, sender: MemberIdx, receiver: MemberIdx) -> bool {
-    let schedule = paths.schedule;
-    2 * schedule.cluster.handler_time > REQUEST_TIMEOUT
-        || schedule.has_fault_at(sender)
-        || schedule.has_fault_at(receiver)
+fn judge_event(
+    paths: &Paths<'_>,
+    history: &History,
+    sender: &Process,
+    event: &SentEvent,
+) -> Option<Violation> {
+    let SentEvent { number, sent, bytes } = *event;
+    let mut without = history.processes().filter(|it| !it.received.contains_key(&number));
+    let observer = without.find(|it| are_well(paths, [sender, it], sent, bytes))?.host;
+    let text = format!("{} lacks the event that {} sent at {sent}", observer.0, sender.host.0);
+    Some(Violation {
+        kind: Kind::LostEvent,
+        at: sent + DELIVERY,
+        observer,
+        subject: sender.host,
+        text,
+    })
+}
+
+/// Returns true if an event may still be on its way to a process.
+pub(in crate::search) fn awaits_event(history: &History, now: Time) -> bool {
+    let events = history.processes().flat_map(|process| &process.events);
+    events.filter(|event| now < event.sent + DELIVERY).any(|event| {
+        let mut receivers = history.processes().filter(|it| it.is_running(event.sent));
+        receivers.any(|it| it.is_running(now) && !it.received.contains_key(&event.number))
+    })
+}
+
+/// Returns true if two processes list each other as alive when work is `sent`, and keep running
+/// with a usable path.
+fn are_well(paths: &Paths<'_>, [one, other]: [&Process; 2], sent: Time, bytes: u32) -> bool {
+    let time = Time::ZERO + sent.since(Time::ZERO + GAP)..sent + DELIVERY;
+    let keeps_running = |process: &Process| {
+        // A leave begins before the end of its process.
+        let stops = |step: &Step| {
+            matches!(step.action, Action::Stop(..))
+                && step.hosts.contains(&process.host)
+                && (process.started..time.end).contains(&step.at)
+        };
+        process.is_running(time.start) && !paths.schedule.steps.iter().any(stops)
+    };
+    let lists = |observer: &Process, subject: &Process| {
+        observer.host == subject.host
+            || observer.listing_of(&subject.name, sent).is_some_and(|it| {
+                it.state == Some(MemberState::Alive)
+                    && subject.incarnations.contains(&it.incarnation)
+            })
+    };
+    keeps_running(one)
+        && keeps_running(other)
+        && lists(one, other)
+        && lists(other, one)
+        && paths.can_carry(one.host, other.host, time, !is_short(bytes))
 }

@@ -1,15 +1,17 @@
 //! A process that left is never listed as dead by a member that saw it leave. With a data
-//! directory, that holds across restarts of the member.
+//! directory, that holds across restarts of the member. The manual assumes that nobody has missed
+//! the leave.
 
 use std::collections::BTreeSet;
 
-use swim_core::MemberState;
+use swim_core::{MemberState, Time};
 
+use super::paths::{GAP, Paths};
 use super::violation::{Kind, Violation};
-use crate::search::history::History;
+use crate::search::history::{History, Process};
 use crate::search::schedule::Comeback;
 
-pub(in crate::search) fn judge(history: &History) -> Vec<Violation> {
+pub(in crate::search) fn judge(paths: &Paths<'_>, history: &History) -> Vec<Violation> {
     let mut violations = Vec::new();
     // The processes that the present member has seen leave, by host and start.
     let mut left = BTreeSet::new();
@@ -22,6 +24,7 @@ pub(in crate::search) fn judge(history: &History) -> Vec<Violation> {
                 left.insert((gone.host, gone.started));
             } else if listing.state == Some(MemberState::Dead)
                 && left.contains(&(gone.host, gone.started))
+                && !can_miss_leave(paths, gone)
             {
                 let (at, observer, subject) = (listing.at, process.host, gone.host);
                 let text =
@@ -37,4 +40,15 @@ pub(in crate::search) fn judge(history: &History) -> Vec<Violation> {
         }
     }
     violations
+}
+
+/// Returns true if some host was apart from a process during its leave.
+fn can_miss_leave(paths: &Paths<'_>, gone: &Process) -> bool {
+    let Some((end, _)) = gone.ended else { return false };
+    let leave = Time::ZERO + end.since(Time::ZERO + GAP)..end + GAP;
+    paths
+        .schedule
+        .cluster
+        .hosts()
+        .any(|host| !paths.can_carry(host, gone.host, leave.clone(), false))
 }

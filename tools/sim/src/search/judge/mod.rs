@@ -5,8 +5,11 @@
 
 pub(super) mod accuracy;
 pub(super) mod agreement;
+mod assumptions;
+pub(super) mod closed_ports;
 pub(super) mod completeness;
 pub(super) mod deliveries;
+pub(super) mod leader;
 pub(super) mod leaves;
 pub(super) mod paths;
 #[cfg(test)]

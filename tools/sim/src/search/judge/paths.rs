@@ -19,8 +19,11 @@ const MAX_ROUND_TRIP: Duration = Duration::from_millis(400);
 const MIN_RATE: u32 = 32;
 /// Longest time that a process may need for one packet of each member.
 const MAX_BACKLOG: Duration = Duration::from_millis(500);
+/// A process that needs this time for a packet has a queue, which adds `QUEUE` to an outage.
+const SLOW: Duration = Duration::from_millis(50);
+const QUEUE: Duration = Duration::from_secs(2);
 /// Outages with a shorter gap count as one.
-pub(in crate::search) const GAP: Duration = Duration::from_secs(2);
+pub(super) const GAP: Duration = Duration::from_secs(2);
 
 /// The faults between all hosts over time.
 pub(in crate::search) struct Paths<'a> {
@@ -43,11 +46,7 @@ impl<'a> Paths<'a> {
     }
 
     /// Returns the faults of the packets from one host to another, at any time.
-    pub(super) fn effects(
-        &self,
-        from: MemberIdx,
-        to: MemberIdx,
-    ) -> impl Iterator<Item = (&Step, Effect)> {
+    fn effects(&self, from: MemberIdx, to: MemberIdx) -> impl Iterator<Item = (&Step, Effect)> {
         self.schedule.steps.iter().zip(&self.rules).filter_map(move |(step, rules)| {
             rules.iter().find(|rule| rule.has_path(from, to)).map(|rule| (step, rule.effect))
         })
@@ -93,13 +92,43 @@ impl<'a> Paths<'a> {
             .any(|it| it.is_active(at) && it.hosts.contains(&host))
     }
 
-    /// Returns the latest outage between two hosts up to `now`, if they had one.
-    pub(in crate::search) fn last_outage(
+    /// Returns true if two hosts have a usable path throughout this time. Long data needs TCP and
+    /// the full bandwidth too.
+    pub(super) fn can_carry(
         &self,
         one: MemberIdx,
         other: MemberIdx,
-        now: Time,
-    ) -> Option<Range<Time>> {
+        time: Range<Time>,
+        is_long: bool,
+    ) -> bool {
+        let hinders_streams = |(step, effect): (&Step, Effect)| {
+            let hinders = match effect {
+                Effect::Drop(protocols) | Effect::Reject(protocols) => protocols.has(Via::Stream),
+                Effect::Loss(percent) => u32::from(percent) > MAX_LOSS_OF_TCP,
+                Effect::Rate(_) => true,
+                Effect::Delay(_) => false,
+            };
+            hinders && step.at < time.end && step.end().is_none_or(|end| time.start < end)
+        };
+        let mut effects = self.effects(one, other).chain(self.effects(other, one));
+        self.last_outage(one, other, time.end).is_none_or(|outage| outage.end <= time.start)
+            && !(is_long && effects.any(hinders_streams))
+    }
+
+    /// Returns the length of the outage that two hosts have now, or had a moment ago.
+    pub(super) fn time_apart(&self, one: MemberIdx, other: MemberIdx, now: Time) -> Duration {
+        let outage = self.last_outage(one, other, now).filter(|it| now.since(it.end) < GAP);
+        let Some(Range { start, end }) = outage else { return Duration::ZERO };
+        let has_queue = self.schedule.steps.iter().any(|step| {
+            matches!(step.action, Action::Slow(per_packet) if per_packet >= SLOW)
+                && (step.is_active(start) || step.is_active(end))
+                && (step.hosts.contains(&one) || step.hosts.contains(&other))
+        });
+        end - start + if has_queue { QUEUE } else { Duration::ZERO }
+    }
+
+    /// Returns the latest outage between two hosts up to `now`, if they had one.
+    fn last_outage(&self, one: MemberIdx, other: MemberIdx, now: Time) -> Option<Range<Time>> {
         let mut outage: Option<Range<Time>> = None;
         for span in self.changes.windows(2).take_while(|span| span[0] <= now) {
             if self.is_apart(one, other, span[0]) {

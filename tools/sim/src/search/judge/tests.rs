@@ -6,9 +6,9 @@ use swim_node::RequestError;
 
 use super::paths::Paths;
 use super::violation::{Kind, Violation};
-use super::{accuracy, completeness, deliveries, leaves};
+use super::{accuracy, closed_ports, completeness, deliveries, leader, leaves};
 use crate::nodes::identity::name;
-use crate::search::history::{History, Listing, Process, Request};
+use crate::search::history::{History, Listing, Process, Request, SentEvent};
 use crate::search::schedule::{Comeback, Ending, Schedule};
 
 fn second(second: u64) -> Time {
@@ -26,6 +26,7 @@ fn process(host: u32, started: u64, comeback: Comeback) -> Process {
         listings: Vec::new(),
         received: Default::default(),
         requests: Vec::new(),
+        events: Vec::new(),
     }
 }
 
@@ -40,6 +41,16 @@ fn history(at: u64, state: MemberState) -> History {
     let mut hosts: Vec<_> = (0..4).map(|host| vec![process(host, 0, Comeback::Fresh)]).collect();
     hosts[0][0].listings = vec![listing(0, Alive), listing(at, state)];
     History { hosts, end: second(200), ..History::default() }
+}
+
+/// Four hosts that list each other as alive.
+fn formed() -> History {
+    let mut history = history(0, Alive);
+    for process in history.hosts.iter_mut().flatten() {
+        let alive = |host| Listing { name: name(MemberIdx(host)), ..listing(0, Alive) };
+        process.listings = (0..4).map(alive).collect();
+    }
+    history
 }
 
 fn schedule(steps: &str) -> Schedule {
@@ -86,13 +97,16 @@ fn any_other_death_is_false() {
 }
 
 #[test]
-fn coincidences_are_counted_separately() {
-    assert_eq!(death_at_20("19s proxy-restart 1"), [Kind::ProxyLikeCrash]);
-    for (crash, kind) in [(19, Kind::FirewallLikeCrash), (9, Kind::FalseDeath)] {
-        let mut history = history(20, Dead);
-        history.hosts[2][0].ended = Some((second(crash), Ending::Crash));
-        let schedule = schedule("19s reject=all 1");
-        assert_eq!(kinds(&accuracy::judge(&Paths::new(&schedule), &history)), [kind]);
+fn only_a_transparent_proxy_may_imitate_a_crash() {
+    assert_eq!(death_at_20("19s proxy-restart 1 transparent"), []);
+    for steps in [
+        "19s proxy-restart 1",
+        "19s proxy-restart 1 in",
+        "19s proxy-restart 2 transparent",
+        "19s proxy-restart 1 transparent; 19.1s request=0 1 to=0-3",
+        "19s crash 2; 19s reject=all 1",
+    ] {
+        assert_eq!(death_at_20(steps), [Kind::FalseDeath], "{steps}");
     }
 }
 
@@ -119,7 +133,7 @@ fn only_a_data_directory_remembers_a_leave() {
         let mut history = history(20, Left);
         let listings = vec![listing(40, Dead)];
         history.hosts[0].push(Process { listings, ..process(0, 30, comeback) });
-        kinds(&leaves::judge(&history))
+        kinds(&leaves::judge(&Paths::new(&schedule("20s leave 1")), &history))
     });
     assert_eq!(found, [vec![Kind::DeadAfterLeave], vec![]]);
 }
@@ -145,10 +159,17 @@ fn request_runs_once_at_its_receiver() {
         (&[], Some(Ok(7)), Some(Kind::WrongResult)),
         (&[2], None, Some(Kind::WrongResult)),
         (&[], Some(Err(RequestError::TimedOut)), Some(Kind::WrongResult)),
+        (&[], Some(Err(RequestError::Overloaded)), Some(Kind::WrongResult)),
     ] {
-        let mut history = history(20, Alive);
+        let mut history = formed();
         let receiver = name(MemberIdx(2));
-        history.hosts[0][0].requests.push(Request { number: 7, sent: second(5), receiver, result });
+        history.hosts[0][0].requests.push(Request {
+            number: 7,
+            sent: second(5),
+            bytes: 0,
+            receiver,
+            result,
+        });
         for &host in runners {
             let runner: &mut Vec<Process> = &mut history.hosts[host];
             runner[0].received.entry(7).or_default().push(second(6));
@@ -156,4 +177,36 @@ fn request_runs_once_at_its_receiver() {
         let found = deliveries::judge(&Paths::new(&schedule("5s pause 1")), &history);
         assert_eq!(kinds(&found), expected.as_slice(), "{runners:?}");
     }
+}
+
+#[test]
+fn event_reaches_each_member_that_is_well() {
+    let mut history = formed();
+    history.hosts[0][0].events.push(SentEvent { number: 7, sent: second(20), bytes: 0 });
+    for host in &mut history.hosts[..3] {
+        host[0].received.insert(7, vec![second(20)]);
+    }
+    let is_lost = ["19s+2s pause 3", "5s+2s pause 3", "19s+2s pause 2", "5s drop=udp 3"]
+        .map(|steps| !deliveries::judge(&Paths::new(&schedule(steps)), &history).is_empty());
+    assert_eq!(is_lost, [false, true, true, true]);
+}
+
+#[test]
+fn lead_is_unclear_only_near_a_fault() {
+    for (at, leaders, is_wrong) in [(30, 0, false), (32, 0, true), (32, 2, false), (99, 2, true)] {
+        let history = History { leaders: vec![(second(at), leaders)], ..formed() };
+        assert_eq!(
+            leader::judge(&schedule("20s+6s pause 0"), &history).is_some(),
+            is_wrong,
+            "{at}"
+        );
+    }
+}
+
+#[test]
+fn member_with_a_closed_port_stays_dead() {
+    let (schedule, mut history) = (schedule("10s drop=port 1 in"), history(20, Dead));
+    assert_eq!(closed_ports::judge(&schedule, &history), None);
+    history.hosts[0][0].listings.push(listing(100, Alive));
+    assert_eq!(closed_ports::judge(&schedule, &history).map(|it| it.at), Some(second(100)));
 }

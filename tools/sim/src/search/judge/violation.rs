@@ -7,10 +7,6 @@ use swim_core::{MemberIdx, Time};
 pub(in crate::search) enum Kind {
     /// A running member was reported dead, although the two were not apart for the tolerated pause.
     FalseDeath,
-    /// The same after a proxy has closed the watch. The manual allows this coincidence.
-    ProxyLikeCrash,
-    /// The same after a firewall began to reject during a crash. The manual allows this too.
-    FirewallLikeCrash,
     /// A failed member stayed in a list for too long.
     LateReport,
     /// A member was listed as dead after it had left.
@@ -23,16 +19,14 @@ pub(in crate::search) enum Kind {
     RanTwice,
     /// A member ran a request for another one.
     WrongReceiver,
-    /// A request had no result or a wrong one, or timed out without any fault on its way.
+    /// A request had no result or a wrong one, or failed between members that were well.
     WrongResult,
+    /// An event did not arrive, although its sender and its receiver were well.
+    LostEvent,
+    /// Nobody led, or several members did.
+    WrongLead,
     /// A member panicked, or was in a busy loop.
     Panic,
-}
-
-impl Kind {
-    pub(in crate::search) fn is_coincidence(self) -> bool {
-        matches!(self, Self::ProxyLikeCrash | Self::FirewallLikeCrash)
-    }
 }
 
 /// A broken promise, with the members that it concerns.

@@ -1,0 +1,78 @@
+//! The assumptions of `docs/guarantees.md`, besides those about a [usable path](super::paths).
+//!
+//! Each is a condition on the schedule. It hides every fault that shows only under that condition,
+//! so it must be no wider than its sentence in the manual.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use swim_core::{MemberIdx, Time};
+
+use super::paths::Paths;
+use crate::search::history::Process;
+use crate::search::schedule::{Action, Proxy, Schedule, Step, Work};
+
+/// Size up to which all members are monitors, unless the schedule lowers it.
+const ALL_MONITORS: u32 = 200;
+/// Time after a fault and the tolerated pause from which a cluster is calm again.
+const CALM: Duration = Duration::from_secs(60);
+/// Time after which all members have joined and watch each other.
+pub(super) const FORMED: Time = Time(10_000_000);
+/// Time after the close of a watch in which its watcher surely checks the crash.
+const CRASH_CHECK: Range<Duration> = Duration::from_millis(50)..Duration::from_millis(150);
+
+/// Returns the faults that keep a cluster from being calm within this time.
+pub(super) fn disturbances(schedule: &Schedule, time: Range<Time>) -> impl Iterator<Item = &Step> {
+    schedule.steps.iter().filter(move |step| {
+        let end = step.end().or(matches!(step.action, Action::Stop(..)).then_some(step.at));
+        let calm = end.map(|end| end + schedule.cluster.tolerate_pause + CALM);
+        !step.is_work() && step.at <= time.end && calm.is_none_or(|calm| time.start < calm)
+    })
+}
+
+/// Returns the fault of a cluster that is otherwise calm within this time, if it has one victim.
+pub(super) fn only_fault(schedule: &Schedule, time: Range<Time>) -> Option<&Step> {
+    let mut faults = disturbances(schedule, time);
+    let fault = faults.next()?;
+    (fault.at >= FORMED && fault.hosts.len() == 1 && faults.next().is_none()).then_some(fault)
+}
+
+/// Returns true if a proxy that keeps the source IP has closed the watches of a process, and no
+/// packet of the process was sure to disprove that.
+pub(super) fn has_imitated_crash(paths: &Paths<'_>, process: &Process, at: Time) -> bool {
+    let schedule = paths.schedule;
+    let is_disproved = |close: Time| {
+        let reaches_all = |step: &Step| {
+            matches!(step.action, Action::Work(Work::Request, bytes) if is_short(bytes))
+                && step.hosts.contains(&process.host)
+                && step.others.len() as u32 == schedule.members()
+                && CRASH_CHECK.contains(&step.at.since(close))
+        };
+        only_fault(schedule, close..at).is_some() && schedule.steps.iter().any(reaches_all)
+    };
+    disturbances(schedule, at..at).any(|step| {
+        step.action == Action::ProxyRestart(Proxy::Transparent)
+            && step.hosts.contains(&process.host)
+            && process.is_running(step.at)
+            && !is_disproved(step.at)
+    })
+}
+
+/// Returns true if not all members are monitors, and two were apart from `subject` for the `pause`.
+pub(super) fn can_monitors_decide(
+    paths: &Paths<'_>,
+    subject: MemberIdx,
+    at: Time,
+    pause: Duration,
+) -> bool {
+    let cluster = &paths.schedule.cluster;
+    let is_apart =
+        |&host: &MemberIdx| host != subject && paths.time_apart(host, subject, at) >= pause;
+    cluster.members > cluster.monitors.unwrap_or(ALL_MONITORS)
+        && cluster.hosts().filter(is_apart).count() >= 2
+}
+
+/// Returns true if a payload needs no stream.
+pub(super) fn is_short(bytes: u32) -> bool {
+    bytes < 1_000
+}

@@ -1,0 +1,48 @@
+//! A member that can send, but that nobody reaches, is reported and stays dead.
+
+use std::time::Duration;
+
+use swim_core::MemberState;
+
+use super::assumptions::only_fault;
+use super::violation::{Kind, Violation};
+use crate::network::{Effect, Protocols};
+use crate::search::history::History;
+use crate::search::schedule::{Action, Direction, Schedule, Step};
+
+/// Time for the report beyond the tolerated pause.
+const REPORT: Duration = Duration::from_secs(40);
+
+pub(in crate::search) fn judge(schedule: &Schedule, history: &History) -> Option<Violation> {
+    schedule.steps.iter().find_map(|step| judge_step(schedule, history, step))
+}
+
+fn judge_step(schedule: &Schedule, history: &History, step: &Step) -> Option<Violation> {
+    let Action::Network(Effect::Drop(blocked) | Effect::Reject(blocked), Direction::In) =
+        step.action
+    else {
+        return None;
+    };
+    let end = step.end().unwrap_or(history.end);
+    let dead = step.at + schedule.cluster.tolerate_pause + REPORT..end;
+    if !matches!(blocked, Protocols::Port | Protocols::Both)
+        || !step.others.is_empty()
+        || dead.is_empty()
+    {
+        return None;
+    }
+    let subject = *only_fault(schedule, step.at..end)?.hosts.first()?;
+    let name = &history.running(subject, step.at)?.name;
+    for process in history.processes().filter(|it| it.host != subject && it.is_running(step.at)) {
+        let changes = process.listings.iter().map(|it| it.at).filter(|at| dead.contains(at));
+        let mut times = [dead.start].into_iter().chain(changes);
+        if let Some(at) =
+            times.find(|&at| process.state_of(name, at).is_some_and(MemberState::is_live))
+        {
+            let observer = process.host;
+            let text = format!("{} lists {}, which nobody reaches", observer.0, subject.0);
+            return Some(Violation { kind: Kind::LateReport, at, observer, subject, text });
+        }
+    }
+    None
+}
