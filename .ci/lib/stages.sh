@@ -4,8 +4,11 @@
 # Cargo builds a dependency again if the selected packages ask for other features. So a new command
 # should select the same packages as one that is here.
 
-default_stages=(sources test lints simulations budgets api faults compatibility clients tutorials)
-release_stages=(older-releases platforms packages applications foreign-tests arm slow-figures)
+default_stages=(sources test lints search budgets api faults compatibility tutorials)
+release_stages=(
+  simulations planted-faults clients older-releases platforms packages applications foreign-tests
+  arm slow-figures
+)
 
 # The packages of `cargo test`, and the tools that need no other features.
 with_product() { cargo "$1" --workspace --exclude=swim-{chitchat,model,sim} "${@:2}"; }
@@ -23,7 +26,7 @@ build_programs() {
 
 build_simulator() {
   [ ! -e "$kept/swim-sim" ] || return 0
-  step optimized test --no-run --test it --bin swim-model
+  step cargo build --config .cargo/simulations.toml --package=swim-sim
   cp "$target/debug/swim-sim" "$kept"
 }
 
@@ -66,6 +69,7 @@ stage_sources() {
   check_layout
   step .ci/workflows
   step .ci/deny
+  step .ci/planted-faults --dry-run
 }
 
 stage_test() {
@@ -82,13 +86,19 @@ stage_lints() {
     --example embed
 }
 
+stage_search() {
+  build_simulator
+  step .ci/search "$kept/swim-sim"
+}
+
+stage_planted_faults() { step .ci/planted-faults; }
+
 stage_simulations() {
   step with_product test --quiet --tests --config .cargo/only-tools.toml
   step with_simulator test --lib
   step with_simulator test --doc
-  build_simulator
   step optimized test --test it --bin swim-model -- --include-ignored
-  step .ci/search "$kept/swim-sim"
+  cp "$target/debug/swim-sim" "$kept"
   step simulate table
   step simulation_repeats
   # Runs each criterion bench once.
