@@ -202,6 +202,7 @@ tests:
       - {series: 'swim_datagrams_lost_total{job="swim", instance="firewalled", reason="other"}', values: '0x60'}
       - {series: 'swim_streams_opened_total{job="swim", instance="no-tcp"}', values: '0+1x60'}
       - {series: 'swim_streams_failed_total{job="swim", instance="no-tcp"}', values: '0+1x60'}
+      - {series: 'swim_unreached{job="swim", instance="closed-port"}', values: '0x40 1x20'}
       - {series: 'swim_degradations_total{job="swim", instance="degraded"}', values: '0x50 1x10'}
       - {series: 'swim_state_errors_total{job="swim", instance="no-disk"}', values: '0x50 1x10'}
       - {series: 'swim_service_storage_problems{job="swim", instance="bad-service"}', values: '0x50 1x10'}
@@ -260,6 +261,7 @@ tests:
           - {labels: '{alertname="SwimNotReady", instance="not-joined"}', value: 1}
           - {labels: '{alertname="SwimIsolated", instance="cut-off"}', value: 1}
           - {labels: '{alertname="SwimLocalHealth", instance="slow"}', value: 1}
+          - {labels: '{alertname="SwimUnreached", instance="closed-port"}', value: 1}
           - {labels: '{alertname="SwimDegraded", instance="degraded"}', value: 1}
           - {labels: '{alertname="SwimStateNotWritten", instance="no-disk"}', value: 1}
           - {labels: '{alertname="SwimStateNotWritten", instance="hanging-disk"}', value: 1}
