@@ -68,11 +68,7 @@ pub(super) async fn watched(node: &Node) -> Outcome {
         WatchState::Watched | WatchState::Unwatched | WatchState::Indirect(_) => {}
     }
     let is_watched = async || node.info().await.is_ok_and(|it| it.watch == WatchState::Watched);
-    let waited = until(&format!("no member opened a watch to {}", node.name()), is_watched).await;
-    if let state @ WatchState::Indirect(_) = node.info().await?.watch {
-        return Err(Finding::SwitchedOff(state.to_string()));
-    }
-    waited?;
+    until(&format!("no member opened a watch to {}", node.name()), is_watched).await?;
     sleep(GRANT_TIME).await;
     Ok(())
 }

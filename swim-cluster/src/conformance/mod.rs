@@ -33,6 +33,7 @@ use swim_transport::Transport;
 use tokio::time::sleep;
 
 use crate::builder::NodeBuilder;
+use crate::diagnostics::WatchState;
 use crate::node::Node;
 pub use report::{Check, Report};
 use report::{Finding, Outcome};
@@ -120,8 +121,12 @@ async fn check_all(
     } else {
         membership::watched(&victim).await
     };
+    let is_behind_proxy =
+        victim.info().await.is_ok_and(|it| matches!(it.watch, WatchState::Indirect(_)));
     report.add(Check::Crash, membership::crash(&victim, nodes).await);
-    report.add(Check::CrashEvidence, watched.and_then(|()| membership::crash_evidence(nodes)));
+    if !is_behind_proxy {
+        report.add(Check::CrashEvidence, watched.and_then(|()| membership::crash_evidence(nodes)));
+    }
 
     let restarted = async {
         sleep(RESTART_PAUSE).await;

@@ -34,7 +34,7 @@ pub enum Check {
     Crash,
     /// The crash is reported without the tolerated pause. This is switched off unless the transport
     /// [reports crashes](crate::Transport::reports_crashes) or has a port for watches. It needs
-    /// datagrams too.
+    /// datagrams too. It is omitted if streams come from a proxy, which gives no evidence.
     CrashEvidence,
     /// The third node starts again, is recognised as restarted, and exchanges requests.
     Restart,

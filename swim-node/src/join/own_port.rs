@@ -1,49 +1,81 @@
-//! Finds out that this node can send, but that nobody reaches its advertised port.
+//! Finds out that this node can send, but that the members do not reach its advertised port.
 //!
 //! Such a node finds each suspicion in the answers to its own packets, and would refute without
 //! end. So it asks a member for a ping. If that fails, the node withholds its own record, and stays
-//! dead for the others until a ping arrives.
+//! dead for the others. A few members may be behind the same firewall, and their pings show nothing.
 
+use std::net::SocketAddr;
 use std::time::{Duration, Instant};
+
+use crate::env::Env;
 
 /// Time for which a member's "no" counts. The node asks more often, but its members may be gone.
 const CLOSED_LIFETIME: Duration = Duration::from_secs(60);
+/// Number of members whose pings show an open port, unless half of the others are fewer.
+const ENOUGH_MEMBERS: usize = 8;
 
-/// The events since the last ping at this node's port.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum OwnPort {
+enum State {
     #[default]
     Open,
     /// This node has refuted once, which is normal after an outage.
     Accused,
-    /// It has refuted again, and none of its accusers' pings has arrived.
+    /// It has refuted again, and most pings of its monitors are missing.
     InDoubt,
-    /// A member has then pinged it in vain.
-    Closed { until: Instant },
+    /// The member at this address has then pinged it in vain.
+    Closed { member: SocketAddr, until: Instant },
+}
+
+/// The evidence about this node's port.
+#[derive(Debug, Default)]
+pub(crate) struct OwnPort {
+    state: State,
+    /// The members that have reached the port since it was last `Open`.
+    reached_by: Vec<SocketAddr>,
 }
 
 impl OwnPort {
     pub(super) fn record_refutation(&mut self) {
-        match self {
-            Self::Open => *self = Self::Accused,
-            Self::Accused => *self = Self::InDoubt,
-            Self::InDoubt | Self::Closed { .. } => {}
+        match self.state {
+            State::Open => self.state = State::Accused,
+            State::Accused => self.state = State::InDoubt,
+            State::InDoubt | State::Closed { .. } => {}
         }
     }
 
     /// Records that a member gets no answer at the advertised address.
-    pub(super) fn record_no_answer(&mut self, now: Instant) {
+    pub(super) fn record_no_answer(&mut self, member: SocketAddr, now: Instant) {
+        self.reached_by.retain(|it| *it != member);
         if self.needs_question() {
-            *self = Self::Closed { until: now + CLOSED_LIFETIME };
+            self.state = State::Closed { member, until: now + CLOSED_LIFETIME };
         }
     }
 
-    pub(super) fn needs_question(self) -> bool {
-        matches!(self, Self::InDoubt | Self::Closed { .. })
+    /// Records the ping of a member. Returns true if it shows that the port is open.
+    pub(super) fn record_ping(&mut self, env: &Env, member: SocketAddr) -> bool {
+        if !self.reached_by.contains(&member) {
+            self.reached_by.push(member);
+        }
+        let enough = (env.protocol.cluster_size() / 2).min(ENOUGH_MEMBERS);
+        self.blocked_member() == Some(member) || self.reached_by.len() >= enough
+    }
+
+    /// Returns the member that has last found the port closed.
+    pub(super) fn blocked_member(&self) -> Option<SocketAddr> {
+        if let State::Closed { member, .. } = self.state { Some(member) } else { None }
     }
 
     #[inline]
-    pub(crate) fn is_closed(self, now: Instant) -> bool {
-        matches!(self, Self::Closed { until } if now < until)
+    pub(super) fn is_open(&self) -> bool {
+        matches!(self.state, State::Open)
+    }
+
+    pub(super) fn needs_question(&self) -> bool {
+        matches!(self.state, State::InDoubt | State::Closed { .. })
+    }
+
+    #[inline]
+    pub(crate) fn is_closed(&self, now: Instant) -> bool {
+        matches!(self.state, State::Closed { until, .. } if now < until)
     }
 }

@@ -114,9 +114,18 @@ impl ReachabilityQuestion {
         }
     }
 
-    /// Notes that others reach this node's port. A join still needs its "yes".
+    /// Notes that the probe of the member `name` has arrived.
     #[inline]
-    pub(crate) fn handle_open_port(&mut self) {
+    pub(crate) fn handle_ping(&mut self, env: &Env, name: &str) {
+        if !self.port.is_open()
+            && env.live_address(name).is_none_or(|member| self.port.record_ping(env, member))
+        {
+            self.handle_open_port();
+        }
+    }
+
+    /// Notes that others reach this node's port. A join still needs its "yes".
+    pub(super) fn handle_open_port(&mut self) {
         if std::mem::take(&mut self.port).needs_question()
             && let Some(member) = self.member.filter(|_| !self.is_pending())
         {
@@ -141,7 +150,7 @@ impl ReachabilityQuestion {
     }
 
     fn settle(&mut self) {
-        self.port = OwnPort::Open;
+        self.port = OwnPort::default();
         self.is_settled = true;
         self.is_asked = false;
         self.next_question = None;
@@ -255,6 +264,18 @@ impl ReachabilityQuestion {
             return None;
         }
         let reason = match answer {
+            // The member's ping has arrived. It rejects a node that it lists as dead.
+            Reachability::Reached | Reachability::Unreached(UnreachedReason::Rejected)
+                if self.port.needs_question()
+                    && (self.is_settled || answer != Reachability::Reached) =>
+            {
+                let next = self.port.blocked_member().or_else(|| other_member(env, from));
+                self.handle_failure(next, now);
+                if self.port.record_ping(env, from) {
+                    self.handle_open_port();
+                }
+                return None;
+            }
             Reachability::Reached => {
                 log!(DEBUG, "the join is complete: {from} reaches this agent");
                 self.handle_reached(from);
@@ -269,14 +290,8 @@ impl ReachabilityQuestion {
                 return None;
             }
             Reachability::Unreached(UnreachedReason::NoAnswer) => {
-                self.port.record_no_answer(now);
+                self.port.record_no_answer(from, now);
                 UnreachedReason::NoAnswer
-            }
-            // The member's ping has arrived, but it lists this node as dead.
-            Reachability::Unreached(UnreachedReason::Rejected) if self.port.needs_question() => {
-                self.handle_pending(from, None, now);
-                self.handle_open_port();
-                return None;
             }
             Reachability::Unreached(reason) => reason,
         };

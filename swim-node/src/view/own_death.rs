@@ -32,8 +32,10 @@ pub(super) struct OwnDeath {
     max_gap: Duration,
     /// After an outage of this length, others may have reaped this node, and report nothing.
     reaped_after: Duration,
-    /// Whether at most half of the members are Alive here.
+    /// Whether at most half of the members are Alive here, apart from the `earlier_dead`.
     is_minority: bool,
+    /// Number of dead members before the present trouble. Others may have replaced them.
+    earlier_dead: usize,
     /// When this node's last outage or time in a minority ended.
     recovered: Option<Instant>,
     /// Whether this node has declared a member dead in its latest time in a minority.
@@ -54,6 +56,7 @@ impl OwnDeath {
             max_gap,
             reaped_after,
             is_minority: false,
+            earlier_dead: 0,
             recovered: None,
             has_minority_verdict: false,
             must_step_back: false,
@@ -114,8 +117,14 @@ impl OwnDeath {
 
     /// Follows a change of the members.
     pub(super) fn update(&mut self, members: &Members, now: Instant) {
-        let known = members.live_count() + members.count(MemberState::Dead);
+        let dead = members.count(MemberState::Dead);
+        self.has_minority_verdict &= self.was_cut_off(now);
+        self.earlier_dead = self.earlier_dead.min(dead);
+        let known = members.live_count() + dead - self.earlier_dead;
         let is_minority = 2 * members.count(MemberState::Alive) <= known;
+        if !is_minority && members.count(MemberState::Suspect) == 0 {
+            self.earlier_dead = dead;
+        }
         if std::mem::replace(&mut self.is_minority, is_minority) {
             self.recovered = Some(now);
         }

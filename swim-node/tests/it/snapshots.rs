@@ -18,7 +18,8 @@ fn listed(members: &Members) -> Vec<Record> {
 }
 
 fn in_protocol(node: &NodeCore) -> Vec<Record> {
-    let record = |it: Member| {
+    let record = |mut it: Member| {
+        it.metadata.remove(Member::TERM);
         (it.id.0, it.address, it.state, it.incarnation, it.metadata.into_iter().collect())
     };
     let mut all: Vec<Record> =

@@ -21,6 +21,8 @@ pub(crate) struct PathHealth {
     /// True if the last probe got no answer, not even from a relay. Then a new mark would not reach
     /// other members.
     isolated: bool,
+    /// Number of answered probes for which the last lost ping still counts.
+    lossy_probes: u8,
 }
 
 /// Taken off the score when a member answers without relays.
@@ -36,12 +38,24 @@ const WORST: u32 = 60;
 /// Number of probe intervals for which the mark stays after the paths were last bad. A member with
 /// unstable paths stays degraded.
 const HOLD: u32 = 120;
+/// Number of answered probes without a lost ping, after which the paths count as free of loss.
+const LOSS_MEMORY: u8 = 30;
 
 impl PathHealth {
+    /// Notes that only a repeated ping was answered. A slow member answers the first one first.
+    pub(super) fn record_lost_ping(&mut self) {
+        self.lossy_probes = LOSS_MEMORY;
+    }
+
+    pub(super) fn has_lost_pings(&self) -> bool {
+        self.lossy_probes > 0
+    }
+
     /// Counts an answered probe. `directly` is true if relays were not needed. A probe that got
     /// only nacks does not count, because its target may be dead.
     pub(crate) fn record_answer(&mut self, now: Time, directly: bool) {
         self.isolated = false;
+        self.lossy_probes = self.lossy_probes.saturating_sub(1);
         if directly {
             self.score = self.score.saturating_sub(DIRECT_ANSWER);
         } else {
@@ -70,7 +84,7 @@ impl PathHealth {
     /// The state as a model checker compares it, with ages in place of times.
     #[cfg(feature = "model")]
     pub(crate) fn fingerprint(&self, now: Time) -> impl std::hash::Hash + use<> {
-        (self.score, self.isolated, self.last_bad.map(|bad| now.since(bad)))
+        (self.score, self.isolated, self.has_lost_pings(), self.last_bad.map(|bad| now.since(bad)))
     }
 }
 

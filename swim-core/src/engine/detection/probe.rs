@@ -202,12 +202,13 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
     }
 
     /// Returns true if this node goes on pinging while the relays try. That would fill the queue of
-    /// a slow member, so only a probe that can end in a verdict does it, or one that needs streams.
+    /// a slow member, so it needs a reason: a verdict may follow, or datagrams get lost.
     fn repeats_pings(&self, member: MemberIdx, relays: &[MemberIdx], shows_crash: bool) -> bool {
         let is_expired = self.detection.suspicions.is_expired(member);
         let may_be_last = shows_crash || is_expired || !self.cx.checks_verdicts();
         let needs_streams = relays.iter().chain([&member]).any(|&it| self.only_streams_reach(it));
-        self.cx.config.mechanisms.repeated_pings && (may_be_last || needs_streams)
+        self.cx.config.mechanisms.repeated_pings
+            && (may_be_last || needs_streams || self.detection.path_health.has_lost_pings())
     }
 
     /// Picks Alive members as relays. Up to half of them, rounded up, come from the recent
@@ -321,6 +322,9 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         }
         let directly = !matches!(probe.phase, ProbePhase::Indirect { .. }) && !by_stream;
         self.detection.path_health.record_answer(now, directly);
+        if seq != probe.seq && !by_stream {
+            self.detection.path_health.record_lost_ping();
+        }
         if let Some(sent) = probe.pings.start_of_round_trip(seq - probe.seq) {
             self.measure(now, source, member, sent, coordinate);
         }

@@ -1,12 +1,10 @@
 //! Evidence of a crash: the close of an idle connection, and refusals that confirm it.
 
 use swim_core::Connection::{self, Accepted, Closed, Received, Refused, RefusedAfterClose};
-use swim_core::{
-    Accusation, EventKind, GossipMessage, MemberState, MemberUpdate, Options, Reason, Seq,
-};
+use swim_core::{Accusation, EventKind, GossipMessage, MemberState, Options, Reason, Seq};
 
 use crate::support::id;
-use crate::support::lone::{Lone, alive, claim, ping};
+use crate::support::lone::{Lone, claim, ping};
 
 /// Returns a node with `others` members, which has had a stream to member 1 until now.
 fn watching(others: usize) -> Lone {

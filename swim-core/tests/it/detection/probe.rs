@@ -76,11 +76,31 @@ fn timeout_of_new_path_is_capped() {
     assert!((400_000..=500_000).contains(&asked), "{asked} us");
 }
 
+fn lose_one_ping(lone: &mut Lone) {
+    lone.silence(1);
+    lone.run_to_ping_of(1);
+    lone.answers([1], 1);
+    lone.run(0.2);
+    lone.sent.clear();
+}
+
+#[test]
+fn probe_without_recent_loss_has_two_pings() {
+    let mut lone = Lone::settled(6, Options::default());
+    lone.silence(6);
+    lone.run_to_ping_of(6);
+    lone.run(0.39);
+    assert_eq!(lone.pings_of(6).len(), 2);
+}
+
 #[test]
 fn each_ping_of_probe_has_own_seq() {
     for (repeated_pings, least, most) in [(true, 4, 7), (false, 1, 1)] {
         let mechanisms = Mechanisms { repeated_pings, ..Mechanisms::all() };
         let mut lone = Lone::settled(6, with(mechanisms));
+        if repeated_pings {
+            lose_one_ping(&mut lone);
+        }
         lone.silence(6);
         let (first, _) = lone.run_to_ping_of(6);
         lone.run(0.45);
@@ -191,6 +211,7 @@ fn stream_ack_ends_probe_without_round_trip() {
 #[test]
 fn stream_ack_counts_after_seven_pings() {
     let mut lone = Lone::settled(6, Options::default());
+    lose_one_ping(&mut lone);
     let before = lone.protocol.round_trip(&id(5));
     lone.silence(5);
     lone.run_until(|lone| lone.pings_of(5).len() == 7);

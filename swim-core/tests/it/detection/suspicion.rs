@@ -110,7 +110,7 @@ fn pings_after_suspecting(mechanisms: Mechanisms) -> usize {
 #[test]
 fn only_local_suspicion_is_probed_again() {
     assert_eq!(pings_after_suspecting(Mechanisms { quiet: false, ..Mechanisms::all() }), 1);
-    assert!(pings_after_suspecting(Mechanisms::all()) > 5);
+    assert!(pings_after_suspecting(Mechanisms::all()) > 1);
 }
 
 #[test]

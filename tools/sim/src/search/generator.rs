@@ -163,7 +163,10 @@ impl Generator {
         let mut step = Step { at, hosts: self.some_hosts(1), ..self.fault(family) };
         let pause = self.pause();
         match family {
-            Family::ClosedPort => step.lasts = Some(duration(pause + self.between(30.0, 70.0))),
+            Family::ClosedPort => {
+                step.hosts = self.victims(0.4);
+                step.lasts = Some(duration(pause + self.between(30.0, 70.0)));
+            }
             // The member sends to all just after its proxy has stopped.
             Family::Proxy => self.schedule.steps.push(Step {
                 at: at + duration(0.1),

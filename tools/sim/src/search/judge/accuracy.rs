@@ -30,7 +30,10 @@ pub(in crate::search) fn judge(paths: &Paths<'_>, history: &History) -> Vec<Viol
                 continue;
             }
             let breaks_assumption = match death.reason {
-                Some(Reason::Crashed) => assumptions::has_imitated_crash(paths, running, at),
+                // A report counts only after an own probe has failed, which needs an outage.
+                Some(Reason::Crashed) => {
+                    !apart.is_zero() && assumptions::has_imitated_crash(paths, running, at)
+                }
                 _ => assumptions::can_monitors_decide(paths, subject, at, pause),
             };
             if !breaks_assumption {

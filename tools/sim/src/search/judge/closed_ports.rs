@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use swim_core::MemberState;
 
-use super::assumptions::only_fault;
+use super::assumptions::{FORMED, disturbances};
 use super::violation::{Kind, Violation};
 use crate::network::{Effect, Protocols};
 use crate::search::history::History;
@@ -12,6 +12,8 @@ use crate::search::schedule::{Action, Direction, Schedule, Step};
 
 /// Time for the report beyond the tolerated pause.
 const REPORT: Duration = Duration::from_secs(40);
+/// Largest number of members behind one firewall.
+const MAX_GROUP: usize = 8;
 
 pub(in crate::search) fn judge(schedule: &Schedule, history: &History) -> Option<Violation> {
     schedule.steps.iter().find_map(|step| judge_step(schedule, history, step))
@@ -31,9 +33,16 @@ fn judge_step(schedule: &Schedule, history: &History, step: &Step) -> Option<Vio
     {
         return None;
     }
-    let subject = *only_fault(schedule, step.at..end)?.hosts.first()?;
+    let is_single = step.at >= FORMED && disturbances(schedule, step.at..end).count() == 1;
+    let running = history.processes().filter(|it| it.is_running(step.at)).count();
+    if !is_single || step.hosts.len() > (running.saturating_sub(1) / 2).clamp(1, MAX_GROUP) {
+        return None;
+    }
+    let subject = *step.hosts.first()?;
     let name = &history.running(subject, step.at)?.name;
-    for process in history.processes().filter(|it| it.host != subject && it.is_running(step.at)) {
+    for process in
+        history.processes().filter(|it| !step.hosts.contains(&it.host) && it.is_running(step.at))
+    {
         let changes = process.listings.iter().map(|it| it.at).filter(|at| dead.contains(at));
         let mut times = [dead.start].into_iter().chain(changes);
         if let Some(at) =

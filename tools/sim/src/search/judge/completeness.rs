@@ -18,11 +18,13 @@ use crate::search::history::{History, Listing, Process};
 use crate::search::schedule::{Action, Ending};
 
 /// Time for a report beyond the tolerated pause, among any other faults.
-const AMONG_FAULTS: Duration = Duration::from_secs(30);
+pub(super) const AMONG_FAULTS: Duration = Duration::from_secs(30);
 /// The same for a single failure in a calm cluster.
 const SILENT_HOST: Duration = Duration::from_secs(12);
 /// Time for the report of a single crash or leave in a calm cluster.
 const CRASH: Duration = Duration::from_secs(2);
+/// Largest difference between the clocks of a calm cluster.
+const MAX_SKEW: Duration = Duration::from_millis(500);
 
 /// The judgement of all reports of failures.
 #[derive(Debug, Default)]
@@ -65,7 +67,7 @@ pub(in crate::search) fn judge(paths: &Paths<'_>, history: &History) -> Reports 
             let quick = if is_silent { pause + SILENT_HOST } else { CRASH };
             let fault = only_fault(schedule, listed.start..listed.start + quick);
             let is_alone = fault.is_some_and(|it| matches!(it.action, Action::Stop(..)))
-                && schedule.cluster.skew.is_zero();
+                && schedule.cluster.skew <= MAX_SKEW;
             if is_alone && took > quick
                 || longest_in(&in_clear_majority, start).min(took) > pause + AMONG_FAULTS
                 || longest_in(&connected, start) > 2 * pause + AMONG_FAULTS

@@ -24,7 +24,7 @@ pub(in crate::search) fn judge(paths: &Paths<'_>, history: &History) -> Vec<Viol
                 left.insert((gone.host, gone.started));
             } else if listing.state == Some(MemberState::Dead)
                 && left.contains(&(gone.host, gone.started))
-                && !can_miss_leave(paths, gone)
+                && !can_miss_leave(paths, history, gone)
             {
                 let (at, observer, subject) = (listing.at, process.host, gone.host);
                 let text =
@@ -42,13 +42,10 @@ pub(in crate::search) fn judge(paths: &Paths<'_>, history: &History) -> Vec<Viol
     violations
 }
 
-/// Returns true if some host was apart from a process during its leave.
-fn can_miss_leave(paths: &Paths<'_>, gone: &Process) -> bool {
+/// Returns true if some process was apart from another one during its leave.
+fn can_miss_leave(paths: &Paths<'_>, history: &History, gone: &Process) -> bool {
     let Some((end, _)) = gone.ended else { return false };
     let leave = Time::ZERO + end.since(Time::ZERO + GAP)..end + GAP;
-    paths
-        .schedule
-        .cluster
-        .hosts()
-        .any(|host| !paths.can_carry(host, gone.host, leave.clone(), false))
+    let mut others = history.processes().filter(|it| it.is_running(end));
+    others.any(|it| !paths.can_carry(it.host, gone.host, leave.clone(), false))
 }
