@@ -108,6 +108,19 @@ impl Cluster {
         self.runtime.block_on(async { sleep(Duration::from_secs(40)).await });
     }
 
+    /// Lets the owners' queues for streams reach their lasting size, so that none grows in a
+    /// measurement.
+    fn warm_up(&self) {
+        for _ in 0..20 {
+            self.runtime.block_on(async {
+                for (before, owner) in (0..).zip(&self.owners[1..]) {
+                    owner.join(vec![address(before).to_string()]).await.unwrap();
+                }
+                sleep(Duration::from_secs(1)).await;
+            });
+        }
+    }
+
     /// Lets each owner write services of about this size.
     fn write(&self, bytes: usize, value: Value) {
         let mut number = 0;
@@ -210,6 +223,7 @@ fn member_with_one_service_takes_little_more() {
     const MEMBERS: u32 = 40;
     let reader = |bytes| {
         let cluster = Cluster::new(MEMBERS);
+        cluster.warm_up();
         cluster.write(bytes, |_| record("a", ""));
         let (_, size, arrival) = cluster.add_reader();
         (size as i64, kept(arrival))
