@@ -42,7 +42,8 @@ const HOLD: u32 = 120;
 const LOSS_MEMORY: u8 = 30;
 
 impl PathHealth {
-    /// Notes that only a repeated ping was answered. A slow member answers the first one first.
+    /// Notes that another answer has come before that to the first ping. A slow member keeps the
+    /// order, so a packet was lost.
     pub(super) fn record_lost_ping(&mut self) {
         self.lossy_probes = LOSS_MEMORY;
     }

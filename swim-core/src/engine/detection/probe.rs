@@ -322,7 +322,7 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         }
         let directly = !matches!(probe.phase, ProbePhase::Indirect { .. }) && !by_stream;
         self.detection.path_health.record_answer(now, directly);
-        if seq != probe.seq && !by_stream {
+        if seq != probe.seq || !directly && !self.cx.table.lives_at(member, source.address) {
             self.detection.path_health.record_lost_ping();
         }
         if let Some(sent) = probe.pings.start_of_round_trip(seq - probe.seq) {
