@@ -20,10 +20,10 @@ fn world(seed: u64, network: Network, nodes: u32) -> World<WholeNode, ()> {
 }
 
 #[test]
-fn idle_member_opens_one_stream_to_each_neighbour() {
+fn idle_member_opens_only_its_two_watches() {
     let mut world = world(1, Network::default(), 20);
     world.run_for(60 * SECOND);
-    assert_eq!(world.traffic().streams, 20 * 16);
+    assert_eq!(world.traffic().streams, 20 * 2);
     assert!(world.running().all(|(_, node)| node.core().is_ready() && node.live_count() == 20));
 }
 
