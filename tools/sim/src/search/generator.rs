@@ -68,7 +68,7 @@ impl Space {
         let schedule = Schedule { cluster: Cluster::new(seed, members), steps: Vec::new() };
         let mut generator = Generator { rng, racks, schedule };
         generator.pick_settings();
-        match generator.rng.chance(0.1) {
+        match generator.rng.chance(0.15) {
             true => generator.add_single_fault(),
             false => generator.add_faults(),
         }
@@ -157,8 +157,13 @@ impl Generator {
 
     /// Adds one fault to a calm cluster, for which the manual promises more.
     fn add_single_fault(&mut self) {
-        let family =
-            self.rng.pick(&[Family::Cut, Family::Pause, Family::Proxy, Family::ClosedPort]);
+        let family = self.rng.pick(&[
+            Family::Cut,
+            Family::Pause,
+            Family::BadPath,
+            Family::Proxy,
+            Family::ClosedPort,
+        ]);
         let at = Time::ZERO + duration(self.between(12.0, 14.0));
         let mut step = Step { at, hosts: self.some_hosts(1), ..self.fault(family) };
         let pause = self.pause();
@@ -167,8 +172,8 @@ impl Generator {
                 step.hosts = self.victims(0.4);
                 step.lasts = Some(duration(pause + self.between(30.0, 70.0)));
             }
-            // The member sends to all just after its proxy has stopped.
-            Family::Proxy => self.schedule.steps.push(Step {
+            // The member sends to all just after the fault has begun.
+            Family::BadPath | Family::Proxy => self.schedule.steps.push(Step {
                 at: at + duration(0.1),
                 lasts: None,
                 action: Action::Work(Work::Request, 0),
