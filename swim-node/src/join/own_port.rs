@@ -2,7 +2,8 @@
 //!
 //! Such a node finds each suspicion in the answers to its own packets, and would refute without
 //! end. So it asks a member for a ping. If that fails, the node withholds its own record, and stays
-//! dead for the others. A few members may be behind the same firewall, and their pings show nothing.
+//! dead for the others. A few members may be behind the same firewall, and their pings show
+//! nothing.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};

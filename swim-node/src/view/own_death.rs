@@ -94,7 +94,8 @@ impl OwnDeath {
     }
 
     /// Handles an event of another member. If the verdict of a minority proves wrong, this node was
-    /// the one that was cut off. It has then lost its quorum or its leader, and the others have not.
+    /// the one that was cut off. It has then lost its quorum or its leader, and the others have
+    /// not.
     pub(super) fn handle_event(&mut self, event: &MemberEvent, now: Instant) {
         if event.kind == EventKind::Died && event.reason != Reason::Crashed {
             self.has_minority_verdict = self.is_minority;

@@ -91,8 +91,9 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         accusers
     }
 
-    /// Counts a failed probe for or against this node. The first failure of a member, which `is_new`,
-    /// can count against it. So can the last one, whose nacks may wait behind other packets.
+    /// Counts a failed probe for or against this node. The first failure of a member, which
+    /// `is_new`, can count against it. So can the last one, whose nacks may wait behind other
+    /// packets.
     fn update_local_health(&mut self, probe: &Probe, is_new: bool) {
         let mechanisms = self.cx.config.mechanisms;
         if !mechanisms.local_health {

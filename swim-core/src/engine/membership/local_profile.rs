@@ -16,8 +16,8 @@ impl<P: Profile> Engine<P> {
         }
     }
 
-    /// Like [`update_profile`](Self::update_profile), but only by gossip. The update then shares its
-    /// packets with a refutation that is under way.
+    /// Like [`update_profile`](Self::update_profile), but only by gossip. The update then shares
+    /// its packets with a refutation that is under way.
     pub(crate) fn gossip_profile<O: Output<P>>(&mut self, now: Time, profile: P, out: &mut O) {
         self.start(now, out);
         if self.membership.leave.is_none() {

@@ -15,6 +15,7 @@ const PRECISION: Duration = Duration::from_millis(250);
 
 pub(in crate::search) fn judge(paths: &Paths<'_>, history: &History) -> Vec<Violation> {
     let pause = paths.schedule.cluster.tolerate_pause.saturating_sub(PRECISION);
+    let by_udp = paths.without_tcp();
     let mut violations = Vec::new();
     for process in history.processes() {
         for (death, running) in history.entries(process) {
@@ -33,6 +34,10 @@ pub(in crate::search) fn judge(paths: &Paths<'_>, history: &History) -> Vec<Viol
                 // A report counts only after an own probe has failed, which needs an outage.
                 Some(Reason::Crashed) => {
                     !apart.is_zero() && assumptions::has_imitated_crash(paths, running, at)
+                }
+                _ if !apart.is_zero() && assumptions::lacks_streams(paths.schedule) => {
+                    by_udp.time_apart(observer, subject, at) >= pause
+                        || assumptions::can_monitors_decide(paths, subject, at, pause)
                 }
                 _ => assumptions::can_monitors_decide(paths, subject, at, pause),
             };

@@ -58,6 +58,11 @@ pub(super) fn has_imitated_crash(paths: &Paths<'_>, process: &Process, at: Time)
     })
 }
 
+/// Returns true if the monitors of a suspect are too many to ping it by stream too.
+pub(super) fn lacks_streams(schedule: &Schedule) -> bool {
+    2 * schedule.members() > schedule.cluster.monitors.unwrap_or(ALL_MONITORS)
+}
+
 /// Returns true if not all members are monitors, and two were apart from `subject` for the `pause`.
 pub(super) fn can_monitors_decide(
     paths: &Paths<'_>,

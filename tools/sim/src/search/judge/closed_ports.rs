@@ -12,6 +12,9 @@ use crate::search::schedule::{Action, Direction, Schedule, Step};
 
 /// Time for the report beyond the tolerated pause.
 const REPORT: Duration = Duration::from_secs(40);
+/// In a larger cluster than `SMALL`, the member may find a suspicion only by anti-entropy.
+const REPORT_IF_LARGE: Duration = Duration::from_secs(100);
+const SMALL: u32 = 16;
 /// Largest number of members behind one firewall.
 const MAX_GROUP: usize = 8;
 
@@ -26,7 +29,8 @@ fn judge_step(schedule: &Schedule, history: &History, step: &Step) -> Option<Vio
         return None;
     };
     let end = step.end().unwrap_or(history.end);
-    let dead = step.at + schedule.cluster.tolerate_pause + REPORT..end;
+    let report = if schedule.members() > SMALL { REPORT_IF_LARGE } else { REPORT };
+    let dead = step.at + schedule.cluster.tolerate_pause + report..end;
     if !matches!(blocked, Protocols::Port | Protocols::Both)
         || !step.others.is_empty()
         || dead.is_empty()

@@ -26,12 +26,15 @@ const QUEUE: Duration = Duration::from_secs(2);
 pub(super) const GAP: Duration = Duration::from_secs(2);
 
 /// The faults between all hosts over time.
+#[derive(Clone)]
 pub(in crate::search) struct Paths<'a> {
     pub(in crate::search) schedule: &'a Schedule,
     /// The rules of each step.
     rules: Vec<Vec<Rule>>,
     /// The times at which a fault starts or ends, in order. The last one is the end of time.
     pub(super) changes: Vec<Time>,
+    /// False if a path on which only TCP passes counts as an outage.
+    tries_tcp: bool,
 }
 
 impl<'a> Paths<'a> {
@@ -42,7 +45,11 @@ impl<'a> Paths<'a> {
         changes.sort_unstable();
         changes.dedup();
         let rules = schedule.steps.iter().map(|step| step.rules(&schedule.cluster)).collect();
-        Self { schedule, rules, changes }
+        Self { schedule, rules, changes, tries_tcp: true }
+    }
+
+    pub(super) fn without_tcp(&self) -> Self {
+        Self { tries_tcp: false, ..self.clone() }
     }
 
     /// Returns the faults of the packets from one host to another, at any time.
@@ -54,7 +61,7 @@ impl<'a> Paths<'a> {
 
     /// Returns true if one host cannot count on a timely answer from the other.
     pub(super) fn is_apart(&self, one: MemberIdx, other: MemberIdx, at: Time) -> bool {
-        let (mut has_udp, mut has_tcp) = (true, true);
+        let (mut has_udp, mut has_tcp) = (true, self.tries_tcp);
         let (mut worst_loss, mut round_trip) = (0, Duration::ZERO);
         for (from, to) in [(one, other), (other, one)] {
             let mut loss = 0;
