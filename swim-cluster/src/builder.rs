@@ -442,11 +442,11 @@ impl<T: Transport, C: Codec> NodeBuilder<T, C> {
         self
     }
 
-    /// Sets whether the node watches another member for a crash. Default: true, if the transport
+    /// Sets whether the node and other members watch each other. Default: true, if the transport
     /// [reports crashes](swim_transport::Transport::reports_crashes) or has a port for watches.
     ///
-    /// Turn it off on all members if a proxy can close and refuse connections to running ones.
-    /// A crash is then reported after the [tolerated pause](Self::tolerate_pause).
+    /// Turn it off behind a proxy that keeps the source IP, whose restart would look like a crash.
+    /// A real crash is then reported after the [tolerated pause](Self::tolerate_pause).
     pub fn crash_evidence(mut self, is_used: bool) -> Self {
         self.settings.core.crash_evidence = is_used;
         self

@@ -50,7 +50,7 @@ pub struct Config {
     pub options: Options,
     /// How long a member may be silent without being reported dead. Default: five probe intervals.
     pub tolerate_pause: Option<Duration>,
-    /// Whether the node watches another member for a crash. Default: true.
+    /// Whether the node and other members watch each other for a crash. Default: true.
     pub crash_evidence: bool,
     /// The wire format. Default: [`ProtobufCodec`] for `cluster`.
     pub codec: Option<Arc<dyn Codec>>,

@@ -81,7 +81,7 @@ settings! {
         /// all agents.
         tolerate_pause: Option<Duration> =
             optional(time("0s"..="24h"), "five probe intervals, 5s with the profile lan");
-        /// Keep a TCP connection to another member, to report its crash at once.
+        /// Keep TCP connections to other members, to report their crash at once.
         crash_evidence: bool = value(boolean(), "true");
         /// Leave the cluster at SIGINT and SIGTERM. With false, the others take the stop for a pause,
         /// so a restart within `tolerate_pause` keeps the services of this host in their answers.

@@ -11,7 +11,8 @@
 pub struct Mechanisms {
     /// Learns the ping timeout of each member from measured round trips.
     pub learned_timeout: bool,
-    /// Repeats the ping within a probe, before relays are asked and while they try.
+    /// Repeats the ping within a probe, before relays are asked. More follow while they try, if
+    /// datagrams get lost or the probe can end in a verdict.
     pub repeated_pings: bool,
     /// Relays report that they got no answer (Lifeguard, section 4.1).
     pub nack: bool,

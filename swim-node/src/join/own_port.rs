@@ -12,6 +12,8 @@ use crate::env::Env;
 
 /// Time for which a member's "no" counts. The node asks more often, but its members may be gone.
 const CLOSED_LIFETIME: Duration = Duration::from_secs(60);
+/// Time beyond the tolerated pause in which a node that withholds its record learns of its death.
+const VERDICT_TIME: Duration = Duration::from_secs(15);
 /// Number of members whose pings show an open port, unless half of the others are fewer.
 const ENOUGH_MEMBERS: usize = 8;
 
@@ -33,6 +35,8 @@ pub(crate) struct OwnPort {
     state: State,
     /// The members that have reached the port since it was last `Open`.
     reached_by: Vec<SocketAddr>,
+    /// When the report of this node's death is due. Without one, a bridge keeps the node alive.
+    verdict_due: Option<Instant>,
 }
 
 impl OwnPort {
@@ -45,11 +49,19 @@ impl OwnPort {
     }
 
     /// Records that a member gets no answer at the advertised address.
-    pub(super) fn record_no_answer(&mut self, member: SocketAddr, now: Instant) {
+    pub(super) fn record_no_answer(&mut self, env: &Env, member: SocketAddr) {
+        let now = env.now;
+        if self.state == State::InDoubt {
+            self.verdict_due = Some(now + env.protocol.tolerated_pause() + VERDICT_TIME);
+        }
         self.reached_by.retain(|it| *it != member);
         if self.needs_question() {
             self.state = State::Closed { member, until: now + CLOSED_LIFETIME };
         }
+    }
+
+    pub(crate) fn record_own_death(&mut self) {
+        self.verdict_due = None;
     }
 
     /// Records the ping of a member. Returns true if it shows that the port is open.
@@ -58,7 +70,9 @@ impl OwnPort {
             self.reached_by.push(member);
         }
         let enough = (env.protocol.cluster_size() / 2).min(ENOUGH_MEMBERS);
-        self.blocked_member() == Some(member) || self.reached_by.len() >= enough
+        self.blocked_member() == Some(member)
+            || self.reached_by.len() >= enough
+            || self.verdict_due.is_some_and(|due| due <= env.now)
     }
 
     /// Returns the member that has last found the port closed.

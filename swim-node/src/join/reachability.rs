@@ -290,7 +290,7 @@ impl ReachabilityQuestion {
                 return None;
             }
             Reachability::Unreached(UnreachedReason::NoAnswer) => {
-                self.port.record_no_answer(from, now);
+                self.port.record_no_answer(env, from);
                 UnreachedReason::NoAnswer
             }
             Reachability::Unreached(reason) => reason,

@@ -61,7 +61,9 @@ impl NodeCore {
         let Packet { from, origin, is_from_live_member, .. } = packet;
         if !matches!(origin, Origin::Unvalidated { .. }) && has_gone_member(message) {
             self.forget_left_members(message);
-            self.view.note_own_death(&self.env, *from, message);
+            if self.view.note_own_death(&self.env, *from, message) {
+                self.joiner.reachability.port.record_own_death();
+            }
         }
         let Self { env, joiner, outbox, view, actions, .. } = self;
         // An earlier message of the datagram may have had the sender's leave. The protocol lists

@@ -207,8 +207,13 @@ impl View {
         }
     }
 
-    /// Notes a message that reports this node's death or leave.
-    pub(crate) fn note_own_death(&mut self, env: &Env, from: SocketAddr, message: MessageRef<'_>) {
+    /// Notes a message that reports this node's death or leave. Returns false for any other.
+    pub(crate) fn note_own_death(
+        &mut self,
+        env: &Env,
+        from: SocketAddr,
+        message: MessageRef<'_>,
+    ) -> bool {
         let own = env.protocol.local_member();
         // This node may have refuted a suspicion meanwhile, so a lower incarnation counts too.
         let is_own_death = |update: UpdateRef<'_>| {
@@ -217,12 +222,13 @@ impl View {
                 && !has_restarted(update.incarnation, own.incarnation)
         };
         if !updates(message).any(is_own_death) {
-            return;
+            return false;
         }
         let sender = env.protocol.member_at(&from).and_then(|it| self.members.get(it.id.as_str()));
         if self.members.is_isolated() || self.own_death.is_credible(sender, env.now) {
             self.own_death.record_death();
         }
+        true
     }
 
     /// Removes a member from the list of those that died and were reaped. Returns its last record.

@@ -177,7 +177,7 @@ impl Run<'_> {
                 Action::Work(work, bytes) if takes_commands => self.work(host, step, work, bytes),
                 Action::Work(..) => self.note(host, "takes no commands"),
                 Action::ProxyRestart(_) => {
-                    self.world.call(host, |node, _, io| node.close_watches(io))
+                    self.world.call(host, |node, _, io| node.close_watches(io));
                 }
                 _ => self.apply_conditions(host),
             }
@@ -255,11 +255,11 @@ impl Run<'_> {
             let request = |result| Request { number, sent, bytes, receiver: job.receiver, result };
             match submitted {
                 Some(Submitted::Event) => {
-                    site.process(host).events.push(SentEvent { number, sent, bytes })
+                    site.process(host).events.push(SentEvent { number, sent, bytes });
                 }
                 Some(Submitted::Request(Ok(id))) => site.record_request(host, id, request(None)),
                 Some(Submitted::Request(Err(error))) => {
-                    site.process(host).requests.push(request(Some(Err(error))))
+                    site.process(host).requests.push(request(Some(Err(error))));
                 }
                 None => {}
             }
