@@ -217,7 +217,7 @@ tests:
       - {series: 'swim_services_stale{job="swim", instance="started-later"}', values: '0x60'}
       - {series: 'swim_services_lost{job="swim", instance="cut-off"}', values: '5x60'}
       - {series: 'swim_services_stale{job="swim", instance="cut-off"}', values: '1x60'}
-      - {series: 'swim_kv_members_stale{job="swim", instance="no-tcp"}', values: '0x58 1x2'}
+      - {series: 'swim_kv_members_stale{job="swim", instance="no-tcp"}', values: '0x54 1x6'}
       - {series: 'swim_kv_members_over_limit{job="swim", instance="no-tcp"}', values: '0x60'}
       - {series: 'swim_kv_members_stale{job="swim", instance="many-keys"}', values: '0x30 1x30'}
       - {series: 'swim_kv_members_over_limit{job="swim", instance="many-keys"}', values: '0x30 1x30'}
