@@ -10,7 +10,7 @@ runs through all cases. After each case, all eight views must be equal, and no l
 dead. All cases together take 20 minutes.
 
 A case fails if the agents do not agree within two minutes, or after a panic or a forbidden
-suspicion. It also fails if an agent keeps more than 4 tasks, 2 threads, 4 file descriptors or 4 MiB
+suspicion. It also fails if an agent keeps more than 8 tasks, 2 threads, 8 file descriptors or 4 MiB
 above what it had before. On an overloaded machine, which `swim_late_wakeups_total` shows, false
 deaths are reported but fail no case.
 
@@ -33,13 +33,17 @@ from hosts import LIMIT, Host, Network, wait_for_agreement
 from lab import Lab, sandbox, seconds_until
 
 KINDS = ("tasks", "threads", "descriptors", "KiB")
-TOLERANCES = (4, 2, 4, 4096)  # tolerance for each after a case
+# A watch whose close was lost in a fault keeps its task and its descriptor for up to an hour. One
+# case can leave four of them for each of a member's two watchers.
+LOST_WATCHES = 2 * 4
+TOLERANCES = (LOST_WATCHES, 2, LOST_WATCHES, 4096)  # tolerance for each after a case
 # Two members that connect to each other at once keep both connections, with two tasks for each.
-QUIC_TOLERANCES = (4 + 2 * 7, 2, 4, 4096)
+QUIC_TOLERANCES = (LOST_WATCHES + 2 * 7, 2, LOST_WATCHES, 4096)
 # Maximum rate of late wake-ups per agent and second. Above it the agents had too little processor
 # time, so their false deaths do not count.
 TOO_LATE = 0.2
 ROWS = []
+FAILURES = []
 
 
 class World:
@@ -143,6 +147,7 @@ def run_case(world, case):
     print(f"{row}  [{time.monotonic() - began:.0f} s]", flush=True)
     for line in errors:
         print(f"    {line}", flush=True)
+    FAILURES.extend(f"{case.__name__}: {line}" for line in errors)
     return not errors
 
 
@@ -167,7 +172,7 @@ def main():
         world.start()
         failed = sum(not run_case(world, case) for case in cases)
     print("\n| case | result | verdict |\n|---|---|---|", *ROWS, sep="\n")
-    sys.exit(f"{failed} of {len(cases)} cases failed" if failed else 0)
+    sys.exit("\n".join([*FAILURES, f"{failed} of {len(cases)} cases failed"]) if failed else 0)
 
 
 if __name__ == "__main__":
