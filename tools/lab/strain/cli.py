@@ -38,7 +38,7 @@ def parse() -> argparse.Namespace:
     add("--minutes", type=float, default=0, help="begin further seeds for so long")
     add("--jobs", type=int, default=1, help="seeds that run side by side, 1 to 16 (default: 1)")
     add("--seconds", type=int, default=60, help="length of a schedule, 10 to 3600 (default: 60)")
-    add("--agents", type=int, help="size of the cluster, 6 to 50 (default: 6 to 10, by the seed)")
+    add("--agents", type=int, help="size of the cluster, 5 to 50 (default: 6 to 10, by the seed)")
     add("--no-faults", action="store_true", help="keep the sizes and commands, but cause no fault")
     add("--ignore-known", action="store_true", help="report known failures as violations")
     add("--keep", type=Path, metavar="DIR", help="write logs and history.jsonl to DIR/SEED")
@@ -47,8 +47,8 @@ def parse() -> argparse.Namespace:
     options = parser.parse_args()
     if not 10 <= options.seconds <= 3600:
         parser.error(f"--seconds must be 10 to 3600, not {options.seconds}")
-    if options.agents is not None and not 6 <= options.agents <= 50:
-        parser.error(f"--agents must be 6 to 50, not {options.agents}")
+    if options.agents is not None and not 5 <= options.agents <= 50:
+        parser.error(f"--agents must be 5 to 50, not {options.agents}")
     if not 1 <= options.jobs <= 16:
         parser.error(f"--jobs must be 1 to 16, not {options.jobs}")
     if options.plan and options.minutes:

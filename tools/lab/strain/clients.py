@@ -1,4 +1,4 @@
-"""The clients that follow the cluster: DNS, a blocking query, the HTTP API and HAProxy.
+"""The clients that follow the cluster: DNS, Consul's API, Prometheus, the HTTP API and HAProxy.
 
 Each asks the agent on its own host, as the manual recommends.
 """
@@ -9,11 +9,12 @@ import dataclasses
 import itertools
 import threading
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from typing import Any
 
 from lab import Lab, http_client
 from lab.strain import dns
-from lab.strain.history import Answer, Recorder, Request
+from lab.strain.history import Answer, Listing, Recorder, Request
 from lab.strain.machines import CONSUL, DNS, Machine
 from lab.strain.plan import Plan
 from lab.strain.tasks import Tasks
@@ -23,6 +24,19 @@ AGENT_LIMIT = 5
 # Seconds after which a request through HAProxy has failed.
 PROXY_LIMIT = 2
 PROXY = "127.0.0.1:8000"
+# The path of each complete list, and the names in its body.
+LISTS: dict[str, tuple[str, Callable[[Any], list[str]]]] = {
+    "prometheus": (
+        "sd/prometheus?service=web",
+        lambda body: [it["labels"]["__meta_swim_service_id"] for it in body],
+    ),
+    "catalog/nodes": ("catalog/nodes", lambda body: [it["Node"] for it in body]),
+    "catalog/services": ("catalog/services", list),
+    "health/state": (
+        "health/state/any?filter=ServiceName==web",
+        lambda body: [it["ServiceID"] for it in body],
+    ),
+}
 # The configuration of docs/tasks/load-balancers.md, with room for all instances.
 HAPROXY = """
 global
@@ -62,6 +76,10 @@ def http_error(machine: Machine, address: str, path: str, limit: float) -> str:
     return "" if answer.status == 200 else f"status {answer.status}: {answer.text[:100]!r}"
 
 
+def _status_error(status: int) -> str:
+    return {200: "", 503: "doubt"}.get(status, f"status {status}")
+
+
 class Clients:
     def __init__(self, machines: list[Machine], recorder: Recorder) -> None:
         self._recorder, self._tasks = recorder, Tasks()
@@ -72,8 +90,10 @@ class Clients:
             self._tasks.repeat(
                 1, self._ask_api, machine, itertools.cycle(("/v1/members", "/healthz"))
             )
+            self._tasks.repeat(0.5, self._ask_list, machine, itertools.cycle(LISTS))
+            self._tasks.start(self._watch_own_host, machine)
         for machine in (machines[0], machines[-1]):
-            self._tasks.repeat(0.5, Watch(machine, recorder).record)
+            self._tasks.repeat(0.5, Watch(machine, recorder, self._tasks.over).record)
         # Each request has a thread, or slow requests would be fewer than quick ones.
         self._tasks.repeat(0.1, self._tasks.start, self._ask_proxy, machines[-1])
 
@@ -91,6 +111,35 @@ class Clients:
         result = (reply.ports, error, reply.is_stale, reply.is_truncated)
         self._recorder.add(Answer(at, self._recorder.now(), machine.name, "dns", service, *result))
 
+    def _ask_list(self, machine: Machine, clients: Iterator[str]) -> None:
+        client = next(clients)
+        self._list(machine, client, *LISTS[client])
+
+    def _watch_own_host(self, machine: Machine) -> None:
+        """Blocks as Nomad does, and so gets the last answer of a stopping agent."""
+        path, index = f"catalog/node/{machine.name}?filter=Service==web&wait=2s&index=", "0"
+
+        def names(body: Any) -> list[str]:
+            return [body["Node"]["Node"]] if body else []
+
+        while not self._tasks.over.wait(0.1):
+            index = self._list(machine, "catalog/node", path + index, names)
+
+    def _list(
+        self, machine: Machine, client: str, path: str, names_in: Callable[[Any], list[str]]
+    ) -> str:
+        """Records a list, and returns the index for a blocking query."""
+        at = self._recorder.now()
+        address = machine.agent.http if client == "prometheus" else CONSUL
+        try:
+            got = http_client.request(address, f"/v1/{path}", host=machine.host, limit=AGENT_LIMIT)
+            error = _status_error(got.status)
+        except OSError as failure:
+            error = repr(failure)
+        names = [] if error else names_in(got.json())
+        self._recorder.add(Listing(at, self._recorder.now(), machine.name, client, names, error))
+        return "0" if error else got.headers.get("x-consul-index", "0")
+
     def _ask_api(self, machine: Machine, paths: Iterator[str]) -> None:
         at, path = self._recorder.now(), next(paths)
         error = http_error(machine, machine.agent.http, path, AGENT_LIMIT)
@@ -105,8 +154,8 @@ class Clients:
 class Watch:
     """Follows `web` by blocking queries. It acts on its last result until the next one arrives."""
 
-    def __init__(self, machine: Machine, recorder: Recorder) -> None:
-        self._machine, self._recorder = machine, recorder
+    def __init__(self, machine: Machine, recorder: Recorder, over: threading.Event) -> None:
+        self._machine, self._recorder, self._over = machine, recorder, over
         self._index = "0"
         self._last = self._query()
         # The thread is not joined, because a query blocks for most of a minute.
@@ -116,6 +165,9 @@ class Watch:
     def _follow(self) -> None:
         while True:
             self._last = self._query()
+            # The last result of a stopping agent lasts only until the next query fails.
+            if not self._last.error and not self._over.is_set():
+                self._record_last()
             time.sleep(0.2 if self._last.error else 0.05)
 
     def _query(self) -> Answer:
@@ -126,8 +178,7 @@ class Watch:
             answer = http_client.request(CONSUL, path, host=self._machine.host)
         except OSError as error:
             return dataclasses.replace(empty, error=repr(error))
-        if answer.status != 200:
-            cause = "doubt" if answer.status == 503 else f"status {answer.status}"
+        if cause := _status_error(answer.status):
             return dataclasses.replace(empty, error=cause)
         self._index = answer.headers["x-consul-index"]
         ports = sorted(it["Service"]["Port"] for it in answer.json())
@@ -136,5 +187,8 @@ class Watch:
 
     def record(self) -> None:
         assert self._thread.is_alive(), "the blocking query has ended"
+        self._record_last()
+
+    def _record_last(self) -> None:
         now = self._recorder.now()
         self._recorder.add(dataclasses.replace(self._last, at=now, until=now))

@@ -51,6 +51,21 @@ class Answer:
 
 
 @dataclass(frozen=True)
+class Listing:
+    """A client asked for a list that it takes as complete."""
+
+    at: float
+    until: float
+    agent: str
+    # `prometheus`, or a route of Consul's API.
+    client: str
+    # The names of members or of services, or the IDs of the instances of `web`.
+    names: list[str]
+    # As that of an answer.
+    error: str = ""
+
+
+@dataclass(frozen=True)
 class Request:
     """A request to the HTTP API of an agent, or through the HAProxy beside it."""
 
@@ -110,6 +125,19 @@ class Delivery:
     origin: str
     payload: str
     lamport_time: int
+
+
+@dataclass(frozen=True)
+class Handled:
+    """The handler of an agent ran for a member, or for an instance that is gone."""
+
+    at: float
+    agent: str
+    member: str
+    # `member-join`, `member-leave`, `member-failed` or `gone`.
+    event: str
+    # The ID of the instance that is gone.
+    instance: str = ""
 
 
 @dataclass(frozen=True)
@@ -194,7 +222,7 @@ class Skipped:
     text: str
 
 
-Record = (Fault | Down | Exit | Answer | Request | Report | Change) | (
+Record = (Fault | Down | Exit | Answer | Listing | Request | Report | Change | Handled) | (
     Event | Delivery | Query | Reading | View | Restart | Resources | Logged | Stall | Skipped
 )
 R = TypeVar("R", bound=Record)

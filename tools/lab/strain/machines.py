@@ -11,7 +11,7 @@ from collections import Counter
 from lab import Failure, Host, Lab
 from lab.host_faults import Disk
 from lab.strain.applications import fault_file
-from lab.strain.history import Delivery, Down, Exit, Recorder
+from lab.strain.history import Delivery, Down, Exit, Handled, Recorder
 from lab.strain.plan import Fault, Instance, Plan
 from lab.strain.resolver import Resolver
 
@@ -31,8 +31,8 @@ class Machine:
         self.name, self.host, self._plan, self._recorder = name, host, plan, recorder
         self.disk = Disk(lab.folder / f"{name}.disk", kib=4_096)
         self.resolver = Resolver(host)
-        # The member handler appends each event and its member.
-        self.handled = lab.folder / f"{name}.handled"
+        # The handlers for members and services append the fields of `Handled`.
+        self._handled = lab.folder / f"{name}.handled"
         # The handler of user events appends a line for each.
         self._delivered = lab.folder / f"{name}.delivered"
         self._file = lab.folder / f"{name}.toml"
@@ -46,10 +46,13 @@ class Machine:
         ]
         for handler in (
             f"member-join,member-leave,member-failed=read -r name rest &&"
-            f' echo "$name $SWIM_EVENT" >> {self.handled.name}',
+            f' now=$(date +%s.%N) && echo "$now $name $SWIM_EVENT" >> {self._handled.name}',
+            'service:worker,service:added=test "$SWIM_SERVICE_STATUS" != gone && exit;'
+            ' now=$(date +%s.%N) && echo "$now $SWIM_SERVICE_MEMBER gone $SWIM_SERVICE_ID"'
+            f" >> {self._handled.name}",
             "user:deploy=now=$(date +%s.%N) && payload=$(cat) &&"
             f' echo "$now $SWIM_USER_LTIME $SWIM_USER_ORIGIN $payload" >> {self._delivered.name}',
-            *('query:load=printf %s "$SWIM_SELF_NAME"', "kv:op/=true", "service:worker=true"),
+            *('query:load=printf %s "$SWIM_SELF_NAME"', "kv:op/=true"),
         ):
             flags += ["--event-handler", handler]
         if plan.transport == "quic":
@@ -78,7 +81,7 @@ class Machine:
         }
 
     def _write_configuration(self) -> None:
-        lines = []
+        lines = ["leave_on_stop = false"] if self.name in self._plan.without_leave else []
         for it in self._plan.instances:
             if it.member == self.name and not it.is_added:
                 lines += ["[[services]]", f'name = "{it.service}"', f'id = "{it.id}"']
@@ -134,7 +137,16 @@ class Machine:
         started = self.start()
         self._recorder.add(Down(at, self._recorder.now(), self.name, fault.kind, gone, started))
 
+    def handled(self) -> list[Handled]:
+        lines = self._handled.read_text().splitlines() if self._handled.exists() else []
+        return [
+            Handled(self._recorder.from_wall_clock(float(stamp)), self.name, *fields)
+            for stamp, *fields in map(str.split, lines)
+        ]
+
     def record_deliveries(self) -> None:
+        for it in self.handled():
+            self._recorder.add(it)
         for line in self._delivered.read_text().splitlines() if self._delivered.exists() else ():
             stamp, lamport_time, origin, payload = line.split(" ", 3)
             at = self._recorder.from_wall_clock(float(stamp))

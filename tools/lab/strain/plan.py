@@ -114,6 +114,8 @@ class Plan:
     commands: list[Command] = field(default_factory=list)
     # Whether the network silently drops packets above the least MTU that swim needs.
     has_tunnel: bool = False
+    # The agents with `leave_on_stop = false`.
+    without_leave: list[str] = field(default_factory=list)
 
     def __str__(self) -> str:
         return (
@@ -121,6 +123,7 @@ class Plan:
             f"{len(self.instances)} instances ({len(self.instances_of('web'))} of web), "
             f"{sum(self.key_bytes.values()) // 1000} kB of keys, {len(self.faults)} faults"
             f"{', MTU 1,280' if self.has_tunnel else ''}"
+            f"{', no leave on ' if self.without_leave else ''}{' '.join(self.without_leave)}"
         )
 
     def instances_of(self, service: str) -> list[Instance]:

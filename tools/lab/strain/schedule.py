@@ -2,6 +2,8 @@
 
 Each seed uses only some kinds of faults, and prefers a few hosts. That makes rare overlaps likelier
 than an even mix would (Groce et al., "Swarm Testing", 2012).
+
+Every fourth seed also has outages, in which any set of agents restarts at once.
 """
 
 from __future__ import annotations
@@ -12,6 +14,8 @@ import random
 from lab.strain.plan import FAULTS, NETWORK_FAULTS, SERVICE_FAULTS, Command, Fault, Instance, Plan
 
 FIRST_PORT = 10_000
+# A schedule with outages has one in each period of so many seconds.
+OUTAGE_PERIOD = 25
 LEVELS = {
     "one way": (0, 1),
     "loss": (5, 20, 40, 60),
@@ -39,7 +43,13 @@ def draw(seed: int, seconds: int, has_faults: bool = True, size: int | None = No
         key_bytes={it: _size(rng, 1_000, 950_000) for it in others},
         instances=_instances(rng, agents, crowded),
     )
-    faults = _faults(rng, plan)
+    outages = []
+    if seed % 4 == 1:
+        without_leave = sorted(rng.sample(agents, rng.randint(1, len(agents))))
+        plan = dataclasses.replace(plan, without_leave=without_leave)
+        for since in range(0, max(1, seconds - OUTAGE_PERIOD + 1), OUTAGE_PERIOD):
+            outages += _outage(rng, plan, round(since + rng.uniform(2, 5), 1))
+    faults = _faults(rng, plan, outages)
     commands = _commands(rng, plan, faults)
     if not has_faults:
         return dataclasses.replace(plan, commands=commands)
@@ -94,9 +104,27 @@ def resource(fault: Fault) -> str | None:
     return None if fault.kind in NETWORK_FAULTS else "process"
 
 
-def _faults(rng: random.Random, plan: Plan) -> list[Fault]:
+def _outage(rng: random.Random, plan: Plan, at: float) -> list[Fault]:
+    """Restarts any set of agents at once. Some return late, and some can be cut off meanwhile."""
+    count = rng.choice((len(plan.agents), rng.randint(1, len(plan.agents))))
+    hosts = rng.sample(plan.agents, count)
+    kind = rng.choice(("restart", "restart", "crash"))
+
+    def fault(kind: str, hosts: list[str], at: float, length: float) -> Fault:
+        return Fault(round(at, 1), round(min(at + length, plan.seconds), 1), kind, sorted(hosts))
+
+    late = rng.randint(0, count // 2)
+    faults = [fault(kind, [it], at, rng.uniform(1, plan.tolerate_pause - 2)) for it in hosts[:late]]
+    faults.append(fault(kind, hosts[late:], at, 0))
+    cut_off = [it for it in hosts[late:] if it != plan.agents[-1]][: rng.choice((0, 0, 1, 1, 2))]
+    if cut_off:
+        faults.append(fault("cut", cut_off, at - 1, rng.uniform(3, OUTAGE_PERIOD)))
+    return faults
+
+
+def _faults(rng: random.Random, plan: Plan, outages: list[Fault]) -> list[Fault]:
     kinds = rng.sample(FAULTS, rng.randint(3, 10))
-    faults = []
+    faults = list(outages)
     if "upgrade" in kinds:
         kinds.remove("upgrade")
         batch = rng.randint(1, 3)

@@ -21,10 +21,7 @@ def view(machine: Machine) -> dict[str, str]:
         entries[f"metadata of {it['name']}"] = it["metadata"].get("release", "")
     for it in services:
         entries[f"service {it['name']}"] = f"{it['healthy']} of {it['instances']} healthy"
-    if machine.handled.exists():
-        for line in machine.handled.read_text().splitlines():
-            name, _, event = line.partition(" ")
-            entries[f"handler for {name}"] = event
+    entries |= {f"handler for {it.member}": it.event for it in machine.handled() if not it.instance}
     # A handler runs for the leave of its own agent, but not for its join.
     entries[f"handler for {machine.name}"] = "member-join"
     return entries

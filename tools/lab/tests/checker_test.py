@@ -13,7 +13,9 @@ from lab.strain.history import (
     Down,
     Event,
     Exit,
+    Handled,
     History,
+    Listing,
     Logged,
     Query,
     Reading,
@@ -79,6 +81,102 @@ class Restarts(unittest.TestCase):
         self.assertEqual(kinds(dataclasses.replace(lost, until=95)), [])
         self.assertEqual(kinds(lost, Fault(20, 31, "full disk", ["a"])), [])
         self.assertEqual(kinds(lost, down(25, 29)), [])
+
+
+class Removals(unittest.TestCase):
+    """All agents tolerate a pause of 5 s. Only `b` leaves when it stops."""
+
+    REMOVED = {"removed by a restart"}
+
+    def kinds(self, *records: Record) -> set[str]:
+        plan = dataclasses.replace(PLAN, without_leave=["a", "c"])
+        return {it.kind for it in checker.check(History(plan, list(records)))}
+
+    def restart(self, agent: str, at: float = 10, until: float = 12) -> Down:
+        return Down(at, until, agent, "restart", gone=at + 1, started=until)
+
+    def test_failure_needs_a_crash_or_whole_pause(self) -> None:
+        for event, instance in (("member-failed", ""), ("gone", "worker-4")):
+            handled, false = Handled(16, "c", "a", event, instance), {f"false {event}"}
+            self.assertEqual(self.kinds(handled, self.restart("a"), self.restart("c")), false)
+            self.assertEqual(self.kinds(handled, self.restart("a", until=30)), set())
+            self.assertEqual(self.kinds(handled, down(10, 12)), set())
+            self.assertEqual(self.kinds(handled, Fault(10, 30, "cut", ["a"])), set())
+            self.assertEqual(self.kinds(handled, Fault(14, 30, "cut", ["a"])), false)
+
+    def test_leave_is_no_failure(self) -> None:
+        for member, event, expected in (
+            ("b", "member-leave", set()),
+            ("b", "member-failed", {"false member-failed"}),
+            ("a", "member-leave", {"false member-leave"}),
+        ):
+            handled = Handled(11, "c", member, event)
+            self.assertEqual(self.kinds(self.restart(member), handled), expected)
+        self.assertEqual(self.kinds(self.restart("b"), Handled(11, "c", "b", "gone", "x")), set())
+
+    def test_only_a_fault_delays_a_report(self) -> None:
+        history = (down(10, 12), Handled(50, "c", "a", "member-failed"))
+        self.assertEqual(self.kinds(*history), {"false member-failed"})
+        self.assertEqual(self.kinds(*history, self.restart("c", 11, 45)), set())
+
+    def test_restart_without_contact_shows_no_failure(self) -> None:
+        history = (self.restart("c"), Handled(30, "c", "a", "member-failed"))
+        self.assertEqual(self.kinds(*history, Fault(9, 60, "cut", ["c"])), {"false member-failed"})
+        self.assertEqual(self.kinds(*history, Fault(9, 60, "cut", ["b", "c"])), set())
+        self.assertEqual(self.kinds(*history, Fault(0, 60, "cut", ["c"])), set())
+
+    def test_removed_instance_may_be_gone(self) -> None:
+        added = change(0, "v1", "acknowledged", "service added-5")
+        history = (added, Handled(30, "c", "a", "gone", "added-5"))
+        self.assertEqual(self.kinds(*history), {"false gone"})
+        removed = change(29, None, "acknowledged", "service added-5")
+        self.assertEqual(self.kinds(*history, removed), set())
+
+    def test_only_a_stale_answer_may_be_partial(self) -> None:
+        restarts = (self.restart("a"), self.restart("c"))
+        stale = dataclasses.replace(answer(13, WEB_B), is_stale=True)
+        self.assertEqual(self.kinds(*restarts, answer(13, WEB_B)), self.REMOVED)
+        self.assertEqual(self.kinds(*restarts, stale), set())
+        self.assertEqual(self.kinds(self.restart("a"), stale), self.REMOVED)
+        empty = dataclasses.replace(stale, service="db", ports=[])
+        self.assertEqual(self.kinds(*restarts, empty), self.REMOVED)
+        self.assertEqual(self.kinds(*restarts, answer(13, error="doubt")), set())
+
+    def test_list_is_complete_or_an_error(self) -> None:
+        for client, names in (
+            ("prometheus", ["web-1", "web-2"]),
+            ("health/state", ["web-1", "web-2"]),
+            ("catalog/nodes", ["a", "b", "c"]),
+            ("catalog/services", ["db", "web"]),
+        ):
+            history = (Fault(9, 60, "cut", ["c"]), self.restart("c"))
+            whole = Listing(40, 40, "c", client, names)
+            short = dataclasses.replace(whole, names=names[1:])
+            self.assertEqual(self.kinds(*history, whole), set())
+            self.assertEqual(self.kinds(*history, short), self.REMOVED)
+            self.assertEqual(self.kinds(*history, down(35, 60), short), set())
+            self.assertEqual(self.kinds(*history, Listing(40, 40, "c", client, [], "doubt")), set())
+
+    def test_error_for_a_list_needs_a_reason(self) -> None:
+        self.assertEqual(self.kinds(Listing(40, 40, "c", "prometheus", [], "doubt")), {"no answer"})
+
+    def test_leaving_agent_keeps_its_own_instances(self) -> None:
+        last = Answer(10.5, 10.5, "b", "watch", "web", [WEB_A])
+        self.assertEqual(self.kinds(self.restart("b"), last), {"removed by a stop"})
+        self.assertEqual(self.kinds(self.restart("b"), answer(10.5, WEB_A)), set())
+
+    def test_leaving_agent_keeps_its_own_host(self) -> None:
+        for names, expected in (([], {"removed by a stop"}), (["b"], set())):
+            last = Listing(9, 10.5, "b", "catalog/node", names)
+            self.assertEqual(self.kinds(self.restart("b"), last), expected)
+
+    def test_stop_without_a_leave_is_not_evident(self) -> None:
+        self.assertEqual(self.kinds(self.restart("a", until=60), answer(18, WEB_A, WEB_B)), set())
+
+    def test_old_release_promises_nothing(self) -> None:
+        history = (self.restart("c"), answer(13, WEB_B), Handled(13, "c", "a", "member-failed"))
+        self.assertEqual(self.kinds(*history), {"false member-failed", *self.REMOVED})
+        self.assertEqual(self.kinds(*history, Down(50, 51, "c", "upgrade", 50, 51)), set())
 
 
 class WholeHistory(unittest.TestCase):
@@ -263,14 +361,14 @@ class FailedInstances(unittest.TestCase):
         self.assertEqual(kinds(*cuts, answer(60, WEB_A, WEB_B)), ["failed host stays"])
 
     def test_restarted_agent_must_not_say_none(self) -> None:
-        self.assertEqual(kinds(down(0, 1, "c"), answer(2)), ["none in doubt"])
+        self.assertEqual(kinds(down(0, 1, "c"), answer(2))[0], "none in doubt")
         self.assertEqual(kinds(down(0, 1, "c"), answer(2, error="doubt")), [])
 
     def test_check_explains_more_than_an_unknown_member(self) -> None:
         starts = [Logged(0, it, "INFO", "agent started", {}) for it in "ca"]
         for count, cause in ((1, "member unknown"), (2, "no result since the start")):
             found = checker.check(History(PLAN, [down(0, 1, "c"), *starts[:count], answer(2)]))
-            self.assertEqual([it.cause for it in found], [cause])
+            self.assertEqual([it.cause for it in found if it.kind == "none in doubt"], [cause])
 
     def test_isolated_agent_may_lack_a_new_instance(self) -> None:
         added = change(5, "v1", "acknowledged", "service added-5")

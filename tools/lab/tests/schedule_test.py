@@ -36,6 +36,15 @@ class Schedule(unittest.TestCase):
         )
         self.assertEqual(max(configured.values()), 4_096)
 
+    def test_outages_restart_all_agents_also_during_cuts(self) -> None:
+        plan = draw(1002973, 50, size=5)
+        cut, *others = plan.faults
+        first = [it for it in others if it.kind == "restart" and it.at == others[0].at]
+        self.assertCountEqual([host for it in first for host in it.hosts], plan.agents)
+        self.assertTrue(10 < max(it.until - it.at for it in first) < plan.tolerate_pause)
+        self.assertTrue(cut.kind == "cut" and cut.at < first[0].at < cut.until)
+        self.assertTrue(0 < len(plan.without_leave) < len(plan.agents))
+
     def test_history_survives_its_file(self) -> None:
         plan = draw(1, 60)
         history = History(plan, [Answer(-1, 0, "a0", "dns", "web", [1, 2]), *plan.faults])

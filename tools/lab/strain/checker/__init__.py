@@ -4,13 +4,22 @@ from __future__ import annotations
 
 import dataclasses
 
-from lab.strain.checker import answers, availability, changes, events, recovery, restarts, verdicts
+from lab.strain.checker import (
+    answers,
+    availability,
+    changes,
+    events,
+    recovery,
+    removals,
+    restarts,
+    verdicts,
+)
 from lab.strain.checker.facts import Facts
 from lab.strain.checker.violation import NEVER_EXCUSED, NOT_FROM_LOAD, Violation
 from lab.strain.history import History, Stall
 from lab.strain.plan import Plan
 
-PROMISES = (verdicts, answers, changes, events, availability, recovery, restarts)
+PROMISES = (verdicts, answers, changes, events, availability, recovery, restarts, removals)
 # Violations of one kind about one member are one incident, unless this many seconds part them.
 INCIDENT_GAP = 10
 # Load excuses a violation if it took this many seconds from the run or from an agent involved,

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from lab.strain.checker.facts import SPREAD, Facts
 from lab.strain.checker.spans import Spans
 from lab.strain.checker.violation import Violation
-from lab.strain.history import Answer, Exit, Request
+from lab.strain.history import Answer, Exit, Listing, Request
 
 # The manual asks service managers to wait for so many seconds.
 STOP = 10
@@ -28,7 +28,7 @@ def check(facts: Facts) -> Iterator[Violation]:
         if request.error and request.target != "haproxy" and not hindered[agent].overlaps(*time):
             text = f"GET {request.target} on {agent} fails: {request.error}"
             yield Violation("no answer", *time, agent, agent, text, "api")
-    for answer in facts.history.of(Answer):
+    for answer in facts.history.of(Answer) + facts.history.of(Listing):
         agent, time = answer.agent, (answer.at, answer.until)
         excused = doubtful[agent] if answer.error == "doubt" else hindered[agent]
         if answer.error and not excused.overlaps(*time):

@@ -65,11 +65,15 @@ class Health:
                 return down.at
         return math.inf
 
-    def required(self, instance: Instance) -> Spans:
-        """Returns when it is healthy, and no fault touches it or its agent."""
+    def required(self, instance: Instance, down: Spans | None = None) -> Spans:
+        """Returns when it is healthy, and no fault touches it or its agent.
+
+        `down` has the restarts that count as faults. By default, all do.
+        """
         facts, member = self._facts, instance.member
+        down = facts.down[member] if down is None else down
         healthy = self._registered(instance)[0].after(SPREAD)
-        touched = facts.down[member] | facts.under(member, *NETWORK_FAULTS, "pause", "little cpu")
+        touched = down | facts.under(member, *NETWORK_FAULTS, "pause", "little cpu")
         short = facts.under(member, "few descriptors")
         if instance.check == "ttl":
             healthy &= self._reported(instance)[0].after(SPREAD)
@@ -107,7 +111,10 @@ class Health:
         for other in facts.plan.agents:
             if other != member:
                 calm -= facts.touched[other]
-        evident = Spans(it for it in ended if calm.covers(it[0], it[0] + SPREAD))
+        visible = (it for it in facts.downs if it.agent == member and not facts.is_pause(it))
+        evident = Spans(
+            (it.gone, it.started) for it in visible if calm.covers(it.gone, it.gone + SPREAD)
+        )
         return silent.after(facts.plan.tolerate_pause + DETECTION) | evident.after(SPREAD)
 
 

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 
 from lab.strain.checker.facts import HINDERING, SETTLE, Facts
 from lab.strain.checker.violation import Violation
-from lab.strain.history import Restart
+from lab.strain.history import Down, Restart
 
 # Seconds for which a result surely counts: a minute, less the time between two stamps.
 SHORT = 50
@@ -18,7 +18,7 @@ SHORT = 50
 
 def check(facts: Facts) -> Iterator[Violation]:
     for restart in facts.history.of(Restart):
-        if not _is_promised(facts, restart):
+        if not is_status_kept(facts, restart):
             continue
         for it in facts.plan.instances:
             before, after = restart.before.get(it.id), restart.after.get(it.id, "missing")
@@ -31,7 +31,7 @@ def check(facts: Facts) -> Iterator[Violation]:
                 yield Violation("status lost", *time, it.member, it.member, text, it.service)
 
 
-def _is_promised(facts: Facts, restart: Restart) -> bool:
+def is_status_kept(facts: Facts, restart: Restart | Down) -> bool:
     since = restart.at - SETTLE
     faults = facts.under(restart.agent, "full disk", "stalling disk", *HINDERING)
     # Only the results of the run just before count, and a brief run may have none.
