@@ -235,8 +235,8 @@ groups:
         annotations:
           summary: "Agent {{ or $labels.pod $labels.instance }} cannot write its data directory"
           runbook: >-
-            The disk is full, hangs or is not writable; the agent's log has the reason. The agent
-            continues, and tries again every five seconds. If it restarts before that succeeds, it
+            The disk is full, hangs or is not writable; `swim info` names the file. The agent
+            continues, and tries again within seconds. If it restarts before that succeeds, it
             starts from the last state that was saved. `swim services` names each stored service
             that the agent cannot use.
 
@@ -398,7 +398,7 @@ groups:
           runbook: >-
             `swim info` names them in the line `members missing`. Check whether their hosts are
             down, their agents do not start, or they returned under another name. If a member will
-            not return, run `swim force-leave NAME` on this agent.
+            not return, run `swim force-leave NAME` on one such agent.
 
       - alert: SwimForeignPackets
         expr: >-

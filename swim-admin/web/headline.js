@@ -32,9 +32,15 @@ function findProblems(info, counts) {
     const note = '`swim services` on this agent lists them';
     failure(`${format.count(stored, 'problem')} with stored services`, { note });
   }
+  const files = info.data_dir_problems ?? [];
+  if (files.length > 0) failure('the data directory is not written', { note: files.join('; ') });
   if (counts.suspect > 0) warning(`${format.count(counts.suspect, 'member')} suspect`);
   const missing = info.members_missing;
-  if (missing?.count > 0) {
+  const awaited = info.members_awaited;
+  if (awaited?.count > 0) {
+    const note = `services may be incomplete until they return: ${firstNames(awaited.names, awaited.count)}`;
+    warning(`${format.count(awaited.count, 'member')} awaited after the restart`, { note });
+  } else if (missing?.count > 0) {
     const note = `not seen since this agent restarted: ${firstNames(missing.names, missing.count)}`;
     warning(`${format.count(missing.count, 'member')} missing`, { note });
   }

@@ -72,7 +72,8 @@ export class Services {
       const lostNames = new Set(lost.map(({ service }) => service));
       const live = [...instances, ...others].filter(({ service }) => !lostNames.has(service));
       this.all = groupByService(worstFirst([...live, ...lost]));
-      this.stale = stale && (staleMembers ? 'the services of some members do not arrive' : 'this agent is isolated');
+      const cause = summary?.awaiting ? 'this agent awaits members after its restart' : 'this agent is isolated';
+      this.stale = stale && (staleMembers ? 'the services of some members do not arrive' : cause);
       this.showPage(this.page);
       this.onChange();
     } catch {

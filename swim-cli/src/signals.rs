@@ -2,6 +2,9 @@
 
 use std::io;
 
+/// The name of the signal for Ctrl-C.
+pub const INTERRUPT: &str = if cfg!(windows) { "Ctrl-C" } else { "SIGINT" };
+
 /// SIGINT and SIGTERM.
 #[cfg(unix)]
 pub struct Signals {
@@ -22,7 +25,7 @@ impl Signals {
     /// Waits for the next signal and returns its name.
     pub async fn next(&mut self) -> &'static str {
         tokio::select! {
-            _ = self.interrupt.recv() => "SIGINT",
+            _ = self.interrupt.recv() => INTERRUPT,
             _ = self.terminate.recv() => "SIGTERM",
         }
     }
@@ -55,7 +58,7 @@ impl Signals {
     /// Waits for the next event and returns its name.
     pub async fn next(&mut self) -> &'static str {
         tokio::select! {
-            _ = self.ctrl_c.recv() => "Ctrl-C",
+            _ = self.ctrl_c.recv() => INTERRUPT,
             _ = self.ctrl_break.recv() => "Ctrl-Break",
             _ = self.close.recv() => "console closed",
             _ = self.shutdown.recv() => "system shutdown",

@@ -13,6 +13,7 @@ use crate::discovery::Resolver;
 use crate::internal::run::Run;
 use crate::keys::Keyholder;
 use crate::queries::Patterns;
+use crate::state::data_dir::DataDir;
 
 /// Settings and resources of a running node.
 #[derive(Debug)]
@@ -26,8 +27,12 @@ pub(crate) struct NodeContext {
     /// The members that were live before the restart, until a handle takes them.
     pub(crate) stored_members: Mutex<Vec<(String, SocketAddr)>>,
     pub(crate) run: Run,
+    /// A node without a directory has one too, because its catalog may store files.
+    pub(crate) data_dir: DataDir,
     pub(crate) allow: Vec<Subnet>,
     pub(crate) max_members: usize,
+    /// Whether the settings allow watches.
+    pub(crate) crash_evidence: bool,
     pub(crate) started_at: Instant,
     pub(crate) runtime: tokio::runtime::Handle,
     /// Whether that runtime serves only the node.

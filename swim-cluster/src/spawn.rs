@@ -27,6 +27,7 @@ use crate::node::Node;
 use crate::panics::{catch, catch_future};
 use crate::seeded_starts::Start;
 use crate::shared::{NodeContext, stored_members};
+use crate::state::data_dir::DataDir;
 use crate::state::{Opening, Request};
 
 impl<T: Transport, C: Codec> NodeBuilder<T, C> {
@@ -81,9 +82,9 @@ async fn start(
     let copies = settings.kv.install(&mut config)?;
     // The settings are checked before any resource is taken. The address is not known yet.
     config.check().map_err(SpawnError::from_start)?;
-    let meter = Arc::new(Meter::default());
+    let (meter, data_dir) = (Arc::new(Meter::default()), DataDir::default());
     let opening = match settings.data_dir {
-        Some(path) => Some(restore(path, &mut config, has_default_name, Arc::clone(&meter)).await?),
+        Some(path) => Some(restore(path, &mut config, has_default_name, &meter, &data_dir).await?),
         None => None,
     };
     let run = opening.as_ref().map(|opening| opening.run).unwrap_or_default();
@@ -142,8 +143,10 @@ async fn start(
         #[cfg(feature = "kv")]
         copies,
         run,
+        data_dir,
         allow: config.allow.clone(),
         max_members: config.max_members,
+        crash_evidence: config.crash_evidence,
         started_at: Instant::now(),
         runtime,
         has_own_thread: settings.has_own_thread,
@@ -247,11 +250,12 @@ async fn restore(
     path: PathBuf,
     config: &mut Config,
     has_default_name: bool,
-    meter: Arc<Meter>,
+    meter: &Arc<Meter>,
+    data_dir: &DataDir,
 ) -> Result<Opening, SpawnError> {
     let (name, cluster, epoch) = (config.name.clone(), config.cluster.clone(), config.boot_epoch());
     let request = Request { path, name, has_default_name, cluster, epoch };
-    let (opening, state) = Opening::start(request, meter).await?;
+    let (opening, state) = Opening::start(request, Arc::clone(meter), data_dir.clone()).await?;
     let state = state.unwrap_or_default();
     if let Some((kept, _)) = &state.owner
         && *kept != config.name

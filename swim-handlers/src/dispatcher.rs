@@ -1,10 +1,13 @@
 //! Passes events to the queues of the handlers, starts their commands, and ends them at a stop.
 
 use std::future::poll_fn;
+use std::pin::pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use swim_cluster::internal::file::Readers;
+use swim_cluster::internal::{BackgroundFile, DataDir, Knowledge};
 use swim_cluster::kv::Copies;
 use swim_cluster::{Decline, EventItem, EventStream, MemberState, QueryItem, QueryStream};
 use tokio::sync::{Semaphore, mpsc, watch};
@@ -16,8 +19,8 @@ use crate::command::{self, Surroundings};
 use crate::filter::{Handler, Input};
 use crate::missed::MissedEvents;
 use crate::queue::{Queue, max_commands};
-use crate::removals::{KnownItems, keys_fetched};
-use crate::restart::KnownMembers;
+use crate::removals::{self, KnownItems};
+use crate::restart::{self, KnownMembers, informed};
 use crate::script;
 use crate::stderr::{MAX_BACKGROUND, Quota};
 use crate::trigger::{ServiceChange, Subscription, Trigger};
@@ -98,8 +101,12 @@ impl Dispatcher {
         subscriptions: mpsc::UnboundedSender<Subscription>,
     ) -> Self {
         let (runners, keys, commands, terminate) = Default::default();
-        let known = KnownMembers::new(surroundings.data_dir.as_deref());
-        let items = KnownItems::new(surroundings.data_dir.as_deref());
+        let file = |name, readers| {
+            let path = surroundings.data_dir.as_ref()?.join(name);
+            Some(BackgroundFile::new(DataDir::of(&surroundings.node), path, readers))
+        };
+        let known = KnownMembers::new(file(restart::FILE, Readers::ByUmask));
+        let items = KnownItems::new(file(removals::FILE, Readers::Owner));
         let surroundings = Arc::new(surroundings);
         Self {
             surroundings,
@@ -121,9 +128,11 @@ impl Dispatcher {
     pub(super) async fn run(&mut self, sources: Sources) {
         let Sources { mut events, mut queries, mut lists } = sources;
         let node = self.surroundings.node.clone();
-        let mut former = std::pin::pin!(self.known.former(node.clone()));
-        let mut former_items = std::pin::pin!(self.items.read());
-        let (mut fetched, mut is_fetched) = (std::pin::pin!(keys_fetched(node.clone())), false);
+        let mut former_members = pin!(self.known.read(node.clone()));
+        let mut former_items = pin!(self.items.read());
+        let mut members_known = pin!(informed(node.clone(), |it| !it.members.awaits_members()));
+        let mut fetched = pin!(informed(node.clone(), |it| it.knowledge == Knowledge::Complete));
+        let (mut is_compared, mut is_fetched) = (false, false);
         let mut keys = node.kv().watch("");
         let mut saves = interval(SAVE_INTERVAL);
         self.replace(lists.borrow_and_update().clone());
@@ -169,8 +178,12 @@ impl Dispatcher {
                     }
                     self.dispatch_to(trigger, |it| it.id == id);
                 }
-                former = &mut former, if !self.known.is_compared() => {
-                    self.known.compare(former).into_iter().for_each(|it| self.dispatch(it));
+                stored = &mut former_members, if !self.known.is_restored() => {
+                    self.known.restore(stored);
+                }
+                () = &mut members_known, if self.known.is_restored() && !is_compared => {
+                    is_compared = true;
+                    self.known.departures(&node).await.into_iter().for_each(|it| self.dispatch(it));
                 }
                 _ = saves.tick(), if !self.runners.is_empty() => {
                     if is_fetched {

@@ -26,7 +26,6 @@ pub mod services;
 mod shell;
 pub mod stderr;
 mod trigger;
-mod writer;
 
 use std::path::Path;
 use std::sync::Arc;

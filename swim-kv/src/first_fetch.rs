@@ -65,6 +65,8 @@ pub(crate) struct FirstFetch {
     source: Option<MemberId>,
     /// Whether a fetch has failed, so that the questions start again after the last page.
     has_gap: bool,
+    /// Whether a peer has sent the last page of its heads.
+    has_answer: bool,
     /// The versions in the answers that have not arrived.
     missing: BTreeMap<Arc<str>, Stamp>,
     /// The members of the sample that have not answered.
@@ -78,6 +80,10 @@ pub(crate) struct FirstFetch {
 impl FirstFetch {
     pub(crate) fn is_synced(&self) -> bool {
         matches!(self.step, Step::NoPeers | Step::Done)
+    }
+
+    pub(crate) fn has_fetched_from_peer(&self) -> bool {
+        self.is_done() || self.has_answer && self.missing.is_empty()
     }
 
     pub(crate) fn has_no_peers(&self) -> bool {
@@ -171,6 +177,7 @@ impl FirstFetch {
         }
         self.last = self.last.take().into_iter().chain(last.map(str::to_owned)).min();
         self.source = heads.is_synced.then(|| from.clone());
+        self.has_answer = self.last.is_none();
         self.silent.remove(from);
         let has_sample = asks >= QUICK_ASKS && self.silent.is_empty() || asks >= MAX_SAMPLE_ASKS;
         // New members that are cut off together must not confirm each other.

@@ -114,6 +114,12 @@ impl Replicator {
         self.first_fetch.is_synced()
     }
 
+    /// Returns true if this node has fetched what any peer had. That peer may have just restarted
+    /// too, so the node need not be [synced](Self::is_synced) yet.
+    pub fn has_fetched_from_peer(&self) -> bool {
+        self.first_fetch.has_fetched_from_peer()
+    }
+
     /// Returns sizes and counters.
     pub fn stats(&self, cx: &Context<'_>) -> Stats {
         Stats {

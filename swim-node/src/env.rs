@@ -19,6 +19,7 @@ use crate::random::{Random, Secret};
 use crate::received_queries::ReceivedQueries;
 use crate::stored::{Change, Place, Standing};
 use crate::transport::TransportInfo;
+use crate::unlisted::Unlisted;
 
 /// The environment of the mechanisms.
 pub(crate) struct Env {
@@ -28,6 +29,7 @@ pub(crate) struct Env {
     pub(crate) time: Time,
     pub(crate) clock: NodeClock,
     pub(crate) protocol: GossipProtocol,
+    pub(crate) unlisted: Unlisted,
     pub(crate) transport: Arc<dyn TransportInfo>,
     pub(crate) encryption: Encryption,
     pub(crate) allowed: Allowed,
@@ -35,8 +37,6 @@ pub(crate) struct Env {
     pub(crate) hosts: Arc<Hosts>,
     /// Whether the last snapshot has no other live member.
     pub(crate) is_single_node: bool,
-    /// Until when this node waits for members from before its restart, while some are missing.
-    pub(crate) awaits_members_until: Option<Instant>,
     /// When this node joined a cluster that had several members.
     pub(crate) joined: Option<Instant>,
     pub(crate) links: Links,

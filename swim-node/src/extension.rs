@@ -42,10 +42,11 @@ pub use path::{Need, Revision};
 
 /// Announces that a node has links.
 pub(crate) const LINKS: ExtensionId =
-    ExtensionId { name: "swim.links.v1", number: crate::links::packet::NUMBER, has_window: false };
+    ExtensionId::numbered("swim.links.v1", crate::links::packet::NUMBER);
 /// Announces [`Revision::Second`].
-pub(crate) const REVISION: ExtensionId =
-    ExtensionId { name: "swim.revision.2", number: 2, has_window: false };
+pub(crate) const REVISION: ExtensionId = ExtensionId::numbered("swim.revision.2", 2);
+/// The questions about unlisted members.
+pub(crate) const INQUIRY: ExtensionId = ExtensionId::numbered("swim.unlisted.v1", 3);
 
 /// A protocol that runs beside membership, without I/O of its own.
 pub trait Extension: Any + Send {
@@ -117,7 +118,12 @@ impl ExtensionId {
     /// Creates the ID for a name, such as `acme.counter.v1`. Change the name when older versions of
     /// the extension cannot read its frames. Names that begin with `swim.` belong to this project.
     pub const fn new(name: &'static str) -> Self {
-        Self { name, number: hash_name(name), has_window: false }
+        Self::numbered(name, hash_name(name))
+    }
+
+    /// A small number takes two bytes in each record of the member, and a hash nine.
+    const fn numbered(name: &'static str, number: u32) -> Self {
+        Self { name, number, has_window: false }
     }
 
     pub(crate) const fn with_window(self) -> Self {

@@ -72,6 +72,7 @@ mod shared_list;
 mod signatures;
 pub mod stored;
 mod transport;
+mod unlisted;
 mod view;
 mod wake_up;
 mod watcher;

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use swim_core::MemberState;
 
+use crate::clock::NodeClock;
 pub use crate::overlay::Overlay;
 
 /// Largest number of remembered members that died or left. Their addresses may be in use again.
@@ -64,7 +65,8 @@ pub struct Place {
     pub address: SocketAddr,
     /// Stored state.
     pub standing: Standing,
-    /// Time of the last change, as Unix time in seconds.
+    /// Time of the last change, as Unix time in seconds. It is `u64::MAX` for a member that
+    /// [is missing](Self::is_missing).
     pub since: u64,
 }
 
@@ -72,6 +74,26 @@ impl Place {
     /// Creates an entry from its stored fields.
     pub fn new(address: SocketAddr, standing: Standing, since: u64) -> Self {
         Self { address, standing, since }
+    }
+
+    /// Returns true if the member was live before an earlier restart, and was awaited in vain.
+    /// Releases before 0.6.0 take it for any other live member.
+    pub fn is_missing(&self) -> bool {
+        *self == Self::missing(self.address)
+    }
+
+    pub(crate) fn missing(address: SocketAddr) -> Self {
+        Self::new(address, Standing::Live, u64::MAX)
+    }
+
+    /// Returns the time of the last change on both clocks. A clock that was set back since does not
+    /// make it lie in the future.
+    pub(crate) fn changed(&self, clock: &NodeClock) -> (Instant, SystemTime) {
+        let (now, system_now) = (clock.now(), clock.system_time());
+        let time = UNIX_EPOCH.checked_add(Duration::from_secs(self.since));
+        let time = time.map_or(system_now, |time| time.min(system_now));
+        let age = system_now.duration_since(time).unwrap_or_default();
+        (now.checked_sub(age).unwrap_or(now), time)
     }
 
     pub(crate) fn at_time(address: SocketAddr, standing: Standing, time: SystemTime) -> Self {

@@ -7,7 +7,7 @@ use axum::Json;
 use axum::extract::State;
 use schemars::{JsonSchema, schema_for};
 use serde::{Deserialize, Serialize};
-use swim_cluster::diagnostics::{Coordinate, WatchState};
+use swim_cluster::diagnostics::{Coordinate, Missing, WatchState};
 
 use crate::body::Parameters;
 use crate::openapi::Operation;
@@ -151,6 +151,13 @@ pub struct InfoBody {
     /// data directory. swim force-leave removes one.
     #[serde(default)]
     pub members_missing: MissingBody,
+    /// Members that the agent still awaits after its restart. Meanwhile it gives an error instead of
+    /// an answer that could lack their services.
+    #[serde(default)]
+    pub members_awaited: MissingBody,
+    /// Each file of the data directory that hangs or cannot be written, with the reason.
+    #[serde(default)]
+    pub data_dir_problems: Vec<String>,
     /// Longest time for which the agent has been waiting for the latest keys and services of a
     /// member.
     #[serde(default)]
@@ -224,6 +231,12 @@ pub struct MissingBody {
     pub count: usize,
     /// The first of their names, at most 16.
     pub names: Vec<String>,
+}
+
+impl From<Missing> for MissingBody {
+    fn from(Missing { count, names, .. }: Missing) -> Self {
+        Self { count, names }
+    }
 }
 
 /// The query of `GET /v1/info`.
@@ -363,10 +376,9 @@ pub(crate) async fn info(
             resource: last.shortage.resource().to_owned(),
             age_ms: millis(last.ago),
         }),
-        members_missing: MissingBody {
-            count: info.members_missing.count,
-            names: info.members_missing.names.clone(),
-        },
+        members_missing: info.members_missing.into(),
+        members_awaited: info.members_awaited.into(),
+        data_dir_problems: info.disk_problems,
         #[cfg(feature = "catalog")]
         services: admin.catalog.as_ref().map(swim_catalog::Catalog::summary),
         #[cfg(feature = "catalog")]

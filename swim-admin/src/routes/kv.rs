@@ -172,6 +172,7 @@ pub(crate) fn describe_value() -> Operation {
         .query::<OneKey>()
         .content(&["application/octet-stream"], "The bytes of the value.")
         .error(404, "No member has this name, or the member does not have this key.")
+        .error(503, "The agent awaits members after its restart, and has not seen this one.")
 }
 
 /// Responds with the bytes of one value.
@@ -181,10 +182,14 @@ pub(crate) async fn value(
 ) -> Result<Response, ApiError> {
     let snapshot = admin.node.kv().of(&member).unwrap_or_default();
     let Some(value) = snapshot.get(&key) else {
-        return Err(ApiError::not_found(match admin.node.members().get(&member) {
-            Some(_) => format!("{member:?} has no key {key:?}"),
-            None => format!("no member is named {member:?}"),
-        }));
+        let members = admin.node.members();
+        return Err(match members.get(&member) {
+            Some(_) => ApiError::not_found(format!("{member:?} has no key {key:?}")),
+            None if members.awaits_members() => {
+                ApiError::busy(format!("this agent has restarted, and has not seen {member:?} yet"))
+            }
+            None => ApiError::not_found(format!("no member is named {member:?}")),
+        });
     };
     // A browser must not run a value as a page.
     let headers = [

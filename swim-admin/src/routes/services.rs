@@ -22,6 +22,7 @@ use crate::auth::check_right;
 use crate::body::{LargeBody, Parameters, RequestBody, parameters_with_list};
 use crate::openapi::Operation;
 use crate::response::{chunked_json, json_list, large_json};
+use crate::routes::health;
 use crate::{Admin, ApiError, Shared};
 
 // Causes of errors in the descriptions.
@@ -111,12 +112,16 @@ pub struct ServicesBody {
     pub lost: Vec<InstanceBody>,
     /// Whether the agent has fetched the services of the other members.
     pub synced: bool,
-    /// Whether the list may be old: there are `stale_members`, or else the agent is isolated.
+    /// Whether the list may be old: there are `stale_members`, or else the agent is isolated or
+    /// awaits members after its restart.
     pub stale: bool,
     /// The members whose latest services do not arrive, so that their instances may be old or
     /// missing. With `name`, only the members of that service count.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub stale_members: Vec<String>,
+    /// The first 16 members that the agent awaits after its restart. The list lacks their instances.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub awaited_members: Vec<String>,
     /// The first 100 problems with the stored services of this agent.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub storage_problems: Vec<String>,
@@ -232,6 +237,10 @@ pub(crate) async fn list(
     let (summary, found) = (catalog.summary(), catalog.listings(name.as_deref()));
     let lost = catalog.lost_listings(name.as_deref());
     let stale = if summary.stale { Vec::new() } else { catalog.stale_members(name.as_deref()) };
+    // An agent that has stopped still answers its last handlers.
+    let info =
+        if summary.stale || !summary.synced { health::info(&admin).await.ok() } else { None };
+    let awaited = info.map(|it| it.members_awaited.names).unwrap_or_default();
     let mut problems = catalog.storage_problems();
     problems.truncate(MAX_PROBLEMS);
     let count = |(name, all): (String, Listings)| ServiceCount {
@@ -256,8 +265,9 @@ pub(crate) async fn list(
         ("synced", JsonText::raw(summary.synced.to_string())),
         ("stale", JsonText::raw((summary.stale || !stale.is_empty()).to_string())),
     ];
-    let lists = [("stale_members", stale), ("storage_problems", problems)].into_iter();
-    let lists = lists.filter(|(_, list)| !list.is_empty());
+    let lists =
+        [("stale_members", stale), ("awaited_members", awaited), ("storage_problems", problems)];
+    let lists = lists.into_iter().filter(|(_, list)| !list.is_empty());
     let lists = lists.map(|(name, list)| (name, json_list(list.into_iter())));
     chunked_json(JsonText::object(fields.into_iter().chain(lists))).await
 }
@@ -407,6 +417,7 @@ pub(crate) fn describe_targets() -> Operation {
         .error(400, "`agents` is set together with `service` or `all`, or `port` without it.")
         .error(400, "`agents` is set without `port`, and this API listens on a Unix socket.")
         .error(503, "The agent has not fetched the services of the other members yet.")
+        .error(503, "The agent awaits members after its restart, or has left.")
 }
 
 /// Responds in the format of Prometheus's `http_sd`. After an error, Prometheus keeps its targets.
@@ -418,8 +429,13 @@ pub(crate) async fn targets(
     if if agents { service.is_some() || all } else { port.is_some() } {
         return Err(ApiError::bad_request("expected service and all, or agents and port"));
     }
-    if !catalog.summary().synced {
+    let (summary, members) = (catalog.summary(), admin.node.members());
+    if summary.awaiting {
+        return Err(ApiError::busy("this agent has restarted, and awaits members: see swim info"));
+    } else if !summary.synced {
         return Err(ApiError::busy("this agent has not fetched the services of the cluster yet"));
+    } else if !members.local().state.is_live() {
+        return Err(ApiError::busy("this agent has left its cluster"));
     }
     if agents {
         let own = admin.settings.addresses.iter().filter_map(HttpAddr::tcp);
@@ -427,7 +443,7 @@ pub(crate) async fn targets(
         let port = port.or(own.map(|address| address.port()));
         let port =
             port.ok_or_else(|| ApiError::bad_request("port: this agent has none, so set it"))?;
-        return large_json(move || Target::of_members(&admin.node.members(), port)).await;
+        return large_json(move || Target::of_members(&members, port)).await;
     }
     let selected = catalog.listings(service.as_deref()).filter(move |it| all || it.is_healthy());
     let targets = selected.filter_map(|it| Target::of_info(&it.info()));

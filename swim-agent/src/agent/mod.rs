@@ -17,7 +17,7 @@ use swim_admin::server::{BoundSocket, Server};
 use swim_admin::{Admin, EndpointSettings, LeaveRequest};
 use swim_cli::output::failure::{Failure, cannot};
 use swim_cli::output::{log_line, printable};
-use swim_cli::signals::{Hangups, Signals};
+use swim_cli::signals::{Hangups, INTERRUPT, Signals};
 use swim_cluster::swim_core::ConfigError;
 use swim_cluster::swim_transport::internal::{blocking, boxed};
 use swim_cluster::{Node, SpawnError, state};
@@ -312,7 +312,8 @@ async fn wait_for_stop(
 ) -> Result<Ending, Failure> {
     tokio::select! {
         signal = signals.next() => {
-            if !settings.leave_on_stop {
+            let own_rule = settings.leave_on_interrupt.filter(|_| signal == INTERRUPT);
+            if !own_rule.unwrap_or(settings.leave_on_stop) {
                 info!("{signal}: stopping without a leave");
                 return Ok(Ending::Restart);
             }

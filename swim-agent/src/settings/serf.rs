@@ -8,7 +8,6 @@ use crate::settings::setting::About;
 const NO_SETTING: &str = "leave it out, because there is no such setting";
 const DATA: &str = "use data_dir, which keeps the state across restarts";
 const RETRIES: &str = "leave it out, because join retries without end";
-const LEAVES: &str = "use leave_on_stop, which applies to SIGINT and SIGTERM";
 const LOG: &str = "leave it out, and redirect standard error";
 const METRICS: &str = "leave it out, and let Prometheus read /metrics";
 const SIZE: &str = "leave it out, because events and answers may have 64 KiB";
@@ -26,7 +25,7 @@ const KEYS: [(&str, &str); 40] = [
     ("event_handlers", "use [[event_handlers]] with filter and command; add `serf` to the filter"),
     ("interface", "use advertise, which takes an interface"),
     ("keyring_file", "use keyring_file, with a file that `swim keygen` writes"),
-    ("leave_on_terminate", LEAVES),
+    ("leave_on_terminate", "use leave_on_stop"),
     ("log_level", "use log_level"),
     ("mdns", "use discover_interface"),
     ("node_name", "use name"),
@@ -44,7 +43,7 @@ const KEYS: [(&str, &str); 40] = [
     ("role", "use role in [metadata]"),
     ("rpc_addr", "use http_addr"),
     ("rpc_auth", "use http_token_file"),
-    ("skip_leave_on_interrupt", LEAVES),
+    ("skip_leave_on_interrupt", "use leave_on_interrupt, with the opposite value"),
     ("snapshot_path", DATA),
     ("start_join", "use join"),
     ("statsd_addr", METRICS),

@@ -1,4 +1,5 @@
-//! Tests of a data directory that hangs. Opening a named pipe blocks as a lost network disk does.
+//! Tests of a data directory that hangs or fails. Opening a named pipe blocks as a lost network disk
+//! does.
 #![cfg(unix)]
 
 use std::fs;
@@ -47,4 +48,41 @@ fn agent_stops_during_a_hang() {
         agent.process.signal(Signal::TERM);
         assert!(agent.process.wait().success());
     }
+}
+
+#[cfg(feature = "catalog")]
+#[test]
+fn each_file_reports_its_trouble_and_delays_no_other() {
+    let place = directory("hang-files");
+    let args =
+        ["--data-dir", place.to_str().unwrap(), "--event-handler", "member-join,service=true"];
+    let agent = Agent::start("a", &args);
+    make_pipe(&place.join("handlers.json.new"));
+    // A directory in place of the new file stops even root.
+    let obstacles = ["handlers.items.jsonl", "dead-instances.jsonl", "reports.jsonl"];
+    let new_file = |file| place.join(format!(".{file}.new"));
+    obstacles.into_iter().for_each(|file| fs::create_dir(new_file(file)).unwrap());
+    let mut other = Agent::join("b", &agent);
+    other.ok(&["service", "add", "db", "--port", "5432"]);
+    agent.ok(&["service", "add", "web", "--port", "80", "--check-ttl", "1h"]);
+    agent.ok(&["service", "pass", "web"]);
+    until("it has both services", || agent.json(&["info"])["services"]["services"] == 2);
+    other.process.kill();
+
+    let problems = || agent.json(&["info"])["data_dir_problems"].as_array().unwrap().len();
+    until("all four are problems", || problems() == 4);
+    let info = agent.ok(&["info"]);
+    assert!(
+        info.contains("the data directory is not written")
+            && info.contains("handlers.json has hung")
+    );
+    assert!(agent.json(&["info"])["counters"]["state_errors"].as_u64().unwrap() >= 3);
+    let is_logged = |text: &str| agent.process.stderr().contains(text);
+    until("the hang is logged", || is_logged("changes are not stored in handlers.json"));
+    for file in obstacles {
+        until("the failure is logged", || is_logged(&format!("{file} cannot be written")));
+        fs::remove_dir(new_file(file)).unwrap();
+    }
+    until("the others are written", || problems() == 1);
+    assert!(obstacles.iter().all(|file| place.join(file).exists()));
 }

@@ -6,6 +6,7 @@
 
 mod access;
 mod admission;
+mod awaited_members;
 mod bad_files;
 mod bad_input;
 mod bad_requests;

@@ -60,3 +60,13 @@ fn command_leaves_whatever_a_signal_does() {
     b.ok(&["leave"]);
     a.until_states("a:alive b:left");
 }
+
+#[test]
+fn one_setting_pauses_at_sigint_and_leaves_at_sigterm() {
+    for (signal, states) in [(Signal::INT, "a:alive b:suspect"), (Signal::TERM, "a:alive b:left")] {
+        let [a, mut b] = pair(&["--leave-on-interrupt", "false", "--tolerate-pause", "1h"]);
+        b.process.signal(signal);
+        assert!(b.process.wait().success());
+        a.until_states(states);
+    }
+}

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use swim_cluster::Stopped;
-use swim_cluster::internal::Right;
+use swim_cluster::internal::{DataDir, Right};
 use swim_cluster::kv::{KvError, Limits};
 use swim_transport::internal::boxed;
 use tokio::time::timeout;
@@ -13,11 +13,11 @@ use super::Catalog;
 use crate::error::CatalogError;
 use crate::local::checks::Check;
 use crate::local::running::{CheckState, OwnService};
-use crate::local::sources::{Sources, check_count};
-use crate::local::storage::Disk;
+use crate::local::sources::{NO_RESPONSE, Sources, check_count};
 use crate::record::{encode_plain, key};
 use crate::service::Service;
 use crate::status::Status;
+use crate::view::dead_file;
 
 /// Maximum bytes of the reason of a maintenance.
 const MAX_REASON: usize = 512;
@@ -122,19 +122,19 @@ impl Catalog {
     /// # Errors
     /// The disk fails, or does not respond for three seconds.
     pub async fn save(&self) -> Result<(), CatalogError> {
-        let (dead_file, index) = (self.0.dead_file.clone(), self.subscribe());
+        let (dead_file, index) = (self.index().dead.file.clone(), self.subscribe());
         self.complete(|sources| async move {
-            let others = timeout(Disk::HANG, async {
-                sources.registry.save_reports().await?;
-                match dead_file {
-                    Some(file) => file.save(index).await,
-                    None => Ok(()),
-                }
-            });
+            let reports = async {
+                sources.registry.save_reports().await.map(drop).map_err(|it| it.to_string())
+            };
+            let dead = async {
+                let Some(file) = dead_file else { return Ok(()) };
+                file.flush(|| dead_file::contents(&index.borrow())).await
+            };
+            let others = timeout(DataDir::HANG, async { tokio::join!(reports, dead) });
             let (services, others) = tokio::join!(Arc::clone(&sources).save(), others);
-            let others = others.unwrap_or_else(|late| Err(late.into()));
-            services.map_err(CatalogError::Storage)?;
-            others.map_err(|error| CatalogError::Storage(error.to_string()))
+            let others = others.map_or(Err(NO_RESPONSE.to_owned()), |(one, other)| one.and(other));
+            services.and(others).map_err(CatalogError::Storage)
         })
         .await
     }

@@ -6,6 +6,7 @@ use axum::extract::{Path, State};
 use axum::http::{HeaderMap, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use serde_json::{Value, json};
+use swim_cluster::internal::Knowledge;
 use swim_cluster::{MemberInfo, MemberState};
 
 use super::api::{self, Answer, Api};
@@ -26,8 +27,8 @@ fn json(value: Value) -> Response {
 
 /// Each member answers from its own copy, so it is its own leader once it has that copy.
 fn leader_address(api: &Api) -> Option<SocketAddr> {
-    let is_synced = api.catalog.index().is_synced();
-    is_synced.then(|| api.catalog.node().advertise_addr())
+    let has_copy = api.catalog.index().knowledge != Knowledge::Fetching;
+    has_copy.then(|| api.catalog.node().advertise_addr())
 }
 
 pub(super) async fn leader(State(api): State<Api>, uri: Uri) -> Answer {

@@ -8,6 +8,7 @@ use axum::http::Uri;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
 use futures_util::{StreamExt as _, stream};
+use swim_cluster::internal::Knowledge;
 use swim_cluster::internal::json::JsonText;
 use tokio::task::yield_now;
 use tokio::time::timeout;
@@ -20,9 +21,13 @@ use super::parameters::Parameters;
 use super::refusal::Refusal;
 use super::watchers::{Stamp, Topic, Watchers};
 use crate::catalog::Catalog;
+use crate::view::certainty::Certainty;
 use crate::view::index::Index;
 use crate::view::listing::Listing;
 use crate::view::selection::{Candidates, Policy};
+
+const NOT_FETCHED: &str = "this agent has not fetched the services of the cluster yet";
+const AWAITING: &str = "this agent has restarted, and awaits members that this answer could lack";
 
 pub(super) type Answer = Result<Response, Refusal>;
 
@@ -73,13 +78,16 @@ impl Api {
         }
         let (stamp, is_stale, view, found) = {
             let index = self.catalog.index();
-            if !index.is_synced() || topic.is_awaited(&index) {
-                let why = "this agent has not fetched the services of the cluster yet";
-                return Err(Refusal::unavailable(why));
-            }
-            if index.is_cut_off() && parameters.is_consistent {
-                let why = "this agent reaches no other member, so it has no consistent answer";
-                return Err(Refusal::unavailable(why));
+            let certainty = topic.certainty(&index);
+            let is_refused = certainty == Certainty::Unknown || parameters.is_consistent;
+            match index.knowledge {
+                Knowledge::Fetching => return Err(Refusal::unavailable(NOT_FETCHED)),
+                Knowledge::Awaiting if is_refused => return Err(Refusal::unavailable(AWAITING)),
+                Knowledge::Isolated if is_refused => {
+                    let why = "this agent reaches no other member, so it has no consistent answer";
+                    return Err(Refusal::unavailable(why));
+                }
+                _ => {}
             }
             let stamp = self.watchers.stamp(watched, &index, known);
             let view = View {
@@ -89,7 +97,7 @@ impl Api {
                 required_metadata: parameters.member_metadata.clone().into(),
                 keeps_spelling: self.has_writes,
             };
-            (stamp, topic.is_stale(&index), view, select(&index))
+            (stamp, certainty.is_stale(), view, select(&index))
         };
         let headers = [
             ("x-consul-index", stamp.0.to_string()),
@@ -108,7 +116,9 @@ impl Api {
         row: impl Fn(&View, Listing) -> Vec<u8> + Send + 'static,
     ) -> Answer {
         let name = name.to_ascii_lowercase();
-        let choose = |mut candidates: Candidates, view: View| {
+        let topic = Topic::Service(name.clone());
+        let select = |index: &Index| (index.candidates(&name), topic.certainty(index));
+        let choose = |(mut candidates, certainty): (Candidates, _), view: View| {
             if parameters.has_own_criteria() {
                 // The policy could keep only instances that the criteria then reject.
                 candidates.policy = Policy { prefer_zone: false, avoid_hosts: false };
@@ -116,6 +126,13 @@ impl Api {
             let selecting = view.clone();
             let found = candidates.into_chosen(&parameters.selection);
             let found = found.filter(move |it| selecting.selects(it.member()));
+            let is_usable = |it: Listing| {
+                let passes = |it| parameters.filter.accepts(&parse_row(&row(&view, it)));
+                it.is_healthy() && (!parameters.filter.is_set() || passes(it))
+            };
+            if certainty == Certainty::Partial && !found.clone().any(is_usable) {
+                return Err(Refusal::unavailable(AWAITING));
+            }
             let preferred = parameters.prefers_own.then(|| self.catalog.node().name().to_owned());
             let first = preferred.is_some().then(|| found.clone());
             let is_first = move |it: &Listing| preferred.as_deref() == Some(it.member());
@@ -125,12 +142,15 @@ impl Api {
             if !parameters.filter.is_set() {
                 return Ok(JsonText::list(rows.map(JsonText::raw)));
             }
-            let rows = rows.map(|text| serde_json::from_slice(&text).expect("a row is JSON"));
+            let rows = rows.map(|text| parse_row(&text));
             Ok(bodies::list(parameters.filter.apply(rows)?))
         };
-        let topic = Topic::Service(name.clone());
-        self.answer(parameters, topic, |index| index.candidates(&name), choose).await
+        self.answer(parameters, topic.clone(), select, choose).await
     }
+}
+
+fn parse_row(text: &[u8]) -> serde_json::Value {
+    serde_json::from_slice(text).expect("a row is JSON")
 }
 
 /// Returns a short text whole, and a long one while the client reads it.

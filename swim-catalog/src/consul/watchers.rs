@@ -12,6 +12,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
+use crate::view::certainty::{Certainty, Scope, certainty};
 use crate::view::index::Index;
 
 /// Time between two looks at all topics. Changes in this time cost one look together.
@@ -33,25 +34,13 @@ pub(super) enum Topic {
 }
 
 impl Topic {
-    /// Returns true if the answer would deny a service or member that may exist.
-    pub(super) fn is_awaited(&self, index: &Index) -> bool {
+    pub(super) fn certainty(&self, index: &Index) -> Certainty {
         match self {
-            Self::Service(name) => index.awaits_service(name),
-            Self::Member(name) => index.awaits_member(&name.to_ascii_lowercase()),
-            Self::Definitions | Self::Members | Self::Everything => false,
+            Self::Definitions | Self::Everything => certainty(index, Scope::Everything),
+            Self::Members => certainty(index, Scope::Members),
+            Self::Member(name) => certainty(index, Scope::Member(&name.to_ascii_lowercase())),
+            Self::Service(name) => certainty(index, Scope::Service(name)),
         }
-    }
-
-    /// Returns true if the answer may be old.
-    pub(super) fn is_stale(&self, index: &Index) -> bool {
-        let mut stale = index.stale_members.iter();
-        index.is_cut_off()
-            || match self {
-                Self::Members => false,
-                Self::Definitions | Self::Everything => stale.next().is_some(),
-                Self::Member(name) => stale.any(|it| it.eq_ignore_ascii_case(name)),
-                Self::Service(name) => index.is_stale(name),
-            }
     }
 
     fn stamp(&self, index: &Index) -> Stamp {

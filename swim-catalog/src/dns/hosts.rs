@@ -130,7 +130,7 @@ mod tests {
             catalog.register(service).await.unwrap();
         }
         let mut index = catalog.subscribe();
-        index.wait_for(|it| it.is_synced() && it.list.len() == instances.len()).await.unwrap();
+        index.wait_for(|it| it.is_synced && it.list.len() == instances.len()).await.unwrap();
         let lookups = Lookups::with_resolver(|host| match host {
             "one.example" => Ok(vec![([10, 1, 0, 1], 0).into()]),
             "debian.example" => Ok(vec![([127, 0, 1, 1], 0).into()]),

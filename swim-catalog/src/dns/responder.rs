@@ -18,6 +18,7 @@ use super::reply::{HEADER, QUESTION, RESPONSE, Reply, Section, address_type, poi
 use super::resolver::Resolver;
 use crate::catalog::Catalog;
 use crate::local::checks::Lookups;
+use crate::view::certainty::{Certainty, Scope, certainty};
 use crate::view::listing::Listing;
 use crate::view::selection::{Candidates, Family, Selection};
 
@@ -119,11 +120,13 @@ impl Responder {
         let cluster = self.catalog.node().cluster();
         let subject =
             request.queries.first().and_then(|it| self.domain.subject(it.name(), cluster));
-        let is_stale = match &subject {
-            Some(Subject::Service { name, .. }) => self.catalog.index().is_stale(name),
-            _ => self.catalog.index().is_cut_off(),
+        let scope = match &subject {
+            Some(Subject::Service { name, .. }) => Scope::Service(name),
+            _ => Scope::Address,
         };
-        let options = if is_stale && !origin.is_over_rate { STALE } else { &[] };
+        // Before the records are read, because it only grows after a start.
+        let certainty = certainty(&self.catalog.index(), scope);
+        let options = if certainty.is_stale() && !origin.is_over_rate { STALE } else { &[] };
         let mut reply = Reply::new(header, limit, request.edns.as_ref().map(|_| options));
         reply.ttl = self.ttl;
         reply.is_dnssec_ok = request.edns.as_ref().is_some_and(|it| it.flags().dnssec_ok);
@@ -156,7 +159,7 @@ impl Responder {
                         known: HashMap::new(),
                     },
                 };
-                answer.fill(subject)
+                answer.fill(subject, certainty)
             }
             _ => ResponseCode::Refused,
         };
@@ -179,7 +182,7 @@ struct Answer<'a> {
 }
 
 impl Answer<'_> {
-    fn fill(mut self, subject: Subject) -> ResponseCode {
+    fn fill(mut self, subject: Subject, certainty: Certainty) -> ResponseCode {
         if self.origin.is_over_rate {
             // With some of the records, a load balancer would drop the servers of the others.
             self.reply.set_truncated();
@@ -189,14 +192,9 @@ impl Answer<'_> {
         }
         // An empty answer would make a load balancer drop all of its servers.
         let needs_cluster = matches!(subject, Subject::Service { .. } | Subject::Member(_));
-        if needs_cluster && !self.catalog.index().is_synced() {
+        if needs_cluster && certainty == Certainty::Unknown {
             return ResponseCode::ServFail;
         }
-        let is_awaited = match &subject {
-            Subject::Service { name, .. } => self.catalog.index().awaits_service(name),
-            Subject::Member(name) => self.catalog.index().awaits_member(name),
-            _ => false,
-        };
         // NXDOMAIN also says that no name below this one exists (RFC 8020).
         let exists = match subject {
             Subject::Apex => {
@@ -216,7 +214,9 @@ impl Answer<'_> {
             Subject::Branch => true,
             Subject::Nothing => false,
         };
-        if is_awaited && !exists {
+        // A name with healthy instances keeps its empty answer for the other family. Some
+        // resolvers would fail the whole lookup otherwise.
+        if needs_cluster && certainty == Certainty::Partial && !exists {
             return ResponseCode::ServFail;
         }
         self.reply.set_authoritative();

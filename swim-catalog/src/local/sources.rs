@@ -5,7 +5,6 @@
 //! fails. Only the storing waits for the disk. Changes that wait together are stored together.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -30,7 +29,7 @@ const MAX_SERVICES: usize = 4_096;
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
 /// Time in which a burst of changes can grow. A fast disk would write all services for each few.
 const GATHER_TIME: Duration = Duration::from_millis(10);
-const NO_RESPONSE: &str = "the data directory does not respond";
+pub(crate) const NO_RESPONSE: &str = "the data directory does not respond";
 
 pub(crate) fn check_count(services: usize) -> Result<(), CatalogError> {
     match services {
@@ -124,18 +123,11 @@ fn log_removal(id: &str) {
 
 impl Sources {
     /// Nothing runs until the files are read, or until [`configure`](Self::configure).
-    pub(crate) fn new(registry: Registry, data_dir: Option<&Path>, services: &[Service]) -> Self {
+    pub(crate) fn new(registry: Registry, disk: Disk, services: &[Service]) -> Self {
         let mut lists = Lists { unread: Some(NO_RESPONSE.to_owned()), ..Lists::default() };
         lists.set_configuration(services.iter().cloned().map(Arc::new).collect());
         let (lists, (applying, needs_repair)) = (Mutex::new(lists), Default::default());
-        Self {
-            registry,
-            disk: Disk::new(data_dir),
-            lists,
-            waiting: Mutex::default(),
-            applying,
-            needs_repair,
-        }
+        Self { registry, disk, lists, waiting: Mutex::default(), applying, needs_repair }
     }
 
     /// Returns the changes that lead to another configuration.

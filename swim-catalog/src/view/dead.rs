@@ -6,10 +6,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use swim_cluster::internal::BackgroundFile;
 use swim_cluster::kv::{Copies, Snapshot};
 use swim_cluster::{MemberState, Members};
 use swim_kv::internal::SharedList;
-use tokio::sync::watch;
 
 use crate::record::KEY_PREFIX;
 use crate::view::key::{Key, StoredKey};
@@ -24,8 +24,8 @@ pub(crate) struct Dead {
     hosts: BTreeMap<String, (Arc<Host>, Snapshot)>,
     /// The keys from before the restart, by member. `list` shows those of the members in `hosts`.
     restored: BTreeMap<String, Vec<Arc<StoredKey>>>,
-    /// Is marked when the keys to store change.
-    pub(super) changes: watch::Sender<()>,
+    /// `None` without a data directory.
+    pub(crate) file: Option<BackgroundFile>,
 }
 
 impl Dead {
@@ -72,7 +72,7 @@ impl Dead {
         {
             self.list.insert(at, new.on_dead_member());
         }
-        self.changes.send_replace(());
+        self.file.iter().for_each(BackgroundFile::mark_outdated);
     }
 
     /// Adds the keys from before the restart, unless this run knows more about their member.
@@ -82,7 +82,7 @@ impl Dead {
                 members.get(&key.member).is_some_and(|it| it.state != MemberState::Dead)
                     || self.hosts.get(&key.member).is_some_and(|(_, keys)| !keys.is_empty());
             if is_outdated {
-                self.changes.send_replace(());
+                self.file.iter().for_each(BackgroundFile::mark_outdated);
             } else {
                 self.restored.entry(key.member.clone()).or_default().push(Arc::new(key));
             }
@@ -105,7 +105,7 @@ impl Dead {
     fn drop_restored(&mut self, member: &str) {
         self.restored_listings(member).into_iter().for_each(|it| self.replace(Some(it), None));
         if self.restored.remove(member).is_some() {
-            self.changes.send_replace(());
+            self.file.iter().for_each(BackgroundFile::mark_outdated);
         }
     }
 
@@ -113,7 +113,7 @@ impl Dead {
     pub(super) fn drop_unlisted(&mut self) {
         if self.unlisted().next().is_some() {
             self.restored.retain(|member, _| self.hosts.contains_key(member));
-            self.changes.send_replace(());
+            self.file.iter().for_each(BackgroundFile::mark_outdated);
         }
     }
 
@@ -125,10 +125,6 @@ impl Dead {
     pub(super) fn to_stored(&self) -> impl Iterator<Item = Arc<StoredKey>> + use<> {
         let unlisted = Vec::from_iter(self.unlisted().cloned());
         self.listings(None).map(|it| Arc::new(it.to_stored())).chain(unlisted)
-    }
-
-    pub(super) fn len(&self) -> usize {
-        self.list.len()
     }
 
     /// Returns the instances of one service by its name in lower case, or of all.

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use swim_cluster::internal::KvView;
+use swim_cluster::internal::{Knowledge, KvView};
 use swim_cluster::kv::{Copies, Snapshot};
 use swim_cluster::{MemberInfo, Members, Node};
 use swim_kv::internal::{SharedList, pairs};
@@ -15,7 +15,6 @@ use crate::record::KEY_PREFIX;
 use crate::view::index::Index;
 use crate::view::listing::{Host, Listing};
 use crate::view::selection::Policy;
-use crate::view::startup::Phase;
 
 /// Operators filter by this name, so it does not follow the module.
 const LOG_TARGET: &str = "swim_catalog::follower";
@@ -48,43 +47,48 @@ pub(crate) async fn run(
     mut policy: watch::Receiver<Policy>,
     mut host_maintenance: watch::Receiver<Option<String>>,
 ) {
-    let (kv, mut shown) = (node.kv(), Shown::default());
-    let (mut views, mut phase) = (kv.views(), Phase::Fetching);
+    let (mut views, mut shown) = (node.kv().views(), Shown::default());
     views.mark_changed();
-    let mut next_phase = std::pin::pin!(phase.next(&node));
     loop {
         let due = shown.restarts.values().copied().chain(shown.stale_until).min();
         tokio::select! {
             // In a fixed order, so that equal seeds give equal runs.
             biased;
             () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => {}
-            result = &mut next_phase, if phase != Phase::Complete => match result {
-                Ok(next) => {
-                    phase = next;
-                    next_phase.set(phase.next(&node));
-                }
-                Err(error) => {
-                    return tracing::debug!(target: LOG_TARGET, "the catalog ends: {error}");
-                }
-            },
             changed = policy.changed() => if changed.is_err() { return },
             // Clients of Consul see it even if this member has no instance.
             Ok(()) = host_maintenance.changed() => index.send_modify(|index| index.version += 1),
-            changed = views.changed() => if changed.is_err() { return },
+            changed = views.changed() => if changed.is_err() {
+                return tracing::debug!(target: LOG_TARGET, "the catalog ends: the node has stopped");
+            },
         }
         let (policy, view) = (*policy.borrow_and_update(), views.borrow_and_update().clone());
         index.send_if_modified(|index| {
-            let before = (index.version, index.phase, index.policy);
+            let before = (index.version, index.is_synced, index.policy);
             if std::mem::replace(&mut index.policy, policy) != policy {
                 index.note_new_choices();
             }
-            shown.update(index, &view);
-            if std::mem::replace(&mut index.phase, phase) == Phase::Alone && phase != Phase::Alone {
-                // Blocking queries must see that their answer is no longer stale.
-                index.note_new_choices();
+            // A member that has left lists neither itself nor its instances. Its own clients would
+            // take that for their end, so they keep the last answers.
+            if view.members.local().state.is_live() {
+                shown.update(index, &view);
+                follow_knowledge(index, &view);
             }
-            before != (index.version, phase, policy)
+            before != (index.version, index.is_synced, policy)
         });
+    }
+}
+
+fn follow_knowledge(index: &mut Index, view: &KvView) {
+    index.is_synced = view.is_synced;
+    let knowledge = match view.knowledge {
+        Knowledge::Complete if index.is_isolated => Knowledge::Isolated,
+        knowledge => knowledge,
+    };
+    if std::mem::replace(&mut index.knowledge, knowledge) != knowledge {
+        // Blocking queries must see whether their answer is stale.
+        index.version += 1;
+        index.note_new_choices();
     }
 }
 

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use swim_cluster::internal::Knowledge;
 use swim_cluster::{MemberInfo, MemberState, Members};
 use swim_kv::internal::{Position, SharedList};
 
@@ -15,7 +16,6 @@ use crate::status::Status;
 use crate::view::dead::Dead;
 use crate::view::listing::{Host, Listing, Listings};
 use crate::view::selection::{Candidates, Policy};
-use crate::view::startup::Phase;
 
 /// All that lookups read.
 #[derive(Debug)]
@@ -38,7 +38,10 @@ pub(crate) struct Index {
     pub(crate) members_version: u64,
     /// The version at which a member with instances has last changed its metadata.
     pub(crate) metadata_version: u64,
-    pub(crate) phase: Phase,
+    /// That of the node, except that an isolation lasts as long as `is_isolated`.
+    pub(crate) knowledge: Knowledge,
+    /// Whether this member has fetched the services of the members that it reaches.
+    pub(crate) is_synced: bool,
     /// Whether this member is isolated, and keeps the instances from before.
     pub(crate) is_isolated: bool,
     /// The live members whose latest keys do not arrive, and the services that they had before.
@@ -86,7 +89,8 @@ impl Index {
             definitions_version: version,
             members_version: version,
             metadata_version: version,
-            phase: Phase::Fetching,
+            knowledge: Knowledge::Fetching,
+            is_synced: false,
             is_isolated: false,
             stale_members: BTreeSet::new(),
             stale_services: BTreeSet::new(),
@@ -121,31 +125,11 @@ impl Index {
         (self.stale_members, self.stale_services) = (members, services);
     }
 
-    /// Returns true once clients get answers.
-    pub(crate) fn is_synced(&self) -> bool {
-        self.phase != Phase::Fetching
-    }
-
-    /// Returns true if this member reaches no other, so that all of its answers may be old.
-    pub(crate) fn is_cut_off(&self) -> bool {
-        self.is_isolated || self.phase == Phase::Alone
-    }
-
-    /// Returns true if an unknown service may still exist, by its name in lower case.
-    pub(crate) fn awaits_service(&self, service: &str) -> bool {
-        self.phase == Phase::Alone && self.first_of(service).is_none()
-    }
-
-    /// Returns true if an unknown member may still exist, by its name in lower case.
-    pub(crate) fn awaits_member(&self, name: &str) -> bool {
-        self.phase == Phase::Alone && self.address_of(name).is_none()
-    }
-
-    /// Returns true if the instances of a service may be old, by its name in lower case.
-    pub(crate) fn is_stale(&self, service: &str) -> bool {
+    /// Returns true if the latest instances of a service do not arrive, by its name in lower case.
+    pub(super) fn has_stale_keys(&self, service: &str) -> bool {
         // A stale member may have added the service.
         let may_be_missing = !self.stale_members.is_empty() && self.first_of(service).is_none();
-        self.is_cut_off() || may_be_missing || self.stale_services.contains(service)
+        may_be_missing || self.stale_services.contains(service)
     }
 
     /// Returns the address of a live member, by its name in lower case.

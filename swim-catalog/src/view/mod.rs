@@ -1,5 +1,6 @@
 //! The instances of the cluster, and the choice among them. Nothing here imports from `local`.
 
+pub(crate) mod certainty;
 pub(crate) mod dead;
 pub(crate) mod dead_file;
 pub(crate) mod follower;
@@ -7,5 +8,4 @@ pub(crate) mod index;
 mod key;
 pub(crate) mod listing;
 pub(crate) mod selection;
-pub(crate) mod startup;
 pub(crate) mod watch;

@@ -113,12 +113,12 @@ impl Watch {
             (self.old, self.is_old_in_join) = (self.new.clone(), self.is_new_in_join);
             (self.removals, self.others) = Default::default();
             if self.is_new_in_join && self.new.len() > LARGE_JOIN {
-                let _ = timeout(JOIN_PAUSE, self.index.clone().wait_for(|it| it.is_synced())).await;
+                let _ = timeout(JOIN_PAUSE, self.index.clone().wait_for(|it| it.is_synced)).await;
             }
             self.index.changed().await.ok()?;
             let index = self.index.borrow_and_update();
             self.new = index.list.clone();
-            self.is_new_in_join &= !index.is_synced();
+            self.is_new_in_join &= !index.is_synced;
         }
     }
 

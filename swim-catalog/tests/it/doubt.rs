@@ -11,7 +11,7 @@ use swim_catalog::dns::{Carrier, Domain, Responder};
 use swim_catalog::{Catalog, Service, consul};
 use swim_cluster::swim_transport::Network;
 use swim_cluster::{Node, Options};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 use tower_service::Service as _;
 
 use crate::storage::directory;
@@ -165,7 +165,7 @@ async fn cut_off_seed_denies_no_service_after_restart() {
         ("/v1/catalog/node/n3", 503),
         ("/v1/health/service/db", 200),
         ("/v1/catalog/node/N1", 200),
-        ("/v1/catalog/services", 200),
+        ("/v1/catalog/services", 503),
     ] {
         assert_eq!(consul_status(&seed, path).await, expected, "{path}");
     }
@@ -183,11 +183,11 @@ async fn cut_off_seed_stops_waiting_in_the_end() {
     let (network, folder) = (Network::new(), directory("restart-last"));
     let (_, [seed, _other]) = restart_cut_off(&network, &folder, false).await;
     seed.set_maintenance("db", true).await.unwrap();
-    sleep(290 * SECOND).await;
-    assert_eq!(code(&seed, "db.service.swim."), NXDomain);
-    assert_eq!(code(&seed, "web.service.swim."), ServFail);
+    sleep(280 * SECOND).await;
+    let codes = || ["db.service.swim.", "web.service.swim."].map(|name| code(&seed, name));
+    assert_eq!(codes(), [ServFail; 2]);
     sleep(20 * SECOND).await;
-    assert_eq!(code(&seed, "web.service.swim."), NXDomain);
+    assert_eq!(codes(), [NXDomain; 2]);
 }
 
 #[tokio::test]
@@ -201,5 +201,123 @@ async fn removal_of_missing_members_ends_the_wait() {
         assert!(until(|| code(&seed, "web.service.swim.") == NXDomain).await < SECOND);
         assert!(!seed.summary().stale);
         tokio::time::resume();
+    }
+}
+
+/// Stops three members together, and starts the first two again with the service `web`.
+async fn restart_without_third(network: &Network, folder: &Path) -> [Catalog; 2] {
+    let mut nodes = Vec::new();
+    for number in 1..=3 {
+        nodes.push(start_seed(network, number, 1, folder).await);
+    }
+    until(|| nodes.iter().all(|node| node.members().live_count() == 3)).await;
+    for node in nodes {
+        node.stop_for_restart().await.unwrap();
+    }
+    [restart_with(network, 1, folder, "web").await, restart_with(network, 2, folder, "web").await]
+}
+
+async fn restart_with(network: &Network, number: u8, folder: &Path, service: &str) -> Catalog {
+    let catalog = Catalog::start(&start_seed(network, number, 2, folder).await, None).await;
+    catalog.register(Service::new(service, 80)).await.unwrap();
+    catalog
+}
+
+#[tokio::test(start_paused = true)]
+async fn late_member_takes_no_healthy_service_away() {
+    let (network, folder) = (Network::new(), directory("restart-late"));
+    let [asked, _other] = restart_without_third(&network, &folder).await;
+    assert!(until(|| count_records(&asked, "web.service.swim.") == 2).await < SECOND);
+    assert!(asked.summary().stale && asked.summary().awaiting);
+    for name in ["db.service.swim.", "v2.web.service.swim.", "n3.node.swim."] {
+        assert_eq!(code(&asked, name), ServFail, "{name}");
+    }
+    for (path, expected) in [
+        ("/v1/health/service/web?passing", 200),
+        ("/v1/health/service/web?filter=Service.Port==80", 200),
+        ("/v1/health/service/web?filter=Service.Port==81", 503),
+        ("/v1/health/service/web?tag=v2", 503),
+        ("/v1/health/service/web?consistent", 503),
+        ("/v1/catalog/nodes", 503),
+        ("/v1/health/state/any", 503),
+    ] {
+        assert_eq!(consul_status(&asked, path).await, expected, "{path}");
+    }
+
+    // The late member is live for a while before it has its service.
+    let late = Catalog::start(&start_seed(&network, 3, 2, &folder).await, None).await;
+    let register = async {
+        sleep(SECOND).await;
+        late.register(Service::new("db", 80)).await.unwrap();
+    };
+    tokio::join!(register, until(|| code(&asked, "db.service.swim.") != ServFail));
+    assert_eq!(count_records(&asked, "db.service.swim."), 1);
+    assert!(until(|| code(&asked, "other.service.swim.") == NXDomain).await < 3 * SECOND);
+    assert!(!asked.summary().stale);
+}
+
+#[tokio::test(start_paused = true)]
+async fn blocking_query_sees_the_end_of_the_wait() {
+    let (network, folder) = (Network::new(), directory("restart-lost"));
+    let [asked, _other] = restart_without_third(&network, &folder).await;
+    sleep(SECOND).await;
+    let (mut router, start) = (consul::router(asked.clone()), Instant::now());
+    let mut get = async |index: &str| {
+        let request = Request::get(format!("/v1/health/service/web?index={index}"));
+        let answer = router.call(request.body(Body::empty()).unwrap()).await.unwrap();
+        let header = |name| answer.headers()[name].to_str().unwrap().to_owned();
+        (header("x-consul-index"), header("x-consul-knownleader"))
+    };
+    let (index, is_current) = get("1").await;
+    assert_eq!([is_current, get(&index).await.1], ["false", "true"]);
+    assert!(start.elapsed() < 11 * SECOND);
+    assert_eq!(code(&asked, "db.service.swim."), NXDomain);
+}
+
+#[tokio::test(start_paused = true)]
+async fn member_that_has_left_answers_as_before() {
+    let (nodes, catalogs) = cluster(&Network::new(), 2).await;
+    nodes[1].leave().await.unwrap();
+    until(|| healthy(&catalogs[0]) == ["n1"]).await;
+    let names = ["web.service.swim.", "n2.node.swim."];
+    assert_eq!(names.map(|name| code(&catalogs[1], name)), [NoError; 2]);
+    assert_eq!(count_records(&catalogs[1], "web.service.swim."), 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn member_that_restarts_too_is_not_denied() {
+    for is_back in [true, false] {
+        let (network, folder) = (Network::new(), directory(&format!("restart-too-{is_back}")));
+        let mut nodes = Vec::new();
+        for number in 1..=3 {
+            nodes.push(start_seed(&network, number, 1, &folder).await);
+        }
+        sleep(5 * SECOND).await;
+        // The first keeps running and lists the third, but has none of its services.
+        for node in nodes.drain(1..) {
+            node.stop_for_restart().await.unwrap();
+        }
+        let mut third = None;
+        if is_back {
+            third = Some(start_seed(&network, 3, 2, &folder).await);
+        }
+        sleep(3 * SECOND / 2).await;
+        let asked = restart_with(&network, 2, &folder, "web").await;
+        until(|| code(&asked, "web.service.swim.") == NoError).await;
+        let register = async {
+            sleep(if is_back { SECOND } else { 5 * SECOND / 2 }).await;
+            let third = match third {
+                Some(node) => node,
+                None => start_seed(&network, 3, 2, &folder).await,
+            };
+            let catalog = Catalog::start(&third, None).await;
+            catalog.register(Service::new("db", 80)).await.unwrap();
+            catalog
+        };
+        let answer = async {
+            until(|| code(&asked, "db.service.swim.") != ServFail).await;
+            code(&asked, "db.service.swim.")
+        };
+        assert_eq!(tokio::join!(register, answer).1, NoError, "is back: {is_back}");
     }
 }

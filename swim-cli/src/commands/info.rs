@@ -200,6 +200,12 @@ fn fields(info: &InfoBody) -> Vec<(&'static str, &'static str, String)> {
             "convergence.false_positive_rate",
             format!("{:.1} %", 100.0 * convergence.false_positive_rate),
         ),
+        (
+            "data directory",
+            "data_dir_problems",
+            list_or(&info.data_dir_problems, "; ", "no problem"),
+        ),
+        ("members awaited", "members_awaited", missing_members(&info.members_awaited)),
         ("members missing", "members_missing", missing_members(&info.members_missing)),
         ("accusations", "accusations", accusations),
     ]
@@ -242,8 +248,8 @@ fn member_limit(info: &InfoBody) -> String {
 
 /// The description of the first line. The agent sends none, because the line is not a field of
 /// its answer.
-const PROBLEMS_DESCRIPTION: &str = "Summary of the lines below: dead, suspect or missing members, \
-    failing services, and an agent that is isolated, in maintenance or not ready.";
+const PROBLEMS_DESCRIPTION: &str = "Summary of the lines below: dead, suspect, awaited or missing \
+    members, failing services or files, and an agent that is isolated, in maintenance or not ready.";
 
 fn problems(info: &InfoBody) -> String {
     let texts: Vec<_> = trouble::problems(info).into_iter().map(|problem| problem.text).collect();

@@ -75,6 +75,7 @@ pub(crate) fn list(
         // Consul's `services register` would otherwise look like a success.
         if let Some(name) = name
             && !has_service(body)
+            && body.awaited_members.is_empty()
         {
             failure::print_stderr(&format!("no service is named {name:?}; {TO_CHANGE}"));
         }
@@ -90,8 +91,14 @@ pub(crate) fn remove(id: &str, client: &Client) -> Result<(), Failure> {
 fn to_text(body: &ServicesBody) -> String {
     if !body.stale_members.is_empty() {
         warn_of_stale(&body.stale_members);
+    } else if !body.awaited_members.is_empty() {
+        let names = Vec::from_iter(body.awaited_members.iter().map(|it| output::shortened(it)));
+        let names = names.join(", ");
+        failure::print_stderr(&format!("warning: the agent has restarted, and awaits {names}"));
     } else if body.stale {
-        failure::print_stderr("warning: the agent is isolated, so the instances of others are old");
+        failure::print_stderr(
+            "warning: the agent is isolated or has just restarted, so the instances of others may be old",
+        );
     } else if !body.synced {
         failure::print_stderr("warning: the agent has not fetched the services of the others yet");
     }

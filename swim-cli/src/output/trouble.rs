@@ -51,10 +51,16 @@ pub(crate) fn problems(info: &InfoBody) -> Vec<Problem> {
         let number = count(summary.storage_problems, "problem");
         problems.push(failure(format!("{number} with stored services")));
     }
+    if !info.data_dir_problems.is_empty() {
+        problems.push(failure("the data directory is not written".to_owned()));
+    }
     if info.members.suspect > 0 {
         problems.push(warning(format!("{} suspect", count(info.members.suspect, "member"))));
     }
-    if info.members_missing.count > 0 {
+    if info.members_awaited.count > 0 {
+        let members = count(info.members_awaited.count, "member");
+        problems.push(warning(format!("{members} awaited after the restart")));
+    } else if info.members_missing.count > 0 {
         problems.push(warning(format!("{} missing", count(info.members_missing.count, "member"))));
     }
     if info.members_stale.count > 0 {

@@ -34,6 +34,8 @@ pub struct Info {
     pub lost_addr: Option<SocketAddr>,
     /// How long the data directory has not responded, if that is three seconds or more.
     pub disk_hang: Option<Duration>,
+    /// Each file of the data directory that hangs or cannot be written, with the reason.
+    pub disk_problems: Vec<String>,
     /// The last time that the process was short of file descriptors, threads, ports or memory. The
     /// node goes on with what it has, and recovers by itself.
     pub last_shortage: Option<LastShortage>,
@@ -117,6 +119,9 @@ pub struct Info {
     /// Members that were live before the restart and have not been seen since. Empty without a data
     /// directory.
     pub members_missing: Missing,
+    /// Members that the node still [awaits](crate::Members::awaits_members). They count as missing
+    /// or dead too.
+    pub members_awaited: Missing,
     /// Time since the node started.
     pub uptime: Duration,
 }
@@ -131,7 +136,8 @@ impl Info {
             local_addr: *lock(&context.local_addr),
             advertise_addr: protocol.local_member().address,
             lost_addr: None,
-            disk_hang: None,
+            disk_hang: context.data_dir.longest_hang(),
+            disk_problems: context.data_dir.problems(),
             last_shortage: context.shortages.last(),
             state: protocol.local_member().state,
             leaving: status.leaving,
@@ -167,6 +173,7 @@ impl Info {
             standstill: status.standstill,
             isolation: status.isolation,
             members_missing: status.members_missing,
+            members_awaited: status.members_awaited,
             uptime: context.started_at.elapsed(),
         }
     }

@@ -32,7 +32,6 @@ meter! {
     transport_errors,
     queries_dropped,
     replies_dropped,
-    state_errors,
     state_dropped,
 }
 

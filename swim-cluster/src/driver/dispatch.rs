@@ -34,7 +34,8 @@ impl Driver {
             Wake::Timeout => {
                 self.callers.cancel_abandoned_joins(&mut self.core, now);
                 self.requests.cancel_abandoned(&mut self.core, now);
-                if let Some(state) = self.writer.as_mut().and_then(StateWriter::watch) {
+                self.context.data_dir.log_hangs();
+                if let Some(state) = self.writer.as_ref().and_then(StateWriter::take_late_state) {
                     late_state::apply(&mut self.core, &state, now);
                 }
                 self.check_accepts();
@@ -110,12 +111,14 @@ impl Driver {
                 info.counters.datagrams_sent -= self.unsent.0;
                 info.counters.datagram_bytes_sent -= self.unsent.1;
                 info.counters.shortages = self.context.shortages.count();
+                info.counters.state_errors = self.context.data_dir.failed_writes();
                 info.net = self.transport.net_stats();
-                info.watch = info.watch.with_port(self.transport.watch_port());
+                if self.context.crash_evidence {
+                    info.watch = info.watch.with_port(self.transport.watch_port());
+                }
                 info.certificate_expiry = self.transport.certificate_expiry();
                 info.certificate_problem = self.transport.certificate_problem();
                 info.lost_addr = self.lost_addr;
-                info.disk_hang = self.writer.as_ref().and_then(StateWriter::hang);
                 info.queries_open = queries.count_open();
                 callers.reply(reply_with(reply, info));
             }

@@ -2,10 +2,13 @@
 //!
 //! A reader of the two separate channels could pair a member with the keys of its next process.
 
+use std::time::Instant;
+
 use swim_kv::Copies;
-use swim_node::Members;
+use swim_node::{Members, NodeCore};
 use tokio::sync::watch;
 
+use crate::driver::knowledge::{Knowledge, Startup};
 use crate::events::EventItem;
 use crate::events::ring_buffer::EventLog;
 
@@ -16,6 +19,10 @@ pub struct KvView {
     pub members: Members,
     /// Their keys.
     pub copies: Copies,
+    /// Whether these two lack anything that exists.
+    pub knowledge: Knowledge,
+    /// Whether the node has fetched the keys of the members that it reaches. Stays true.
+    pub is_synced: bool,
     /// Rises with each new snapshot of the members.
     pub members_version: u64,
     /// The number of events so far.
@@ -49,33 +56,43 @@ impl KvView {
 /// The sending end of the [`KvView`].
 pub(super) struct KvViewSender {
     pub(super) view: watch::Sender<KvView>,
+    pub(super) startup: Startup,
+    /// The fields of the view that are read without its lock.
+    progress: (Knowledge, bool),
     copies: watch::Receiver<Copies>,
 }
 
 impl KvViewSender {
     pub(super) fn new(
-        members: Members,
+        core: &NodeCore,
+        now: Instant,
         mut copies: watch::Receiver<Copies>,
         log: EventLog,
     ) -> Self {
         let view = KvView {
-            members,
+            members: core.members().clone(),
             copies: copies.borrow_and_update().clone(),
+            knowledge: Knowledge::Fetching,
+            is_synced: false,
             members_version: 0,
             position: 0,
             log,
         };
-        Self { view: watch::Sender::new(view), copies }
+        let progress = (view.knowledge, view.is_synced);
+        Self { view: watch::Sender::new(view), startup: Startup::new(core, now), progress, copies }
     }
 
-    /// Publishes a new view if the members or the keys have changed. O(1).
-    pub(super) fn publish(&mut self, members: &Members, has_new_members: bool) {
-        if has_new_members || self.copies.has_changed().unwrap_or(false) {
+    /// Publishes a new view if any part has changed. O(1).
+    pub(super) fn publish(&mut self, core: &NodeCore, has_new_members: bool) {
+        let progress = (self.startup.knowledge(core), self.startup.is_synced);
+        let has_advanced = std::mem::replace(&mut self.progress, progress) != progress;
+        if has_new_members || has_advanced || self.copies.has_changed().unwrap_or(false) {
             self.view.send_modify(|view| {
                 if has_new_members {
-                    view.members = members.clone();
+                    view.members = core.members().clone();
                     view.members_version += 1;
                 }
+                (view.knowledge, view.is_synced) = progress;
                 view.copies = self.copies.borrow_and_update().clone();
                 view.position = view.log.before_end(0);
             });

@@ -15,6 +15,8 @@ pub(crate) mod dyn_transport;
 mod event_loop;
 pub(crate) mod input;
 #[cfg(feature = "kv")]
+pub(crate) mod knowledge;
+#[cfg(feature = "kv")]
 pub(crate) mod kv_view;
 mod late_state;
 mod outputs;
@@ -227,8 +229,11 @@ async fn drive(mut driver: Box<Driver>, mut channels: Channels, mut run: Run) {
 impl Driver {
     fn accept_streams(&self) -> JoinHandle<()> {
         let (transport, exchange) = (Arc::clone(&self.transport), &self.streams.exchange);
-        let snapshots = self.publisher.members.subscribe();
+        let (snapshots, grants) = (self.publisher.members.subscribe(), self.context.crash_evidence);
         transport.restrict_watches(Arc::new(move |ip| {
+            if !grants {
+                return Vec::new();
+            }
             let members = snapshots.borrow().clone();
             let others = members.live().filter(|it| it.name != members.local().name);
             others.filter(|it| it.address.ip() == ip).map(|it| it.name.clone()).collect()

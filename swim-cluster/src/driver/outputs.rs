@@ -13,6 +13,9 @@ impl Driver {
     /// Sends the packets of the core and publishes its events. Callers get their replies last, so
     /// that they see the results of their calls.
     pub(super) fn pass_on_outputs(&mut self) {
+        // This is an input of the core, so it comes before the outputs.
+        #[cfg(feature = "kv")]
+        self.publisher.kv.startup.follow(&mut self.core, now);
         loop {
             self.send_packets();
             // The handling of a query can cause further packets.

@@ -32,7 +32,12 @@ impl Publisher {
         Self {
             members: watch::Sender::new(core.members().clone()),
             #[cfg(feature = "kv")]
-            kv: KvViewSender::new(core.members().clone(), context.copies.clone(), events.log()),
+            kv: KvViewSender::new(
+                core,
+                context.started_at.into_std(),
+                context.copies.clone(),
+                events.log(),
+            ),
             events,
             ready: watch::Sender::new(core.is_ready()),
             is_ready: core.is_ready(),
@@ -58,7 +63,7 @@ impl Publisher {
             self.events.extend(std::mem::take(&mut self.new_events));
         }
         #[cfg(feature = "kv")]
-        self.kv.publish(core.members(), has_new_members);
+        self.kv.publish(core, has_new_members);
         if self.is_ready != core.is_ready() {
             self.is_ready = !self.is_ready;
             self.ready.send_replace(self.is_ready);

@@ -13,9 +13,11 @@ pub mod shell;
 pub use crate::diagnostics::shortage::ShortageLog;
 pub use crate::discovery::host::host_name;
 #[cfg(feature = "kv")]
-pub use crate::driver::kv_view::KvView;
+pub use crate::driver::{knowledge::Knowledge, kv_view::KvView};
 #[cfg(feature = "seal")]
 pub use crate::keys::local_keys::ReadKeys;
+pub use crate::state::background_file::{BackgroundFile, Contents};
+pub use crate::state::data_dir::DataDir;
 pub use crate::state::store::check_path;
 pub use mutex::lock;
 pub use right::Right;

@@ -9,6 +9,14 @@ use crate::diagnostics::{Contact, Incident, Info, RoundTrip};
 use crate::driver::Command;
 use crate::error::{RoundTripError, Stopped};
 use crate::node::Node;
+use crate::state::data_dir::DataDir;
+
+impl DataDir {
+    /// Returns the handle whose trouble this node reports.
+    pub fn of(node: &Node) -> Self {
+        node.context.data_dir.clone()
+    }
+}
 
 /// Diagnostics.
 impl Node {

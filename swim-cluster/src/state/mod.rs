@@ -23,6 +23,8 @@
 //! | 5 | clock | Lamport clock of user events |
 //! | 6 | series | epoch of the first start since a release without this record has run |
 //!
+//! A live member with the time 2^64 - 1 [is missing](Place::is_missing).
+//!
 //! Unknown kinds and fields are skipped, so that older releases can read files of newer ones. A
 //! file with another major version in its header is rejected.
 //!
@@ -40,6 +42,8 @@
 //! The file is compacted at each start, and when it is more than 64 KiB longer than twice its
 //! compacted size. The new file is written beside the old one, synced, and renamed.
 
+pub(crate) mod background_file;
+pub(crate) mod data_dir;
 mod error;
 mod frame;
 mod model;

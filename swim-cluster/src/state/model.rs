@@ -33,9 +33,8 @@ impl State {
     pub(super) fn holds(&self, record: &Record) -> bool {
         match record {
             Record::Member(Remembered { name, place }) => {
-                let stored = self.members.get(name);
-                stored
-                    .is_some_and(|it| (it.address, it.standing) == (place.address, place.standing))
+                let without_time = |it: &Place| (it.address, it.standing, it.is_missing());
+                self.members.get(name).map(without_time) == Some(without_time(place))
             }
             Record::Metadata(overlay) => *overlay == self.overlay,
             Record::Epoch(epoch) => *epoch <= self.epoch,

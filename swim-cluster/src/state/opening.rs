@@ -15,6 +15,7 @@ use tokio::runtime::Handle;
 
 use crate::diagnostics::meter::Meter;
 use crate::internal::run::Run;
+use crate::state::data_dir::DataDir;
 use crate::state::error::StateError;
 use crate::state::model::State;
 use crate::state::store::{Owner, Store};
@@ -73,11 +74,12 @@ impl Opening {
     pub(crate) async fn start(
         request: Request,
         meter: Arc<Meter>,
+        data_dir: DataDir,
     ) -> Result<(Self, Option<State>), StateError> {
         let ((progress, steps), (claim, claims)) = (mpsc::channel(), mpsc::channel());
         let path = request.path.clone();
         let open = move |disk: &Disk| open(&request, disk, &progress, &claims);
-        let writer = StateWriter::start(&path, meter, open)?;
+        let writer = StateWriter::start(&path, meter, data_dir, open)?;
         let mut opening =
             Self { claim, steps: Some(steps), writer, path, has_state: false, run: Run::default() };
         let state = opening.wait().await?;

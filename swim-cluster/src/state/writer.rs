@@ -18,6 +18,7 @@ use tokio::time::timeout;
 use crate::diagnostics::meter::Meter;
 use crate::error::{SaveError, Stopped};
 use crate::internal::lock;
+use crate::state::data_dir::DataDir;
 use crate::state::error::StateError;
 use crate::state::model::State;
 use crate::state::record::{Record, Remembered};
@@ -33,8 +34,6 @@ const RETRY_PAUSE: Duration = Duration::from_secs(5);
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Longest wait of a caller for its changes to reach the disk.
 const SAVE_TIMEOUT: Duration = Duration::from_secs(2);
-/// Time of one access to the disk after which it counts as hanging.
-const HANG: Duration = Duration::from_secs(3);
 /// Most members in the queue, which then takes about 20 MB. If the disk hangs and the queue is
 /// full, changes of further members are dropped. The limit is several times the largest cluster
 /// that was tested.
@@ -61,8 +60,6 @@ struct Progress {
     failure: Option<String>,
     /// Whether the thread has ended. The directory is unlocked then.
     has_ended: bool,
-    /// Start of the access to the disk that is under way.
-    accessing_since: Option<Instant>,
     /// The state of a directory that was opened after the node had started without it.
     late_state: Option<State>,
 }
@@ -80,37 +77,30 @@ struct Shared {
 /// and the next start needs the directory.
 #[derive(Debug)]
 pub(crate) struct StateWriter {
-    shared: Arc<Shared>,
+    disk: Disk,
     meter: Arc<Meter>,
     /// Number of saves so far.
     saves: u64,
-    path: PathBuf,
-    /// Whether the log has said that the disk hangs.
-    is_hang_logged: bool,
 }
 
-/// The thread's side of the shared state.
+/// The state that the thread shares with its handle, and its way to the file.
+#[derive(Debug, Clone)]
 pub(super) struct Disk {
     shared: Arc<Shared>,
-    meter: Arc<Meter>,
+    data_dir: DataDir,
+    file: PathBuf,
 }
 
 impl Disk {
     /// Accesses the disk, and lets the node see how long that takes.
     pub(super) fn access<R>(&self, access: impl FnOnce() -> R) -> R {
-        lock(&self.shared.progress).accessing_since = Some(Instant::now());
-        let result = access();
-        lock(&self.shared.progress).accessing_since = None;
-        result
+        self.data_dir.access(&self.file, access)
     }
 
     /// Reports that the directory of a running node cannot be opened, and waits for the next
     /// attempt. Returns false if the node stops.
     pub(super) fn pause_after(&self, error: &StateError) -> bool {
-        if self.meter.state_errors.get() == 0 {
-            tracing::error!("{error}; this agent runs without it, and tries again");
-        }
-        self.meter.state_errors.one();
+        self.data_dir.note_failure(&self.file, error);
         let is_running = |waiting: &mut Waiting| !waiting.is_closing;
         let woken = self.shared.wake.wait_timeout_while(
             lock(&self.shared.waiting),
@@ -123,6 +113,7 @@ impl Disk {
     /// Passes the state to a node that has started without it. The stored metadata is kept until
     /// the node has merged it with its own.
     pub(super) fn hand_over(&self, state: &State) {
+        self.data_dir.note_success(&self.file);
         lock(&self.shared.waiting).overlay.take_if(|overlay| *overlay == Overlay::default());
         lock(&self.shared.progress).late_state = Some(state.clone());
     }
@@ -143,11 +134,11 @@ impl StateWriter {
     pub(super) fn start(
         path: &Path,
         meter: Arc<Meter>,
+        data_dir: DataDir,
         open: impl FnOnce(&Disk) -> Option<Store> + Send + 'static,
     ) -> Result<Self, StateError> {
-        let (shared, path) = (Arc::new(Shared::default()), path.to_owned());
-        let disk = Disk { shared: Arc::clone(&shared), meter: Arc::clone(&meter) };
-        let end = ThreadEnd(Arc::clone(&shared));
+        let disk = Disk { shared: Arc::default(), data_dir, file: path.join("state") };
+        let (handle, end) = (disk.clone(), ThreadEnd(Arc::clone(&disk.shared)));
         let log = tracing::dispatcher::get_default(Clone::clone);
         let run = move || {
             // Dropped after the writer, which unlocks the directory.
@@ -158,34 +149,19 @@ impl StateWriter {
             }
         };
         let thread = thread::Builder::new().name("state".to_owned());
-        thread.spawn(run).map_err(|source| StateError::Io { path: path.clone(), source })?;
-        Ok(Self { shared, meter, saves: 0, path, is_hang_logged: false })
+        thread.spawn(run).map_err(|source| StateError::Io { path: path.to_owned(), source })?;
+        Ok(Self { disk: handle, meter, saves: 0 })
     }
 
-    /// Returns for how long the disk has been hanging, if it does.
-    pub(crate) fn hang(&self) -> Option<Duration> {
-        let lasted = lock(&self.shared.progress).accessing_since?.elapsed();
-        (lasted >= HANG).then_some(lasted)
-    }
-
-    /// Logs that the disk hangs or responds again. Returns the state of a directory that has just
-    /// been opened, if the node has started without it.
-    pub(crate) fn watch(&mut self) -> Option<State> {
-        if self.is_hang_logged != self.hang().is_some() {
-            self.is_hang_logged = !self.is_hang_logged;
-            let path = &self.path;
-            if self.is_hang_logged {
-                tracing::warn!("the data directory {path:?} hangs: changes are not stored");
-            } else {
-                tracing::info!("the data directory {path:?} responds again");
-            }
-        }
-        lock(&self.shared.progress).late_state.take()
+    /// Returns the state of a directory that has just been opened, if the node has started without
+    /// it.
+    pub(crate) fn take_late_state(&self) -> Option<State> {
+        lock(&self.disk.shared.progress).late_state.take()
     }
 
     /// Queues a change.
     pub(crate) fn store(&self, change: Change) {
-        let mut waiting = lock(&self.shared.waiting);
+        let mut waiting = lock(&self.disk.shared.waiting);
         match change {
             Change::Member { name, place } => {
                 if waiting.members.len() >= MAX_WAITING && !waiting.members.contains_key(&name) {
@@ -197,22 +173,23 @@ impl StateWriter {
             Change::EventClock(clock) => waiting.clock = Some(clock),
             _ => return,
         }
-        self.shared.wake.notify_one();
+        self.disk.shared.wake.notify_one();
     }
 
     /// Writes all changes so far at once, even during the pause after a failed write.
     pub(crate) fn save(&mut self) -> PendingSave {
         self.saves += 1;
-        lock(&self.shared.waiting).save = Some(self.saves);
-        self.shared.wake.notify_one();
-        PendingSave { shared: Arc::clone(&self.shared), number: self.saves }
+        let shared = Arc::clone(&self.disk.shared);
+        lock(&shared.waiting).save = Some(self.saves);
+        shared.wake.notify_one();
+        PendingSave { shared, number: self.saves }
     }
 
     /// Waits until all changes are on disk and the directory is unlocked, at most for
     /// [`CLOSE_TIMEOUT`].
     pub(crate) async fn close(self) {
         let span = tracing::Span::current();
-        self.shared.start_closing();
+        self.disk.shared.start_closing();
         // Paused time does not advance from this call on until the blocking thread is done.
         let closed = blocking::spawn(&Handle::current(), move || span.in_scope(|| drop(self)));
         // Without the timeout, this would wait as long as other tasks occupy all blocking threads.
@@ -225,11 +202,11 @@ impl StateWriter {
 
 impl Drop for StateWriter {
     fn drop(&mut self) {
-        self.shared.start_closing();
-        let waited = lock(&self.shared.progress).accessing_since.map(|since| since.elapsed());
-        let timeout = CLOSE_TIMEOUT.saturating_sub(waited.unwrap_or_default());
-        if self.shared.wait_until(timeout, |progress| progress.has_ended).is_none() {
-            let path = &self.path;
+        let Disk { shared, data_dir, file } = &self.disk;
+        shared.start_closing();
+        let timeout = CLOSE_TIMEOUT.saturating_sub(data_dir.access_time(file));
+        if shared.wait_until(timeout, |progress| progress.has_ended).is_none() {
+            let path = file.parent().unwrap_or(file);
             tracing::warn!("the data directory {path:?} is too slow: the last changes may be lost");
         }
     }
@@ -416,21 +393,14 @@ impl WriterThread {
         self.handle_result(written);
     }
 
-    /// Counts each failure, and logs the first failure and the recovery.
     fn handle_result(&mut self, result: io::Result<()>) {
-        match result {
-            Ok(()) if self.failure.take().is_some() => {
-                tracing::info!("state is written to the data directory again");
-            }
-            Ok(()) => {}
-            Err(error) => {
-                self.disk.meter.state_errors.one();
-                let (why, retry_at) = (error.to_string(), Instant::now() + RETRY_PAUSE);
-                if self.failure.replace(Failure { why, retry_at }).is_none() {
-                    tracing::error!(%error, "state cannot be written to the data directory; trying again");
-                }
-            }
+        let Disk { data_dir, file, .. } = &self.disk;
+        match &result {
+            Ok(()) => data_dir.note_success(file),
+            Err(error) => data_dir.note_failure(file, error),
         }
+        let retry_at = Instant::now() + RETRY_PAUSE;
+        self.failure = result.err().map(|error| Failure { why: error.to_string(), retry_at });
     }
 }
 
@@ -444,8 +414,8 @@ mod tests {
         let shared = Arc::<Shared>::default();
         // The drop need not wait for a thread.
         shared.advance(|progress| progress.has_ended = true);
-        let path = PathBuf::new();
-        StateWriter { shared, meter: Arc::default(), saves: 0, path, is_hang_logged: false }
+        let disk = Disk { shared, data_dir: DataDir::default(), file: PathBuf::new() };
+        StateWriter { disk, meter: Arc::default(), saves: 0 }
     }
 
     fn member(name: &str, since: u64) -> Change {
@@ -461,7 +431,7 @@ mod tests {
             writer.store(Change::EventClock(change));
             writer.store(Change::Overlay(Overlay::default()));
         }
-        let mut waiting = writer.shared.next(None);
+        let mut waiting = writer.disk.shared.next(None);
         assert_eq!((waiting.members["b"].since, waiting.clock), (9_999, Some(9_999)));
         assert_eq!(waiting.take_records().len(), 4);
     }
@@ -472,7 +442,7 @@ mod tests {
         let names = MAX_WAITING + 500;
         (0..names).for_each(|number| writer.store(member(&number.to_string(), 0)));
         writer.store(member("0", 7));
-        let waiting = writer.shared.next(None);
+        let waiting = writer.disk.shared.next(None);
         assert_eq!((waiting.members.len(), waiting.members["0"].since), (MAX_WAITING, 7));
         assert_eq!(writer.meter.state_dropped.get(), 500);
     }

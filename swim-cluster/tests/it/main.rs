@@ -4,6 +4,7 @@
 mod admission;
 mod allowed_networks;
 mod amplification;
+mod awaited_members;
 mod balancers;
 mod bursts;
 mod clones;

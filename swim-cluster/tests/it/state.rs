@@ -65,7 +65,7 @@ async fn agent_with_corrected_clock_joins() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn member_not_found_again_is_saved_as_dead() {
+async fn member_not_found_again_is_saved_as_missing() {
     let (network, directory) = (Network::new(), unused_dir("piling"));
     let n1 = start_first(&network, &directory, 1).await;
     let others = [builder(&network, 2).spawn().await, builder(&network, 3).spawn().await];
@@ -80,8 +80,10 @@ async fn member_not_found_again_is_saved_as_dead() {
     let n1 = start_first(&network, &directory, 1).await;
     alive(&n1, 2).await;
     tokio::time::sleep(Duration::from_secs(300)).await;
-    let wanted = [("n2", Standing::Dead), ("n3", Standing::Dead), ("other", Standing::Live)];
-    until(&directory, |held| standings(held) == wanted);
+    until(&directory, |held| {
+        let missing = held.iter().map(|(name, place)| (name.as_str(), place.is_missing()));
+        missing.eq([("n2", true), ("n3", true), ("other", false)])
+    });
     assert_eq!(
         n1.info().await.expect("a running agent").join_attempts,
         None,

@@ -6,32 +6,20 @@
 mod item;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
 
 use swim_cluster::Node;
-use swim_cluster::internal::file::{self, Readers};
+use swim_cluster::internal::{BackgroundFile, Contents, Knowledge};
 use swim_cluster::kv::Copies;
-use swim_cluster::swim_transport::internal::{blocking, is_shortage};
-use tokio::runtime::Handle;
-use tokio::time::{Instant, sleep, timeout};
 
 use self::item::{Item, Name};
-use crate::restart::{SETTLE_TIME, SHORTAGE_PAUSE};
 use crate::trigger::Trigger;
-use crate::writer::Writer;
 
-const FILE: &str = "handlers.items.jsonl";
+pub(super) const FILE: &str = "handlers.items.jsonl";
 /// Limit of the [sizes](Item::size) of the items. Further ones are not kept.
 const MAX_BYTES: usize = 16 << 20;
 /// Size limit of the file, in MiB. JSON can take three times the size of an item.
 const MAX_MEBIBYTES: u64 = 64;
-/// Pause after a write for each byte of the items, so that steady changes write about 100 kB a second.
-const PAUSE_PER_BYTE: Duration = Duration::from_micros(10);
-/// Longest wait for the keys after the join. The members that had them may be gone for good.
-const MAX_FETCH_TIME: Duration = Duration::from_secs(300);
 
 /// The items from before the restart.
 pub(super) struct FormerItems(Vec<Item>);
@@ -40,50 +28,31 @@ pub(super) struct FormerItems(Vec<Item>);
 #[derive(Default)]
 pub(super) struct KnownItems {
     /// `None` without a data directory.
-    path: Option<PathBuf>,
+    file: Option<BackgroundFile>,
     items: BTreeMap<Name, Arc<Item>>,
     bytes: usize,
     /// The items without an event since the start. `None` until the file is read.
     former: Option<BTreeSet<Name>>,
     /// The items whose removal may not have been handled yet.
     gone: BTreeSet<Name>,
-    writer: Writer,
-    next_write: Option<Instant>,
-}
-
-/// Waits until a missing key means that the key was removed.
-pub(super) async fn keys_fetched(node: Node) {
-    if node.joined().await.is_err()
-        || matches!(timeout(MAX_FETCH_TIME, node.kv().synced()).await, Ok(Err(_)))
-    {
-        // The node has stopped. The next start compares again.
-        std::future::pending::<()>().await;
-    }
-    sleep(SETTLE_TIME).await;
 }
 
 impl KnownItems {
-    pub(super) fn new(data_dir: Option<&Path>) -> Self {
-        Self { path: data_dir.map(|it| it.join(FILE)), ..Self::default() }
+    pub(super) fn new(file: Option<BackgroundFile>) -> Self {
+        Self { file, ..Self::default() }
     }
 
-    /// Returns a future for the contents of the file. A damaged line costs only itself.
+    /// Returns a future for the contents of the file.
     pub(super) fn read(&self) -> impl Future<Output = FormerItems> + use<> {
-        let path = self.path.clone();
+        let file = self.file.clone();
         async move {
-            while let Some(path) = path.clone() {
-                match blocking::spawn(&Handle::current(), move || read(&path)).await {
-                    Ok(Ok(items)) => return FormerItems(items),
-                    Ok(Err(error)) if is_shortage(&error) => sleep(SHORTAGE_PAUSE).await,
-                    Ok(Err(error)) if error.kind() != io::ErrorKind::NotFound => {
-                        tracing::warn!("{FILE} in the data directory is ignored: {error}");
-                        break;
-                    }
-                    _ => break,
-                }
-            }
-            FormerItems(Vec::new())
+            let Some(file) = file else { return FormerItems(Vec::new()) };
+            FormerItems(file.read(MAX_MEBIBYTES, parse).await)
         }
+    }
+
+    fn mark_outdated(&self) {
+        self.file.iter().for_each(BackgroundFile::mark_outdated);
     }
 
     pub(super) fn is_restored(&self) -> bool {
@@ -94,7 +63,7 @@ impl KnownItems {
     pub(super) fn restore(&mut self, stored: FormerItems, is_wanted: impl Fn(&Trigger) -> bool) {
         let mut former = BTreeSet::new();
         for item in stored.0 {
-            self.writer.mark_outdated();
+            self.mark_outdated();
             if !self.items.contains_key(&item.name) && is_wanted(&item.removal(&Copies::default()))
             {
                 former.insert(item.name.clone());
@@ -102,11 +71,12 @@ impl KnownItems {
             }
         }
         self.former = Some(former);
+        self.file.iter().for_each(BackgroundFile::mark_restored);
     }
 
     /// Notes an event that a handler gets.
     pub(super) fn add(&mut self, trigger: &Trigger) {
-        let Some(item) = self.path.as_ref().and_then(|_| Item::of(trigger)) else { return };
+        let Some(item) = self.file.as_ref().and_then(|_| Item::of(trigger)) else { return };
         if let Some(former) = &mut self.former {
             former.remove(&item.name);
         }
@@ -124,15 +94,16 @@ impl KnownItems {
         if bytes <= MAX_BYTES && old.is_none_or(|old| **old != item) {
             self.bytes = bytes;
             self.items.insert(item.name.clone(), Arc::new(item));
-            self.writer.mark_outdated();
+            self.mark_outdated();
         }
     }
 
-    /// Returns an event for each former item that is removed. Call it after [`keys_fetched`].
+    /// Returns an event for each former item that is removed.
     pub(super) fn removals(&mut self, node: &Node) -> Vec<Trigger> {
-        let (members, copies, mut removals) = (node.members(), node.kv().all(), Vec::new());
+        let (view, mut removals) = (node.kv().views().borrow().clone(), Vec::new());
+        let (members, copies) = (view.members, view.copies);
         if let Some(former) = &mut self.former
-            && !members.is_isolated()
+            && view.knowledge == Knowledge::Complete
         {
             former.retain(|name| {
                 let removed = self.items.get(name).filter(|it| it.is_removed(&members, &copies));
@@ -158,44 +129,37 @@ impl KnownItems {
     pub(super) fn settle(&mut self) {
         for name in std::mem::take(&mut self.gone) {
             self.bytes -= self.items.remove(&name).map_or(0, |it| it.size());
-            self.writer.mark_outdated();
+            self.mark_outdated();
         }
     }
 
-    /// Starts to write the file, unless it is current, not read yet, or the last write hangs or was
-    /// too recent.
-    pub(super) fn save(&mut self) {
-        if let Some(path) = self.path.clone()
-            && self.is_restored()
-            && self.writer.is_due()
-            && self.next_write.is_none_or(|due| due <= Instant::now())
-        {
-            self.next_write = Some(Instant::now() + PAUSE_PER_BYTE * self.bytes as u32);
-            let items = Vec::from_iter(self.items.values().cloned());
-            self.writer.start(move || write(&path, &items));
-        }
+    fn contents(&self) -> Contents {
+        let items = Vec::from_iter(self.items.values().cloned());
+        Box::new(|| {
+            let mut bytes = Vec::new();
+            for item in items {
+                serde_json::to_writer(&mut bytes, &*item)?;
+                bytes.push(b'\n');
+            }
+            Ok(bytes)
+        })
+    }
+
+    pub(super) fn save(&self) {
+        self.file.iter().for_each(|file| file.save(|| self.contents()));
     }
 
     /// Writes the file, and waits for that.
-    pub(super) async fn flush(&mut self) {
-        self.writer.wait().await;
-        self.next_write = None;
-        self.save();
-        self.writer.wait().await;
+    pub(super) async fn flush(&self) {
+        if let Some(file) = &self.file {
+            // The data directory reports an error.
+            let _ = file.flush(|| self.contents()).await;
+        }
     }
 }
 
-fn read(path: &Path) -> io::Result<Vec<Item>> {
-    let bytes = file::read(path, MAX_MEBIBYTES)?;
+/// A damaged line costs only itself.
+fn parse(bytes: &[u8]) -> Vec<Item> {
     let lines = bytes.split(|byte| *byte == b'\n');
-    Ok(lines.filter_map(|line| serde_json::from_slice(line).ok()).collect())
-}
-
-fn write(path: &Path, items: &[Arc<Item>]) -> io::Result<()> {
-    let mut bytes = Vec::new();
-    for item in items {
-        serde_json::to_writer(&mut bytes, &**item)?;
-        bytes.push(b'\n');
-    }
-    file::replace(path, &bytes, Readers::Owner)
+    lines.filter_map(|line| serde_json::from_slice(line).ok()).collect()
 }

@@ -38,6 +38,9 @@ pub struct Status {
     pub isolation: Option<Isolation>,
     /// Members that were live before the restart and have not been seen since.
     pub members_missing: Missing,
+    /// Members that the node still [awaits](crate::Members::awaits_members). They count as missing
+    /// or dead too.
+    pub members_awaited: Missing,
     /// Whether a member has recently asked this node for a watch; `None` if the node looks for no
     /// evidence of crashes. Watches at a port of the transport do not count.
     pub is_watched: Option<bool>,

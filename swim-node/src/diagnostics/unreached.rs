@@ -41,7 +41,7 @@ impl Unreached {
             UnreachedReason::NoAnswer => format!(
                 "{member} gets no answer from this agent at the advertised address {advertised}: \
                  set `advertise` to one that the other members reach, and open its port for UDP \
-                 and TCP"
+                 and TCP, also in the outgoing firewall of that member"
             ),
             UnreachedReason::AddressNotAllowed => format!(
                 "{member} does not allow the advertised address {advertised}: set `advertise` to \

@@ -6,7 +6,7 @@
 use swim_core::{Member, Options};
 use swim_wire::{Codec, ExtensionFrame};
 
-use crate::extension::{Extension, ExtensionId, LINKS, REVISION};
+use crate::extension::{Extension, ExtensionId, INQUIRY, LINKS, REVISION};
 
 /// Maximum extensions of a node.
 const MAX_EXTENSIONS: usize = 8;
@@ -39,8 +39,8 @@ pub enum ExtensionError {
 }
 
 /// Checks the extensions of a user. Returns the value that announces them, and each optional
-/// one that the codec and the metadata allow. Links and the revision are announced like the last of
-/// these.
+/// one that the codec and the metadata allow. Links, the revision and the inquiry are announced
+/// like the last of these.
 pub(crate) fn of(
     extensions: &[Box<dyn Extension>],
     optional: impl IntoIterator<Item = ExtensionId>,
@@ -63,7 +63,7 @@ pub(crate) fn of(
     if ids.is_empty() {
         return Ok(announced);
     }
-    for id in has_links.then_some(LINKS).into_iter().chain([REVISION]) {
+    for id in has_links.then_some(LINKS).into_iter().chain([REVISION, INQUIRY]) {
         ids.push(id);
         announced = list(&ids, codec, options).unwrap_or(announced);
     }

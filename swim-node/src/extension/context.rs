@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use swim_core::{Member, MemberId};
+use swim_core::{Member, MemberId, Time};
 use swim_wire::{Codec, ExtensionFrame};
 
 use crate::env::Env;
@@ -18,6 +18,8 @@ use crate::links::transfer::Transfer;
 use crate::outbox::Outbox;
 use crate::outbox::streams::Purpose;
 use crate::random::{Random, Secret};
+use crate::unlisted::Unlisted;
+use crate::unlisted::wait::MIN_WAIT;
 use crate::view::members::Members;
 
 /// Datagrams per second to each member. Their burst is short, because a longer one would overflow
@@ -35,6 +37,8 @@ const RECEIVED_BURST: Duration = Duration::from_secs(2);
 const WINDOWED_PER_SECOND: u32 = 100_000;
 /// Its streams per second, which use most of the 28,000 ports that Linux has by default.
 const WINDOWED_STREAMS: u32 = 400;
+/// Number of members among which a sample looks for a peer.
+const SAMPLE: usize = 16;
 /// Shortest time until an extension's next timeout.
 const MIN_DELAY: Duration = Duration::from_millis(1);
 
@@ -125,10 +129,19 @@ impl Context<'_> {
         self.env.protocol.member_named(name)
     }
 
-    /// Returns true if this node has just restarted, and has not yet found all members that were
-    /// live before. Its peers may then be only those that have restarted with it.
+    /// Returns true if this node has restarted in the last ten seconds, and has not yet found all
+    /// members that were live before. Its peers may then be only those that have restarted with it.
+    /// [`Members::awaits_members`] holds for the whole tolerated pause.
     pub fn awaits_members(&self) -> bool {
-        self.env.awaits_members_until.is_some_and(|end| self.env.now < end)
+        self.env.unlisted.has_awaited() && self.env.time < Time::ZERO + MIN_WAIT
+    }
+
+    pub(crate) fn unlisted(&self) -> &Unlisted {
+        &self.env.unlisted
+    }
+
+    pub(crate) fn unlisted_mut(&mut self) -> &mut Unlisted {
+        &mut self.env.unlisted
     }
 
     /// Returns the other live members that run this extension, sorted by name.
@@ -153,6 +166,14 @@ impl Context<'_> {
     /// Returns one of the [`peers`](Self::peers), if there is any.
     pub fn random_peer(&mut self) -> Option<MemberId> {
         self.slot.random.choose(self.slot.peers.sorted(self.env, self.members)).cloned()
+    }
+
+    /// Like [`random_peer`](Self::random_peer), but needs no list of all peers. It may find none
+    /// where most members lack the extension.
+    pub(crate) fn sample_peer(&mut self) -> Option<MemberId> {
+        let first = self.members.sample(self.slot.random.word());
+        let sample = [first].into_iter().chain(self.members.live_after(&first.name)).take(SAMPLE);
+        sample.map(|it| MemberId::from(it.name.as_str())).find(|it| self.is_peer(it))
     }
 
     /// Returns 64 random bits, which equal seeds repeat. They are no secret.

@@ -76,7 +76,7 @@ impl Identification<'_> {
         if is_confirmed(self.challenges, from) {
             return true;
         }
-        if !self.env.protocol.remembers(&from) && !self.joiner.expected.has_address(&from) {
+        if !self.env.protocol.remembers(&from) && !self.env.unlisted.expects_address(&from) {
             return false;
         }
         let names = self.env.transport.authenticated_names(from);
@@ -101,7 +101,8 @@ impl Identification<'_> {
     /// Returns true if this member is or was at this address.
     fn was_member_at(&self, name: &str, address: SocketAddr) -> bool {
         self.env.protocol.held_named(name).is_some_and(|member| member.address == address)
-            || self.joiner.has_remembered(name, &address)
+            || self.env.unlisted.expected_address(name) == Some(address)
+            || self.joiner.rejoin.has(name, &address)
     }
 
     /// Returns the question to the unknown sender of a datagram, and the name in the datagram.
@@ -195,7 +196,7 @@ impl Identification<'_> {
     /// cluster may have the same name, but it has another address.
     pub(crate) fn answer_membership_question(&mut self, seq: u64, name: &str) {
         let known = self.env.protocol.held_named(name).map(|member| member.address);
-        match known.or(self.joiner.expected.address_of(name)) {
+        match known.or(self.env.unlisted.expected_address(name)) {
             Some(address) if name != self.env.own_name() => {
                 self.outbox.send(address, MessageRef::Ack { seq, from: name });
             }

@@ -4,7 +4,6 @@
 //! The protocol has one join under way at a time, so each request goes to the addresses of all
 //! three kinds.
 
-mod expected_members;
 mod failure_text;
 pub(crate) mod lookup;
 pub(crate) mod own_address;
@@ -20,7 +19,7 @@ pub(crate) mod view_check;
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use swim_core::{
     EventKind, GossipProtocol, Kind, MemberEvent as ProtocolEvent, MessageRef, Reachability, Seq,
@@ -36,9 +35,7 @@ use crate::event::{Event, JoinId};
 use crate::guard::packet::Packet;
 use crate::guard::rules::all_updates;
 use crate::outbox::Outbox;
-use crate::stored::Standing;
 use crate::transport::{FailureKind, StreamFailure};
-use expected_members::ExpectedMembers;
 use failure_text::explain_failure;
 use lookup::Lookup;
 use own_address::{OwnAddress, without_scope};
@@ -65,8 +62,7 @@ pub(crate) struct Joiner {
     /// Seeds that replace the present ones when the lookup of those has ended.
     next_seeds: Option<Vec<String>>,
     pub(crate) calls: PendingCalls,
-    rejoin: Rejoin,
-    pub(crate) expected: ExpectedMembers,
+    pub(crate) rejoin: Rejoin,
     /// Whether other members reach this node.
     pub(crate) reachability: ReachabilityQuestion,
     pub(crate) referrer: Referrer,
@@ -82,8 +78,8 @@ impl Joiner {
             is_local: config.is_local,
         };
         let stored = config.stored.iter().flat_map(|stored| &stored.members);
-        let stored: Vec<_> = stored.filter(|(_, place)| env.allowed.has(&place.address)).collect();
-        let mut remembered = rejoin::in_order(stored.clone(), &mut env.random);
+        let stored = stored.filter(|(_, place)| env.allowed.has(&place.address)).collect();
+        let mut remembered = rejoin::in_order(stored, &mut env.random);
         remembered.retain(|(_, address)| *address != config.address);
         Self {
             has_answer: false,
@@ -94,7 +90,6 @@ impl Joiner {
             calls: PendingCalls::new(own_address.clone(), env.random.fork()),
             seeds: SeedJoin::new(own_address, config.seeds.clone(), env.random.fork(), env.now),
             next_seeds: None,
-            expected: ExpectedMembers::new(stored),
             reachability: ReachabilityQuestion::new(),
             referrer: Referrer::default(),
             referrals: Referrals::default(),
@@ -119,15 +114,10 @@ impl Joiner {
         let is_given = || self.seeds.has_address(address) || self.calls.has_target(address);
         let is_remembered = || {
             env.protocol.remembers(address)
-                || self.expected.has_address(address)
+                || env.unlisted.expects_address(address)
                 || self.rejoin.asking().contains(address)
         };
         !env.is_validated(address) && !is_given() && is_remembered()
-    }
-
-    /// Returns true if this member had this address before the restart, or when it was reaped.
-    pub(crate) fn has_remembered(&self, name: &str, address: &SocketAddr) -> bool {
-        self.expected.has(name, address) || self.rejoin.has(name, address)
     }
 
     pub(crate) fn awaits_answer_of(&self, address: &SocketAddr) -> bool {
@@ -139,7 +129,7 @@ impl Joiner {
         let has_joined = self.seeds.has_joined();
         // A member that has just come through this node may know a larger cluster.
         let awaits_answer = !has_joined && !self.open_requests.is_empty();
-        let is_under_way = !has_joined || !self.calls.is_empty() || self.is_rejoining(env.now);
+        let is_under_way = !has_joined || !self.calls.is_empty() || self.is_rejoining(env, env.now);
         awaits_answer || env.is_single_node && is_under_way
     }
 
@@ -149,13 +139,8 @@ impl Joiner {
     }
 
     /// Returns whether this node has just restarted, and waits for the members that it knew.
-    fn is_rejoining(&self, now: Instant) -> bool {
-        !self.has_answer && self.rejoin.delays_readiness(now) && self.expected.has_missing()
-    }
-
-    /// Returns until when this node waits for members from before its restart, if some are missing.
-    pub(crate) fn awaits_members_until(&self) -> Option<Instant> {
-        self.rejoin.ready_delay_end.filter(|_| self.expected.has_missing())
+    fn is_rejoining(&self, env: &Env, now: Instant) -> bool {
+        !self.has_answer && self.rejoin.delays_readiness(now) && env.unlisted.has_unseen()
     }
 
     /// Returns whether another node may list this one, although none has answered.
@@ -164,18 +149,18 @@ impl Joiner {
     }
 
     /// Notes an answer with all members, before the protocol handles it.
-    pub(crate) fn note_answer(&mut self, packet: &Packet, now: Instant) {
+    pub(crate) fn note_answer(&mut self, env: &Env, packet: &Packet) {
         let member = packet.source;
         log!(DEBUG, "{member} has answered the join");
         self.open_requests.remove(&packet.from);
-        self.reachability.handle_join(member, self.is_ready(now), now);
+        self.reachability.handle_join(member, self.is_ready(env, env.now), env.now);
         self.has_answer = true;
     }
 
     /// Returns whether this node has joined its cluster, or is the only seed, and other members
     /// reach it. Stays true.
-    pub(crate) fn is_ready(&self, now: Instant) -> bool {
-        let has_joined = self.seeds.has_joined() && !self.is_rejoining(now);
+    pub(crate) fn is_ready(&self, env: &Env, now: Instant) -> bool {
+        let has_joined = self.seeds.has_joined() && !self.is_rejoining(env, now);
         (self.has_answer || has_joined) && !self.reachability.is_pending()
     }
 
@@ -253,7 +238,7 @@ impl Joiner {
         let has_ended_call = self.calls.expire(env.now);
         // Requests are checked against the addresses that `rejoin` has when they are sent. So none
         // may be queued before it chooses the next ones.
-        if self.rejoin.handle_timeout(env, &self.expected) || has_ended_call {
+        if self.rejoin.handle_timeout(env) || has_ended_call {
             self.send_requests(env, None);
         }
         let overdue = self.referrals.take_overdue(env.now);
@@ -342,6 +327,11 @@ impl Joiner {
         why: &NoAnswer,
         kind: FailureKind,
     ) {
+        if kind == FailureKind::Shortage {
+            // A member that was not asked has not failed to answer.
+            self.rejoin.handle_shortage(to, env.now);
+            env.unlisted.prolong_wait(Duration::MAX, env.now);
+        }
         if self.note_failure(to, why, kind, env.now) {
             self.send_requests(env, None);
         }
@@ -358,9 +348,6 @@ impl Joiner {
         let why = &explain_failure(to, why);
         self.open_requests.remove(&to);
         self.has_unanswered |= kind.was_connected();
-        if kind == FailureKind::Shortage {
-            self.rejoin.handle_shortage(to, now);
-        }
         self.seeds.handle_failure(to, why, kind, now);
         self.calls.note_failure(to, why);
         self.calls.handle_failure(to, kind, now)
@@ -423,21 +410,9 @@ impl Joiner {
     }
 
     pub(crate) fn handle_member_event(&mut self, event: &ProtocolEvent, now: Instant) {
-        self.expected.handle_event(event);
-        if event.reason.is_removal() {
-            self.rejoin.forget(event.member.as_str());
-        } else if event.kind == EventKind::Left {
+        if event.kind == EventKind::Left && !event.reason.is_removal() {
             self.seeds.handle_left_member(event.address, now);
         }
-    }
-
-    /// Stops expecting a member that the protocol does not know, also after the next restart.
-    /// Returns whether it was expected.
-    pub(crate) fn stop_expecting(&mut self, env: &mut Env, name: &str, standing: Standing) -> bool {
-        let Some(address) = self.expected.remove(name) else { return false };
-        self.rejoin.forget(name);
-        env.store_member(name, address, standing);
-        true
     }
 
     /// Sets whether the protocol delays user events. Sent during a join, they would reach no other
@@ -474,7 +449,6 @@ impl Joiner {
     #[cfg(feature = "model")]
     pub(crate) fn visit_tables(&self, visit: &mut dyn FnMut(&'static str, usize, usize)) {
         self.seeds.visit_tables(visit);
-        self.expected.visit_tables(visit);
         self.referrals.visit_tables(visit);
     }
 }

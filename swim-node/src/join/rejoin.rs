@@ -7,20 +7,18 @@ use std::time::{Duration, Instant};
 
 use crate::clock::earliest;
 use crate::env::Env;
-use crate::join::expected_members::ExpectedMembers;
 use crate::join::has_live_member;
 use crate::random::Random;
 use crate::stored::{Place, Standing};
+use crate::unlisted::Absence;
+use crate::unlisted::wait::MIN_WAIT;
 
 /// Number of addresses asked at a time.
 const ADDRESSES_PER_ATTEMPT: usize = 8;
 /// First and longest pause between two attempts.
 const PAUSES: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(60)];
-/// Time for which a restarted node waits for the members that it knew. Until then, it is not ready,
-/// and its user events are queued.
-const READY_DELAY: Duration = Duration::from_secs(10);
-/// Maximum requests to one address once the node has found its cluster. The member there may have
-/// restarted too, and joined another part of the cluster.
+/// Maximum requests to one address once the node has found its cluster, unless the member is still
+/// awaited. It may have restarted too, and joined another part of the cluster.
 const MAX_ATTEMPTS: u32 = 4;
 
 /// A member from before the restart that was not found so far.
@@ -37,12 +35,10 @@ pub(crate) struct Rejoin {
     /// Members to ask. The next ones come first.
     members: VecDeque<RememberedMember>,
     asking: Vec<SocketAddr>,
-    /// Members that are not asked any more: either found, or given up.
-    done: Vec<(String, SocketAddr)>,
     next_attempt: Option<Instant>,
     pause: Duration,
-    /// End of [`READY_DELAY`]. `None` once it has passed.
-    pub(super) ready_delay_end: Option<Instant>,
+    /// Until then, a node that has found nobody is not ready, and its user events are queued.
+    ready_delay_end: Option<Instant>,
 }
 
 impl Rejoin {
@@ -56,19 +52,18 @@ impl Rejoin {
                 .map(|(name, address)| RememberedMember { name, address, attempts: 0 })
                 .collect(),
             asking: Vec::new(),
-            done: Vec::new(),
             next_attempt,
             pause: PAUSES[0],
-            ready_delay_end: next_attempt.map(|_| now + READY_DELAY),
+            ready_delay_end: next_attempt.map(|_| now + MIN_WAIT),
         }
     }
 
-    /// Returns whether members are asked, and the node started less than [`READY_DELAY`] ago.
+    /// Returns whether members are asked, and the node started less than [`MIN_WAIT`] ago.
     pub(super) fn delays_readiness(&self, now: Instant) -> bool {
         self.next_attempt.is_some() && self.ready_delay_end.is_some_and(|end| now < end)
     }
 
-    /// Returns when the next attempt or the end of [`READY_DELAY`] is due.
+    /// Returns when the next attempt or the end of [`MIN_WAIT`] is due.
     pub(super) fn next_timeout(&self) -> Option<Instant> {
         earliest([self.next_attempt, self.ready_delay_end])
     }
@@ -79,7 +74,7 @@ impl Rejoin {
     }
 
     /// Returns true if this member had this address. O(n) in the members left.
-    pub(super) fn has(&self, name: &str, address: &SocketAddr) -> bool {
+    pub(crate) fn has(&self, name: &str, address: &SocketAddr) -> bool {
         self.members.iter().any(|member| member.name == name && member.address == *address)
     }
 
@@ -90,18 +85,17 @@ impl Rejoin {
         now: Instant,
         is_single_node: bool,
         is_member: impl Fn(&SocketAddr) -> bool,
+        absence: impl Fn(&str) -> Option<Absence>,
     ) -> bool {
         if self.next_attempt.is_none_or(|at| at > now) {
             return false;
         }
-        for member in std::mem::take(&mut self.members) {
-            let is_given_up = !is_single_node && member.attempts >= MAX_ATTEMPTS;
-            if is_given_up || is_member(&member.address) {
-                self.done.push((member.name, member.address));
-            } else {
-                self.members.push_back(member);
-            }
-        }
+        self.members.retain(|member| match absence(&member.name) {
+            _ if is_member(&member.address) => false,
+            Some(Absence::Removed) => false,
+            Some(Absence::Awaited) => true,
+            _ => is_single_node || member.attempts < MAX_ATTEMPTS,
+        });
         self.asking.clear();
         let sample = self.members.len().min(ADDRESSES_PER_ATTEMPT);
         for member in self.members.iter_mut().take(sample) {
@@ -128,19 +122,9 @@ impl Rejoin {
         let Some(member) = self.members.iter_mut().find(|it| it.address == to) else { return };
         member.attempts = 0;
         if let Some(end) = &mut self.ready_delay_end {
-            *end = now + READY_DELAY;
-            self.next_attempt = self.next_attempt.map(|at| at.min(now + READY_DELAY / 2));
+            *end = now + MIN_WAIT;
+            self.next_attempt = self.next_attempt.map(|at| at.min(now + MIN_WAIT / 2));
         }
-    }
-
-    /// Returns the members that were found or given up since the last call.
-    fn take_done(&mut self) -> Vec<(String, SocketAddr)> {
-        std::mem::take(&mut self.done)
-    }
-
-    /// Stops asking a member that was removed from the cluster. O(n) in the members left.
-    pub(crate) fn forget(&mut self, name: &str) {
-        self.members.retain(|member| member.name != name);
     }
 
     /// Stops asking, because this node leaves.
@@ -151,23 +135,18 @@ impl Rejoin {
         self.ready_delay_end = None;
     }
 
-    /// Chooses the next remembered members, if an attempt is due, and returns whether it was. A
-    /// live member that was given up is stored as dead. Otherwise the stored state would collect such
-    /// members from restart to restart. The others keep their standing.
-    pub(super) fn handle_timeout(&mut self, env: &mut Env, expected: &ExpectedMembers) -> bool {
+    /// Chooses the next remembered members, if an attempt is due, and returns whether it was.
+    pub(super) fn handle_timeout(&mut self, env: &mut Env) -> bool {
         self.ready_delay_end.take_if(|end| *end <= env.now);
+        if env.unlisted.take_last_attempt(env.now) && self.next_attempt.is_some() {
+            let is_awaited = |name: &str| env.unlisted.absence(name) == Some(Absence::Awaited);
+            self.members.make_contiguous().sort_by_cached_key(|it| !is_awaited(&it.name));
+            self.next_attempt = Some(env.now);
+        }
         let is_member = |address: &SocketAddr| has_live_member(&env.protocol, address);
-        if !self.start_attempt(env.now, env.is_single_node, is_member) {
-            return false;
-        }
-        for (name, address) in self.take_done() {
-            if expected.missing_address(&name).is_some()
-                && env.protocol.member_named(&name).is_none()
-            {
-                env.store_member(&name, address, Standing::Dead);
-            }
-        }
-        true
+        self.start_attempt(env.now, env.is_single_node, is_member, |name| {
+            env.unlisted.absence(name)
+        })
     }
 }
 
@@ -212,10 +191,15 @@ mod tests {
         let mut rejoin = Rejoin::new(members(20), false, now);
         let mut asked = Vec::new();
         for round in 0..30 {
-            assert!(rejoin.start_attempt(now, true, |_| false), "round {round}");
+            assert!(rejoin.start_attempt(now, true, |_| false, |_| None), "round {round}");
             asked.extend_from_slice(rejoin.asking());
             let next = rejoin.next_attempt.unwrap();
-            assert!(!rejoin.start_attempt(next - Duration::from_millis(1), true, |_| false));
+            assert!(!rejoin.start_attempt(
+                next - Duration::from_millis(1),
+                true,
+                |_| false,
+                |_| None
+            ));
             assert!(next - now <= PAUSES[1] && (round < 6 || next - now == PAUSES[1]));
             now = next;
         }
@@ -229,8 +213,8 @@ mod tests {
         let mut rejoin = Rejoin::new(members(1), false, now);
         for round in 0..3 * MAX_ATTEMPTS {
             now = rejoin.next_attempt.unwrap();
-            assert!(rejoin.start_attempt(now, false, |_| false));
-            assert!(rejoin.take_done().is_empty() && rejoin.delays_readiness(now), "{round}");
+            assert!(rejoin.start_attempt(now, false, |_| false, |_| None));
+            assert!(rejoin.asking().len() == 1 && rejoin.delays_readiness(now), "{round}");
             rejoin.handle_shortage(addresses(1)[0], now);
         }
     }
@@ -239,15 +223,13 @@ mod tests {
     fn node_in_cluster_gives_up_missing_members() {
         let mut now = Instant::now();
         let mut rejoin = Rejoin::new(members(10), true, now);
-        assert!(!rejoin.start_attempt(now, true, |_| false), "the seeds come first");
+        assert!(!rejoin.start_attempt(now, true, |_| false, |_| None), "the seeds come first");
         let lives = |address: &SocketAddr| address.ip().to_string() != "10.0.0.3";
         for round in 0..=MAX_ATTEMPTS {
             now = rejoin.next_attempt.unwrap();
-            assert!(rejoin.start_attempt(now, false, lives));
+            assert!(rejoin.start_attempt(now, false, lives, |_| None));
             let expected = if round < MAX_ATTEMPTS { &addresses(10)[3..4] } else { &[] };
             assert_eq!(rejoin.asking(), expected, "round {round}");
-            let done = rejoin.take_done().len();
-            assert_eq!(done, [9, 0, 0, 0, 1][round as usize], "round {round}");
         }
         assert_eq!(rejoin.next_attempt, None);
     }

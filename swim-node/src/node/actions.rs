@@ -16,7 +16,7 @@ use crate::node::NodeCore;
 use crate::outbox::origin::Origin;
 use crate::outbox::streams::Purpose;
 use crate::queries;
-use crate::stored::Standing;
+use crate::unlisted::Absence;
 
 /// A longer list of actions frees its memory, as after the view of a large cluster.
 const KEPT_ACTIONS: usize = 64;
@@ -60,7 +60,7 @@ impl NodeCore {
     pub(super) fn pass_to_protocol(&mut self, packet: &mut Packet, message: MessageRef<'_>) {
         let Packet { from, origin, is_from_live_member, .. } = packet;
         if !matches!(origin, Origin::Unvalidated { .. }) && has_gone_member(message) {
-            self.forget_left_members(message);
+            self.resolve_left_members(message);
             if self.view.note_own_death(&self.env, *from, message) {
                 self.joiner.reachability.port.record_own_death();
             }
@@ -92,24 +92,11 @@ impl NodeCore {
         self.execute_collected(origin);
     }
 
-    /// Stops expecting and listing members that have left according to `message` and that the
-    /// protocol does not know. O(n) in the updates of the message, if there are such members.
-    fn forget_left_members(&mut self, message: MessageRef<'_>) {
-        if self.joiner.expected.is_empty() && self.view.members().failed_count() == 0 {
-            return;
-        }
-        for update in updates(message) {
-            if update.state == MemberState::Left
-                && self.env.protocol.member_named(update.id).is_none()
-            {
-                self.view.remove_failed(update.id);
-                let standing =
-                    if is_forced_leave(&update) { Standing::Removed } else { Standing::Left };
-                let was_expected = self.joiner.stop_expecting(&mut self.env, update.id, standing);
-                if was_expected && standing == Standing::Left {
-                    self.view.left.add(update.id, self.env.clock.system_time());
-                }
-            }
+    /// Notes the leaves in `message` of members that the protocol does not know, and so ignores.
+    fn resolve_left_members(&mut self, message: MessageRef<'_>) {
+        for update in updates(message).filter(|it| it.state == MemberState::Left) {
+            let absence = if is_forced_leave(&update) { Absence::Removed } else { Absence::Left };
+            self.env.unlisted.resolve(update.id, absence);
         }
     }
 

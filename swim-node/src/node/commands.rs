@@ -19,9 +19,8 @@ use crate::queries;
 use crate::requests::Requests;
 use crate::requests::frame::Body;
 use crate::requests::types::{IncomingRequest, RequestError, RequestId};
-use crate::stored::Standing;
 use crate::transport::TransportInfo;
-use crate::view::failed_members::send_removal;
+use crate::unlisted::removal;
 
 /// Commands. Each is an input, so poll the outputs after it.
 impl NodeCore {
@@ -122,18 +121,10 @@ impl NodeCore {
     }
 
     fn remove_member(&mut self, id: &MemberId, prune: bool) -> Result<MemberState, RemovalError> {
-        let Self { env, joiner, outbox, view, .. } = self;
+        let Self { env, outbox, .. } = self;
         let state = env.protocol.member(id).map(|member| member.state);
-        // This node may remember a member that the protocol has reaped.
-        if state.is_none() {
-            let was_expected = joiner.stop_expecting(env, id.as_str(), Standing::Removed);
-            let failed = view.remove_failed(id.as_str());
-            if let Some(member) = &failed {
-                send_removal(env, outbox, member, prune);
-            }
-            if was_expected || failed.is_some() {
-                return Ok(MemberState::Dead);
-            }
+        if state.is_none() && removal::force_leave(env, outbox, id.as_str(), prune) {
+            return Ok(MemberState::Dead);
         }
         env.actions.extend(env.protocol.force_leave(id, prune)?);
         Ok(state.unwrap_or(MemberState::Left))

@@ -133,6 +133,7 @@ impl NodeCore {
         earliest([
             self.env.protocol.next_timeout(),
             self.joiner.next_timeout(),
+            self.env.unlisted.next_timeout().filter(|_| !self.env.is_leaving),
             self.guard.next_timeout(),
             self.extensions.next_timeout(),
             self.env.links.next_timeout(),
@@ -199,6 +200,7 @@ impl NodeCore {
             && let Some(lasted) = self.wake_up.detect_standstill(&self.env, self.next_timeout())
         {
             self.view.isolation.record_standstill(lasted, now);
+            self.env.unlisted.prolong_wait(lasted, self.env.now);
         }
     }
 
@@ -252,13 +254,13 @@ impl NodeCore {
         let Self { env, outbox, view, extensions, joiner, .. } = self;
         let was_single_node = env.is_single_node;
         let first_event = view.publish(env);
+        view.publish_unlisted(env, |env| joiner.is_ready(env, env.now));
         debug_assert!(
             view.members().count(MemberState::Alive) == env.protocol.cluster_size()
                 || !env.actions.is_empty(),
             "the snapshot follows the protocol"
         );
         if let Some(first_event) = first_event {
-            env.awaits_members_until = joiner.awaits_members_until();
             if was_single_node && view.members().live_count() > 2 {
                 env.joined = Some(env.now);
             }

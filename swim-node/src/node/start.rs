@@ -16,7 +16,7 @@ use crate::encryption::session_renewal::SessionRenewal;
 use crate::env::Env;
 use crate::extension::experience::Experiences;
 use crate::extension::runner::Extensions;
-use crate::extension::{LINKS, announcement};
+use crate::extension::{INQUIRY, LINKS, announcement};
 use crate::guard::Guard;
 use crate::join::Joiner;
 use crate::leave::Leave;
@@ -25,6 +25,8 @@ use crate::metadata::LocalMetadata;
 use crate::random::{Random, Secret};
 use crate::received_queries::ReceivedQueries;
 use crate::requests::{self, Requests};
+use crate::unlisted::Unlisted;
+use crate::unlisted::inquiry::Inquiry;
 use crate::view::View;
 use crate::wake_up::WakeUp;
 use crate::watcher::Watcher;
@@ -45,13 +47,13 @@ impl NodeCore {
             now,
             time: Time::ZERO,
             protocol: config.protocol(&*codec)?.unix_time(origin).clock(clock.clone()).build()?,
+            unlisted: Unlisted::new(config.failed_retention, clock.clone()),
             clock: clock.clone(),
             transport: Arc::clone(&config.transport),
             encryption: config.encryption(),
             allowed: Allowed::new(&config.allow),
             hosts: Arc::default(),
             is_single_node: true,
-            awaits_members_until: None,
             joined: None,
             links: Links::default(),
             experiences: Experiences::new(),
@@ -66,6 +68,9 @@ impl NodeCore {
             actions: Vec::new(),
             events: VecDeque::new(),
         };
+        if let Some(stored) = &config.stored {
+            env.unlisted.restore(stored, &env.allowed, env.protocol.tolerated_pause());
+        }
         env.links.is_enabled = announcement::has(env.protocol.local_member(), LINKS);
         let mut outbox = config.outbox(Arc::clone(&codec), clock);
         let watcher = config.uses_crash_evidence().then(Watcher::default);
@@ -78,6 +83,9 @@ impl NodeCore {
             config.extensions.push(Box::new(Requests::new(
                 secret.derive("requests").hash(env.protocol.local_member().incarnation),
             )));
+        }
+        if announcement::has(env.protocol.local_member(), INQUIRY) {
+            config.extensions.push(Box::new(Inquiry::default()));
         }
         let mut node = Self {
             watcher,

@@ -36,7 +36,7 @@ impl NodeCore {
     /// Returns whether the node has received the member list and another member has reached it. A
     /// node without seeds is ready at once. A leave ends that.
     pub fn is_ready(&self) -> bool {
-        self.joiner.is_ready(self.env.now)
+        self.joiner.is_ready(&self.env, self.env.now)
             && self.protocol().local_member().state != MemberState::Left
     }
 
@@ -72,13 +72,14 @@ impl NodeCore {
             join_attempts: joiner.seeds.failed_attempts(env.protocol.join_attempts()),
             unanswered_seeds: joiner.seeds.unanswered(env.is_single_node),
             joined: joiner.seeds.has_joined() || !env.is_single_node,
-            ready: joiner.is_ready(now),
+            ready: joiner.is_ready(env, now),
             unreached: joiner.reachability.unreached(now).cloned(),
             standstill: view.isolation.standstill(now),
             isolation: view.isolation.isolation(now),
             is_watched: self.watcher.as_ref().map(|watcher| watcher.is_watched(now)),
             indirect_watch: self.watcher.as_ref().and_then(|watcher| watcher.indirect_source),
-            members_missing: joiner.expected.count_missing(),
+            members_missing: env.unlisted.unseen(),
+            members_awaited: env.unlisted.awaited(),
         }
     }
 
@@ -119,20 +120,19 @@ impl NodeCore {
     /// Returns the last address of a member that was live before the restart and has not been seen
     /// since.
     pub fn missing(&self, name: &str) -> Option<SocketAddr> {
-        self.joiner.expected.missing_address(name)
+        self.env.unlisted.unseen_address(name)
     }
 
     /// Returns the other members that left in the last hour, at most 1,024.
     pub fn recently_left(&self) -> impl Iterator<Item = &str> {
-        let names = self.view.left.names(self.env.clock.system_time());
-        names.filter(|name| *name != self.env.own_name())
+        self.env.unlisted.recently_left()
     }
 
     /// Returns the members that may come back although they are not in the member table, each with
     /// the reason of its absence in the words of `swim-cluster`'s report on keys.
     #[doc(hidden)]
     pub fn absent(&self) -> BTreeMap<String, &'static str> {
-        self.joiner.expected.reasons()
+        self.env.unlisted.reasons()
     }
 
     /// Calls `visit` with the name, the entries or bytes, and the limit of each bounded table.
@@ -151,6 +151,7 @@ impl NodeCore {
         let delays = self.env.experiences.values().map(|it| &it.delay);
         crate::extension::path_delay::PathDelay::visit_tables(delays, visit);
         self.env.queries.visit_tables(visit);
+        self.env.unlisted.visit_tables(visit);
         self.guard.visit_tables(&self.env, visit);
         self.joiner.visit_tables(visit);
         self.outbox.streams.visit_tables(visit);

@@ -94,12 +94,7 @@ impl MemberInfo {
 
     /// Converts a stored member that is dead.
     pub(crate) fn dead(name: &str, place: &Place, clock: &NodeClock) -> Self {
-        let now = (clock.now(), clock.system_time());
-        let died = SystemTime::UNIX_EPOCH.checked_add(Duration::from_secs(place.since));
-        // A clock that was set back since does not make the death lie in the future.
-        let died = died.map_or(now.1, |died| died.min(now.1));
-        let ago = now.1.duration_since(died).unwrap_or_default();
-        let changed = now.0.checked_sub(ago).unwrap_or(now.0);
+        let (changed, died) = place.changed(clock);
         Self {
             name: name.to_owned(),
             address: place.address,

@@ -1,10 +1,8 @@
 //! The view for users: the snapshot of the members, their events and history, and the log.
 
-pub(crate) mod failed_members;
 mod history;
 mod isolation;
 mod lease;
-mod left_members;
 mod log;
 pub(crate) mod member_info;
 pub(crate) mod members;
@@ -15,7 +13,7 @@ mod record_changes;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, SystemTime};
 
 use swim_core::internal::ChangedRecord;
 use swim_core::{
@@ -30,11 +28,9 @@ use crate::diagnostics::status::StateCounts;
 use crate::env::Env;
 use crate::event::{Event, MemberEvent};
 use crate::guard::rules::updates;
-use crate::stored::{Change, Standing};
-use failed_members::FailedMembers;
+use crate::stored::Change;
 use history::History;
 use isolation::{IsolationMonitor, Turn};
-use left_members::LeftMembers;
 use log::MemberLog;
 use member_info::{MemberInfo, shown_metadata};
 use members::Members;
@@ -47,17 +43,12 @@ const KEPT_CHANGES: usize = 128;
 /// The data that users see. It follows the protocol after each input.
 pub(crate) struct View {
     members: Members,
-    /// The order of the dead members that `members` lists after they were reaped.
-    failed: FailedMembers,
-    /// Whether that list has changed since the last [`publish`](Self::publish).
-    has_new_failed: bool,
     /// The records that are being published; kept to reuse its memory.
     changes: Vec<ChangedRecord>,
     /// The position in the queue of events from which on these are not complete.
     first_new_event: Option<usize>,
     /// The last clock of user events that was stored.
     stored_clock: u64,
-    pub(crate) left: LeftMembers,
     pub(crate) history: History,
     pub(crate) isolation: IsolationMonitor,
     pub(crate) outliers: Outliers,
@@ -67,8 +58,7 @@ pub(crate) struct View {
 }
 
 impl View {
-    /// Starts with the local member alone. Members that were dead before the start are listed as
-    /// long as those that die later.
+    /// Starts with the local member alone.
     pub(crate) fn new(config: &Config, env: &mut Env) -> Self {
         env.protocol.track_changes();
         let local =
@@ -76,25 +66,11 @@ impl View {
         let mut members = Members::single_node(local);
         let own_death = OwnDeath::new(env, Duration::from_millis(config.options.dead_retention));
         members.set_lease(own_death.lease());
-        let mut failed = FailedMembers::new(config.failed_retention);
-        let mut left = LeftMembers::default();
-        for (name, place) in config.stored.iter().flat_map(|stored| &stored.members) {
-            if place.standing == Standing::Dead {
-                failed.add(MemberInfo::dead(name, place, &env.clock), &mut members, env.now);
-            } else if place.standing == Standing::Left
-                && let Some(time) = UNIX_EPOCH.checked_add(Duration::from_secs(place.since))
-            {
-                left.add(name, time);
-            }
-        }
         Self {
             members,
-            failed,
-            has_new_failed: false,
             changes: Vec::new(),
             first_new_event: None,
             stored_clock: 0,
-            left,
             history: History::default(),
             // The interval at the start is the configured one.
             isolation: IsolationMonitor::new(env.protocol.probe_interval()),
@@ -231,11 +207,23 @@ impl View {
         true
     }
 
-    /// Removes a member from the list of those that died and were reaped. Returns its last record.
-    pub(crate) fn remove_failed(&mut self, name: &str) -> Option<MemberInfo> {
-        let removed = self.failed.remove(name, &mut self.members);
-        self.has_new_failed |= removed.is_some();
-        removed
+    /// Publishes the changes of the unlisted members. It follows [`publish`](Self::publish), whose
+    /// changes for the next restart these override.
+    #[inline]
+    pub(crate) fn publish_unlisted(&mut self, env: &mut Env, is_ready: impl FnOnce(&Env) -> bool) {
+        env.unlisted.expire(env.now);
+        if env.unlisted.is_waiting() && !env.is_leaving {
+            let is_in_touch = !env.is_single_node && !self.members.is_isolated();
+            let is_ready = is_ready(env);
+            env.unlisted.follow_wait(is_ready, is_in_touch, env.now);
+        }
+        if !env.unlisted.unstored.is_empty() {
+            std::mem::take(&mut env.unlisted.unstored).into_iter().for_each(|it| env.store(it));
+        }
+        if std::mem::take(&mut env.unlisted.has_changed) {
+            self.members.set_unlisted(env.unlisted.failed.clone(), env.unlisted.is_waiting());
+            self.announce(env);
+        }
     }
 
     /// Returns the number of members in each state. Dead members count as long as they are listed.
@@ -253,30 +241,15 @@ impl View {
     pub(crate) fn handle_event(&mut self, env: &mut Env, event: ProtocolEvent) {
         let is_own = event.member.as_str() == env.own_name();
         self.log.log_event(&event, is_own, &mut env.counters, env.now);
-        self.update_failed(env, &event);
+        self.own_death.handle_event(&event, is_own, env.now);
         if !is_own {
-            self.own_death.handle_event(&event, env.now);
+            env.unlisted.handle_event(&event, || self.members.get(event.member.as_str()));
             self.outliers.handle_event(&event, self.members.is_isolated(), env.now);
         }
-        self.left.handle_event(&event, env.clock.system_time());
         let event = MemberEvent::new(event, &env.clock);
         self.history.add_event(&event);
         self.first_new_event.get_or_insert(env.events.len());
         env.events.push_back(Event::Member(event));
-    }
-
-    /// Lists a dead member that was reaped, until it returns or is removed.
-    fn update_failed(&mut self, env: &Env, event: &ProtocolEvent) {
-        let name = event.member.as_str();
-        let is_reaped = event.kind == EventKind::Forgotten && !event.reason.is_removal();
-        if !is_reaped {
-            self.remove_failed(name);
-        } else if event.old_state == Some(MemberState::Dead)
-            && let Some(member) = self.members.get(name).cloned()
-        {
-            self.failed.add(member, &mut self.members, env.now);
-            self.has_new_failed = true;
-        }
     }
 
     /// Adds a failed probe to the history, with the latest stream to the member.
@@ -301,23 +274,19 @@ impl View {
             self.stored_clock = env.protocol.event_clock();
             env.store(Change::EventClock(self.stored_clock));
         }
-        let has_expired = self.failed.expire(&mut self.members, env.now);
-        let mut changed = std::mem::take(&mut self.has_new_failed) || has_expired;
-        if !changed && !env.protocol.has_changes() && self.first_new_event.is_none() {
+        if !env.protocol.has_changes() && self.first_new_event.is_none() {
             return None;
         }
         let first_event = self.first_new_event.take();
-        let removed = first_event.map(|first| self.complete_events(env, first));
-        let time = env.clock.system_time();
+        if let Some(first) = first_event {
+            self.complete_events(env, first);
+        }
+        let (time, mut changed) = (env.clock.system_time(), false);
         env.protocol.take_changes(&mut self.changes);
         for record in self.changes.drain(..) {
             changed |= record_changes::apply(&mut self.members, env, record, time);
         }
         self.changes.shrink_to(KEPT_CHANGES);
-        // Removed members are not asked after a restart.
-        for (name, address) in removed.into_iter().flatten() {
-            env.store_member(&name, address, Standing::Removed);
-        }
         // A node that has left is not live itself.
         let own_state = env.protocol.local_member().state;
         env.is_single_node = self.members.live_count() <= usize::from(own_state.is_live());
@@ -327,21 +296,16 @@ impl View {
         first_event
     }
 
-    /// Adds the changes of metadata to the member events from the position `first` on. Returns the
-    /// other members that were removed from the cluster.
-    fn complete_events(&self, env: &mut Env, first: usize) -> Vec<(String, SocketAddr)> {
-        let (mut updated, mut removed) = (BTreeSet::new(), Vec::new());
+    /// Adds the changes of metadata to the member events from the position `first` on.
+    fn complete_events(&self, env: &mut Env, first: usize) {
+        let mut updated = BTreeSet::new();
         for event in env.events.iter_mut().skip(first).rev() {
             let Event::Member(event) = event else { continue };
             // If a member was updated more than once, the last event has all its changes.
             if event.kind == EventKind::Updated && updated.insert(event.name.clone()) {
                 event.changed = self.metadata_changes(&env.protocol, event);
             }
-            if event.reason.is_removal() && event.name != env.protocol.local_member().id.0 {
-                removed.push((event.name.clone(), event.address));
-            }
         }
-        removed
     }
 
     /// Returns the metadata that an update changes, compared with the last snapshot.
@@ -369,8 +333,6 @@ impl View {
 
     #[cfg(feature = "model")]
     pub(crate) fn visit_tables(&self, visit: &mut dyn FnMut(&'static str, usize, usize)) {
-        self.failed.visit_tables(visit);
-        self.left.visit_tables(visit);
         self.history.visit_tables(visit);
     }
 }

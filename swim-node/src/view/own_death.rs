@@ -32,14 +32,17 @@ pub(super) struct OwnDeath {
     max_gap: Duration,
     /// After an outage of this length, others may have reaped this node, and report nothing.
     reaped_after: Duration,
-    /// Whether at most half of the members are Alive here, apart from the `earlier_dead`.
-    is_minority: bool,
+    /// Since when at most half of the members are Alive here, apart from the `earlier_dead`.
+    minority: Option<Instant>,
     /// Number of dead members before the present trouble. Others may have replaced them.
     earlier_dead: usize,
     /// When this node's last outage or time in a minority ended.
     recovered: Option<Instant>,
     /// Whether this node has declared a member dead in its latest time in a minority.
     has_minority_verdict: bool,
+    /// When such a verdict has last proved wrong, and when this node has last refuted an accusation.
+    disproved: Option<Instant>,
+    accused: Option<Instant>,
     must_step_back: bool,
     stepped_back: Option<Instant>,
 }
@@ -55,10 +58,12 @@ impl OwnDeath {
             interval,
             max_gap,
             reaped_after,
-            is_minority: false,
+            minority: None,
             earlier_dead: 0,
             recovered: None,
             has_minority_verdict: false,
+            disproved: None,
+            accused: None,
             must_step_back: false,
             stepped_back: None,
         }
@@ -93,14 +98,26 @@ impl OwnDeath {
         self.must_step_back = true;
     }
 
-    /// Handles an event of another member. If the verdict of a minority proves wrong, this node was
-    /// the one that was cut off. It has then lost its quorum or its leader, and the others have
-    /// not.
-    pub(super) fn handle_event(&mut self, event: &MemberEvent, now: Instant) {
-        if event.kind == EventKind::Died && event.reason != Reason::Crashed {
-            self.has_minority_verdict = self.is_minority;
-        } else if event.old_state == Some(MemberState::Dead) && event.reason == Reason::Refutation {
-            self.must_step_back |= self.has_minority_verdict && self.was_cut_off(now);
+    /// Handles the event of any member. If the verdict of a minority proves wrong and the others have
+    /// suspected this node, it was the one that was cut off. It has then lost its quorum or its
+    /// leader, and the others have not. Members that were only paused suspect nobody.
+    pub(super) fn handle_event(&mut self, event: &MemberEvent, is_own: bool, now: Instant) {
+        let is_return =
+            event.old_state == Some(MemberState::Dead) && event.reason == Reason::Refutation;
+        match event.kind {
+            EventKind::Refuted if is_own => self.accused = Some(now),
+            _ if is_own => return,
+            EventKind::Died if event.reason != Reason::Crashed => {
+                self.has_minority_verdict = self.minority.is_some();
+                return;
+            }
+            _ if is_return && self.has_minority_verdict && self.was_cut_off(now) => {
+                self.disproved = Some(now);
+            }
+            _ => return,
+        }
+        if self.is_recent(self.accused, now) && self.is_recent(self.disproved, now) {
+            (self.must_step_back, self.disproved) = (true, None);
         }
     }
 
@@ -126,9 +143,10 @@ impl OwnDeath {
         if !is_minority && members.count(MemberState::Suspect) == 0 {
             self.earlier_dead = dead;
         }
-        if std::mem::replace(&mut self.is_minority, is_minority) {
+        if self.is_lasting_minority(now) {
             self.recovered = Some(now);
         }
+        self.minority = is_minority.then(|| self.minority.unwrap_or(now));
     }
 
     /// Returns true if a report of this node's death shows the view of the majority. `sender` is
@@ -141,7 +159,12 @@ impl OwnDeath {
     }
 
     fn was_cut_off(&self, now: Instant) -> bool {
-        self.is_minority || self.is_recent(self.recovered, now)
+        self.is_lasting_minority(now) || self.is_recent(self.recovered, now)
+    }
+
+    /// A member that returns from its own outage spreads suspicions, which the others refute at once.
+    fn is_lasting_minority(&self, now: Instant) -> bool {
+        self.minority.is_some_and(|since| now >= since + self.interval)
     }
 
     fn is_recent(&self, time: Option<Instant>, now: Instant) -> bool {

@@ -156,3 +156,17 @@ async fn certificate_gets_no_watch_through_a_proxy() {
     sleep(8 * SECOND).await;
     assert_eq!(count_dead(&others), [1; 3]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn node_without_crash_evidence_grants_no_watch() {
+    let (network, authority) = (Network::new(), Authority::new());
+    let others = cluster(&network, &authority, &[Mode::Require; 3]).await;
+    let transport = transport(&network, 4, authority.identity("n4"), Mode::Require);
+    let node = Node::builder().name("n4").transport(transport).join([addr(1).to_string()]);
+    let node = node.crash_evidence(false).spawn().await.unwrap();
+    sleep(15 * SECOND).await;
+    assert_eq!(node.info().await.unwrap().watch, WatchState::Off);
+    node.abort().await;
+    sleep(4 * SECOND).await;
+    assert_eq!(count_dead(&others), [0; 3]);
+}

@@ -3,8 +3,9 @@
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
 
+use swim_cluster::Node;
+use swim_cluster::internal::DataDir;
 use swim_cluster::swim_transport::internal::blocking;
 use tokio::runtime::Handle;
 use tokio::sync::{Mutex, OwnedMutexGuard, watch};
@@ -28,11 +29,8 @@ pub(crate) struct Turn {
 }
 
 impl Disk {
-    /// Time of one access after which the disk counts as hanging.
-    pub(crate) const HANG: Duration = Duration::from_secs(3);
-
-    pub(crate) fn new(data_dir: Option<&Path>) -> Self {
-        let files = Arc::new(Mutex::new(data_dir.map(Files::new)));
+    pub(crate) fn new(node: &Node, data_dir: Option<&Path>) -> Self {
+        let files = Arc::new(Mutex::new(data_dir.map(|it| Files::new(DataDir::of(node), it))));
         Self { files, access: watch::Sender::new(None) }
     }
 
@@ -42,14 +40,14 @@ impl Disk {
     }
 
     pub(crate) fn is_hanging(&self) -> bool {
-        self.access.borrow().is_some_and(|since| since.elapsed() >= Self::HANG)
+        self.access.borrow().is_some_and(|since| since.elapsed() >= DataDir::HANG)
     }
 
     /// Waits for `work`, or returns `None` when the disk hangs. A long queue is no hang.
     pub(crate) async fn unless_hanging<R>(&self, work: impl Future<Output = R>) -> Option<R> {
         let (mut work, mut access) = (std::pin::pin!(work), self.access.subscribe());
         loop {
-            let limit = access.borrow_and_update().map(|since| since + Self::HANG);
+            let limit = access.borrow_and_update().map(|since| since + DataDir::HANG);
             tokio::select! {
                 biased;
                 result = &mut work => return Some(result),

@@ -16,9 +16,10 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use swim_cluster::Node;
 use swim_cluster::internal::file::{self, Readers};
-use swim_cluster::internal::lock;
 use swim_cluster::internal::run::Run;
+use swim_cluster::internal::{DataDir, lock};
 use swim_cluster::swim_transport::internal::blocking;
 use tokio::runtime::Handle;
 use tokio::sync::Notify;
@@ -139,6 +140,7 @@ struct Pending {
 
 #[derive(Debug)]
 struct Log {
+    directory: DataDir,
     path: PathBuf,
     run: Run,
     /// Whether the file was read. It must not be replaced before.
@@ -148,9 +150,10 @@ struct Log {
 }
 
 impl Reports {
-    pub(crate) fn new(data_dir: Option<&Path>, run: Run) -> Self {
-        let log = data_dir.map(|directory| {
-            let log = Log { path: directory.join("reports.jsonl"), run, is_read: false, room: 0 };
+    pub(crate) fn new(node: &Node, data_dir: Option<&Path>) -> Self {
+        let log = data_dir.map(|it| {
+            let (directory, path) = (DataDir::of(node), it.join("reports.jsonl"));
+            let log = Log { directory, path, run: node.run(), is_read: false, room: 0 };
             Arc::new(tokio::sync::Mutex::new(log))
         });
         let (pending, renewed, status_changed) = Default::default();
@@ -207,8 +210,9 @@ impl Reports {
     pub(crate) async fn read(&self) {
         let Some(log) = &self.log else { return };
         let mut log = log.lock().await;
-        let (path, run) = (log.path.clone(), log.run);
-        let read = blocking::spawn(&Handle::current(), move || read(&path, run)).await;
+        let (directory, path, run) = (log.directory.clone(), log.path.clone(), log.run);
+        let read = move || directory.access(&path, || read(&path, run));
+        let read = blocking::spawn(&Handle::current(), read).await;
         match read.map_err(io::Error::from).and_then(|read| read) {
             Ok(reports) => {
                 let pending = &mut *lock(&self.pending);
@@ -233,7 +237,6 @@ impl Reports {
 
     /// Writes the reports as they arrive. Never returns.
     pub(crate) async fn run(&self) {
-        let mut has_failed = false;
         loop {
             let needs_stamp = lock(&self.pending).latest.values().any(Report::needs_stamp);
             tokio::select! {
@@ -243,18 +246,12 @@ impl Reports {
             }
             match self.write().await {
                 Ok(bytes) => {
-                    has_failed = false;
                     sleep(PAUSE).await;
                     let pause = PAUSE_PER_BYTE * bytes as u32;
                     let _ = timeout(pause, self.status_changed.notified()).await;
                 }
-                Err(error) => {
-                    if !std::mem::replace(&mut has_failed, true) {
-                        tracing::warn!(
-                            target: LOG_TARGET,
-                            "the results of checks are not stored: {error}"
-                        );
-                    }
+                // The data directory reports the error.
+                Err(_) => {
                     sleep(PAUSE).await;
                     let _ = timeout(RETRY_PAUSE, self.status_changed.notified()).await;
                     self.renewed.notify_one();
@@ -287,16 +284,19 @@ impl Reports {
             if needs_stamp {
                 bytes.append(&mut lines(Stamp::now(log.run.epoch).as_slice())?);
             }
-            let written = match is_whole {
-                true => log.replace(&bytes),
-                false => log.append(&bytes, has_change),
-            };
-            written.inspect_err(|_| {
-                log.room = 0;
-                // A restart must not bring back an instance that has failed. This needs no room.
-                if has_revocation {
-                    log.revoke();
-                }
+            let (directory, path) = (log.directory.clone(), log.path.clone());
+            directory.write(&path, || {
+                let written = match is_whole {
+                    true => log.replace(&bytes),
+                    false => log.append(&bytes, has_change),
+                };
+                written.inspect_err(|_| {
+                    log.room = 0;
+                    // A restart must not bring back an instance that has failed. This needs no room.
+                    if has_revocation {
+                        log.revoke();
+                    }
+                })
             })
         });
         written.await?

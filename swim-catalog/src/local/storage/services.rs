@@ -16,6 +16,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
+use swim_cluster::internal::DataDir;
 use swim_cluster::internal::file::is_unconfirmed;
 
 use super::document::{self, Document, HOST_MAINTENANCE};
@@ -163,6 +164,7 @@ impl Stored {
 /// The two files. All methods block.
 #[derive(Debug)]
 pub(crate) struct Files {
+    directory: DataDir,
     main: PathBuf,
     extended: PathBuf,
     /// The contents after the last write that has succeeded.
@@ -176,8 +178,9 @@ pub(crate) struct Files {
 }
 
 impl Files {
-    pub(super) fn new(data_dir: &Path) -> Self {
+    pub(super) fn new(directory: DataDir, data_dir: &Path) -> Self {
         Self {
+            directory,
             main: data_dir.join("services.json"),
             extended: data_dir.join("services.extended.json"),
             stored: Stored::default(),
@@ -189,8 +192,8 @@ impl Files {
 
     /// Returns the contents, and a problem for each file that was damaged.
     pub(super) fn read(&mut self) -> io::Result<(Stored, Vec<String>)> {
-        let (mut main, mut extended) =
-            (Document::read(&self.main)?, Document::read(&self.extended)?);
+        let read = |path| self.directory.access(path, || Document::read(path));
+        let (mut main, mut extended) = (read(&self.main)?, read(&self.extended)?);
         main.limit_depth(MAX_DEPTH);
         // There, a list and an extension enclose the service.
         extended.limit_depth(MAX_DEPTH + 2);
@@ -206,7 +209,8 @@ impl Files {
             }
             extensions.insert(id, list);
         }
-        let damage = [main.keep_if_damaged(&self.main)?, extended.keep_if_damaged(&self.extended)?];
+        let keep = |it: &Document, path| self.directory.write(path, || it.keep_if_damaged(path));
+        let damage = [keep(&main, &self.main)?, keep(&extended, &self.extended)?];
         for (id, json) in main.services {
             let entry = Entry::from_json(&id, json);
             services.insert(id, Arc::new(entry));
@@ -269,20 +273,20 @@ impl Files {
         let forms = stored.services.iter().filter_map(|(id, entry)| Some((id, entry.form()?)));
         let main =
             Main { maintenance: stored.maintenance.keys().collect(), services: forms.collect() };
-        document::write(&self.main, &main)
+        self.directory.write(&self.main, || document::write(&self.main, &main))
     }
 
     fn write_extensions(&mut self, extensions: Extensions, next: &Stored) -> io::Result<()> {
         let mut top = self.top.clone();
         next.put_maintenance(&mut top);
-        let is_current = match self.extended.exists() {
+        let is_current = match self.directory.access(&self.extended, || self.extended.exists()) {
             true => extensions == self.extensions && top == self.top && !self.is_in_doubt,
             false => extensions.is_empty() && top.is_empty(),
         };
         if !is_current {
             let mut contents = top.clone();
             contents.insert("services".to_owned(), json!(extensions));
-            document::write(&self.extended, &contents)?;
+            self.directory.write(&self.extended, || document::write(&self.extended, &contents))?;
         }
         (self.extensions, self.top) = (extensions, top);
         Ok(())
@@ -315,8 +319,8 @@ mod tests {
     fn failed_write_of_either_file_changes_nothing() {
         let place = std::env::temp_dir().join(format!("swim-services-{}", std::process::id()));
         fs::create_dir_all(&place).unwrap();
-        let mut files = Files::new(&place);
-        let read = || Files::new(&place).read().unwrap().0;
+        let mut files = Files::new(DataDir::default(), &place);
+        let read = || Files::new(DataDir::default(), &place).read().unwrap().0;
         for (old, new) in ways().iter().flat_map(|old| ways().into_iter().map(move |it| (old, it)))
         {
             for blocked in [".services.json.new", ".services.extended.json.new"] {

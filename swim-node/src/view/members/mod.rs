@@ -1,6 +1,7 @@
 //! An immutable snapshot of the members.
 
 mod coordination;
+pub(crate) mod failed;
 mod records;
 #[cfg(feature = "serde")]
 mod serialization;
@@ -14,9 +15,9 @@ use std::time::Instant;
 use swim_core::{MemberIdx, MemberState};
 
 use crate::diagnostics::impairment::Impairment;
-use crate::shared_list::{Position, SharedList};
 use crate::view::lease::Lease;
 use crate::view::member_info::MemberInfo;
+use failed::FailedList;
 use records::Records;
 
 /// The index of the local member.
@@ -56,8 +57,8 @@ pub(super) const LOCAL: MemberIdx = MemberIdx(0);
 #[derive(Clone)]
 pub struct Members {
     records: Records,
-    /// Dead members that were reaped, sorted by name.
-    failed: SharedList<Arc<MemberInfo>>,
+    failed: FailedList,
+    awaits_members: bool,
     local: Arc<str>,
     counts: [usize; STATES.len()],
     /// Whether this node receives nothing from other members.
@@ -85,7 +86,8 @@ impl Members {
     pub(crate) fn single_node(local: MemberInfo) -> Self {
         let mut members = Self {
             records: Records::new(),
-            failed: SharedList::default(),
+            failed: FailedList::default(),
+            awaits_members: false,
             local: local.name.as_str().into(),
             counts: [0; STATES.len()],
             is_isolated: false,
@@ -137,7 +139,7 @@ impl Members {
             }
         }
         for member in self.failed().filter(|member| !keep(member)) {
-            kept.remove_failed(&member.name);
+            kept.failed.remove(&member.name);
         }
         kept
     }
@@ -147,6 +149,16 @@ impl Members {
     /// while it can send, but nobody reaches its port.
     pub fn is_isolated(&self) -> bool {
         self.is_isolated
+    }
+
+    /// Returns true while a node with stored state does not know what has become of its former
+    /// members. A member that the snapshot lacks may then only be late.
+    ///
+    /// This ends when the node has joined, and each of them is back or known to have left. Otherwise
+    /// it ends when the node has been in touch with any member for the tolerated pause, but not in
+    /// its first ten seconds. A node that reaches nobody waits for five minutes, or a longer pause.
+    pub fn awaits_members(&self) -> bool {
+        self.awaits_members
     }
 
     /// Returns why a member's host is a poor target for requests from this node. No member has an
@@ -178,6 +190,13 @@ impl Members {
         later.chain(earlier).filter(|member| member.state.is_live())
     }
 
+    /// Returns any member, by a random number. Those that follow reaped ones are more likely.
+    pub(crate) fn sample(&self, random: u64) -> &MemberInfo {
+        let end = self.records.next_index().0;
+        let first = (random % u64::from(end.max(1))) as u32;
+        (first..end).find_map(|at| self.at(MemberIdx(at))).unwrap_or_else(|| self.local())
+    }
+
     /// Returns the number of members in [`live`](Self::live). O(1).
     pub fn live_count(&self) -> usize {
         self.count(MemberState::Alive) + self.count(MemberState::Suspect)
@@ -200,12 +219,12 @@ impl Members {
     /// the [retention](crate::Config::failed_retention). The list holds the
     /// latest 1,024.
     pub fn failed(&self) -> impl Iterator<Item = &MemberInfo> {
-        self.failed.iter().map(Arc::as_ref)
+        self.failed.iter()
     }
 
     /// Returns the member of that name from [`failed`](Self::failed). O(log n).
     pub fn get_failed(&self, name: &str) -> Option<&MemberInfo> {
-        self.failed.get(self.find_failed(name).ok()?).map(Arc::as_ref)
+        self.failed.get(name)
     }
 
     /// Returns the number of members in [`failed`](Self::failed). O(1).
@@ -239,6 +258,10 @@ impl Members {
 
     pub(super) fn set_isolated(&mut self, is_isolated: bool) {
         self.is_isolated = is_isolated;
+    }
+
+    pub(super) fn set_unlisted(&mut self, failed: FailedList, awaits_members: bool) {
+        (self.failed, self.awaits_members) = (failed, awaits_members);
     }
 
     /// Replaces the impairments. Returns whether they have changed.
@@ -306,22 +329,6 @@ impl Members {
             self.counts[index(member.state)] -= 1;
             self.records.remove(at);
         }
-    }
-
-    fn find_failed(&self, name: &str) -> Result<Position, Position> {
-        self.failed.search(|member| member.name.as_str().cmp(name))
-    }
-
-    pub(crate) fn put_failed(&mut self, member: MemberInfo) {
-        match self.find_failed(&member.name) {
-            Ok(at) => *self.failed.get_mut(at) = Arc::new(member),
-            Err(at) => self.failed.insert(at, Arc::new(member)),
-        }
-    }
-
-    pub(crate) fn remove_failed(&mut self, name: &str) -> Option<MemberInfo> {
-        let at = self.find_failed(name).ok()?;
-        Some(Arc::unwrap_or_clone(self.failed.remove(at)))
     }
 }
 

@@ -28,7 +28,7 @@ impl<'de> Deserialize<'de> for Members {
         let has_local = data.members.iter().any(|member| member.name == data.local.name);
         let mut members = Self::single_node(data.local).filter(|_| has_local);
         data.members.into_iter().for_each(|member| members.put(member));
-        data.failed.into_iter().for_each(|member| members.put_failed(member));
+        data.failed.into_iter().for_each(|member| members.failed.put(member));
         members.is_isolated = data.is_isolated;
         Ok(members)
     }

@@ -1,8 +1,9 @@
 //! A member that can send, but that nobody reaches, is reported and stays dead.
 
+use std::ops::Range;
 use std::time::Duration;
 
-use swim_core::MemberState;
+use swim_core::{MemberIdx, MemberState, Time};
 
 use super::assumptions::{FORMED, disturbances};
 use super::violation::{Kind, Violation};
@@ -42,7 +43,16 @@ fn judge_step(schedule: &Schedule, history: &History, step: &Step) -> Option<Vio
     if !is_single || step.hosts.len() > (running.saturating_sub(1) / 2).clamp(1, MAX_GROUP) {
         return None;
     }
-    let subject = *step.hosts.first()?;
+    step.hosts.iter().find_map(|&subject| find_live_listing(history, step, subject, &dead))
+}
+
+/// Finds a member outside the firewall that lists `subject` while it should be `dead`.
+fn find_live_listing(
+    history: &History,
+    step: &Step,
+    subject: MemberIdx,
+    dead: &Range<Time>,
+) -> Option<Violation> {
     let name = &history.running(subject, step.at)?.name;
     for process in
         history.processes().filter(|it| !step.hosts.contains(&it.host) && it.is_running(step.at))

@@ -1,0 +1,60 @@
+//! The one answer to "is it gone, or does this member not know?". DNS and Consul's API translate it.
+
+use swim_cluster::internal::Knowledge;
+
+use crate::view::index::Index;
+
+/// The data that an answer is made from. Names are in lower case.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Scope<'a> {
+    /// The instances of one service.
+    Service(&'a str),
+    /// The address of one member.
+    Address,
+    /// One member and its instances.
+    Member(&'a str),
+    /// All members, without their instances.
+    Members,
+    /// All instances.
+    Everything,
+}
+
+/// The trust that an answer deserves.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Certainty {
+    Known,
+    /// The answer may be old, and is marked as stale.
+    Stale,
+    /// It may also lack the part of an awaited member. If it has nothing that the client can use,
+    /// it is an error.
+    Partial,
+    /// The client gets an error, and so keeps what it has.
+    Unknown,
+}
+
+impl Certainty {
+    pub(crate) fn is_stale(self) -> bool {
+        matches!(self, Self::Stale | Self::Partial)
+    }
+}
+
+/// Returns the certainty of an answer from the index as it is now.
+pub(crate) fn certainty(index: &Index, scope: Scope<'_>) -> Certainty {
+    let stale_if = |is_stale| if is_stale { Certainty::Stale } else { Certainty::Known };
+    match (index.knowledge, scope) {
+        (Knowledge::Fetching, _) => Certainty::Unknown,
+        (Knowledge::Awaiting, Scope::Service(_) | Scope::Address) => Certainty::Partial,
+        (Knowledge::Awaiting, Scope::Member(name)) if index.address_of(name).is_some() => {
+            Certainty::Stale
+        }
+        // A client drops whatever a whole list lacks.
+        (Knowledge::Awaiting, _) => Certainty::Unknown,
+        (Knowledge::Isolated, _) => Certainty::Stale,
+        (Knowledge::Complete, Scope::Address | Scope::Members) => Certainty::Known,
+        (Knowledge::Complete, Scope::Service(name)) => stale_if(index.has_stale_keys(name)),
+        (Knowledge::Complete, Scope::Member(name)) => {
+            stale_if(index.stale_members.iter().any(|it| it.eq_ignore_ascii_case(name)))
+        }
+        (Knowledge::Complete, Scope::Everything) => stale_if(!index.stale_members.is_empty()),
+    }
+}

@@ -1,0 +1,328 @@
+//! The members that the protocol does not list: those from before a restart, and those that went.
+//!
+//! ```text
+//!  live before ──> awaited ──> missing ──> failed ──> expired
+//!  the restart        │           │          │  ▲        │
+//!                     ▼           ▼          ▼  reaped   ▼
+//!                     └────── left or removed ───────────┘
+//! ```
+//!
+//! A member loses its entry when it is live again. No entry counts for a ring, and only a failed
+//! member for a quorum. [`wait`] decides when an awaited member is missing, and [`inquiry`] asks
+//! other members for the other steps that this node has not seen.
+
+pub(crate) mod inquiry;
+pub(crate) mod removal;
+mod table;
+pub(crate) mod wait;
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::time::{Duration, Instant};
+
+use swim_core::{EventKind, MemberEvent as ProtocolEvent, MemberState};
+
+use crate::access::Allowed;
+use crate::clock::NodeClock;
+use crate::diagnostics::status::Missing;
+use crate::stored::{Change, Place, Standing, Stored};
+use crate::view::member_info::MemberInfo;
+use crate::view::members::failed::FailedList;
+pub(crate) use table::Absence;
+use table::{Entry, Table};
+use wait::Wait;
+
+/// Time in which the host of a member that has left may only be rebooting.
+const RECENT_LEAVE: Duration = Duration::from_secs(3_600);
+
+/// The table, and the rules by which its entries change. Each change is O(log n).
+pub(crate) struct Unlisted {
+    table: Table,
+    /// The last records of the failed members, which snapshots share.
+    pub(crate) failed: FailedList,
+    failed_retention: Duration,
+    /// `None` once this node knows what has become of its former members, or has given up.
+    wait: Option<Wait>,
+    /// Whether `failed` or `wait` has changed since the last snapshot.
+    pub(crate) has_changed: bool,
+    /// The steps that the data directory lacks. It has those that the protocol has seen.
+    pub(crate) unstored: Vec<Change>,
+    /// Whether a limit has evicted an entry.
+    has_evicted: bool,
+    started: Instant,
+    clock: NodeClock,
+}
+
+impl Unlisted {
+    /// Lists each member that dies for `failed_retention`.
+    pub(crate) fn new(failed_retention: Duration, clock: NodeClock) -> Self {
+        Self {
+            table: Table::default(),
+            failed: FailedList::default(),
+            failed_retention,
+            wait: None,
+            has_changed: false,
+            unstored: Vec::new(),
+            has_evicted: false,
+            started: clock.now(),
+            clock,
+        }
+    }
+
+    /// Adds the members from before the restart, and begins to wait for them.
+    pub(crate) fn restore(&mut self, stored: &Stored, allowed: &Allowed, pause: Duration) {
+        self.wait = Some(Wait::new(pause, self.started));
+        self.has_changed = true;
+        for (name, place) in &stored.members {
+            let (absence, since) = match place.standing {
+                Standing::Live if !allowed.has(&place.address) => continue,
+                Standing::Live if place.is_missing() => (Absence::Missing, self.started),
+                Standing::Live => (Absence::Awaited, self.started),
+                Standing::Dead => {
+                    self.add_failed(MemberInfo::dead(name, place, &self.clock));
+                    continue;
+                }
+                Standing::Left => (Absence::Left, place.changed(&self.clock).0),
+                Standing::Removed => (Absence::Removed, place.changed(&self.clock).0),
+            };
+            self.put(name, Entry { address: place.address, absence, since });
+        }
+    }
+
+    fn put(&mut self, name: &str, entry: Entry) {
+        if entry.absence != Absence::Failed {
+            self.has_changed |= self.failed.remove(name);
+        }
+        if let Some(evicted) = self.table.insert(name, entry) {
+            self.has_evicted = true;
+            self.has_changed |= self.failed.remove(&evicted);
+        }
+    }
+
+    fn add_failed(&mut self, member: MemberInfo) {
+        let (name, now) = (member.name.clone(), self.clock.now());
+        let (address, since) = (member.address, member.changed_at().unwrap_or(now));
+        if now - since >= self.failed_retention {
+            return self.put(&name, Entry { address, absence: Absence::Expired, since });
+        }
+        self.failed.put(member);
+        self.has_changed = true;
+        self.put(&name, Entry { address, absence: Absence::Failed, since });
+    }
+
+    /// Follows an event of another member. `last` returns its record before the event.
+    pub(crate) fn handle_event<'m>(
+        &mut self,
+        event: &ProtocolEvent,
+        last: impl FnOnce() -> Option<&'m MemberInfo>,
+    ) {
+        let (name, address) = (event.member.as_str(), event.address);
+        if event.reason.is_removal() {
+            self.set(name, address, Absence::Removed);
+        } else if event.state == Some(MemberState::Left) {
+            self.put(name, Entry { address, absence: Absence::Left, since: self.clock.now() });
+        } else if event.kind != EventKind::Forgotten {
+            if self.table.remove(name).is_some() {
+                self.has_changed |= self.failed.remove(name);
+            }
+        } else if event.old_state == Some(MemberState::Dead)
+            && let Some(member) = last()
+        {
+            self.add_failed(member.clone());
+        }
+    }
+
+    /// Notes that an expected member has failed, left or was removed. Returns false for any other.
+    pub(crate) fn resolve(&mut self, name: &str, absence: Absence) -> bool {
+        let address = self.expected_address(name);
+        address.inspect(|address| self.set(name, *address, absence)).is_some()
+    }
+
+    fn set(&mut self, name: &str, address: SocketAddr, absence: Absence) {
+        let time = self.clock.system_time();
+        let place = match absence {
+            Absence::Awaited | Absence::Missing => Place::missing(address),
+            Absence::Failed | Absence::Expired => Place::at_time(address, Standing::Dead, time),
+            Absence::Left => Place::at_time(address, Standing::Left, time),
+            Absence::Removed => Place::at_time(address, Standing::Removed, time),
+        };
+        self.unstored.push(Change::Member { name: name.to_owned(), place });
+        match place.standing {
+            Standing::Live => self.put(name, Entry { address, absence, since: self.started }),
+            Standing::Dead => self.add_failed(MemberInfo::dead(name, &place, &self.clock)),
+            _ => self.put(name, Entry { address, absence, since: self.clock.now() }),
+        }
+    }
+
+    /// Stops listing the members that died too long ago.
+    pub(crate) fn expire(&mut self, now: Instant) {
+        while !self.failed.is_empty() {
+            let Some((since, name)) = self.table.oldest(Absence::Failed).next() else { return };
+            if now - *since < self.failed_retention {
+                return;
+            }
+            let name = name.clone();
+            let Some(entry) = self.table.get(&name) else { return };
+            self.put(&name, Entry { absence: Absence::Expired, ..entry });
+        }
+    }
+
+    pub(crate) fn is_waiting(&self) -> bool {
+        self.wait.is_some()
+    }
+
+    /// Ends the wait if its time is over, or if the node `is_ready` and lacks no member.
+    pub(crate) fn follow_wait(&mut self, is_ready: bool, is_in_touch: bool, now: Instant) {
+        // A node that was cut off before its restart has given up the others in error.
+        let lacks_members = self.has_awaited()
+            || !is_in_touch && (self.has_unseen() || self.table.count(Absence::Failed) > 0);
+        let Some(wait) = &mut self.wait else { return };
+        wait.set_contact(is_in_touch, now);
+        if (lacks_members || !is_ready) && now < wait.end() {
+            return;
+        }
+        (self.wait, self.has_changed) = (None, true);
+        for (_, name) in Vec::from_iter(self.table.oldest(Absence::Awaited).cloned()) {
+            self.resolve(&name, Absence::Missing);
+        }
+    }
+
+    /// Prolongs the wait by the time before `now` in which this node could not ask any member.
+    pub(crate) fn prolong_wait(&mut self, time: Duration, now: Instant) {
+        if let Some(wait) = &mut self.wait {
+            wait.skip(time, now);
+        }
+    }
+
+    /// Returns true if the awaited members are to be asked for the last time.
+    pub(crate) fn take_last_attempt(&mut self, now: Instant) -> bool {
+        self.wait.as_mut().is_some_and(|wait| wait.take_attempt(now))
+    }
+
+    #[inline]
+    pub(crate) fn next_timeout(&self) -> Option<Instant> {
+        self.wait.as_ref().map(Wait::next_timeout)
+    }
+}
+
+/// The entries.
+impl Unlisted {
+    pub(crate) fn absence(&self, name: &str) -> Option<Absence> {
+        self.table.get(name).map(|entry| entry.absence)
+    }
+
+    pub(crate) fn has_awaited(&self) -> bool {
+        self.table.count(Absence::Awaited) > 0
+    }
+
+    /// Returns whether members that were live before the restart have not been seen since.
+    pub(crate) fn has_unseen(&self) -> bool {
+        self.has_awaited() || self.table.count(Absence::Missing) > 0
+    }
+
+    /// Returns the last address of such a member.
+    pub(crate) fn unseen_address(&self, name: &str) -> Option<SocketAddr> {
+        let entry = self.table.get(name)?;
+        matches!(entry.absence, Absence::Awaited | Absence::Missing).then_some(entry.address)
+    }
+
+    pub(crate) fn unseen(&self) -> Missing {
+        self.summary(&[Absence::Awaited, Absence::Missing])
+    }
+
+    /// Returns the members for which the wait goes on.
+    pub(crate) fn awaited(&self) -> Missing {
+        match self.wait {
+            None => Missing::default(),
+            Some(_) if self.has_awaited() => self.summary(&[Absence::Awaited]),
+            Some(_) => self.summary(&[Absence::Missing, Absence::Failed]),
+        }
+    }
+
+    fn summary(&self, states: &[Absence]) -> Missing {
+        let first = states.iter().flat_map(|it| self.table.oldest(*it).take(Missing::NAMED));
+        let mut names = Vec::from_iter(first.map(|(_, name)| name.to_string()));
+        names.sort_unstable();
+        names.truncate(Missing::NAMED);
+        Missing { count: states.iter().map(|it| self.table.count(*it)).sum(), names }
+    }
+
+    /// Returns the last address of a member that may come back: it has neither left nor was removed.
+    pub(crate) fn expected_address(&self, name: &str) -> Option<SocketAddr> {
+        let entry = self.table.get(name)?;
+        entry.absence.is_expected().then_some(entry.address)
+    }
+
+    pub(crate) fn expects_address(&self, address: &SocketAddr) -> bool {
+        self.table.expects_address(address)
+    }
+
+    /// Returns all members that may come back, each with the reason of its absence in words.
+    pub(crate) fn reasons(&self) -> BTreeMap<String, &'static str> {
+        let reason = |(name, entry): (&str, &Entry)| match entry.absence {
+            Absence::Awaited | Absence::Missing => {
+                Some((name.to_owned(), "not seen since the restart"))
+            }
+            Absence::Failed | Absence::Expired => Some((name.to_owned(), "dead")),
+            Absence::Left | Absence::Removed => None,
+        };
+        self.table.after("").filter_map(reason).collect()
+    }
+
+    pub(crate) fn recently_left(&self) -> impl Iterator<Item = &str> {
+        let now = self.clock.now();
+        let old_ones = move |(since, _): &&(Instant, _)| now - *since >= RECENT_LEAVE;
+        self.table.oldest(Absence::Left).skip_while(old_ones).map(|(_, name)| &**name)
+    }
+
+    #[cfg(feature = "model")]
+    pub(crate) fn visit_tables(&self, visit: &mut dyn FnMut(&'static str, usize, usize)) {
+        self.table.visit_tables(visit);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::UNIX_EPOCH;
+
+    use super::*;
+
+    const HOUR: Duration = Duration::from_secs(3_600);
+
+    /// Returns a table with stored members that went so many seconds ago, and are named by that.
+    fn restored(standing: Standing, ages: impl IntoIterator<Item = u64>) -> Unlisted {
+        let (clock, mut stored) = (NodeClock::for_tests(), Stored::default());
+        let now = clock.system_time().duration_since(UNIX_EPOCH).unwrap().as_secs();
+        for age in ages {
+            let place = Place::new(([127, 0, 0, 1], 1).into(), standing, now - age);
+            stored.members.insert(format!("n{age}"), place);
+        }
+        let mut unlisted = Unlisted::new(24 * HOUR, clock);
+        unlisted.restore(&stored, &Allowed::new(&[]), Duration::ZERO);
+        unlisted
+    }
+
+    #[test]
+    fn snapshots_list_the_latest_deaths() {
+        let failed = restored(Standing::Dead, 0..2_000).failed;
+        assert_eq!(failed.len(), 1_024);
+        assert!(failed.get("n1023").is_some() && failed.get("n1024").is_none());
+    }
+
+    #[test]
+    fn expired_member_is_expected_but_not_listed() {
+        let mut unlisted = restored(Standing::Dead, [10, 23 * 3_600, 25 * 3_600]);
+        assert_eq!(unlisted.failed.len(), 2);
+        unlisted.expire(unlisted.started + HOUR);
+        assert!(unlisted.failed.iter().map(|it| it.name.as_str()).eq(["n10"]));
+        assert_eq!(unlisted.reasons().len(), 3);
+    }
+
+    #[test]
+    fn leave_is_recent_for_an_hour() {
+        let unlisted = restored(Standing::Left, [10, 1_800, 3_601]);
+        assert!(unlisted.recently_left().eq(["n1800", "n10"]));
+        unlisted.clock.advance(HOUR / 2);
+        assert!(unlisted.recently_left().eq(["n10"]));
+    }
+}

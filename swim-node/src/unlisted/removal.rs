@@ -1,0 +1,40 @@
+//! The forced leave of an unlisted member.
+//!
+//! The protocol gossips only about members in its table. So each live member gets one datagram from
+//! here, and the [inquiry](super::inquiry) repairs a loss.
+
+use std::collections::HashMap;
+
+use swim_core::{GossipMessage, Member, MemberState, MemberUpdate};
+
+use super::Absence;
+use crate::env::Env;
+use crate::outbox::Outbox;
+
+/// Removes an expected member, here and on all live members. Returns false for any other member.
+pub(crate) fn force_leave(env: &mut Env, outbox: &mut Outbox, name: &str, prune: bool) -> bool {
+    // Other members ignore an update whose incarnation is too low. That of a member from before
+    // this node's restart is unknown, and its next start has a higher one than this node.
+    let incarnation = match env.unlisted.failed.get(name).map(|it| it.incarnation) {
+        None | Some(0) => env.protocol.local_member().incarnation,
+        Some(known) => known,
+    };
+    if !env.unlisted.resolve(name, Absence::Removed) {
+        return false;
+    }
+    let mark = if prune { Member::PRUNED } else { Member::REMOVED };
+    let update = MemberUpdate {
+        id: name.into(),
+        state: MemberState::Left,
+        incarnation,
+        address: None,
+        metadata: Some(HashMap::from([(mark.to_owned(), env.own_name().to_owned())])),
+    };
+    let message = GossipMessage::Gossip { updates: vec![update] };
+    for to in env.protocol.all_members() {
+        if to.state.is_live() && to.id.as_str() != env.own_name() {
+            outbox.send(to.address, (&message).into());
+        }
+    }
+    true
+}

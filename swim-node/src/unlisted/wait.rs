@@ -1,0 +1,101 @@
+//! The time for which a restarted node awaits its former members.
+//!
+//! Their absence means something only while this node reaches others. So the tolerated pause counts
+//! from the contact with any member. A node that reaches nobody may be cut off, and waits much longer.
+
+use std::time::{Duration, Instant};
+
+/// Shortest wait, whatever the pause is. A node that finds nobody is not ready until then.
+pub(crate) const MIN_WAIT: Duration = Duration::from_secs(10);
+/// Wait of a node that reaches nobody, unless the pause is longer. It may be the last survivor.
+const WAIT_ALONE: Duration = Duration::from_secs(300);
+/// Time for the answers to the last attempt, which follows the pause.
+const ANSWER_TIME: Duration = Duration::from_secs(1);
+
+#[derive(Debug)]
+pub(super) struct Wait {
+    pause: Duration,
+    started: Instant,
+    /// Since when this node has been in touch with other members.
+    contact: Option<Instant>,
+    /// When the awaited members were last asked on behalf of this wait.
+    last_attempt: Instant,
+}
+
+impl Wait {
+    pub(super) fn new(pause: Duration, now: Instant) -> Self {
+        Self { pause, started: now, contact: None, last_attempt: now }
+    }
+
+    pub(super) fn set_contact(&mut self, is_in_touch: bool, now: Instant) {
+        self.contact = is_in_touch.then(|| self.contact.unwrap_or(now));
+    }
+
+    /// Leaves out the time before `now` in which this node could not ask.
+    pub(super) fn skip(&mut self, time: Duration, now: Instant) {
+        for start in self.contact.iter_mut().chain([&mut self.started]) {
+            *start += time.min(now - *start);
+        }
+    }
+
+    pub(super) fn end(&self) -> Instant {
+        match self.contact {
+            Some(since) => (since + self.pause + ANSWER_TIME).max(self.started + MIN_WAIT),
+            None => self.started + WAIT_ALONE.max(self.pause + ANSWER_TIME),
+        }
+    }
+
+    fn open_attempt(&self) -> Option<Instant> {
+        Some(self.end() - ANSWER_TIME).filter(|due| self.last_attempt < *due)
+    }
+
+    /// Returns true if the last attempt is due, once.
+    pub(super) fn take_attempt(&mut self, now: Instant) -> bool {
+        let is_due = self.open_attempt().is_some_and(|due| due <= now);
+        if is_due {
+            self.last_attempt = now;
+        }
+        is_due
+    }
+
+    pub(super) fn next_timeout(&self) -> Instant {
+        self.open_attempt().unwrap_or_else(|| self.end())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SECOND: Duration = Duration::from_secs(1);
+
+    #[test]
+    fn pause_counts_from_the_latest_contact() {
+        let start = Instant::now();
+        for (pause, ends) in
+            [(0, [300, 10, 300, 101]), (30, [300, 33, 300, 131]), (600, [601, 603, 601, 701])]
+        {
+            let mut wait = Wait::new(pause * SECOND, start);
+            let found =
+                [(false, 1), (true, 2), (false, 5), (true, 100)].map(|(is_in_touch, at)| {
+                    wait.set_contact(is_in_touch, start + at * SECOND);
+                    (wait.end() - start).as_secs()
+                });
+            assert_eq!(found, ends, "pause {pause}");
+        }
+    }
+
+    #[test]
+    fn own_standstill_is_no_part_of_the_pause() {
+        let start = Instant::now();
+        let mut wait = Wait::new(30 * SECOND, start);
+        wait.set_contact(true, start);
+        wait.skip(50 * SECOND, start + 60 * SECOND);
+        assert_eq!(wait.next_timeout(), start + 80 * SECOND);
+        assert_eq!(
+            [79, 80, 80].map(|at| wait.take_attempt(start + at * SECOND)),
+            [false, true, false]
+        );
+        assert_eq!(wait.next_timeout(), start + 81 * SECOND);
+    }
+}
