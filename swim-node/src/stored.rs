@@ -18,6 +18,9 @@ pub const MAX_GONE: usize = 256;
 pub struct Stored {
     /// Lowest boot epoch of this start. It must be above that of the last one.
     pub epoch: u32,
+    /// The `epoch` of the start before this one. Without it, a member that
+    /// [is missing](Place::is_missing) is awaited again.
+    pub former_epoch: u32,
     /// Lamport clock of user events.
     pub event_clock: u64,
     /// Metadata changes made at run time.
@@ -65,8 +68,8 @@ pub struct Place {
     pub address: SocketAddr,
     /// Stored state.
     pub standing: Standing,
-    /// Time of the last change, as Unix time in seconds. It is `u64::MAX` for a member that
-    /// [is missing](Self::is_missing).
+    /// Time of the last change, as Unix time in seconds. For a member that
+    /// [is missing](Self::is_missing), it is `u64::MAX` less the [epoch](Stored::epoch) of the run.
     pub since: u64,
 }
 
@@ -79,11 +82,11 @@ impl Place {
     /// Returns true if the member was live before an earlier restart, and was awaited in vain.
     /// Releases before 0.6.0 take it for any other live member.
     pub fn is_missing(&self) -> bool {
-        *self == Self::missing(self.address)
+        self.standing == Standing::Live && self.since >= Self::missing(self.address, u32::MAX).since
     }
 
-    pub(crate) fn missing(address: SocketAddr) -> Self {
-        Self::new(address, Standing::Live, u64::MAX)
+    pub(crate) fn missing(address: SocketAddr, epoch: u32) -> Self {
+        Self::new(address, Standing::Live, u64::MAX - u64::from(epoch))
     }
 
     /// Returns the time of the last change on both clocks. A clock that was set back since does not

@@ -122,6 +122,15 @@ pub(crate) async fn info(admin: &Admin) -> Result<Info, ApiError> {
     }
 }
 
+/// Returns the first names of the members that the agent awaits after its restart.
+pub(crate) async fn awaited_members(admin: &Admin) -> Vec<String> {
+    if !admin.node.members().awaits_members() {
+        return Vec::new();
+    }
+    // An agent that has stopped still answers its last handlers.
+    info(admin).await.map(|it| it.members_awaited.names).unwrap_or_default()
+}
+
 /// Returns the reason why the agent is not ready, if it is not. `seeds` describes the seeds that
 /// have not answered.
 ///

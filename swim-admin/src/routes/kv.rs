@@ -12,6 +12,7 @@ use futures_util::{StreamExt as _, stream};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use swim_cluster::internal::Knowledge;
 use swim_cluster::internal::json::JsonText;
 use swim_cluster::kv::{Copies, KvError, MAX_KEY, MAX_VALUE, Update, WriteError};
 
@@ -65,6 +66,9 @@ pub struct EntriesBody {
     /// The selected members whose latest keys do not arrive. Their entries are old or missing.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub stale_members: Vec<String>,
+    /// The first 16 members that the agent awaits after its restart. The list lacks their keys.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub awaited_members: Vec<String>,
 }
 
 /// Body of `PUT /v1/kv`.
@@ -141,16 +145,19 @@ pub(crate) async fn list(
     State(admin): Shared,
     Parameters(selection): Parameters<Selection>,
 ) -> Result<Response, ApiError> {
+    let awaited = super::health::awaited_members(&admin).await;
     let copies = admin.node.kv().all();
-    chunked_json(off_thread(move || entries(&copies, selection)).await?).await
+    chunked_json(off_thread(move || entries(&copies, selection, awaited)).await?).await
 }
 
 /// Returns the text of an [`EntriesBody`].
-fn entries(copies: &Copies, selection: Selection) -> JsonText {
+fn entries(copies: &Copies, selection: Selection, awaited: Vec<String>) -> JsonText {
     let selected = copies.iter().filter(|(member, _)| selection.has(member));
     let members: Vec<_> = selected.map(|(name, keys)| (name.to_owned(), keys.clone())).collect();
     let stale = Vec::from_iter(copies.stale().filter(|it| selection.has(it)).map(str::to_owned));
-    let stale = (!stale.is_empty()).then(|| ("stale_members", json_list(stale.into_iter())));
+    let lists = [("stale_members", stale), ("awaited_members", awaited)].into_iter();
+    let lists = lists.filter(|(_, list)| !list.is_empty());
+    let lists = lists.map(|(name, list)| (name, json_list(list.into_iter())));
     let Selection { prefix, limit, reserved, .. } = selection;
     let is_shown = move |key: &str| reserved != Some(false) || !key.starts_with(RESERVED);
     let all = members.iter().flat_map(|(_, keys)| keys.prefix(&prefix));
@@ -163,7 +170,7 @@ fn entries(copies: &Copies, selection: Selection) -> JsonText {
     JsonText::object(
         [("entries", entries), ("total", JsonText::raw(total.to_string()))]
             .into_iter()
-            .chain(stale),
+            .chain(lists),
     )
 }
 
@@ -172,7 +179,7 @@ pub(crate) fn describe_value() -> Operation {
         .query::<OneKey>()
         .content(&["application/octet-stream"], "The bytes of the value.")
         .error(404, "No member has this name, or the member does not have this key.")
-        .error(503, "The agent awaits members after its restart, and has not seen this one.")
+        .error(503, "The agent has just started, and may not have the keys of this member yet.")
 }
 
 /// Responds with the bytes of one value.
@@ -180,14 +187,18 @@ pub(crate) async fn value(
     State(admin): Shared,
     Parameters(OneKey { member, key }): Parameters<OneKey>,
 ) -> Result<Response, ApiError> {
-    let snapshot = admin.node.kv().of(&member).unwrap_or_default();
-    let Some(value) = snapshot.get(&key) else {
-        let members = admin.node.members();
-        return Err(match members.get(&member) {
-            Some(_) => ApiError::not_found(format!("{member:?} has no key {key:?}")),
-            None if members.awaits_members() => {
-                ApiError::busy(format!("this agent has restarted, and has not seen {member:?} yet"))
+    let view = admin.node.kv().views().borrow().clone();
+    let Some(value) = view.copies.of(&member).and_then(|keys| keys.get(&key)) else {
+        let is_unknown = matches!(view.knowledge, Knowledge::Fetching | Knowledge::Awaiting)
+            && view.copies.of(&member).is_none()
+            && member != admin.node.name()
+            // A node without keys and values never fetches any.
+            && admin.node.kv().stats().await.is_ok();
+        return Err(match view.members.get(&member) {
+            _ if is_unknown => {
+                ApiError::busy(format!("this agent has not fetched the keys of {member:?} yet"))
             }
+            Some(_) => ApiError::not_found(format!("{member:?} has no key {key:?}")),
             None => ApiError::not_found(format!("no member is named {member:?}")),
         });
     };

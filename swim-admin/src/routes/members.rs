@@ -40,6 +40,9 @@ pub const STATES: [&str; 4] = ["alive", "suspect", "dead", "left"];
 pub struct MembersBody {
     /// Sorted by name.
     pub members: Vec<MemberBody>,
+    /// The first 16 members that the agent awaits after its restart. The list lacks them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub awaited_members: Vec<String>,
 }
 
 /// The state of one member.
@@ -172,7 +175,11 @@ pub(crate) async fn members(
         let member = members.get(&name).or_else(|| members.get_failed(&name))?;
         Some(member_body(member, *contact.filter(|_| name != local).unwrap_or_default(), now))
     });
-    chunked_json(JsonText::object([("members", json_list(bodies))].into_iter())).await
+    let awaited = super::health::awaited_members(&admin).await;
+    let awaited =
+        (!awaited.is_empty()).then(|| ("awaited_members", json_list(awaited.into_iter())));
+    chunked_json(JsonText::object([("members", json_list(bodies))].into_iter().chain(awaited)))
+        .await
 }
 
 pub(crate) fn describe_member() -> Operation {

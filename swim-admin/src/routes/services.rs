@@ -237,10 +237,7 @@ pub(crate) async fn list(
     let (summary, found) = (catalog.summary(), catalog.listings(name.as_deref()));
     let lost = catalog.lost_listings(name.as_deref());
     let stale = if summary.stale { Vec::new() } else { catalog.stale_members(name.as_deref()) };
-    // An agent that has stopped still answers its last handlers.
-    let info =
-        if summary.stale || !summary.synced { health::info(&admin).await.ok() } else { None };
-    let awaited = info.map(|it| it.members_awaited.names).unwrap_or_default();
+    let awaited = health::awaited_members(&admin).await;
     let mut problems = catalog.storage_problems();
     problems.truncate(MAX_PROBLEMS);
     let count = |(name, all): (String, Listings)| ServiceCount {

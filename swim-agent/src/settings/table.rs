@@ -83,8 +83,9 @@ settings! {
             optional(time("0s"..="24h"), "five probe intervals, 5s with the profile lan");
         /// Keep TCP connections to other members, to report their crash at once.
         crash_evidence: bool = value(boolean(), "true");
-        /// Leave the cluster at SIGINT and SIGTERM. With false, the others take the stop for a pause,
-        /// so a restart within `tolerate_pause` keeps the services of this host in their answers.
+        /// Leave the cluster at SIGTERM, and by default at SIGINT. With false, the others take the
+        /// stop for a pause, so a restart within `tolerate_pause` keeps the services of this host in
+        /// their answers.
         leave_on_stop: bool = value(boolean(), "true");
         /// Leave the cluster at SIGINT. The systemd unit restarts the agent with that signal, so
         /// with false, a restart is a pause and a shutdown is a leave.

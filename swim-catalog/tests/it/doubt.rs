@@ -321,3 +321,22 @@ async fn member_that_restarts_too_is_not_denied() {
         assert_eq!(tokio::join!(register, answer).1, NoError, "is back: {is_back}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn last_survivor_needs_no_seed() {
+    let (network, folder) = (Network::new(), directory("restart-no-seed"));
+    let nodes =
+        [start_seed(&network, 1, 1, &folder).await, start_seed(&network, 3, 1, &folder).await];
+    until(|| nodes.iter().all(|node| node.members().live_count() == 2)).await;
+    for node in nodes {
+        node.stop_for_restart().await.unwrap();
+    }
+    let survivor = restart_with(&network, 3, &folder, "web").await;
+    let codes = || ["web.service.swim.", "db.service.swim."].map(|name| code(&survivor, name));
+    for (seconds, expected) in
+        [(9, [ServFail; 2]), (3, [NoError, ServFail]), (290, [NoError, NXDomain])]
+    {
+        sleep(seconds * SECOND).await;
+        assert_eq!(codes(), expected);
+    }
+}

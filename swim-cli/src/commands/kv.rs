@@ -14,7 +14,7 @@ use crate::client::{Client, Format};
 use crate::commands::event;
 use crate::output;
 use crate::output::failure::{self, Failure};
-use crate::output::trouble::warn_of_stale;
+use crate::output::trouble::{warn_of_awaited, warn_of_stale};
 
 /// Set keys of this agent, and read the keys of all members.
 #[derive(clap::Args)]
@@ -169,6 +169,7 @@ fn payload(entry: &EntryBody) -> PayloadBody {
 }
 
 fn table(body: &EntriesBody) -> String {
+    warn_of_awaited(&body.awaited_members);
     warn_of_stale(&body.stale_members);
     let row = |entry: &EntryBody| {
         let value = event::shortened_payload(&payload(entry));

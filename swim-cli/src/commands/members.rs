@@ -12,7 +12,7 @@ use swim_admin::routes::members::{ContactBody, MembersBody};
 use crate::client::{Client, Format, ResponseBody, address};
 use crate::commands::{force_leave, meta};
 use crate::output::failure::Failure;
-use crate::output::trouble::state_rank;
+use crate::output::trouble::{state_rank, warn_of_awaited};
 use crate::output::{self, member};
 
 /// List the members that the agent knows, dead and suspect ones first.
@@ -147,6 +147,7 @@ fn print_changes(
 const CLEAR: &str = "\x1b[H\x1b[2J";
 
 fn to_text(body: &MembersBody, with_incarnations: bool) -> String {
+    warn_of_awaited(&body.awaited_members);
     let mut members: Vec<_> = body.members.iter().collect();
     members.sort_by_key(|&member| (state_rank(&member.state), &member.name));
     let mut header = Vec::from(member::HEADER);

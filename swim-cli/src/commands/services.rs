@@ -5,7 +5,7 @@ use swim_admin::routes::services::{IdBody, ServicesBody};
 use crate::client::Client;
 use crate::output::failure::{self, Failure};
 use crate::output::instance::{InstanceText, shortened_reason};
-use crate::output::trouble::warn_of_stale;
+use crate::output::trouble::{warn_of_awaited, warn_of_stale};
 use crate::output::{self, printable};
 
 /// List the instances of services on all members, with their health.
@@ -92,9 +92,7 @@ fn to_text(body: &ServicesBody) -> String {
     if !body.stale_members.is_empty() {
         warn_of_stale(&body.stale_members);
     } else if !body.awaited_members.is_empty() {
-        let names = Vec::from_iter(body.awaited_members.iter().map(|it| output::shortened(it)));
-        let names = names.join(", ");
-        failure::print_stderr(&format!("warning: the agent has restarted, and awaits {names}"));
+        warn_of_awaited(&body.awaited_members);
     } else if body.stale {
         failure::print_stderr(
             "warning: the agent is isolated or has just restarted, so the instances of others may be old",

@@ -89,6 +89,14 @@ pub(crate) fn warn_of_stale(members: &[String]) {
     print_stderr(&format!("warning: the latest keys and services of {members} do not arrive"));
 }
 
+/// Warns that the output lacks these members, if there are any.
+pub(crate) fn warn_of_awaited(members: &[String]) {
+    if !members.is_empty() {
+        let names = Vec::from_iter(members.iter().map(|it| output::shortened(it))).join(", ");
+        print_stderr(&format!("warning: the agent has restarted, and awaits {names}"));
+    }
+}
+
 /// Returns the position of a member's state in a table: dead, suspect, alive, left.
 pub(crate) fn state_rank(state: &str) -> u8 {
     match state {

@@ -11,6 +11,8 @@ use swim_node::{MemberInfo, Members, NodeCore};
 /// Time after which a node goes on with the keys that it has. The members that had the others may
 /// be gone for good.
 const MAX_FETCH_TIME: Duration = Duration::from_secs(300);
+/// Time after which a restarted node goes on without a join. All of its seeds may be late or gone.
+const JOIN_TIME: Duration = Duration::from_secs(10);
 /// Time in which a member that has just started publishes its keys. One without keys publishes nothing.
 const PUBLISH_TIME: Duration = Duration::from_secs(2);
 /// Members that have started at most so many seconds before this node have restarted with it.
@@ -39,24 +41,27 @@ pub(super) struct Startup {
     phase: Knowledge,
     /// Whether [`Kv::synced`](crate::kv::Kv::synced) has held, or the node has given up on it.
     pub(super) is_synced: bool,
-    /// Whether the node had other members before its start.
-    has_restarted: bool,
-    /// Since when the node has joined and awaits no member.
+    /// The start of the node, if it had other members before.
+    restarted: Option<Instant>,
+    /// Since when the node awaits no member.
     informed: Option<Instant>,
     next_search: Option<Instant>,
 }
 
 impl Startup {
     pub(super) fn new(core: &NodeCore, now: Instant) -> Self {
-        let has_restarted = core.status(now).members_awaited.count > 0;
+        let restarted = (core.status(now).members_awaited.count > 0).then_some(now);
         let phase = Knowledge::Fetching;
-        Self { phase, is_synced: false, has_restarted, informed: None, next_search: None }
+        Self { phase, is_synced: false, restarted, informed: None, next_search: None }
     }
 
     /// Follows the node after an input. It has no timer, because each protocol period is an input.
     #[inline]
     pub(super) fn follow(&mut self, core: &mut NodeCore, now: fn() -> Instant) {
-        if self.phase != Knowledge::Complete && core.is_ready() {
+        let is_overdue = |start| now() >= start + JOIN_TIME;
+        if self.phase != Knowledge::Complete
+            && (core.is_ready() || self.restarted.is_some_and(is_overdue))
+        {
             self.advance(core, now());
         }
     }
@@ -68,7 +73,7 @@ impl Startup {
         // A node without keys and values never learns those of the others.
         let Some((is_synced, has_fetched, copies)) = progress else { return };
         if core.members().awaits_members() {
-            self.is_synced |= is_synced;
+            self.is_synced |= is_synced && core.is_ready();
             if is_synced || has_fetched {
                 self.phase = Knowledge::Awaiting;
             }
@@ -84,7 +89,7 @@ impl Startup {
         }
         // In a large cluster, some member is always new or suspected.
         let may_wait = informed_for < core.protocol().tolerated_pause() + PUBLISH_TIME;
-        if self.has_restarted && may_wait && self.expects_keys(core.members(), &copies) {
+        if self.restarted.is_some() && may_wait && self.expects_keys(core.members(), &copies) {
             (self.phase, self.next_search) = (Knowledge::Awaiting, Some(now + SEARCH_PAUSE));
         } else {
             self.phase = Knowledge::Complete;

@@ -33,7 +33,8 @@ impl State {
     pub(super) fn holds(&self, record: &Record) -> bool {
         match record {
             Record::Member(Remembered { name, place }) => {
-                let without_time = |it: &Place| (it.address, it.standing, it.is_missing());
+                let without_time =
+                    |it: &Place| (it.address, it.standing, it.is_missing().then_some(it.since));
                 self.members.get(name).map(without_time) == Some(without_time(place))
             }
             Record::Metadata(overlay) => *overlay == self.overlay,
@@ -92,7 +93,7 @@ impl State {
     /// Returns the part that the node needs.
     pub(crate) fn to_stored(&self) -> Stored {
         let mut stored = Stored::default();
-        stored.epoch = self.epoch;
+        (stored.epoch, stored.former_epoch) = (self.epoch, self.former_epoch);
         stored.event_clock = self.clock;
         stored.overlay = self.overlay.clone();
         stored.members = self.members.clone();

@@ -185,3 +185,20 @@ async fn removal_reaches_members_that_were_cut_off() {
         assert_eq!(unlisted(&nodes[2]).await, NOBODY, "{test}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn outdated_removal_hides_no_later_absence() {
+    let (mut hosts, [first, second, third]) = Hosts::cluster("old-removal").await;
+    stop([third]).await;
+    first.force_leave("n3", false).await.unwrap();
+    sleep(SECOND).await;
+    stop([second]).await;
+    // The age of a stored removal comes from the system clock, in whole seconds.
+    std::thread::sleep(2 * SECOND);
+    let third = hosts.start(3).await;
+    third.joined().await.unwrap();
+    stop([first, third]).await;
+    let (first, _second) = (hosts.start(1).await, hosts.start(2).await);
+    end_of_wait(&first).await;
+    assert_eq!(unlisted(&first).await, [&[][..], &["n3"], &[]]);
+}

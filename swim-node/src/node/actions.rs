@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use swim_core::{
     ActionRef, EventKind, GossipAction, MemberEvent, MemberState, MessageRef, Reason,
@@ -96,7 +97,7 @@ impl NodeCore {
     fn resolve_left_members(&mut self, message: MessageRef<'_>) {
         for update in updates(message).filter(|it| it.state == MemberState::Left) {
             let absence = if is_forced_leave(&update) { Absence::Removed } else { Absence::Left };
-            self.env.unlisted.resolve(update.id, absence);
+            self.env.unlisted.resolve(update.id, absence, Duration::ZERO);
         }
     }
 

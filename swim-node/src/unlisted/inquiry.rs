@@ -1,11 +1,13 @@
 //! Asks other members what has become of the unlisted ones.
 //!
 //! The protocol forgets a leave within minutes, and never passes on the death of an unknown member.
-//! So a node that was off or cut off asks a random peer about the members that it lacks. The peer
-//! answers only with what it has seen itself, or with the order of an operator. Its silence changes
-//! nothing, and older agents get no question.
+//! So a node that was off or cut off asks a random peer about the members that it lacks. The peer's
+//! silence changes nothing, and older agents get no question.
 //!
-//! A question and an answer are each a byte for their kind, followed by names with states.
+//! A member can come back after its leave or its removal. So each state has an age, and a peer keeps
+//! quiet about what may be older than the asker's knowledge.
+//!
+//! A question and an answer are each a byte for their kind, followed by [`Item`]s.
 
 use std::time::{Duration, Instant};
 
@@ -36,6 +38,15 @@ pub(crate) struct Inquiry {
     asked_until: String,
 }
 
+/// The state of one member in a frame.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct Item<'a> {
+    name: &'a str,
+    absence: Absence,
+    /// Time since the death, the leave or the removal. For an unseen member, it is the sender's uptime.
+    age: Duration,
+}
+
 /// Returns true if a member in the state `own` takes the state that a peer reports.
 fn is_news(own: Absence, reported: Absence) -> bool {
     match reported {
@@ -48,42 +59,54 @@ fn is_news(own: Absence, reported: Absence) -> bool {
     }
 }
 
-/// Returns what this node knows about a member that a peer has in the state `asked`.
-fn report(cx: &Context<'_>, name: &str, asked: Absence) -> Option<Absence> {
+/// Returns what this node knows about a member that a peer has asked for.
+fn report<'a>(cx: &Context<'_>, asked: Item<'a>) -> Option<Item<'a>> {
     let unlisted = cx.unlisted();
-    match (cx.member(name).map(|it| it.state), unlisted.table.get(name)) {
-        (Some(MemberState::Dead), _) => Some(Absence::Failed),
-        (Some(MemberState::Alive | MemberState::Suspect), _) => None,
-        (_, Some(entry)) => match entry.absence {
-            Absence::Failed | Absence::Removed => Some(entry.absence),
-            // The member may have come back while this node was off.
-            Absence::Left | Absence::Expired if entry.since > unlisted.started => {
-                Some(Absence::Left)
-            }
-            _ => None,
-        },
+    let item = |absence, since| Some(Item { absence, age: cx.now() - since, ..asked });
+    if let Some(member) = cx.member(asked.name).filter(|it| it.state != MemberState::Left) {
+        return item(Absence::Failed, member.last_update).filter(|_| !member.state.is_live());
+    }
+    let Some(entry) = unlisted.table.get(asked.name) else {
         // This node has outlived hundreds of members, and has no room to remember that one.
-        (_, None) => (unlisted.has_evicted && asked == Absence::Awaited).then_some(Absence::Left),
+        let is_forgotten = unlisted.has_evicted && asked.absence == Absence::Awaited;
+        return item(Absence::Left, cx.now()).filter(|_| is_forgotten);
+    };
+    // The asker does not know when it last saw an unseen member. But this node would have seen the
+    // member's return, unless it has restarted since.
+    let is_current = cx.now() - entry.since <= asked.age
+        || asked.absence != Absence::Failed && entry.since > unlisted.started;
+    match entry.absence {
+        Absence::Failed => item(Absence::Failed, entry.since),
+        Absence::Removed if is_current => item(Absence::Removed, entry.since),
+        // The cluster no longer lists an expired member, and neither must the asker.
+        Absence::Left | Absence::Expired if is_current => item(Absence::Left, entry.since),
+        _ => None,
     }
 }
 
-fn push_item(frame: &mut Vec<u8>, name: &str, absence: Absence) {
+fn push_item(frame: &mut Vec<u8>, Item { name, absence, age }: Item<'_>) {
     if let Some(state) = STATES.iter().position(|it| *it == absence)
-        && let Ok(len) = u16::try_from(name.len())
+        && let Ok(len) = u8::try_from(name.len())
     {
         frame.push(state as u8);
-        frame.extend_from_slice(&len.to_be_bytes());
+        frame.extend_from_slice(&u32::try_from(age.as_secs()).unwrap_or(u32::MAX).to_be_bytes());
+        frame.push(len);
         frame.extend_from_slice(name.as_bytes());
     }
 }
 
 /// Returns the items up to the first one that is damaged or of a later release.
-fn items(mut bytes: &[u8]) -> impl Iterator<Item = (&str, Absence)> {
+fn items(mut bytes: &[u8]) -> impl Iterator<Item = Item<'_>> {
     std::iter::from_fn(move || {
-        let (&[state, high, low], rest) = bytes.split_first_chunk()?;
-        let (name, rest) = rest.split_at_checked(u16::from_be_bytes([high, low]).into())?;
+        let (&[state, age @ .., len], rest) = bytes.split_first_chunk::<6>()?;
+        let (name, rest) = rest.split_at_checked(len.into())?;
         bytes = rest;
-        Some((str::from_utf8(name).ok()?, *STATES.get(usize::from(state))?))
+        let age = Duration::from_secs(u32::from_be_bytes(age).into());
+        Some(Item {
+            name: str::from_utf8(name).ok()?,
+            absence: *STATES.get(usize::from(state))?,
+            age,
+        })
     })
 }
 
@@ -102,7 +125,10 @@ impl Inquiry {
         });
         let is_complete = entries.all(|(name, entry)| {
             let len = frame.len();
-            push_item(&mut frame, name, entry.absence);
+            push_item(
+                &mut frame,
+                Item { name, absence: entry.absence, age: cx.now() - entry.since },
+            );
             if frame.len() > room && len > 1 {
                 frame.truncate(len);
                 return false;
@@ -121,9 +147,9 @@ impl Inquiry {
 
     fn answer(cx: &mut Context<'_>, peer: &MemberId, question: &[u8]) {
         let mut frame = vec![ANSWER];
-        for (name, asked) in items(question) {
-            if let Some(reported) = report(cx, name, asked).filter(|it| is_news(asked, *it)) {
-                push_item(&mut frame, name, reported);
+        for asked in items(question) {
+            if let Some(item) = report(cx, asked).filter(|it| is_news(asked.absence, it.absence)) {
+                push_item(&mut frame, item);
             }
         }
         if frame.len() > 1 {
@@ -133,9 +159,9 @@ impl Inquiry {
 
     fn handle_answer(&mut self, cx: &mut Context<'_>, peer: &MemberId, answer: &[u8]) {
         let mut has_news = false;
-        for (name, reported) in items(answer) {
-            if cx.unlisted().absence(name).is_some_and(|own| is_news(own, reported)) {
-                has_news |= cx.unlisted_mut().resolve(name, reported);
+        for Item { name, absence, age } in items(answer) {
+            if cx.unlisted().absence(name).is_some_and(|own| is_news(own, absence)) {
+                has_news |= cx.unlisted_mut().resolve(name, absence, age);
             }
         }
         // This peer probably knows about the others too.
@@ -188,15 +214,16 @@ mod tests {
 
     #[test]
     fn items_end_at_the_first_damaged_one() {
-        let mut frame = Vec::new();
-        push_item(&mut frame, "a", Absence::Awaited);
-        push_item(&mut frame, "db", Absence::Removed);
-        assert_eq!(frame, [0, 0, 1, b'a', 4, 0, 2, b'd', b'b']);
-        assert!(items(&frame).eq([("a", Absence::Awaited), ("db", Absence::Removed)]));
-        for len in 4..frame.len() {
+        let (mut frame, age) = (Vec::new(), Duration::from_secs(258));
+        let written = [("a", Absence::Awaited), ("db", Absence::Removed)]
+            .map(|(name, absence)| Item { name, absence, age });
+        written.into_iter().for_each(|item| push_item(&mut frame, item));
+        assert_eq!(frame, [0, 0, 0, 1, 2, 1, b'a', 4, 0, 0, 1, 2, 2, b'd', b'b']);
+        assert!(items(&frame).eq(written));
+        for len in 7..frame.len() {
             assert_eq!(items(&frame[..len]).count(), 1, "{len} bytes");
         }
-        for damaged in [[5, 0, 1, b'a'], [0, 0, 1, 0xff]] {
+        for damaged in [[5, 0, 0, 0, 0, 1, b'a'], [0, 0, 0, 0, 0, 1, 0xff]] {
             assert_eq!(items(&damaged).count(), 0);
         }
     }

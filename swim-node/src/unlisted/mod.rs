@@ -18,7 +18,7 @@ pub(crate) mod wait;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use swim_core::{EventKind, MemberEvent as ProtocolEvent, MemberState};
 
@@ -50,6 +50,8 @@ pub(crate) struct Unlisted {
     /// Whether a limit has evicted an entry.
     has_evicted: bool,
     started: Instant,
+    /// The stored epoch of this start.
+    epoch: u32,
     clock: NodeClock,
 }
 
@@ -65,6 +67,7 @@ impl Unlisted {
             unstored: Vec::new(),
             has_evicted: false,
             started: clock.now(),
+            epoch: 0,
             clock,
         }
     }
@@ -72,11 +75,16 @@ impl Unlisted {
     /// Adds the members from before the restart, and begins to wait for them.
     pub(crate) fn restore(&mut self, stored: &Stored, allowed: &Allowed, pause: Duration) {
         self.wait = Some(Wait::new(pause, self.started));
-        self.has_changed = true;
+        (self.has_changed, self.epoch) = (true, stored.epoch);
         for (name, place) in &stored.members {
             let (absence, since) = match place.standing {
                 Standing::Live if !allowed.has(&place.address) => continue,
-                Standing::Live if place.is_missing() => (Absence::Missing, self.started),
+                // An older release keeps the mark of a member that returns. So the mark counts
+                // for one start, and each run renews it.
+                Standing::Live if *place == Place::missing(place.address, stored.former_epoch) => {
+                    self.set(name, place.address, Absence::Missing, Duration::ZERO);
+                    continue;
+                }
                 Standing::Live => (Absence::Awaited, self.started),
                 Standing::Dead => {
                     self.add_failed(MemberInfo::dead(name, place, &self.clock));
@@ -118,7 +126,7 @@ impl Unlisted {
     ) {
         let (name, address) = (event.member.as_str(), event.address);
         if event.reason.is_removal() {
-            self.set(name, address, Absence::Removed);
+            self.set(name, address, Absence::Removed, Duration::ZERO);
         } else if event.state == Some(MemberState::Left) {
             self.put(name, Entry { address, absence: Absence::Left, since: self.clock.now() });
         } else if event.kind != EventKind::Forgotten {
@@ -132,16 +140,17 @@ impl Unlisted {
         }
     }
 
-    /// Notes that an expected member has failed, left or was removed. Returns false for any other.
-    pub(crate) fn resolve(&mut self, name: &str, absence: Absence) -> bool {
+    /// Notes that an expected member has failed, left or was removed, `age` ago. Returns false for
+    /// any other member.
+    pub(crate) fn resolve(&mut self, name: &str, absence: Absence, age: Duration) -> bool {
         let address = self.expected_address(name);
-        address.inspect(|address| self.set(name, *address, absence)).is_some()
+        address.inspect(|address| self.set(name, *address, absence, age)).is_some()
     }
 
-    fn set(&mut self, name: &str, address: SocketAddr, absence: Absence) {
-        let time = self.clock.system_time();
+    fn set(&mut self, name: &str, address: SocketAddr, absence: Absence, age: Duration) {
+        let time = self.clock.system_time().checked_sub(age).unwrap_or(UNIX_EPOCH);
         let place = match absence {
-            Absence::Awaited | Absence::Missing => Place::missing(address),
+            Absence::Awaited | Absence::Missing => Place::missing(address, self.epoch),
             Absence::Failed | Absence::Expired => Place::at_time(address, Standing::Dead, time),
             Absence::Left => Place::at_time(address, Standing::Left, time),
             Absence::Removed => Place::at_time(address, Standing::Removed, time),
@@ -150,7 +159,10 @@ impl Unlisted {
         match place.standing {
             Standing::Live => self.put(name, Entry { address, absence, since: self.started }),
             Standing::Dead => self.add_failed(MemberInfo::dead(name, &place, &self.clock)),
-            _ => self.put(name, Entry { address, absence, since: self.clock.now() }),
+            _ => {
+                let since = self.clock.now().checked_sub(age).unwrap_or(self.started);
+                self.put(name, Entry { address, absence, since });
+            }
         }
     }
 
@@ -183,7 +195,7 @@ impl Unlisted {
         }
         (self.wait, self.has_changed) = (None, true);
         for (_, name) in Vec::from_iter(self.table.oldest(Absence::Awaited).cloned()) {
-            self.resolve(&name, Absence::Missing);
+            self.resolve(&name, Absence::Missing, Duration::ZERO);
         }
     }
 
@@ -283,8 +295,6 @@ impl Unlisted {
 
 #[cfg(test)]
 mod tests {
-    use std::time::UNIX_EPOCH;
-
     use super::*;
 
     const HOUR: Duration = Duration::from_secs(3_600);
@@ -316,6 +326,22 @@ mod tests {
         unlisted.expire(unlisted.started + HOUR);
         assert!(unlisted.failed.iter().map(|it| it.name.as_str()).eq(["n10"]));
         assert_eq!(unlisted.reasons().len(), 3);
+    }
+
+    #[test]
+    fn mark_of_an_earlier_run_means_nothing() {
+        let mut stored = Stored { former_epoch: 7, epoch: 8, ..Stored::default() };
+        for (name, epoch) in [("current", 7), ("earlier", 6)] {
+            stored
+                .members
+                .insert(name.to_owned(), Place::missing(([127, 0, 0, 1], 1).into(), epoch));
+        }
+        let mut unlisted = Unlisted::new(HOUR, NodeClock::for_tests());
+        unlisted.restore(&stored, &Allowed::new(&[]), Duration::ZERO);
+        assert_eq!(
+            (unlisted.awaited().names, unlisted.unseen().count),
+            (vec!["earlier".into()], 2)
+        );
     }
 
     #[test]

@@ -4,6 +4,7 @@
 //! here, and the [inquiry](super::inquiry) repairs a loss.
 
 use std::collections::HashMap;
+use std::time::Duration;
 
 use swim_core::{GossipMessage, Member, MemberState, MemberUpdate};
 
@@ -19,7 +20,7 @@ pub(crate) fn force_leave(env: &mut Env, outbox: &mut Outbox, name: &str, prune:
         None | Some(0) => env.protocol.local_member().incarnation,
         Some(known) => known,
     };
-    if !env.unlisted.resolve(name, Absence::Removed) {
+    if !env.unlisted.resolve(name, Absence::Removed, Duration::ZERO) {
         return false;
     }
     let mark = if prune { Member::PRUNED } else { Member::REMOVED };

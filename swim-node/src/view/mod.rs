@@ -241,9 +241,9 @@ impl View {
     pub(crate) fn handle_event(&mut self, env: &mut Env, event: ProtocolEvent) {
         let is_own = event.member.as_str() == env.own_name();
         self.log.log_event(&event, is_own, &mut env.counters, env.now);
-        self.own_death.handle_event(&event, is_own, env.now);
         if !is_own {
             env.unlisted.handle_event(&event, || self.members.get(event.member.as_str()));
+            self.own_death.handle_event(&event, env.now);
             self.outliers.handle_event(&event, self.members.is_isolated(), env.now);
         }
         let event = MemberEvent::new(event, &env.clock);

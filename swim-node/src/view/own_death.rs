@@ -40,9 +40,6 @@ pub(super) struct OwnDeath {
     recovered: Option<Instant>,
     /// Whether this node has declared a member dead in its latest time in a minority.
     has_minority_verdict: bool,
-    /// When such a verdict has last proved wrong, and when this node has last refuted an accusation.
-    disproved: Option<Instant>,
-    accused: Option<Instant>,
     must_step_back: bool,
     stepped_back: Option<Instant>,
 }
@@ -62,8 +59,6 @@ impl OwnDeath {
             earlier_dead: 0,
             recovered: None,
             has_minority_verdict: false,
-            disproved: None,
-            accused: None,
             must_step_back: false,
             stepped_back: None,
         }
@@ -98,26 +93,14 @@ impl OwnDeath {
         self.must_step_back = true;
     }
 
-    /// Handles the event of any member. If the verdict of a minority proves wrong and the others have
-    /// suspected this node, it was the one that was cut off. It has then lost its quorum or its
-    /// leader, and the others have not. Members that were only paused suspect nobody.
-    pub(super) fn handle_event(&mut self, event: &MemberEvent, is_own: bool, now: Instant) {
-        let is_return =
-            event.old_state == Some(MemberState::Dead) && event.reason == Reason::Refutation;
-        match event.kind {
-            EventKind::Refuted if is_own => self.accused = Some(now),
-            _ if is_own => return,
-            EventKind::Died if event.reason != Reason::Crashed => {
-                self.has_minority_verdict = self.minority.is_some();
-                return;
-            }
-            _ if is_return && self.has_minority_verdict && self.was_cut_off(now) => {
-                self.disproved = Some(now);
-            }
-            _ => return,
-        }
-        if self.is_recent(self.accused, now) && self.is_recent(self.disproved, now) {
-            (self.must_step_back, self.disproved) = (true, None);
+    /// Handles an event of another member. If the verdict of a minority proves wrong, this node was
+    /// the one that was cut off. It has then lost its quorum or its leader, and the others have
+    /// not.
+    pub(super) fn handle_event(&mut self, event: &MemberEvent, now: Instant) {
+        if event.kind == EventKind::Died && event.reason != Reason::Crashed {
+            self.has_minority_verdict = self.minority.is_some();
+        } else if event.old_state == Some(MemberState::Dead) && event.reason == Reason::Refutation {
+            self.must_step_back |= self.has_minority_verdict && self.was_cut_off(now);
         }
     }
 

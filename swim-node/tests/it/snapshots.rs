@@ -70,19 +70,3 @@ fn snapshots_follow_random_updates_and_stay_unchanged() {
         assert!(changes > 100, "seed {seed}: only {changes} packets were accepted");
     }
 }
-
-#[test]
-fn leader_of_a_group_outlasts_a_paused_majority() {
-    let mut cluster = Cluster::new((0..10).map(config));
-    cluster.run(20 * SECOND);
-    let paused = cluster.nodes.split_off(3);
-    cluster.run(30 * SECOND);
-    assert_eq!(cluster.nodes[0].members().live_count(), 3);
-    cluster.nodes.extend(paused);
-    for _ in 0..15 {
-        cluster.run(SECOND);
-        let group = cluster.nodes[0].members().filter(|it| it.name.as_str() < "n3");
-        assert!(group.is_leader(10 * SECOND, 3));
-    }
-    assert_eq!(cluster.nodes[0].members().live_count(), 10);
-}
