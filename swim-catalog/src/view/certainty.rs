@@ -42,13 +42,12 @@ impl Certainty {
 pub(crate) fn certainty(index: &Index, scope: Scope<'_>) -> Certainty {
     let stale_if = |is_stale| if is_stale { Certainty::Stale } else { Certainty::Known };
     match (index.knowledge, scope) {
-        (Knowledge::Fetching, _) => Certainty::Unknown,
         (Knowledge::Awaiting, Scope::Service(_) | Scope::Address) => Certainty::Partial,
         (Knowledge::Awaiting, Scope::Member(name)) if index.address_of(name).is_some() => {
             Certainty::Stale
         }
         // A client drops whatever a whole list lacks.
-        (Knowledge::Awaiting, _) => Certainty::Unknown,
+        (Knowledge::Fetching | Knowledge::Awaiting, _) => Certainty::Unknown,
         (Knowledge::Isolated, _) => Certainty::Stale,
         (Knowledge::Complete, Scope::Address | Scope::Members) => Certainty::Known,
         (Knowledge::Complete, Scope::Service(name)) => stale_if(index.has_stale_keys(name)),
