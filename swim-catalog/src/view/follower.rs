@@ -85,8 +85,9 @@ fn follow_knowledge(index: &mut Index, view: &KvView) {
         Knowledge::Complete if index.is_isolated => Knowledge::Isolated,
         knowledge => knowledge,
     };
-    if std::mem::replace(&mut index.knowledge, knowledge) != knowledge {
-        // Blocking queries must see whether their answer is stale.
+    let before = std::mem::replace(&mut index.knowledge, knowledge);
+    if before == Knowledge::Awaiting && knowledge != before {
+        // Blocking queries must see that their answer is no longer stale.
         index.version += 1;
         index.note_new_choices();
     }
