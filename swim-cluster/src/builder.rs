@@ -281,6 +281,9 @@ impl<T: Transport, C: Codec> NodeBuilder<T, C> {
     /// `boot_epoch` of 0 stands for the Unix time in seconds. With a data directory, the epoch is
     /// always above that of the previous start.
     ///
+    /// If you set `boot_epoch`, raise it at each start. Otherwise other members can see the keys of
+    /// the previous run for some seconds. With a fixed `seed` too, these keys can stay.
+    ///
     /// A test may restart a node with the same `seed` and `boot_epoch`. The node then takes the
     /// next epoch, if one thread has started both runs and another node that still runs.
     pub fn options(mut self, options: Options) -> Self {

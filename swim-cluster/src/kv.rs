@@ -231,7 +231,11 @@ impl Kv {
     /// Copies above a [limit](Limits) are not awaited.
     ///
     /// A node whose network fails before that keeps waiting, even if it reports all others dead. So
-    /// you may want a timeout. Cancel safe.
+    /// you may want a timeout. It also keeps waiting if most members die before it has fetched
+    /// their keys, until they return or are forced to leave. Cancel safe.
+    ///
+    /// The node waits only for members that it knows. If all seeds have just restarted without a
+    /// data directory, it may know only those.
     ///
     /// # Errors
     /// The node has stopped, or has no keys and values.

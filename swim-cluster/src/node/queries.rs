@@ -25,9 +25,9 @@ const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// User events and queries. During a node's first join they wait until a seed has answered.
 impl Node {
     /// Sends a user event to all members, this node included. Each member receives the event once
-    /// in its [`events`](Self::events), after all events that may have caused it. Returns when the
-    /// event is queued. An event that waits for the join is lost if the node is aborted. It stays
-    /// on this node if the join fails.
+    /// in its [`events`](Self::events), normally after all events that may have caused it.
+    /// `docs/guarantees.md` has the conditions. Returns when the event is queued. An event that
+    /// waits for the join is lost if the node is aborted. It stays on this node if the join fails.
     ///
     /// # Errors
     /// The name is empty or too long, the event exceeds

@@ -12,7 +12,8 @@ use crate::engine::output::{Output, Profile};
 use crate::time::Time;
 
 /// A node counts as cut off while more than `1 / SILENT_SHARE` of the others are silent. That is
-/// below a half, because both sides of an even split are cut off.
+/// below a half, because both sides of an even split are cut off. If a member is cut off with a
+/// smaller group and then pauses, the others therefore count both outages as one.
 const SILENT_SHARE: usize = 3;
 /// Number of probe intervals in which a group finds the silent members. Fewer suffice before.
 const SEARCH_INTERVALS: u32 = 4;
