@@ -7,8 +7,12 @@
 //! | start with | to |
 //! |---|---|
 //! | [`ProtobufCodec`] | encode and decode the packets of one cluster |
+//! | [`Packer`] | turn the actions of `swim-core` into datagrams and streams, with one call |
 //! | [`Codec`] | call its methods, or write another format |
 //! | [`Limits`], [`DecodeError`] | limit what a peer may send, and see why a packet was rejected |
+//!
+//! A driver of `swim-core` sends with a [`Packer`], and receives with [`Codec::decode`]. This
+//! example makes a packet by hand:
 //!
 //! ```
 //! use bytes::BytesMut;
@@ -84,6 +88,7 @@ mod framing;
 mod limits;
 mod message;
 mod messages;
+mod packer;
 #[cfg(feature = "proto")]
 pub mod proto;
 mod protobuf;
@@ -99,6 +104,7 @@ pub use extension_frame::ExtensionFrame;
 pub use framing::{FRAME_HEADER_LEN, decode_frame_header, encode_frame_header};
 pub use limits::Limits;
 pub use messages::Messages;
+pub use packer::{Packer, Packet};
 pub use tally::Decoded;
 pub use version::{MAJOR, MINOR};
 

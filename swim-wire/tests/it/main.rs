@@ -4,6 +4,7 @@ mod common;
 mod compatibility;
 #[cfg(feature = "conformance")]
 mod conformance;
+mod datagrams_only;
 mod extension_frames;
 mod generated;
 mod golden;
@@ -11,6 +12,7 @@ mod hostile;
 #[cfg(feature = "seal")]
 mod keyring;
 mod kinds;
+mod packer;
 mod round_trip;
 #[cfg(feature = "seal")]
 mod seal;
