@@ -92,7 +92,7 @@ counters! {
     /// Unknown fields from newer versions, skipped.
     skipped_fields,
     /// Requests for a full view or for user events by datagram, dropped because the source address
-    /// can be forged.
+    /// can be forged. The request of a new member that joins by datagram does not count.
     sync_requests_dropped,
     /// Views and hashes of recent events by datagram from unknown peers, dropped because answers to
     /// a join come by stream.

@@ -144,6 +144,23 @@ impl Identification<'_> {
         }
     }
 
+    /// Asks the sender of a [join by datagram](super::datagram_joins) for its name.
+    pub(crate) fn challenge_joining_peer(&mut self, packet: &mut Packet, name: MemberId) {
+        // An earlier run may have answered a moment ago.
+        if let Some(Challenge { cookie, state: State::Question(open), .. }) =
+            self.challenges.find(&Target::Sender(packet.source, Question::Name))
+            && open.is_answered
+        {
+            self.challenges.remove(*cookie);
+        }
+        let mut no_limit = usize::MAX;
+        let budget = match &mut packet.origin {
+            Origin::Unvalidated { budget, .. } => budget.bytes(),
+            _ => &mut no_limit,
+        };
+        self.ask_sender(packet.source, Question::Name, name, budget);
+    }
+
     /// Asks the agent with this name, if the budget covers the question.
     fn ask_sender(
         &mut self,
@@ -211,6 +228,10 @@ impl Identification<'_> {
         if question == Question::Membership {
             return Some(self.handle_cluster_member(address, sender.as_str()));
         }
+        // A peer that asks to join is meant for this cluster, as on a stream.
+        if self.sources.has_waiting_join(&address, name) {
+            return Some(self.release_waiting(address, name));
+        }
         let was_there = self.was_member_at(name, address);
         // With messages of this node on their way, the member answers for itself.
         if let Some(messages) = self.former_members.release(address, name, was_there, self.env.now)
@@ -233,6 +254,11 @@ impl Identification<'_> {
         if self.env.is_single_node {
             return Identified::JoinThrough(source);
         }
+        self.release_waiting(source, name)
+    }
+
+    /// Returns the messages that have waited for the agent `name` to answer at `source`.
+    fn release_waiting(&mut self, source: SocketAddr, name: &str) -> Identified {
         let is_live = self.env.is_live(name);
         let mut packet = Packet::new(Via::IdentifiedSender { is_live }, source, 0);
         if is_live {

@@ -13,6 +13,7 @@ use swim_wire::Messages;
 
 use crate::env::{Env, Location};
 use crate::guard::rate_limit::source;
+use crate::guard::rules::updates;
 
 /// Maximum source addresses of one member. A NAT gives a member a new port from time to time.
 const MAX_PER_MEMBER: usize = 4;
@@ -140,6 +141,21 @@ impl MemberSources {
 
     pub(crate) fn has_waiting(&self, from: &SocketAddr) -> bool {
         self.waiting.iter().any(|waiting| waiting.from == *from)
+    }
+
+    /// Returns true if an update about this member waits, and has come from this address.
+    pub(super) fn has_waiting_record(&self, from: &SocketAddr, name: &MemberId) -> bool {
+        self.waiting.iter().any(|it| {
+            it.from == *from && updates((&it.message).into()).any(|it| it.id == name.as_str())
+        })
+    }
+
+    /// Returns true if a join of this member waits, and has come from this address.
+    pub(super) fn has_waiting_join(&self, from: &SocketAddr, name: &str) -> bool {
+        self.waiting.iter().any(|it| {
+            it.from == *from
+                && matches!(&it.message, GossipMessage::SyncRequest { from } if from.as_str() == name)
+        })
     }
 
     /// Returns the messages from this address that still wait.

@@ -9,6 +9,7 @@ mod admission_questions;
 pub(crate) mod amplification;
 pub(crate) mod challenge;
 pub(crate) mod contacts;
+pub(crate) mod datagram_joins;
 pub(crate) mod decoder;
 mod former_members;
 pub(crate) mod identification;
@@ -48,6 +49,7 @@ use admission::{Admission, Sender};
 use challenge::address::PendingUpdate;
 use challenge::{Challenge, Challenges, State, Target};
 use contacts::Contacts;
+use datagram_joins::DatagramJoins;
 use decoder::{Decoder, PacketError};
 use former_members::FormerMembers;
 use identification::{Identification, Identified};
@@ -76,6 +78,7 @@ pub(crate) struct Guard {
     pub(crate) admission: Admission,
     pub(crate) contacts: Contacts,
     pub(crate) namesakes: Namesakes,
+    pub(crate) datagram_joins: DatagramJoins,
     pub(crate) stream_senders: StreamSenders,
     limits: RateLimits,
     secret: Secret,
@@ -107,6 +110,7 @@ impl Guard {
             admission: Admission::new(config),
             contacts: Contacts::default(),
             namesakes: Namesakes::default(),
+            datagram_joins: DatagramJoins::default(),
             stream_senders: StreamSenders::new(secret.derive("senders")),
             limits,
             secret: secret.derive("streams"),
@@ -241,6 +245,27 @@ impl Guard {
         };
         self.admission.remove_rejected(env, from, by_stream, sender, messages);
         self.admission.make_room(env, messages);
+    }
+
+    /// Keeps the request of a [join by datagram](datagram_joins) until its sender has answered a
+    /// ping. Returns false if the request is dropped, because no new record came from there.
+    pub(crate) fn hold_back_join(
+        &mut self,
+        env: &mut Env,
+        packet: &Packet,
+        name: &MemberId,
+    ) -> bool {
+        let source = packet.source;
+        let has_new_record = self.datagram_joins.has(name.as_str(), source, env.now)
+            || self.sources.has_waiting_record(&source, name)
+            || self.challenges.find(&Target::Address(source)).is_some();
+        if has_new_record {
+            let request = GossipMessage::SyncRequest { from: name.clone() };
+            self.sources.add_waiting(source, request, env.now);
+        } else {
+            env.counters.sync_requests_dropped += 1;
+        }
+        has_new_record
     }
 
     /// Applies the rules of its kind to one message. Returns false if it is dropped or must wait.
@@ -414,6 +439,7 @@ impl Guard {
     ) {
         self.admission.visit_tables(env, visit);
         self.namesakes.visit_tables(visit);
+        self.datagram_joins.visit_tables(visit);
         self.challenges.visit_tables(visit);
         self.new_addresses.visit_tables(visit);
         self.sources.visit_tables(visit);

@@ -36,7 +36,8 @@ pub(crate) enum Sources {
     Known,
     /// The addresses of live members. These messages answer a join, which uses a stream.
     Live,
-    /// Nobody. The source of a datagram can be forged, so a long answer could go to a victim.
+    /// Nobody. The source of a datagram can be forged, so a long answer could go to a victim. A
+    /// [join by datagram](super::datagram_joins) is taken out before, and gets a short answer.
     Nobody,
 }
 

@@ -90,7 +90,10 @@ impl NodeCore {
         {
             env.events.push_back(Event::RelayedAck(*id, member.0.clone()));
         }
-        self.execute_collected(origin);
+        if !actions.is_empty() {
+            self.guard.datagram_joins.note_new_runs(env, packet, actions);
+        }
+        self.execute_collected(&mut packet.origin);
     }
 
     /// Notes the leaves in `message` of members that the protocol does not know, and so ignores.

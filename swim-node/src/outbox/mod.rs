@@ -15,7 +15,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use bytes::BytesMut;
-use swim_core::{MemberId, MessageRef};
+use swim_core::{MemberId, MessageRef, Updates};
 use swim_wire::{Codec, EncodedGossip, ExtensionFrame};
 
 use crate::access::Allowed;
@@ -196,6 +196,28 @@ impl Outbox {
             self.append((&leave).into(), false);
         }
         self.append(message, false);
+    }
+
+    /// Sends a `Sync` by datagram, with as many of the live `members` as fit.
+    pub(crate) fn send_first_members(&mut self, to: SocketAddr, members: Updates<'_>) {
+        if self.open.to != Some(to) || self.open.by_stream {
+            self.flush();
+            self.start_packet(to);
+        }
+        let room = self.budget.saturating_sub(self.open.packet.len());
+        let mut first = Vec::new();
+        for member in members.iter().filter(|it| it.state.is_live()) {
+            first.push(member);
+            if self.len(MessageRef::Sync { members: first[..].into() }) > room {
+                first.pop();
+                break;
+            }
+        }
+        let sync = MessageRef::Sync { members: first[..].into() };
+        if !self.is_withheld(sync) {
+            self.append(sync, false);
+        }
+        self.flush();
     }
 
     /// Returns a packet without messages.

@@ -1,0 +1,112 @@
+//! Joins by datagram, which drivers of a bare `swim-core` send.
+//!
+//! A node joins by stream, which shows its address. The source of a datagram can be forged, so such
+//! a join takes three steps:
+//!
+//! 1. The peer sends its own record and a `SyncRequest`. The request waits.
+//! 2. The peer answers a ping with the name in its request. Its record is then checked like one
+//!    that came by stream.
+//! 3. If that run of the member is new here, it gets one datagram with a part of the member list.
+//!    Anti-entropy brings the rest.
+
+use std::collections::VecDeque;
+use std::net::SocketAddr;
+use std::time::{Duration, Instant};
+
+use swim_core::{ActionRef, EventKind, GossipAction, MemberId, MessageRef, Reason};
+use swim_wire::Messages;
+
+use crate::env::Env;
+use crate::guard::packet::{Packet, Via};
+use crate::outbox::Outbox;
+
+/// Time for which a run counts as new. A core repeats its request twice within it.
+const NEW_FOR: Duration = Duration::from_secs(5);
+/// Maximum number of new runs. The oldest one makes room.
+const MAX_RUNS: usize = 256;
+
+/// A member that has joined or restarted by a datagram of its own.
+#[derive(Debug)]
+struct NewRun {
+    name: MemberId,
+    source: SocketAddr,
+    admitted: Instant,
+}
+
+/// The members that may get an answer to a join by datagram.
+#[derive(Debug, Default)]
+pub(crate) struct DatagramJoins {
+    /// Oldest first.
+    runs: VecDeque<NewRun>,
+}
+
+impl DatagramJoins {
+    /// Notes the new runs in the `actions` that `packet` has caused, unless another member has
+    /// reported them.
+    pub(crate) fn note_new_runs(&mut self, env: &Env, packet: &Packet, actions: &[GossipAction]) {
+        if matches!(packet.via, Via::Request | Via::Answer { .. }) {
+            return;
+        }
+        for action in actions {
+            if let GossipAction::Event(event) = action
+                && (event.kind == EventKind::Joined || event.reason == Reason::Restarted)
+                && env.protocol.member_at(&packet.from).is_none_or(|it| it.id == event.member)
+            {
+                self.runs.retain(|run| run.name != event.member);
+                if self.runs.len() == MAX_RUNS {
+                    self.runs.pop_front();
+                }
+                let name = event.member.clone();
+                self.runs.push_back(NewRun { name, source: packet.source, admitted: env.now });
+            }
+        }
+    }
+
+    fn position(&self, name: &str, source: SocketAddr, now: Instant) -> Option<usize> {
+        self.runs.iter().position(|run| {
+            run.source == source && run.name.as_str() == name && now - run.admitted < NEW_FOR
+        })
+    }
+
+    /// Returns true if this member is new, and has had no answer.
+    pub(super) fn has(&self, name: &str, source: SocketAddr, now: Instant) -> bool {
+        self.position(name, source, now).is_some()
+    }
+
+    /// Like [`has`](Self::has), but only once for each run.
+    pub(crate) fn take(&mut self, name: &str, source: SocketAddr, now: Instant) -> bool {
+        self.position(name, source, now).and_then(|at| self.runs.remove(at)).is_some()
+    }
+
+    #[cfg(feature = "model")]
+    pub(crate) fn visit_tables(&self, visit: &mut dyn FnMut(&'static str, usize, usize)) {
+        visit("new runs", self.runs.len(), MAX_RUNS);
+    }
+}
+
+/// Removes the requests for all members from a datagram. Returns the sender of the first one.
+pub(crate) fn take_request(messages: &mut Messages<'_>) -> Option<MemberId> {
+    let name = messages.iter().find_map(|message| match message {
+        MessageRef::SyncRequest { from } => Some(MemberId::from(from)),
+        _ => None,
+    })?;
+    messages.retain(|message| !matches!(message, MessageRef::SyncRequest { .. }));
+    Some(name)
+}
+
+/// Answers the join of the member `name` with one datagram.
+pub(crate) fn answer(env: &mut Env, outbox: &mut Outbox, name: &str, to: SocketAddr) {
+    let Env { protocol, actions, .. } = env;
+    outbox.flush();
+    let request = MessageRef::SyncRequest { from: name };
+    protocol.handle_message_ref(to, request, &mut |action| match action {
+        ActionRef::Send { message: MessageRef::Sync { members }, .. } => {
+            outbox.send_first_members(to, members);
+        }
+        // The clock of user events, which must precede the members.
+        ActionRef::Send { message: clock @ MessageRef::Recent { .. }, .. } => {
+            outbox.send(to, clock)
+        }
+        action => actions.push(action.into_action()),
+    });
+}

@@ -1,0 +1,203 @@
+//! A bare core joins by datagram, and gets one datagram of members for each of its runs.
+
+use std::net::SocketAddr;
+use std::time::{Duration, Instant};
+
+use swim_node::Event;
+use swim_node::swim_core::{Clock, GossipAction, GossipMessage, GossipProtocol, Options};
+use swim_node::swim_wire::{Packer, ProtobufCodec};
+
+use crate::support::{Cluster, SECOND, addr, config, messages, packet};
+
+const STEP: Duration = Duration::from_millis(20);
+const MAX_DATAGRAM: usize = 1_232;
+/// The host of the core.
+const HOST: usize = 200;
+
+struct StartTime(Instant);
+
+impl Clock for StartTime {
+    fn now(&self) -> Instant {
+        self.0
+    }
+}
+
+/// A core that sends each message in a datagram of its own, and accepts no streams.
+struct Bare {
+    core: GossipProtocol,
+    address: SocketAddr,
+    /// The number of members in each `Sync` that has arrived.
+    views: Vec<usize>,
+    user_events: usize,
+}
+
+impl Bare {
+    fn join(cluster: &mut Cluster, host: usize, boot_epoch: u32) -> Self {
+        let options = Options { seed: Some(1), boot_epoch, ..Options::default() };
+        let builder = GossipProtocol::builder("bare".into(), addr(host)).options(options);
+        let core = builder.clock(StartTime(cluster.now)).build().unwrap();
+        let mut bare = Self { core, address: addr(host), views: Vec::new(), user_events: 0 };
+        let actions = bare.core.bootstrap(vec![addr(0)]);
+        bare.carry_out(cluster, actions);
+        bare
+    }
+
+    fn carry_out(&mut self, cluster: &mut Cluster, actions: Vec<GossipAction>) {
+        for action in actions {
+            match action {
+                GossipAction::Send { to, message } => self.send(cluster, to, message),
+                GossipAction::UserEvent { .. } => self.user_events += 1,
+                _ => {}
+            }
+        }
+    }
+
+    fn send(&self, cluster: &mut Cluster, to: SocketAddr, message: GossipMessage) {
+        let number = (0..cluster.nodes.len()).find(|&it| addr(it) == to).unwrap();
+        cluster.nodes[number].handle_datagram(cluster.now, self.address, &mut packet(&[message]));
+    }
+
+    fn run(&mut self, cluster: &mut Cluster, time: Duration) {
+        let end = cluster.now + time;
+        while cluster.now < end {
+            cluster.run(STEP);
+            self.core.set_time(cluster.now);
+            let mut actions = self.core.handle_timeout(cluster.now);
+            for (from, transmit, bytes) in cluster.sent.drain(..) {
+                if transmit.to != self.address || transmit.stream.is_some() {
+                    continue;
+                }
+                assert!(bytes.len() <= MAX_DATAGRAM);
+                for message in messages(&bytes) {
+                    if let GossipMessage::Sync { members } = &message {
+                        self.views.push(members.len());
+                    }
+                    actions.extend(self.core.handle_message(addr(from), message));
+                }
+            }
+            self.carry_out(cluster, actions);
+        }
+    }
+
+    fn is_joined(&self, cluster: &Cluster) -> bool {
+        let listed = cluster.nodes[0].members().get("bare").map(|it| it.address);
+        listed == Some(self.address) && self.core.join_attempts().is_none()
+    }
+}
+
+/// Returns a core that has joined, or tried to for half a second.
+fn joined(cluster: &mut Cluster, host: usize, boot_epoch: u32) -> Bare {
+    let mut bare = Bare::join(cluster, host, boot_epoch);
+    bare.run(cluster, SECOND / 2);
+    bare
+}
+
+#[test]
+fn bare_core_joins_at_the_first_attempt() {
+    for size in [1, 3] {
+        let mut cluster = Cluster::new((0..size).map(config));
+        let bare = joined(&mut cluster, HOST, 0);
+        assert!(bare.is_joined(&cluster));
+        assert_eq!((bare.views, bare.core.cluster_size()), (vec![size + 1], size + 1));
+    }
+}
+
+#[test]
+fn record_and_request_may_share_a_datagram() {
+    let mut cluster = Cluster::new((0..2).map(config));
+    let builder = GossipProtocol::builder("bare".into(), addr(HOST));
+    let core = builder.clock(StartTime(cluster.now)).build().unwrap();
+    let mut bare = Bare { core, address: addr(HOST), views: Vec::new(), user_events: 0 };
+    let codec = ProtobufCodec::new("swim").unwrap();
+    let packer = Packer::new(&codec, MAX_DATAGRAM).without_streams();
+    let mut packets = packer.pack(&bare.core.bootstrap(vec![addr(0)]));
+    assert_eq!(packets.len(), 1);
+    cluster.nodes[0].handle_datagram(cluster.now, addr(HOST), &mut packets[0].bytes);
+    bare.run(&mut cluster, SECOND / 2);
+    assert!(bare.is_joined(&cluster));
+}
+
+#[test]
+fn long_list_is_cut_to_one_datagram() {
+    let with_metadata = |number| {
+        let mut config = config(number);
+        config.metadata.insert("note".to_owned(), "x".repeat(400));
+        config
+    };
+    let mut cluster = Cluster::new((0..5).map(with_metadata));
+    let bare = joined(&mut cluster, HOST, 1);
+    assert!(bare.is_joined(&cluster));
+    assert_eq!(bare.views, [2]);
+}
+
+#[test]
+fn further_requests_get_no_answer() {
+    let mut cluster = Cluster::new((0..2).map(config));
+    let mut bare = joined(&mut cluster, HOST, 1);
+    for _ in 0..20 {
+        let actions = bare.core.bootstrap(vec![addr(0)]);
+        bare.carry_out(&mut cluster, actions);
+        bare.run(&mut cluster, SECOND / 2);
+    }
+    assert_eq!(bare.views, [3]);
+}
+
+#[test]
+fn each_run_gets_an_answer() {
+    // At once or after its death, and at the same address or at another.
+    for (pause, host) in [(1, HOST), (30, HOST), (1, HOST + 1), (30, HOST + 1)] {
+        let mut cluster = Cluster::new((0..2).map(config));
+        joined(&mut cluster, HOST, 1);
+        cluster.run(pause * SECOND);
+        cluster.sent.clear();
+        let mut bare = Bare::join(&mut cluster, host, 2);
+        bare.run(&mut cluster, 10 * SECOND);
+        assert!(bare.is_joined(&cluster), "after {pause} s at {host}");
+        assert_eq!(bare.views, [3], "after {pause} s at {host}");
+    }
+}
+
+#[test]
+fn forged_join_gets_only_pings() {
+    let mut cluster = Cluster::new((0..2).map(config));
+    // The core never runs, so nobody answers at its address.
+    Bare::join(&mut cluster, HOST, 1);
+    cluster.run(10 * SECOND);
+    let received = cluster.sent.iter().filter(|(_, transmit, _)| transmit.to == addr(HOST));
+    let received: Vec<_> = received.flat_map(|(.., bytes)| messages(bytes)).collect();
+    assert!(matches!(received[..], [GossipMessage::Ping { .. }]), "{received:?}");
+    assert!(cluster.nodes[0].members().get("bare").is_none());
+}
+
+#[test]
+fn rejected_core_gets_no_members() {
+    let mut config = config(0);
+    config.admit = Some(Box::new(|_| Err("not wanted".to_owned())));
+    let mut cluster = Cluster::new([config]);
+    let mut bare = Bare::join(&mut cluster, HOST, 1);
+    bare.run(&mut cluster, 10 * SECOND);
+    assert!(bare.views.is_empty() && cluster.nodes[0].members().get("bare").is_none());
+}
+
+#[test]
+fn admitted_core_joins_despite_a_callback() {
+    let mut config = config(0);
+    config.admit = Some(Box::new(|_| Ok(())));
+    let mut cluster = Cluster::new([config]);
+    assert!(joined(&mut cluster, HOST, 1).is_joined(&cluster));
+}
+
+#[test]
+fn events_pass_in_both_directions() {
+    let mut cluster = Cluster::new((0..2).map(config));
+    cluster.nodes[1].send_event(cluster.now, "before the join".into(), Vec::new()).unwrap();
+    cluster.run(10 * SECOND);
+    let mut bare = joined(&mut cluster, HOST, 1);
+    cluster.events.clear();
+    cluster.nodes[1].send_event(cluster.now, "of a node".into(), Vec::new()).unwrap();
+    let actions = bare.core.send_event("of the core", Vec::new()).unwrap();
+    bare.carry_out(&mut cluster, actions);
+    bare.run(&mut cluster, 5 * SECOND);
+    let at_nodes = cluster.events.iter().filter(|(_, it)| matches!(it, Event::User(_)));
+    assert_eq!((bare.user_events, at_nodes.count()), (2, 4));
+}
