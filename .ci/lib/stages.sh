@@ -19,7 +19,7 @@ optimized() { with_simulator "$1" --config .cargo/simulations.toml "${@:2}"; }
 build_programs() {
   [ ! -e "$kept/swim" ] || return 0
   # With examples, the dependencies have the features of `cargo test`.
-  step with_product build --bin={swim,load,pool,soak} --example={counter,std_net,shout}
+  step with_product build --bin={swim,load,pool,soak} --example={bare,counter,std_net,shout}
   cp "$target"/debug/{swim,load,pool,soak} "$kept"
   export SWIM=$kept/swim
 }

@@ -19,8 +19,25 @@
 //! 2. Pass each received message to [`handle_message`](GossipProtocol::handle_message).
 //! 3. Sleep until [`next_timeout`](GossipProtocol::next_timeout), then call
 //!    [`handle_timeout`](GossipProtocol::handle_timeout).
-//! 4. Each of these calls returns a list of [`GossipAction`]s. Send the messages in it.
+//! 4. Each of these calls returns a list of [`GossipAction`]s. Send the messages in it. `Packer` of
+//!    the crate `swim-wire` turns them into packets, with streams or with datagrams alone.
 //! 5. Call [`leave`](GossipProtocol::leave) before you exit, or the other members report a failure.
+//!
+//! `examples/bare.rs` in the repository is a whole driver over any `Transport` of the crate
+//! `swim-transport`. It also forms a cluster with the nodes of `swim-cluster` and with agents,
+//! whose default cluster name is `swim`.
+//!
+//! # What a bare core lacks
+//!
+//! The core trusts every message, so use it alone only in a network that you trust. The crate
+//! `swim-node` adds the following, and does no I/O either:
+//!
+//! | missing | consequence |
+//! |---|---|
+//! | address validation | A datagram of 15 bytes from a non-member draws the whole member list. Its source can be forged, so the list can be aimed at a victim. |
+//! | encryption | Anybody who reaches the port can read the list, join, and forge updates. |
+//! | rate limits | The core handles every message, so one host can keep it busy. |
+//! | a quick verdict | A crash is reported after the [tolerated pause](Builder::tolerate_pause) of five seconds, unless the driver [watches connections](GossipProtocol::handle_connection). |
 //!
 //! # Example
 //!

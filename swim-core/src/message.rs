@@ -64,12 +64,13 @@ pub enum GossipMessage {
         /// At most `max_piggyback` updates.
         updates: Vec<MemberUpdate>,
     },
-    /// The sender's whole member table; answers a `SyncRequest`.
+    /// The sender's member table; answers a `SyncRequest`.
     Sync {
-        /// All members, including the sender.
+        /// All members, including the sender. In a datagram, they can be a part.
         members: Vec<Member>,
     },
-    /// Asks for a `Sync`.
+    /// Asks for a `Sync`. Nodes of `swim-cluster` send all members only on a stream. By datagram,
+    /// they answer a member that has just joined, with as many as fit into one datagram.
     SyncRequest {
         /// The sender.
         from: MemberId,

@@ -14,7 +14,11 @@ use crate::user_event::{Decline, UserEvent, UserQuery};
 /// they are returned.
 #[derive(Debug)]
 pub enum GossipAction {
-    /// Send a message: by datagram or, if it is too large for one, by stream.
+    /// Send a message: by datagram or, if it is too large for one, by stream. `Packer` of the crate
+    /// `swim-wire` decides that, and also serves drivers without streams.
+    ///
+    /// Among nodes of `swim-cluster`, a driver of its own must accept streams to get long lists.
+    /// It must send `Fetch` and `Held` by stream, or it misses large and lost user events.
     Send {
         /// The destination.
         to: SocketAddr,
