@@ -228,9 +228,11 @@ impl Identification<'_> {
         if question == Question::Membership {
             return Some(self.handle_cluster_member(address, sender.as_str()));
         }
-        // A peer that asks to join is meant for this cluster, as on a stream.
+        // A peer that asks to join means this cluster. As on a stream, its name proves nothing.
         if self.sources.has_waiting_join(&address, name) {
-            return Some(self.release_waiting(address, name));
+            let packet = Packet::new(Via::IdentifiedSender { is_live: false }, address, 0);
+            let messages = self.sources.take_waiting(&address, self.env.now);
+            return Some(Identified::Receive(Box::new(packet), messages));
         }
         let was_there = self.was_member_at(name, address);
         // With messages of this node on their way, the member answers for itself.
@@ -254,11 +256,6 @@ impl Identification<'_> {
         if self.env.is_single_node {
             return Identified::JoinThrough(source);
         }
-        self.release_waiting(source, name)
-    }
-
-    /// Returns the messages that have waited for the agent `name` to answer at `source`.
-    fn release_waiting(&mut self, source: SocketAddr, name: &str) -> Identified {
         let is_live = self.env.is_live(name);
         let mut packet = Packet::new(Via::IdentifiedSender { is_live }, source, 0);
         if is_live {
