@@ -16,6 +16,7 @@ use swim_core::{MemberId, MemberState};
 use super::Absence;
 use crate::event::MemberEvent;
 use crate::extension::{Context, Extension, ExtensionId, INQUIRY, Need};
+use crate::view::member_info::MemberInfo;
 
 const QUESTION: u8 = 0;
 const ANSWER: u8 = 1;
@@ -43,7 +44,8 @@ pub(crate) struct Inquiry {
 struct Item<'a> {
     name: &'a str,
     absence: Absence,
-    /// Time since the death, the leave or the removal. For an unseen member, it is the sender's uptime.
+    /// In an answer, the time since the death, the leave or the removal. In a question, the time in
+    /// which the asker has not seen the member come back.
     age: Duration,
 }
 
@@ -67,9 +69,8 @@ fn report<'a>(cx: &Context<'_>, asked: Item<'a>) -> Option<Item<'a>> {
         return item(Absence::Failed, member.last_update).filter(|_| !member.state.is_live());
     }
     let Some(entry) = unlisted.table.get(asked.name) else {
-        // This node has outlived hundreds of members, and has no room to remember that one.
-        let is_forgotten = unlisted.has_evicted && asked.absence == Absence::Awaited;
-        return item(Absence::Left, cx.now()).filter(|_| is_forgotten);
+        let is_gone = asked.absence == Absence::Awaited && unlisted.is_unknown_gone(cx.now());
+        return item(Absence::Left, cx.now()).filter(|_| is_gone);
     };
     // The asker does not know when it last saw an unseen member. But this node would have seen the
     // member's return, unless it has restarted since.
@@ -125,10 +126,10 @@ impl Inquiry {
         });
         let is_complete = entries.all(|(name, entry)| {
             let len = frame.len();
-            push_item(
-                &mut frame,
-                Item { name, absence: entry.absence, age: cx.now() - entry.since },
-            );
+            // The death is no measure: after an outage, this node's verdict follows the removal.
+            let returned = cx.unlisted().failed.get(name).and_then(MemberInfo::last_return);
+            let age = cx.now() - returned.unwrap_or(entry.since);
+            push_item(&mut frame, Item { name, absence: entry.absence, age });
             if frame.len() > room && len > 1 {
                 frame.truncate(len);
                 return false;

@@ -49,6 +49,8 @@ pub(crate) struct Unlisted {
     pub(crate) unstored: Vec<Change>,
     /// Whether a limit has evicted an entry.
     has_evicted: bool,
+    /// The latest death among the evicted members that were still listed as failed.
+    evicted_death: Option<Instant>,
     started: Instant,
     /// The stored epoch of this start.
     epoch: u32,
@@ -66,6 +68,7 @@ impl Unlisted {
             has_changed: false,
             unstored: Vec::new(),
             has_evicted: false,
+            evicted_death: None,
             started: clock.now(),
             epoch: 0,
             clock,
@@ -101,9 +104,11 @@ impl Unlisted {
         if entry.absence != Absence::Failed {
             self.has_changed |= self.failed.remove(name);
         }
-        if let Some(evicted) = self.table.insert(name, entry) {
-            self.has_evicted = true;
-            self.has_changed |= self.failed.remove(&evicted);
+        let Some((name, evicted)) = self.table.insert(name, entry) else { return };
+        self.has_evicted = true;
+        if evicted.absence == Absence::Failed {
+            self.evicted_death = self.evicted_death.max(Some(evicted.since));
+            self.has_changed |= self.failed.remove(&name);
         }
     }
 
@@ -221,6 +226,13 @@ impl Unlisted {
 impl Unlisted {
     pub(crate) fn absence(&self, name: &str) -> Option<Absence> {
         self.table.get(name).map(|entry| entry.absence)
+    }
+
+    /// Returns true if a former member without an entry has left or expired. This node has then
+    /// outlived hundreds of those, and has evicted no failure that it would still list.
+    fn is_unknown_gone(&self, now: Instant) -> bool {
+        let has_expired = |death| now - death >= self.failed_retention;
+        self.has_evicted && self.evicted_death.is_none_or(has_expired)
     }
 
     pub(crate) fn has_awaited(&self) -> bool {

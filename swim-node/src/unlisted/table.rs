@@ -83,8 +83,8 @@ impl Table {
         self.by_address.contains_key(address)
     }
 
-    /// Adds or replaces an entry. Returns the name that it has evicted, which can be its own.
-    pub(super) fn insert(&mut self, name: &str, entry: Entry) -> Option<Arc<str>> {
+    /// Adds or replaces an entry. Returns the entry that it has evicted, which can be the new one.
+    pub(super) fn insert(&mut self, name: &str, entry: Entry) -> Option<(Arc<str>, Entry)> {
         self.remove(name);
         let name = Arc::<str>::from(name);
         self.entries.insert(Arc::clone(&name), entry);
@@ -97,8 +97,8 @@ impl Table {
             return None;
         }
         let (_, oldest) = names.first()?.clone();
-        self.remove(&oldest);
-        Some(oldest)
+        let evicted = self.remove(&oldest)?;
+        Some((oldest, evicted))
     }
 
     pub(super) fn remove(&mut self, name: &str) -> Option<Entry> {

@@ -139,6 +139,12 @@ impl MemberInfo {
         self.presence.observed()?.recovered
     }
 
+    /// Returns when a dead member had last joined, restarted or refuted, if this node has seen that.
+    pub(crate) fn last_return(&self) -> Option<Instant> {
+        let [joined, _] = self.presence.observed()?.former.last()?;
+        self.recovered().max(Some(*joined))
+    }
+
     /// Returns the time since the last change to the record. Adjustments of the system clock have
     /// no effect on it.
     pub fn age(&self) -> Duration {

@@ -12,3 +12,4 @@ mod referrals;
 mod requests;
 mod snapshots;
 mod support;
+mod unlisted;
