@@ -155,6 +155,8 @@ pub(crate) async fn members(
         let message = format!("{} parameters exceed the maximum of {MAX_PARAMETERS}", query.len());
         return Err(ApiError::bad_request(message));
     }
+    // Before the snapshot, so that a member that returns meanwhile is in one of the two lists.
+    let awaited = super::health::awaited_members(&admin).await;
     let members = admin.node.members();
     // Many members or a costly expression must not block the thread that gossips.
     let listed = members.clone();
@@ -175,7 +177,6 @@ pub(crate) async fn members(
         let member = members.get(&name).or_else(|| members.get_failed(&name))?;
         Some(member_body(member, *contact.filter(|_| name != local).unwrap_or_default(), now))
     });
-    let awaited = super::health::awaited_members(&admin).await;
     let awaited =
         (!awaited.is_empty()).then(|| ("awaited_members", json_list(awaited.into_iter())));
     chunked_json(JsonText::object([("members", json_list(bodies))].into_iter().chain(awaited)))
