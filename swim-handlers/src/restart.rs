@@ -5,7 +5,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::pending;
+use std::io;
 use std::net::SocketAddr;
+use std::path::Path;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -63,7 +65,7 @@ impl KnownMembers {
         let file = self.file.clone();
         async move {
             let Some(file) = file else { return BTreeMap::new() };
-            let mut members = file.read(MAX_MEBIBYTES, parse).await;
+            let mut members = file.read(MAX_MEBIBYTES, parse, warn).await;
             // The file is written only every few seconds.
             for (name, address) in node.take_stored_members() {
                 members.entry(name).or_insert(Member { address, metadata: BTreeMap::new() });
@@ -161,6 +163,10 @@ async fn state_of(node: &Node, name: &str) -> Result<MemberState, Stopped> {
     }
     // The member may have come back during the question.
     Ok(listed().unwrap_or(MemberState::Left))
+}
+
+fn warn(_: &Path, error: &io::Error) {
+    tracing::warn!("{FILE} in the data directory is ignored: {error}");
 }
 
 /// Skips bad entries, and returns no members for a damaged file. The state of the node then serves

@@ -1,6 +1,7 @@
 //! Keeps the instances on dead members in `dead-instances.jsonl`, so that a lost service stays lost
 //! after a restart. Each line is a [`StoredKey`], and a damaged one costs only itself.
 
+use std::io;
 use std::path::Path;
 use std::time::Duration;
 
@@ -29,7 +30,7 @@ pub(crate) async fn run(
     index: &watch::Sender<Index>,
     on_restored: impl FnOnce(),
 ) {
-    let keys = file.clone().read(MAX_MEBIBYTES, parse).await;
+    let keys = file.clone().read(MAX_MEBIBYTES, parse, warn).await;
     index.send_modify(|index| index.dead.restore(keys, &node.members()));
     file.mark_restored();
     on_restored();
@@ -46,6 +47,10 @@ pub(crate) async fn run(
         }
     };
     tokio::join!(expire, store);
+}
+
+fn warn(path: &Path, error: &io::Error) {
+    tracing::warn!("{} is ignored: {error}", path.display());
 }
 
 fn parse(bytes: &[u8]) -> Vec<StoredKey> {

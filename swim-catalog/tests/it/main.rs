@@ -12,6 +12,7 @@ mod faulty;
 mod grpc;
 mod index;
 mod kinds;
+mod log_targets;
 mod outputs;
 mod quiet_restarts;
 mod reasons;

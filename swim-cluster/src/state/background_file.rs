@@ -4,7 +4,7 @@
 //! now and then. One write runs at a time, and a failed one leaves the file outdated.
 
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -67,10 +67,12 @@ impl BackgroundFile {
     }
 
     /// Reads a file of at most `mebibytes` MiB. A missing or unreadable one counts as empty.
+    /// `warn` logs an unreadable one, so that the line has the log target of the file's owner.
     pub async fn read<T: Default + Send + 'static>(
         self,
         mebibytes: u64,
         parse: fn(&[u8]) -> T,
+        warn: fn(&Path, &io::Error),
     ) -> T {
         loop {
             let shared = Arc::clone(&self.0);
@@ -82,7 +84,7 @@ impl BackgroundFile {
                 Ok(Ok(contents)) => return contents,
                 Ok(Err(error)) if is_shortage(&error) => sleep(PAUSE).await,
                 Ok(Err(error)) if error.kind() != io::ErrorKind::NotFound => {
-                    tracing::warn!("{} is ignored: {error}", self.0.path.display());
+                    warn(&self.0.path, &error);
                     return T::default();
                 }
                 _ => return T::default(),
@@ -182,7 +184,8 @@ mod tests {
         let file = BackgroundFile::new(directory.clone(), path.clone(), Readers::ByUmask);
         file.mark_outdated();
         file.flush(text("too early")).await.unwrap();
-        assert_eq!(file.clone().read(1, <[u8]>::to_vec).await, b"old");
+        let stored = file.clone().read(1, <[u8]>::to_vec, |_, error| panic!("{error}")).await;
+        assert_eq!(stored, b"old");
         file.mark_restored();
         file.flush(text("blocked")).await.unwrap_err();
         assert_eq!(directory.problems().len(), 1);

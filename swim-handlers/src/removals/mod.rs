@@ -6,6 +6,8 @@
 mod item;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::path::Path;
 use std::sync::Arc;
 
 use swim_cluster::Node;
@@ -47,7 +49,7 @@ impl KnownItems {
         let file = self.file.clone();
         async move {
             let Some(file) = file else { return FormerItems(Vec::new()) };
-            FormerItems(file.read(MAX_MEBIBYTES, parse).await)
+            FormerItems(file.read(MAX_MEBIBYTES, parse, warn).await)
         }
     }
 
@@ -156,6 +158,10 @@ impl KnownItems {
             let _ = file.flush(|| self.contents()).await;
         }
     }
+}
+
+fn warn(_: &Path, error: &io::Error) {
+    tracing::warn!("{FILE} in the data directory is ignored: {error}");
 }
 
 /// A damaged line costs only itself.

@@ -237,6 +237,7 @@ impl Reports {
 
     /// Writes the reports as they arrive. Never returns.
     pub(crate) async fn run(&self) {
+        let mut has_failed = false;
         loop {
             let needs_stamp = lock(&self.pending).latest.values().any(Report::needs_stamp);
             tokio::select! {
@@ -246,12 +247,19 @@ impl Reports {
             }
             match self.write().await {
                 Ok(bytes) => {
+                    has_failed = false;
                     sleep(PAUSE).await;
                     let pause = PAUSE_PER_BYTE * bytes as u32;
                     let _ = timeout(pause, self.status_changed.notified()).await;
                 }
-                // The data directory reports the error.
-                Err(_) => {
+                Err(error) => {
+                    // The data directory reports the file too, but under a target of another crate.
+                    if !std::mem::replace(&mut has_failed, true) {
+                        tracing::warn!(
+                            target: LOG_TARGET,
+                            "the results of checks are not stored: {error}"
+                        );
+                    }
                     sleep(PAUSE).await;
                     let _ = timeout(RETRY_PAUSE, self.status_changed.notified()).await;
                     self.renewed.notify_one();
