@@ -7,7 +7,7 @@
 //! 2. The peer answers a ping with the name in its request. Its record is then checked like one
 //!    that came by stream.
 //! 3. If that run of the member is new here, it gets one datagram with a part of the member list.
-//!    Anti-entropy brings the rest.
+//!    Anti-entropy brings the rest, by stream if it exceeds a datagram.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -50,7 +50,8 @@ impl DatagramJoins {
         for action in actions {
             if let GossipAction::Event(event) = action
                 && (event.kind == EventKind::Joined || event.reason == Reason::Restarted)
-                && env.protocol.member_at(&packet.from).is_none_or(|it| it.id == event.member)
+                // An earlier run under another name may still be listed at that address.
+                && (event.address == packet.from || env.protocol.member_at(&packet.from).is_none())
             {
                 self.runs.retain(|run| run.name != event.member);
                 if self.runs.len() == MAX_RUNS {

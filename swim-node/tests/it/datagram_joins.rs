@@ -3,9 +3,9 @@
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use swim_node::Event;
 use swim_node::swim_core::{Clock, GossipAction, GossipMessage, GossipProtocol, Options};
 use swim_node::swim_wire::{Packer, ProtobufCodec};
+use swim_node::{Config, Event};
 
 use crate::support::{Cluster, SECOND, addr, config, messages, packet};
 
@@ -22,21 +22,35 @@ impl Clock for StartTime {
     }
 }
 
-/// A core that sends each message in a datagram of its own, and accepts no streams.
+/// A core that sends each message in a datagram of its own, and opens no streams.
 struct Bare {
     core: GossipProtocol,
     address: SocketAddr,
     /// The number of members in each `Sync` that has arrived.
     views: Vec<usize>,
+    /// Whether the datagrams with a `Sync` are lost.
+    loses_views: bool,
+    accepts_streams: bool,
     user_events: usize,
 }
 
 impl Bare {
-    fn join(cluster: &mut Cluster, host: usize, boot_epoch: u32) -> Self {
+    fn new(cluster: &Cluster, name: &str, host: usize, boot_epoch: u32) -> Self {
         let options = Options { seed: Some(1), boot_epoch, ..Options::default() };
-        let builder = GossipProtocol::builder("bare".into(), addr(host)).options(options);
+        let builder = GossipProtocol::builder(name.into(), addr(host)).options(options);
         let core = builder.clock(StartTime(cluster.now)).build().unwrap();
-        let mut bare = Self { core, address: addr(host), views: Vec::new(), user_events: 0 };
+        Self {
+            core,
+            address: addr(host),
+            views: Vec::new(),
+            loses_views: false,
+            accepts_streams: false,
+            user_events: 0,
+        }
+    }
+
+    fn join(cluster: &mut Cluster, host: usize, boot_epoch: u32) -> Self {
+        let mut bare = Self::new(cluster, "bare", host, boot_epoch);
         let actions = bare.core.bootstrap(vec![addr(0)]);
         bare.carry_out(cluster, actions);
         bare
@@ -53,7 +67,7 @@ impl Bare {
     }
 
     fn send(&self, cluster: &mut Cluster, to: SocketAddr, message: GossipMessage) {
-        let number = (0..cluster.nodes.len()).find(|&it| addr(it) == to).unwrap();
+        let Some(number) = (0..cluster.nodes.len()).find(|&it| addr(it) == to) else { return };
         cluster.nodes[number].handle_datagram(cluster.now, self.address, &mut packet(&[message]));
     }
 
@@ -64,15 +78,23 @@ impl Bare {
             self.core.set_time(cluster.now);
             let mut actions = self.core.handle_timeout(cluster.now);
             for (from, transmit, bytes) in cluster.sent.drain(..) {
-                if transmit.to != self.address || transmit.stream.is_some() {
+                let by_stream = transmit.stream.is_some();
+                if transmit.to != self.address || by_stream && !self.accepts_streams {
                     continue;
                 }
-                assert!(bytes.len() <= MAX_DATAGRAM);
-                for message in messages(&bytes) {
+                assert!(by_stream || bytes.len() <= MAX_DATAGRAM);
+                let port = if by_stream { 50_000 } else { addr(from).port() };
+                let from = SocketAddr::new(addr(from).ip(), port);
+                let messages = messages(&bytes);
+                let is_view = |it: &GossipMessage| matches!(it, GossipMessage::Sync { .. });
+                if self.loses_views && messages.iter().any(is_view) {
+                    continue;
+                }
+                for message in messages {
                     if let GossipMessage::Sync { members } = &message {
                         self.views.push(members.len());
                     }
-                    actions.extend(self.core.handle_message(addr(from), message));
+                    actions.extend(self.core.handle_message(from, message));
                 }
             }
             self.carry_out(cluster, actions);
@@ -83,6 +105,12 @@ impl Bare {
         let listed = cluster.nodes[0].members().get("bare").map(|it| it.address);
         listed == Some(self.address) && self.core.join_attempts().is_none()
     }
+}
+
+fn with_metadata(number: usize, len: usize) -> Config {
+    let mut config = config(number);
+    config.metadata.insert("note".to_owned(), "x".repeat(len));
+    config
 }
 
 /// Returns a core that has joined, or tried to for half a second.
@@ -105,9 +133,7 @@ fn bare_core_joins_at_the_first_attempt() {
 #[test]
 fn record_and_request_may_share_a_datagram() {
     let mut cluster = Cluster::new((0..2).map(config));
-    let builder = GossipProtocol::builder("bare".into(), addr(HOST));
-    let core = builder.clock(StartTime(cluster.now)).build().unwrap();
-    let mut bare = Bare { core, address: addr(HOST), views: Vec::new(), user_events: 0 };
+    let mut bare = Bare::new(&cluster, "bare", HOST, 0);
     let codec = ProtobufCodec::new("swim").unwrap();
     let packer = Packer::new(&codec, MAX_DATAGRAM).without_streams();
     let mut packets = packer.pack(&bare.core.bootstrap(vec![addr(0)]));
@@ -119,12 +145,7 @@ fn record_and_request_may_share_a_datagram() {
 
 #[test]
 fn long_list_is_cut_to_one_datagram() {
-    let with_metadata = |number| {
-        let mut config = config(number);
-        config.metadata.insert("note".to_owned(), "x".repeat(400));
-        config
-    };
-    let mut cluster = Cluster::new((0..5).map(with_metadata));
+    let mut cluster = Cluster::new((0..5).map(|it| with_metadata(it, 400)));
     let bare = joined(&mut cluster, HOST, 1);
     assert!(bare.is_joined(&cluster));
     assert_eq!(bare.views, [2]);
@@ -154,6 +175,82 @@ fn each_run_gets_an_answer() {
         bare.run(&mut cluster, 10 * SECOND);
         assert!(bare.is_joined(&cluster), "after {pause} s at {host}");
         assert_eq!(bare.views, [3], "after {pause} s at {host}");
+    }
+}
+
+#[test]
+fn new_name_at_old_address_gets_an_answer() {
+    for pause in [1, 30] {
+        let mut cluster = Cluster::new((0..2).map(config));
+        joined(&mut cluster, HOST, 1);
+        cluster.run(pause * SECOND);
+        cluster.sent.clear();
+        let mut bare = Bare::new(&cluster, "renamed", HOST, 2);
+        let actions = bare.core.bootstrap(vec![addr(0)]);
+        bare.carry_out(&mut cluster, actions);
+        bare.run(&mut cluster, 10 * SECOND);
+        assert_eq!(bare.views.len(), 1, "after {pause} s");
+    }
+}
+
+#[test]
+fn duplicated_and_reversed_join_gets_one_answer() {
+    for (copies, is_reversed) in [(2, false), (1, true), (2, true)] {
+        let mut cluster = Cluster::new((0..2).map(config));
+        let mut bare = Bare::new(&cluster, "bare", HOST, 1);
+        for _ in 0..copies {
+            let mut actions = bare.core.bootstrap(vec![addr(0)]);
+            if is_reversed {
+                actions.reverse();
+            }
+            bare.carry_out(&mut cluster, actions);
+        }
+        bare.run(&mut cluster, 5 * SECOND);
+        assert_eq!(bare.views, [3], "{copies} copies, reversed: {is_reversed}");
+    }
+}
+
+#[test]
+fn each_seed_answers_at_most_once() {
+    let mut cluster = Cluster::new((0..3).map(config));
+    let mut bare = Bare::new(&cluster, "bare", HOST, 1);
+    let actions = bare.core.bootstrap((0..3).map(addr).collect());
+    bare.carry_out(&mut cluster, actions);
+    bare.run(&mut cluster, 30 * SECOND);
+    assert!(bare.is_joined(&cluster) && bare.views.len() <= 3);
+}
+
+/// Checks that a core becomes a full member within a minute.
+fn assert_catches_up(mut bare: Bare, cluster: &mut Cluster) {
+    bare.run(cluster, 60 * SECOND);
+    assert_eq!(bare.core.cluster_size(), cluster.nodes.len() + 1);
+    cluster.events.clear();
+    cluster.nodes[1].send_event(cluster.now, "of a node".into(), Vec::new()).unwrap();
+    bare.run(cluster, 5 * SECOND);
+    let actions = bare.core.send_event("of the core", Vec::new()).unwrap();
+    bare.carry_out(cluster, actions);
+    bare.run(cluster, 5 * SECOND);
+    let at_nodes = cluster.events.iter().filter(|(_, it)| matches!(it, Event::User(_)));
+    assert_eq!((bare.user_events, at_nodes.count()), (2, 2 * cluster.nodes.len()));
+}
+
+#[test]
+fn core_catches_up_after_restart_without_epoch() {
+    for pause in [30, 1] {
+        let mut cluster = Cluster::new((0..3).map(config));
+        joined(&mut cluster, HOST, 0).run(&mut cluster, 10 * SECOND);
+        cluster.run(pause * SECOND);
+        cluster.sent.clear();
+        assert_catches_up(Bare::join(&mut cluster, HOST, 0), &mut cluster);
+    }
+}
+
+#[test]
+fn anti_entropy_brings_the_other_members() {
+    for loses_views in [false, true] {
+        let mut cluster = Cluster::new((0..8).map(|it| with_metadata(it, 400)));
+        let bare = Bare { loses_views, accepts_streams: true, ..Bare::join(&mut cluster, HOST, 1) };
+        assert_catches_up(bare, &mut cluster);
     }
 }
 
