@@ -7,7 +7,10 @@ use std::fmt;
 use std::net::SocketAddr;
 
 use bytes::BytesMut;
-use swim_core::{Digest, GossipAction, GossipMessage, MessageRef, Notice, Said, UserNotice};
+use swim_core::{
+    Accusation, Digest, GossipAction, GossipMessage, MemberUpdate, MessageRef, Notice, Said,
+    UserNotice,
+};
 
 use crate::codec::Codec;
 
@@ -109,7 +112,7 @@ impl<'c> Packer<'c> {
     ///
     /// Use this on all members or on none. Members with streams, such as the nodes of
     /// `swim-cluster`, send long lists only by stream. Among them, a member without streams joins,
-    /// but may learn only as many members as fit into one datagram.
+    /// but may learn only as many members as fit into one datagram, or none if that is lost.
     #[must_use]
     pub fn without_streams(mut self) -> Self {
         self.has_streams = false;
@@ -117,8 +120,9 @@ impl<'c> Packer<'c> {
     }
 
     /// Returns the packets for all messages in `actions`, in their order. Consecutive messages to
-    /// one address share a packet. Actions without a message are skipped.
+    /// one address share a packet where they can. Actions without a message are skipped.
     pub fn pack(&self, actions: &[GossipAction]) -> Vec<Packet> {
+        use GossipMessage::{Evidence, Gossip, Notices};
         let outgoing: Vec<_> = actions.iter().filter_map(Outgoing::of).collect();
         let mut packets = Vec::new();
         for group in outgoing.chunk_by(Outgoing::is_continued_by) {
@@ -129,13 +133,17 @@ impl<'c> Packer<'c> {
                 self.append(&mut packets, to, &messages, needs_stream);
                 continue;
             }
-            let mut send = |part: MessageRef<'_>| {
-                self.append(&mut packets, to, &[part], !self.fits(&[part]));
+            let mut send = |part: &[MessageRef<'_>]| {
+                self.append(&mut packets, to, part, !self.fits(part));
             };
-            match group[0].message {
-                GossipMessage::Notices { notices } => self.divide_events(notices, &mut send),
-                _ if self.has_streams => self.append(&mut packets, to, &messages, true),
-                _ => group.iter().for_each(|it| self.divide(it.message, &mut send)),
+            match (group[0].message, group.get(1).map(|it| it.message)) {
+                (Notices { notices }, _) => self.divide_events(notices, &mut |it| send(&[it])),
+                _ if self.has_streams => send(&messages),
+                (Gossip { updates }, Some(Evidence { ages, accusations })) => {
+                    self.divide_gossip(updates, ages, accusations, &mut send);
+                    messages[2..].chunks(1).for_each(send);
+                }
+                _ => group.iter().for_each(|it| self.divide(it.message, &mut |it| send(&[it]))),
             }
         }
         packets
@@ -205,12 +213,30 @@ impl<'c> Packer<'c> {
         self.parts(&events, |notices| MessageRef::Notices { notices }).for_each(send);
     }
 
+    /// Sends each update with its own part of the evidence. Without that, every member that passes
+    /// on a suspicion would count as a confirmation.
+    fn divide_gossip(
+        &self,
+        updates: &[MemberUpdate],
+        ages: &[u8],
+        accusations: &[Accusation],
+        send: &mut dyn FnMut(&[MessageRef<'_>]),
+    ) {
+        for (index, update) in updates.chunks(1).enumerate() {
+            let own = accusations.iter().filter(|it| usize::from(it.update) == index);
+            let accusations: Vec<_> =
+                own.map(|it| Accusation { update: 0, ..it.clone() }).collect();
+            let ages = ages.get(index..=index).unwrap_or_default();
+            let gossip = MessageRef::Gossip { updates: update.into() };
+            let both = [gossip, MessageRef::Evidence { ages, accusations: &accusations }];
+            let has_evidence = !ages.is_empty() || !accusations.is_empty();
+            send(if has_evidence && self.fits(&both) { &both } else { &both[..1] });
+        }
+    }
+
     /// Sends a message in parts that fit into datagrams.
     fn divide(&self, message: &GossipMessage, send: &mut dyn FnMut(MessageRef<'_>)) {
         match message {
-            // It refers to the updates of the whole `Gossip` by their index. Without it, a
-            // suspicion only lacks its confirmations.
-            GossipMessage::Evidence { .. } => {}
             _ if self.fits(&[message.into()]) => send(message.into()),
             GossipMessage::Gossip { updates } => {
                 self.parts(updates, |part| MessageRef::Gossip { updates: part.into() })

@@ -5,7 +5,8 @@ use std::net::SocketAddr;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use swim_core::{
-    Digest, GossipAction, GossipMessage, MemberUpdate, Notice, Said, Stamp, UserEvent, UserNotice,
+    Accusation, Digest, GossipAction, GossipMessage, MemberUpdate, Notice, Said, Stamp, UserEvent,
+    UserNotice,
 };
 use swim_wire::{Packer, Packet};
 
@@ -81,12 +82,27 @@ fn evidence_stays_with_its_gossip() {
 }
 
 #[test]
-fn divided_gossip_has_no_evidence() {
+fn divided_gossip_keeps_its_evidence() {
+    let accusation = |update| Accusation { update, accuser: "b".into(), health: 0 };
     let gossip = GossipMessage::Gossip { updates: updates(100) };
-    let evidence = GossipMessage::Evidence { ages: vec![1], accusations: Vec::new() };
+    let evidence =
+        GossipMessage::Evidence { ages: (0..100).collect(), accusations: vec![accusation(70)] };
     let actions = [gossip, evidence].map(send);
     let packets = Packer::new(&codec(), MAX_DATAGRAM).without_streams().pack(&actions);
-    assert!(messages(&packets).iter().all(|it| matches!(it, GossipMessage::Gossip { .. })));
+    let (mut aged, mut accused) = (Vec::new(), Vec::new());
+    for packet in packets {
+        assert!(!packet.by_stream && packet.bytes.len() <= MAX_DATAGRAM);
+        for pair in messages(&[packet]).chunks(2) {
+            use GossipMessage::{Evidence, Gossip};
+            let [Gossip { updates }, Evidence { ages, accusations }] = pair else {
+                panic!("{pair:?}")
+            };
+            aged.extend(updates.iter().zip(ages).map(|(it, age)| (it.id.clone(), *age)));
+            accused.extend(accusations.iter().map(|it| updates[usize::from(it.update)].id.clone()));
+        }
+    }
+    assert_eq!(aged, Vec::from_iter(updates(100).into_iter().map(|it| it.id).zip(0..)));
+    assert_eq!(accused, ["member-70".into()]);
 }
 
 #[test]
