@@ -21,10 +21,11 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout};
 
 type Result<T> = std::result::Result<T, Box<dyn Error + Send + Sync>>;
+/// The sender, its packet, and the stream if the sender waits there for an answer.
+type Received<S> = (SocketAddr, Vec<u8>, Option<S>);
 
 const MAX_DATAGRAM: usize = 1_232;
 const MAX_PACKET: usize = 16 << 20;
-const MAX_STREAMS: usize = 64;
 const STREAM_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[tokio::main(flavor = "current_thread")]
@@ -54,11 +55,12 @@ pub(crate) async fn drive(
     stop: impl Future,
 ) -> Result<()> {
     let codec = ProtobufCodec::new("swim")?;
+    // For a transport that has only datagrams, add `.without_streams()`.
     let packer = Packer::new(&codec, MAX_DATAGRAM.min(transport.max_datagram()));
     let (transport, mut datagram) = (Arc::new(transport), BytesMut::new());
     let (mut stop, mut is_leaving) = (pin!(stop), false);
     // Each stream has a task, so that a slow peer delays nothing else.
-    let (mut inbound, mut outbound) = (JoinSet::new(), JoinSet::new());
+    let mut streams = JoinSet::new();
     let mut actions = core.bootstrap(seeds);
     while !core.has_left() {
         for action in &actions {
@@ -67,30 +69,28 @@ pub(crate) async fn drive(
             }
         }
         for packet in packer.pack(&actions) {
-            if !packet.by_stream {
+            if packet.by_stream {
+                streams.spawn(timeout(STREAM_TIMEOUT, ask(Arc::clone(&transport), packet)));
+            } else {
                 transport.send_to(packet.to, &packet.bytes)?;
-            } else if outbound.len() < MAX_STREAMS {
-                outbound.spawn(timeout(STREAM_TIMEOUT, ask(Arc::clone(&transport), packet)));
             }
         }
         let due = core.next_timeout().map_or(Instant::now() + STREAM_TIMEOUT, Instant::from_std);
         actions = tokio::select! {
             () = sleep_until(due) => core.handle_timeout(Instant::now().into_std()),
             from = transport.recv_from(&mut datagram) => receive(core, &codec, from?, &datagram),
-            Some(asked) = outbound.join_next() => match asked? {
-                Ok(Ok((from, answer))) => receive(core, &codec, from, &answer),
-                _ => Vec::new(),
-            },
-            accepted = transport.accept(), if inbound.len() < MAX_STREAMS => {
+            accepted = transport.accept() => {
                 let (mut stream, from) = accepted?;
-                let request = async move { Ok((read(&mut stream).await?, from, stream)) };
-                inbound.spawn(timeout(STREAM_TIMEOUT, request));
+                let request = async move { Ok((from, read(&mut stream).await?, Some(stream))) };
+                streams.spawn(timeout(STREAM_TIMEOUT, request));
                 Vec::new()
             }
-            Some(request) = inbound.join_next() => match request? {
-                Ok(Result::Ok((request, from, stream))) => {
-                    let mut actions = receive(core, &codec, from, &request);
-                    if let Some(answer) = packer.take_answer(from, &mut actions) {
+            Some(ended) = streams.join_next() => match ended? {
+                Ok(Ok((from, packet, asker))) => {
+                    let mut actions = receive(core, &codec, from, &packet);
+                    if let Some(stream) = asker
+                        && let Some(answer) = packer.take_answer(from, &mut actions)
+                    {
                         tokio::spawn(timeout(STREAM_TIMEOUT, write(stream, answer)));
                     }
                     actions
@@ -118,11 +118,11 @@ fn receive(
     messages.into_iter().flat_map(|message| core.handle_message(from, message)).collect()
 }
 
-/// Sends a packet on a new stream, and returns the answer with its sender.
-async fn ask(transport: Arc<impl Transport>, packet: Packet) -> Result<(SocketAddr, Vec<u8>)> {
+/// Sends a packet on a new stream, and returns the answer.
+async fn ask<T: Transport>(transport: Arc<T>, packet: Packet) -> Result<Received<T::Stream>> {
     let mut stream = transport.connect(packet.to).await?;
     write(&mut stream, packet.bytes).await?;
-    Ok((packet.to, read(&mut stream).await?))
+    Ok((packet.to, read(&mut stream).await?, None))
 }
 
 async fn write(mut stream: impl AsyncWrite + Unpin, packet: BytesMut) -> Result<()> {

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use swim_cluster::{Node, Options};
 use swim_core::{Clock, GossipProtocol, MemberState};
-use swim_transport::{Hooked, Network};
-use tokio::io::BufWriter;
+use swim_transport::{Hooked, Network, Transport};
+use tokio::io::{AsyncWriteExt, BufWriter};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
@@ -100,6 +100,22 @@ async fn examples_report_a_crash_and_a_leave() {
     for observer in [first, last] {
         assert_eq!(observer.crash().await, [Alive, Dead, Left, Alive]);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn hanging_streams_delay_no_join() {
+    let network = Network::new();
+    let (_seed, peer) = (Bare::start(&network, 1), network.bind(addr(9)).unwrap());
+    let mut hanging = Vec::new();
+    for _ in 0..100 {
+        let mut stream = peer.connect(addr(1)).await.unwrap();
+        stream.write_u32(1_000).await.unwrap();
+        hanging.push(stream);
+        sleep(Duration::from_millis(1)).await;
+    }
+    let joining = Bare::start(&network, 2);
+    sleep(JOIN).await;
+    assert_eq!(joining.crash().await, [MemberState::Alive; 2]);
 }
 
 #[tokio::test(start_paused = true)]
