@@ -1,8 +1,11 @@
 //! Tests that a cluster works over your [`Transport`]. Needs the feature `conformance`.
 //!
-//! A transport can carry a join and still lose all large data. So [`run`] starts three nodes, sends
-//! keys, requests and events between them, and crashes and restarts one. Its [`Report`] names each
-//! [`Check`] that fails or is switched off.
+//! A transport can carry a join and still lose all large data, or garble every datagram. So [`run`]
+//! starts three nodes, sends keys, requests, events and datagrams between them, and crashes and
+//! restarts one. Its [`Report`] names each [`Check`] that fails or is switched off.
+//!
+//! Always run [`swim_transport::conformance`] too. It tests rules of single methods that a quiet
+//! cluster does not depend on, such as cancel safety.
 //!
 //! ```
 //! use swim_cluster::conformance;
@@ -17,12 +20,13 @@
 //! ```
 //!
 //! Use paused time only if the transport works entirely in memory. A run takes some seconds, and
-//! each wait fails after 30 seconds. After a failure, [`swim_transport::conformance`] can show
-//! which method breaks a rule.
+//! each wait fails after 30 seconds.
 
+mod datagrams;
 mod delivery;
 mod membership;
 mod report;
+mod tap;
 mod wait;
 
 use std::error::Error;
@@ -35,8 +39,10 @@ use tokio::time::sleep;
 use crate::builder::NodeBuilder;
 use crate::diagnostics::WatchState;
 use crate::node::Node;
+use datagrams::Taps;
 pub use report::{Check, Report};
 use report::{Finding, Outcome};
+use tap::Tap;
 use wait::within;
 
 const NODES: u8 = 3;
@@ -51,30 +57,42 @@ const RESTART_PAUSE: Duration = Duration::from_millis(500);
 pub async fn run<T: Transport, E: Into<Box<dyn Error>>>(
     mut bind: impl AsyncFnMut(u8) -> Result<T, E>,
 ) -> Report {
-    let start = async |number, builder: NodeBuilder| {
+    let spawn = async |number, builder| {
         let transport = bind(number).await.map_err(Into::into)?;
-        Ok(builder.transport(transport).spawn().await?)
+        let (node, tap) = Tap::spawn(builder, transport).await?;
+        Ok((node, Some(tap)))
     };
-    run_with(start).await
+    run_nodes(spawn).await
 }
 
 /// Like [`run`], but `start` spawns each node from a builder that has its name and options.
 ///
 /// Use it to add settings such as a codec or an advertised address, or to run each node on its own
-/// runtime.
+/// runtime. It has no access to the transports, so **it does not find damaged datagrams**. It only
+/// checks that each node receives some.
 pub async fn run_with(
     mut start: impl AsyncFnMut(u8, NodeBuilder) -> Result<Node, Box<dyn Error>>,
 ) -> Report {
+    run_nodes(async |number, builder| Ok((start(number, builder).await?, None))).await
+}
+
+async fn run_nodes(
+    mut spawn: impl AsyncFnMut(u8, NodeBuilder) -> Result<(Node, Option<Tap>), Box<dyn Error>>,
+) -> Report {
     // The system time would not distinguish two starts while the runtime's time is paused.
     let mut boot_epoch = 0;
-    let start = async |number: u8| {
+    let start = async |number: u8, taps: &mut Taps| {
         boot_epoch += 1;
         let options = Options { seed: Some(number.into()), boot_epoch, ..Options::lan() };
         let builder = NodeBuilder::default().name(format!("n{number}")).options(options);
         let failure = format!("n{number} did not start");
-        let started = within(&failure, start(number, builder)).await?;
-        let node = started.map_err(|error| Finding::Failed(format!("{failure}: {error}")))?;
+        let spawned = within(&failure, spawn(number, builder)).await?;
+        let (node, tap) =
+            spawned.map_err(|error| Finding::Failed(format!("{failure}: {error}")))?;
         delivery::echo_requests(&node);
+        if let Some(tap) = tap {
+            taps.add(tap);
+        }
         Ok(node)
     };
     let mut nodes = Vec::new();
@@ -87,12 +105,12 @@ pub async fn run_with(
 
 async fn check_all(
     nodes: &mut Vec<Node>,
-    mut start: impl AsyncFnMut(u8) -> Outcome<Node>,
+    mut start: impl AsyncFnMut(u8, &mut Taps) -> Outcome<Node>,
 ) -> Report {
-    let mut report = Report::new();
+    let (mut report, mut taps) = (Report::new(), Taps::default());
     let started = async {
         for number in 1..=NODES {
-            nodes.push(start(number).await?);
+            nodes.push(start(number, &mut taps).await?);
         }
         Ok(())
     };
@@ -101,7 +119,9 @@ async fn check_all(
         return report;
     }
     report.add(Check::Addresses, membership::addresses(nodes));
-    report.add(Check::Join, membership::join(nodes).await);
+    // Damaged datagrams explain a failed join better than its timeout.
+    let joined = membership::join(nodes).await;
+    report.add(Check::Join, joined.or_else(|failure| taps.check_intact().and(Err(failure))));
     if !report.failed().is_empty() {
         return report;
     }
@@ -112,7 +132,11 @@ async fn check_all(
     report.add(Check::LargeRequests, delivery::requests(nodes, 300_000).await);
     report.add(Check::SmallEvents, delivery::events(nodes, 16).await);
     report.add(Check::LargeEvents, delivery::events(nodes, 20_000).await);
-    report.add(Check::Datagrams, delivery::datagrams(nodes).await);
+    let datagrams = async {
+        delivery::datagrams(nodes).await?;
+        if taps.can_test() { taps.check_paths().await } else { Ok(()) }
+    };
+    report.add(Check::Datagrams, datagrams.await);
     report.add(Check::NoFalseDeaths, membership::no_false_deaths(nodes));
 
     let victim = nodes.pop().expect("all nodes have started");
@@ -130,7 +154,7 @@ async fn check_all(
 
     let restarted = async {
         sleep(RESTART_PAUSE).await;
-        nodes.push(start(NODES).await?);
+        nodes.push(start(NODES, &mut taps).await?);
         membership::join(nodes).await?;
         membership::restarted(nodes, victim.name(), victim.members().local().incarnation).await?;
         // Large data needs new streams. An earlier failure is named only once.
@@ -138,5 +162,13 @@ async fn check_all(
         delivery::requests(nodes, len).await
     };
     report.add(Check::Restart, restarted.await);
+
+    // A fault of datagrams is named only once. The burst comes last, because it may block a link.
+    if taps.can_test() && report.has_passed(Check::Datagrams) && nodes.len() == NODES.into() {
+        report.add(Check::DatagramsAfterRestart, taps.check_paths().await);
+    }
+    if report.has_passed(Check::DatagramsAfterRestart) {
+        report.add(Check::IntactDatagrams, taps.check_all_sizes().await);
+    }
     report
 }

@@ -27,6 +27,10 @@ pub enum Check {
     LargeEvents,
     /// Each node has received datagrams. If none has, they are switched off, and each message costs
     /// a stream.
+    ///
+    /// [`run`](super::run) also sends datagrams from each node to all others, up to the size that
+    /// nodes use. They must arrive unchanged, and an answer to their source must reach their sender.
+    /// Lost ones are repeated.
     Datagrams,
     /// No running node was reported dead.
     NoFalseDeaths,
@@ -38,6 +42,13 @@ pub enum Check {
     CrashEvidence,
     /// The third node starts again, is recognised as restarted, and exchanges requests.
     Restart,
+    /// Datagrams pass between all nodes after the restart too. This is omitted unless
+    /// [`Datagrams`](Self::Datagrams) has passed, and by [`run_with`](super::run_with).
+    DatagramsAfterRestart,
+    /// No datagram was garbled or cut, in a burst of sizes up to
+    /// [`max_datagram`](crate::Transport::max_datagram) either. Datagrams of that burst may be lost.
+    /// This is omitted unless the other checks of datagrams have passed.
+    IntactDatagrams,
 }
 
 /// Reason why a check has not passed.
@@ -68,6 +79,10 @@ impl Report {
 
     pub(super) fn add(&mut self, check: Check, outcome: Outcome) {
         self.0.push((check, outcome));
+    }
+
+    pub(super) fn has_passed(&self, check: Check) -> bool {
+        self.checks_with(Outcome::is_ok).contains(&check)
     }
 
     /// Returns the checks that have failed.

@@ -8,7 +8,7 @@ use super::report::{Finding, Outcome};
 
 /// Timeout of each wait. It is long enough for slow shared machines.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(30);
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Awaits `future`. `failure` describes a timeout.
 pub(super) async fn within<F: Future>(failure: &str, future: F) -> Outcome<F::Output> {

@@ -11,6 +11,8 @@ mod clones;
 mod cluster;
 #[cfg(feature = "conformance")]
 mod conformance;
+#[cfg(feature = "conformance")]
+mod conformance_datagrams;
 mod connections;
 mod coordination;
 #[cfg(feature = "kv")]
