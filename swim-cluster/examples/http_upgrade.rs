@@ -133,6 +133,7 @@ async fn write_datagrams(
     let mut stream = timeout(CONNECT_TIMEOUT, request_upgrade(local, to, &path)).await??;
     while let Some(frame) = timeout(IDLE_TIMEOUT, frames.recv()).await? {
         timeout(IDLE_TIMEOUT, stream.write_all(&frame)).await??;
+        timeout(IDLE_TIMEOUT, stream.flush()).await??;
     }
     Ok(())
 }

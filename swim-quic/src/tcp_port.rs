@@ -200,6 +200,7 @@ impl<S: AsyncRead + AsyncWrite + Send + Unpin + 'static> Server<S> {
                 let _ = self.plain.send(Ok((stream, from))).await;
             } else {
                 stream.write_all(&TLS_ALERT).await?;
+                stream.flush().await?;
                 // Unread bytes would turn the close into a reset, which may overtake the alert.
                 tokio::io::copy(&mut stream.take(1 << 16), &mut tokio::io::sink()).await?;
             }
@@ -258,7 +259,13 @@ async fn stay_open(
         _ = stream.read_u8() => return,
         _ = timeout(WATCH_LIFETIME, evicted) => {}
     }
-    let _ = timeout(TIMEOUT, stream.write_u8(0)).await;
+    let announce_end = async {
+        stream.write_u8(0).await?;
+        stream.flush().await?;
+        // Only bytes before a shutdown are sure to outlive their stream.
+        stream.shutdown().await
+    };
+    let _ = timeout(TIMEOUT, announce_end).await;
 }
 
 /// Asks for a watch on a new stream. Returns the stream without TLS, and the peer's names.

@@ -8,13 +8,13 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use crate::support::{
-    Raw, SEED, addr, alive, all_messages_about, builder, crowd, gossip_of, member, options, over,
-    spawn, until,
+    Buffered, Raw, SEED, addr, alive, all_messages_about, builder, crowd, gossip_of, member,
+    options, over, spawn, until,
 };
 use swim_cluster::Node;
 use swim_cluster::diagnostics::Counters;
 use swim_core::{GossipMessage, Member, MemberState, MemberUpdate};
-use swim_transport::{MemoryTransport, Network};
+use swim_transport::Network;
 
 const WHILE: Duration = Duration::from_secs(60);
 
@@ -109,7 +109,7 @@ async fn unknown_host_replaces_one_dead_member_at_most() {
 }
 
 /// Builds an agent that admits only members with the metadata key `word`.
-fn guarded(network: &Network, number: u8) -> swim_cluster::NodeBuilder<MemoryTransport> {
+fn guarded(network: &Network, number: u8) -> swim_cluster::NodeBuilder<Buffered> {
     builder(network, number).metadata([("word", "please")]).admit(|newcomer| {
         match newcomer.metadata.get("word") {
             Some(_) => Ok(()),

@@ -8,7 +8,7 @@ use swim_transport::Network;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::state::unused_dir;
-use crate::support::{addr, alive, builder, options};
+use crate::support::{addr, alive, buffered, builder, options};
 
 const SECOND: Duration = Duration::from_secs(1);
 const PAUSE: Duration = Duration::from_secs(30);
@@ -126,7 +126,8 @@ async fn silent_member_is_tried_after_the_pause() {
     let (first, _second) = (hosts.start(1).await, hosts.start(2).await);
     sleep(PAUSE - 2 * SECOND).await;
     // It has neither seeds nor stored members, so only the others can find it.
-    let third = Node::builder().name("n3").transport(hosts.network.bind(addr(3)).unwrap());
+    let third =
+        Node::builder().name("n3").transport(buffered(hosts.network.bind(addr(3)).unwrap()));
     let _third = third.options(Options { boot_epoch: 99, ..options(3) }).spawn().await.unwrap();
     end_of_wait(&first).await;
     assert_eq!(unlisted(&first).await, NOBODY);

@@ -10,8 +10,8 @@ use swim_transport::{
 };
 use tokio::io::AsyncReadExt as _;
 
-use crate::support::addr;
 use crate::support::rerouted::firewalled;
+use crate::support::{addr, buffered};
 
 async fn run<T: Transport>(wrap: impl Fn(MemoryTransport) -> T) -> Report {
     let network = Network::new();
@@ -21,6 +21,11 @@ async fn run<T: Transport>(wrap: impl Fn(MemoryTransport) -> T) -> Report {
 #[tokio::test(start_paused = true)]
 async fn wrapper_without_hooks_switches_nothing_off() {
     run(|inner| Hooked::new(inner, ())).await.assert_passed();
+}
+
+#[tokio::test(start_paused = true)]
+async fn streams_may_buffer() {
+    run(buffered).await.assert_passed();
 }
 
 #[tokio::test(start_paused = true)]

@@ -15,7 +15,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::sleep;
 
 use crate::support::rerouted::two_addresses;
-use crate::support::{addr, alive, builder, over, sweep};
+use crate::support::{addr, alive, buffered, builder, over, sweep};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -77,7 +77,7 @@ impl Cluster {
             let inner = network.bind(addr(number)).unwrap();
             let node = Node::builder()
                 .name(format!("n{number}"))
-                .transport(Hooked::new(inner, BehindRules(Arc::clone(&rules))))
+                .transport(buffered(Hooked::new(inner, BehindRules(Arc::clone(&rules)))))
                 .options(Options { seed: Some(seed), ..Options::lan() })
                 .tolerate_pause(120 * SECOND)
                 .join((number != 1).then(|| addr(1).to_string()));

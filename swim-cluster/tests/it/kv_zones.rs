@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use crate::support::sweep;
+use crate::support::{buffered, sweep};
 use swim_cluster::{Node, Options};
 use swim_transport::Network;
 use tokio::time::{Instant, sleep};
@@ -29,7 +29,8 @@ impl Zones {
             let options = Options { seed: Some(number as u64), boot_epoch: 1, ..Options::lan() };
             let zone = (number % count > 0).then(|| ("zone", (number % count).to_string()));
             let builder = Node::builder().name(format!("n{number}")).options(options);
-            let builder = builder.metadata(zone).transport(network.bind(address(number)).unwrap());
+            let builder =
+                builder.metadata(zone).transport(buffered(network.bind(address(number)).unwrap()));
             network.set_delay(address(number), SECOND / 500);
             let seeds = (number > 0).then(|| address(number / 2).to_string());
             nodes.push(builder.join(seeds).spawn().await.unwrap());

@@ -7,12 +7,15 @@ use swim_transport::{Faults, Faulty, MemoryTransport, Network};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{Instant, sleep};
 
-use crate::support::{addr, over};
+use crate::support::{Buffered, addr, over};
 
 const SECOND: Duration = Duration::from_secs(1);
 const MILLISECOND: Duration = Duration::from_millis(1);
 
-fn builder(network: &Network, number: u8) -> (NodeBuilder<Faulty<MemoryTransport>>, Faults) {
+fn builder(
+    network: &Network,
+    number: u8,
+) -> (NodeBuilder<Buffered<Faulty<MemoryTransport>>>, Faults) {
     let transport = Faulty::new(network.bind(addr(number)).unwrap(), number.into());
     let faults = transport.faults();
     let options = Options { seed: Some(number.into()), boot_epoch: 1, ..Options::lan() };

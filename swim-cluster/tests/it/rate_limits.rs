@@ -6,7 +6,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
-use crate::support::{Raw, SEED, addr, alive, builder, cluster, crowd, options, spawn, state};
+use crate::support::{
+    Raw, SEED, addr, alive, buffered, builder, cluster, crowd, options, spawn, state,
+};
 use swim_cluster::Node;
 use swim_cluster::access::RateLimits;
 use swim_cluster::diagnostics::Counters;
@@ -257,7 +259,7 @@ async fn many_agents_behind_one_address_can_join() {
         let options = options(number.into());
         let agent = Node::builder().name(format!("m{number}")).options(options);
         let transport = network.bind(at).expect("a free address");
-        agents.push(agent.transport(transport).join([SEED]).spawn().await.unwrap());
+        agents.push(agent.transport(buffered(transport)).join([SEED]).spawn().await.unwrap());
     }
     let since = Instant::now();
     alive(&seed, 121).await;

@@ -16,7 +16,8 @@ use tokio::time::Instant;
 use crate::admission::Log;
 use crate::support::rerouted::{BALANCER, balanced};
 use crate::support::{
-    Raw, SEED, addr, alive, builder, cluster, hosts, options, over, spawn, state,
+    Buffered, Raw, SEED, addr, alive, buffered, builder, cluster, hosts, options, over, spawn,
+    state,
 };
 
 /// January 2070, in seconds since 1970.
@@ -167,8 +168,8 @@ async fn agent_is_ready_when_firewall_opens() {
 
 /// Builds agent 2, and agent 1 that rejects it.
 async fn rejected(
-    seed: impl FnOnce(NodeBuilder<MemoryTransport>) -> NodeBuilder<MemoryTransport>,
-    agent: impl FnOnce(NodeBuilder<MemoryTransport>) -> NodeBuilder<MemoryTransport>,
+    seed: impl FnOnce(NodeBuilder<Buffered>) -> NodeBuilder<Buffered>,
+    agent: impl FnOnce(NodeBuilder<Buffered>) -> NodeBuilder<Buffered>,
 ) -> (Unreached, String) {
     let network = Network::new();
     let seed = seed(builder(&network, 1)).spawn().await.unwrap();
@@ -278,7 +279,7 @@ async fn older_member_completes_join_after_rejection() {
     let _full = builder(&network, 1).max_members(1).spawn().await.unwrap();
     let agent = spawn(&network, 2).await;
     assert_eq!(unreached(&agent).await.reason, UnreachedReason::TableFull);
-    let older = Node::builder().name("n3").transport(network.bind(addr(3)).unwrap());
+    let older = Node::builder().name("n3").transport(buffered(network.bind(addr(3)).unwrap()));
     let older = older.codec(Older(ProtobufCodec::new("swim").unwrap())).options(options(3));
     let _older = older.spawn().await.unwrap();
     agent.join(vec![addr(3).to_string()]).await.unwrap();
@@ -322,7 +323,7 @@ async fn agent_behind_load_balancer_becomes_ready() {
     let _members = cluster(&network, BALANCED).await;
     let streams = AtomicU8::new(0);
     let transport = balanced(&network, 200, move || 1 + streams.fetch_add(1, Relaxed) % BALANCED);
-    let agent = Node::builder().name("n200").transport(transport).options(options(99));
+    let agent = Node::builder().name("n200").transport(buffered(transport)).options(options(99));
     let agent = agent.join([addr(BALANCER).to_string()]).spawn().await.unwrap();
     let start = Instant::now();
     ready(&agent).await;

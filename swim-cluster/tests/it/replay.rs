@@ -6,7 +6,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use crate::support::{addr, alive, builder, options, over};
+use crate::support::{Buffered, addr, alive, builder, options, over};
 use swim_cluster::keys::{Algorithm, Key, Keyring, Mode};
 use swim_cluster::{EventItem, Node, NodeBuilder};
 use swim_core::Options;
@@ -41,7 +41,7 @@ async fn start<T: Transport>(builder: NodeBuilder<T>, ring: &Keyring) -> Node {
 }
 
 /// Builds an agent for its second run.
-fn again(network: &Network, number: u8) -> NodeBuilder<MemoryTransport> {
+fn again(network: &Network, number: u8) -> NodeBuilder<Buffered> {
     builder(network, number).options(Options { boot_epoch: 2, ..options(number.into()) })
 }
 

@@ -6,18 +6,18 @@ use std::time::Duration;
 use swim_cluster::state::StateError;
 use swim_cluster::{Node, NodeBuilder, SpawnError};
 use swim_core::MemberState;
-use swim_transport::{MemoryTransport, Network};
+use swim_transport::Network;
 
-use crate::support::{addr, alive, options, state};
+use crate::support::{Buffered, addr, alive, buffered, options, state};
 
 /// Time in which every failed member is contacted several times.
 const WHILE: Duration = Duration::from_secs(300);
 
 /// Starts an agent at `addr(number)` that joins only through these seeds.
-fn agent(network: &Network, number: u8, name: &str, seeds: &[u8]) -> NodeBuilder<MemoryTransport> {
+fn agent(network: &Network, number: u8, name: &str, seeds: &[u8]) -> NodeBuilder<Buffered> {
     Node::builder()
         .name(name)
-        .transport(network.bind(addr(number)).unwrap())
+        .transport(buffered(network.bind(addr(number)).unwrap()))
         .options(options(number.into()))
         .join(seeds.iter().map(|&seed| addr(seed).to_string()))
 }

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use crate::support::rerouted::{Balanced, balanced};
-use crate::support::{addr, alive, builder, options, over};
+use crate::support::{Buffered, addr, alive, buffered, builder, options, over};
 use swim_cluster::{Node, NodeBuilder};
 use swim_core::Options;
 use swim_transport::{Faulty, Network, Transport};
@@ -144,7 +144,9 @@ async fn isolated_agent_lists_no_unanswered_seeds() {
 }
 
 /// The load balancer passes every stream to the node that opened it.
-async fn check_own_answer(adapt: impl FnOnce(NodeBuilder<Balanced>) -> NodeBuilder<Balanced>) {
+async fn check_own_answer(
+    adapt: impl FnOnce(NodeBuilder<Buffered<Balanced>>) -> NodeBuilder<Buffered<Balanced>>,
+) {
     let network = Network::new();
     let transport = balanced(&network, 1, || 1);
     let agent = over(transport, 1).options(options(1)).join([addr(99).to_string()]);
@@ -215,7 +217,7 @@ async fn new_seeds_replace_the_former_ones() {
         let start = async |number: u8, seeds: &[u8]| {
             let node = Node::builder().name(format!("n{number}")).options(lan(number));
             let node = node.join(seeds.iter().map(|it| addr(*it).to_string()));
-            node.transport(network.bind(addr(number)).unwrap()).spawn().await.unwrap()
+            node.transport(buffered(network.bind(addr(number)).unwrap())).spawn().await.unwrap()
         };
         let (_new, agent) = (start(2, &[]).await, start(3, former).await);
         sleep(Duration::from_secs(delay)).await;

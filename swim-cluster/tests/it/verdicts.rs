@@ -7,14 +7,14 @@ use swim_cluster::diagnostics::WatchState;
 use swim_cluster::{
     EventItem, EventKind, EventStream, MemberState, Node, NodeBuilder, Options, Query, Reason,
 };
-use swim_transport::{MemoryTransport, Network};
+use swim_transport::Network;
 use tokio::time::{Instant, sleep};
 
-use crate::support::{addr, alive, builder, state, sweep};
+use crate::support::{Buffered, addr, alive, builder, state, sweep};
 
 const SECOND: Duration = Duration::from_secs(1);
 
-type Builder = NodeBuilder<MemoryTransport>;
+type Builder = NodeBuilder<Buffered>;
 
 fn lan(network: &Network, number: u8) -> Builder {
     builder(network, number).options(Options { seed: Some(1), ..Options::lan() })
@@ -121,6 +121,14 @@ async fn quick_restart_causes_no_death() {
     assert_eq!(accusations(&mut events), []);
     nodes.remove(4).abort().await;
     assert!(time_until_dead(&nodes, "n5").await < SECOND, "the new run is watched too");
+}
+
+#[tokio::test(start_paused = true)]
+async fn stop_for_a_restart_is_no_crash() {
+    let mut nodes = settled(&Network::new(), 3, |it| it).await;
+    assert_eq!(nodes[2].info().await.unwrap().watch, WatchState::Watched);
+    nodes.remove(2).stop_for_restart().await.unwrap();
+    assert!(time_until_dead(&nodes, "n3").await > 4 * SECOND);
 }
 
 #[tokio::test(start_paused = true)]

@@ -14,8 +14,8 @@ use swim_cluster::{
     Codec, EventItem, EventStream, MemberState, Node, Options, ProtobufCodec, Query,
 };
 use swim_quic::{Identity, Mode, QuicTransport};
-use swim_transport::{MemoryTransport, Network, Transport};
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use swim_transport::{Hooked, MemoryTransport, Network, Transport};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, BufWriter};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::support::Authority;
@@ -36,9 +36,12 @@ pub(crate) fn transport(
 
 pub(crate) async fn node(network: &Network, authority: &Authority, number: u8, mode: Mode) -> Node {
     let name = format!("n{number}");
+    // Small writes leave these streams only on a flush.
+    let inner = Hooked::new(network.bind(addr(number)).expect("a free address"), ());
+    let inner = inner.map_streams(|stream, _| BufWriter::new(stream));
     let node = Node::builder()
         .name(&name)
-        .transport(transport(network, number, authority.identity(&name), mode))
+        .transport(QuicTransport::over(inner, authority.identity(&name), mode))
         .options(Options { seed: Some(number.into()), ..Options::lan() })
         .join((number != 1).then(|| addr(1).to_string()));
     node.spawn().await.expect("a node")

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use swim_transport::{
     Faulty, Hooked, MemoryTransport, NetTransport, Network, Transport, conformance,
 };
+use tokio::io::BufWriter;
 
 use crate::has_ipv6;
 
@@ -88,4 +89,11 @@ async fn shared_transport_conforms() {
 #[tokio::test]
 async fn udp_and_tcp_conform_behind_hooks() {
     conformance::run_all(async || Hooked::new(net(V4), ())).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn streams_that_buffer_conform() {
+    let network = Network::new();
+    let make = async || Hooked::new(memory(&network), ()).map_streams(|it, _| BufWriter::new(it));
+    conformance::run_all(make).await;
 }

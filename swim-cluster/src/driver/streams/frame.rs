@@ -51,6 +51,14 @@ pub(crate) async fn write(stream: &mut (impl AsyncWrite + Unpin), packet: Bytes)
     stream.flush().await
 }
 
+/// Ends an idle stream with a byte, which shows the peer that this node has not crashed.
+pub(crate) async fn announce_end(stream: &mut (impl AsyncWrite + Unpin)) -> io::Result<()> {
+    stream.write_u8(0).await?;
+    stream.flush().await?;
+    // Only bytes before a shutdown are sure to outlive their stream.
+    stream.shutdown().await
+}
+
 /// Waits for the end of an idle stream. It is an error unless the peer has closed the stream in
 /// order, and has not announced that with a byte.
 pub(crate) async fn wait_for_end(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<()> {

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use swim_node::StreamQueue;
 use swim_transport::internal::boxed;
-use tokio::io::AsyncWriteExt as _;
 use tokio::sync::oneshot;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{sleep, timeout};
@@ -99,7 +98,7 @@ async fn stay_open((mut stream, lifetime): Watch, evicted: oneshot::Receiver<()>
     tokio::select! {
         biased;
         _ = timeout(lifetime, frame::wait_for_end(&mut stream)) => {}
-        _ = evicted => drop(timeout(FIRST_BYTE_TIMEOUT, stream.write_u8(0)).await),
+        _ = evicted => drop(timeout(FIRST_BYTE_TIMEOUT, frame::announce_end(&mut stream)).await),
     }
     None
 }

@@ -1,6 +1,7 @@
 //! Agents on an in-memory network, and functions that wait for a state.
 #![allow(dead_code, reason = "each test file uses a part of it")]
 
+mod buffered;
 #[cfg(feature = "dns")]
 pub(crate) mod dns;
 #[cfg(feature = "seal")]
@@ -21,6 +22,8 @@ use swim_transport::{MemoryStream, MemoryTransport, Network, Transport};
 use swim_wire::{Codec, ProtobufCodec, encode_frame_header};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
+pub(crate) use buffered::{Buffered, buffered};
+
 pub(crate) const SEED: &str = "10.0.0.1:7946";
 
 /// Returns the address of the agent with that number.
@@ -34,17 +37,17 @@ pub(crate) fn options(seed: u64) -> Options {
 }
 
 /// Builds agent `n<number>` at `addr(number)`. All but the first one join through the first one.
-pub(crate) fn builder(network: &Network, number: u8) -> NodeBuilder<MemoryTransport> {
+pub(crate) fn builder(network: &Network, number: u8) -> NodeBuilder<Buffered> {
     let transport = network.bind(addr(number)).expect("a free address");
     over(transport, number)
 }
 
-/// Builds the same agent over any transport.
-pub(crate) fn over<T: Transport>(transport: T, number: u8) -> NodeBuilder<T> {
+/// Builds the same agent over any transport, whose streams become [`Buffered`].
+pub(crate) fn over<T: Transport>(transport: T, number: u8) -> NodeBuilder<Buffered<T>> {
     let seeds = (number != 1).then_some(SEED);
     Node::builder()
         .name(format!("n{number}"))
-        .transport(transport)
+        .transport(buffered(transport))
         .options(options(number.into()))
         .join(seeds)
 }
