@@ -59,8 +59,8 @@ use crate::error::CertificateProblem;
 pub trait Transport: Send + Sync + 'static {
     /// A connection to one peer: bytes in both directions, without message boundaries.
     ///
-    /// - A stream may buffer, as those of TLS and WebSocket do. Written bytes need not be sent before
-    ///   a flush or a shutdown, so callers flush all bytes that a peer waits for.
+    /// - A stream may buffer, as those of TLS and WebSocket do. Written bytes need not be sent
+    ///   before a flush or a shutdown, so callers flush all bytes that a peer waits for.
     /// - Shutting down the write half leaves the read half open.
     /// - Bytes written before the shutdown arrive, even if the stream is then dropped. The peer's
     ///   bytes must have been read before.
@@ -272,8 +272,8 @@ pub trait Transport: Send + Sync + 'static {
     /// Opens a stream to the [port for watches](Self::watch_port) of the member at `to`. Returns it
     /// with the names that the peer has proved there.
     ///
-    /// The stream carries nothing. The peer leaves it open for an hour, or writes and flushes a byte
-    /// before it closes it. So any other end without an error shows the end of its process.
+    /// The stream carries nothing. The peer leaves it open for an hour, or writes and flushes a
+    /// byte before it closes it. So any other end without an error shows the end of its process.
     ///
     /// # Errors
     ///

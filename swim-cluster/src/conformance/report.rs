@@ -29,8 +29,8 @@ pub enum Check {
     /// a stream.
     ///
     /// [`run`](super::run) also sends datagrams from each node to all others, up to the size that
-    /// nodes use. They must arrive unchanged, and an answer to their source must reach their sender.
-    /// Lost ones are repeated.
+    /// nodes use. They must arrive unchanged, and an answer to their source must reach their
+    /// sender. Lost ones are repeated.
     Datagrams,
     /// No running node was reported dead.
     NoFalseDeaths,
@@ -46,8 +46,8 @@ pub enum Check {
     /// [`Datagrams`](Self::Datagrams) has passed, and by [`run_with`](super::run_with).
     DatagramsAfterRestart,
     /// No datagram was garbled or cut, in a burst of sizes up to
-    /// [`max_datagram`](crate::Transport::max_datagram) either. Datagrams of that burst may be lost.
-    /// This is omitted unless the other checks of datagrams have passed.
+    /// [`max_datagram`](crate::Transport::max_datagram) either. Datagrams of that burst may be
+    /// lost. This is omitted unless the other checks of datagrams have passed.
     IntactDatagrams,
 }
 
