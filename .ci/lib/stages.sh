@@ -11,9 +11,9 @@ release_stages=(
 )
 
 # The packages of `cargo test`, and the tools that need no other features.
-with_product() { cargo "$1" --workspace --exclude=swim-{chitchat,model,sim} "${@:2}"; }
+with_product() { cargo "$1" --workspace --exclude=swim-{chitchat,compare,model,sim} "${@:2}"; }
 # The tools that need the feature `model` or optimization. `swim-core` has slow tests.
-with_simulator() { cargo "$1" --package=swim-{benches,core,model,sim} "${@:2}"; }
+with_simulator() { cargo "$1" --package=swim-{benches,compare,core,model,sim} "${@:2}"; }
 optimized() { with_simulator "$1" --config .cargo/simulations.toml "${@:2}"; }
 
 build_programs() {
@@ -101,8 +101,8 @@ stage_simulations() {
   cp "$target/debug/swim-sim" "$kept"
   step simulate table
   step simulation_repeats
-  # Runs each criterion bench once.
-  step optimized test --bench={engine,protocol,datagram,dissemination,seal,kv}
+  # Runs each criterion bench once in `overview`, and once in the target of its subject.
+  SWIM_SWEEP=1 step optimized test --bench={overview,engine,protocol,datagram,dissemination,seal,kv}
   step optimized test --bench table -- --quick
 }
 
