@@ -175,7 +175,7 @@ fn has_own_files(name: &str) -> bool {
         return false;
     }
     let program = std::env::current_exe().expect("the path of this program");
-    let script = format!("{mounts} && exec '{}' --exact dns::{name}", program.display());
+    let script = format!("{mounts} && exec '{}' --exact joining::dns::{name}", program.display());
     let done = run(&script).expect("it starts again");
     let output = String::from_utf8_lossy(&done.stdout);
     assert!(done.status.success() && output.contains("1 passed"), "{output}");

@@ -7,7 +7,7 @@ use swim_cluster::{Node, Options};
 use swim_transport::Network;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::state::unused_dir;
+use crate::membership::state::unused_dir;
 use crate::support::{addr, alive, buffered, builder, options};
 
 const SECOND: Duration = Duration::from_secs(1);

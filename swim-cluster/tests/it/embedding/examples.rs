@@ -2,21 +2,21 @@
 
 #[cfg(feature = "kv")]
 #[expect(dead_code, reason = "its `main`")]
-#[path = "../../examples/balance.rs"]
+#[path = "../../../examples/balance.rs"]
 mod balance;
 #[expect(dead_code, reason = "its `main`")]
-#[path = "../../examples/cache.rs"]
+#[path = "../../../examples/cache.rs"]
 mod cache;
 #[cfg(feature = "conformance")]
 #[expect(dead_code, reason = "its `main`")]
-#[path = "../../examples/http_upgrade.rs"]
+#[path = "../../../examples/http_upgrade.rs"]
 mod http_upgrade;
 #[expect(dead_code, reason = "its `main`")]
-#[path = "../../examples/job.rs"]
+#[path = "../../../examples/job.rs"]
 mod job;
 #[cfg(feature = "conformance")]
 #[expect(dead_code, reason = "its `main`")]
-#[path = "../../examples/turmoil_hosts.rs"]
+#[path = "../../../examples/turmoil_hosts.rs"]
 mod turmoil_hosts;
 
 #[tokio::test]

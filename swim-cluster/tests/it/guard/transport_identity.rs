@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use crate::signatures::text;
+use crate::guard::signatures::text;
 use crate::support::identifying::{Identifying, identifying, sign_as};
 use crate::support::{Raw, addr, alive, over, state, until};
 use swim_cluster::Node;

@@ -9,7 +9,7 @@ use swim_core::{GossipMessage, MemberState, MemberUpdate};
 use swim_transport::{Network, Transport};
 use tokio::time::sleep;
 
-use crate::signatures::{agent, arrived, event, signed};
+use crate::guard::signatures::{agent, arrived, event, signed};
 use crate::support::identifying::Identifying;
 use crate::support::{Raw, addr, alive, state};
 

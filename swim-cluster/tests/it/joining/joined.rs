@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::state::{start_first, until as until_saved, unused_dir};
+use crate::membership::state::{start_first, until as until_saved, unused_dir};
 use crate::support::{addr, alive, builder, spawn};
 use swim_cluster::{Node, SpawnError, Stopped};
 use swim_transport::Network;

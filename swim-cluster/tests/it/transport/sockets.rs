@@ -1,12 +1,12 @@
 //! Tests of agents over UDP and TCP on loopback, in real time.
 
-#[path = "../../examples/admission.rs"]
+#[path = "../../../examples/admission.rs"]
 #[allow(dead_code, reason = "its main is for cargo run")]
 mod admission;
-#[path = "../../examples/counter.rs"]
+#[path = "../../../examples/counter.rs"]
 #[allow(dead_code, reason = "its main is for cargo run")]
 mod counter;
-#[path = "../../examples/embed.rs"]
+#[path = "../../../examples/embed.rs"]
 #[allow(dead_code, reason = "its main is for cargo run")]
 mod embed;
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::state::{start_first, until as until_saved, unused_dir};
+use crate::membership::state::{start_first, until as until_saved, unused_dir};
 use crate::support::{alive, builder, hosts, options, spawn, state};
 use swim_cluster::state::Standing;
 use swim_cluster::{Node, Options};

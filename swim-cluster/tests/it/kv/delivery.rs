@@ -11,9 +11,9 @@ use swim_transport::{Faults, Faulty, Network};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
-use crate::kv::rolling_deployment;
-use crate::kv_synced::cut_after_join;
-use crate::kv_zones::Zones;
+use crate::kv::calls::rolling_deployment;
+use crate::kv::synced::cut_after_join;
+use crate::kv::zones::Zones;
 use crate::support::{addr, over};
 
 const SECOND: Duration = Duration::from_secs(1);

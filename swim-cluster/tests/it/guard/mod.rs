@@ -1,0 +1,11 @@
+//! What peers may make a node do.
+
+pub(crate) mod admission;
+mod allowed_networks;
+mod amplification;
+mod forged_updates;
+mod insider_powers;
+mod rate_limits;
+mod signatures;
+mod transport_identity;
+mod unknown_peers;

@@ -1,0 +1,12 @@
+//! Seeds, joins, and the addresses and names of newcomers.
+
+mod balancers;
+mod clones;
+mod dns;
+mod joined;
+mod mdns;
+mod reachability;
+mod reused_addresses;
+mod seeds;
+mod several_addresses;
+mod under_way;

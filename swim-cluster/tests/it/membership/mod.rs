@@ -1,0 +1,11 @@
+//! The member list through leaves and restarts, and what is derived from it.
+
+mod awaited_members;
+mod cluster;
+mod coordination;
+mod failed_members;
+mod leader;
+mod leave;
+mod restarts;
+pub(crate) mod state;
+mod withheld_views;

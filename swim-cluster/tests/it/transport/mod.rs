@@ -1,0 +1,13 @@
+//! Packets, links and requests over transports, and the conformance test.
+
+#[cfg(feature = "conformance")]
+mod conformance;
+#[cfg(feature = "conformance")]
+mod conformance_datagrams;
+mod connections;
+mod links;
+mod packets;
+#[cfg(feature = "kv")]
+mod paths;
+mod requests;
+mod sockets;
