@@ -35,7 +35,7 @@ build_last_release() { PYTHONPATH=.ci step python3 -B -m lib.releases; }
 check_layout() {
   step cargo fmt --all --check
   step .ci/imports
-  step .ci/circles swim-{core,wire,node,kv,transport,quic,cluster,catalog,admin,handlers,cli,agent}
+  step .ci/circles swim-{core,wire,node,kv,transport,quic,cluster,util,catalog,admin,handlers,cli,agent}
   step .ci/circles tools/{chitchat,driver-faults,model,sim}
   step .ci/promises
   step .ci/links

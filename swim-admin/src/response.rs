@@ -9,8 +9,8 @@ use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse as _, Response};
 use futures_util::{Stream, StreamExt as _, stream};
 use serde::Serialize;
-use swim_cluster::internal::json::JsonText;
 use swim_cluster::swim_transport::internal::blocking;
+use swim_util::json::JsonText;
 use tokio::runtime::Handle;
 
 use crate::error::ApiError;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde::de::Error as _;
 use serde::{Deserialize as _, Deserializer, Serializer};
-use swim_cluster::internal::duration;
+use swim_util::duration;
 
 /// A time of at least 10 ms, such as `500ms`, `10s` or `1m30s`.
 #[cfg(feature = "_schemas")]

@@ -6,7 +6,7 @@ use std::fs::File;
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
-use swim_cluster::internal::home;
+use swim_util::home;
 
 use crate::filter::{Handler, Input};
 

@@ -13,8 +13,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use swim_cluster::internal::Knowledge;
-use swim_cluster::internal::json::JsonText;
 use swim_cluster::kv::{Copies, KvError, MAX_KEY, MAX_VALUE, Update, WriteError};
+use swim_util::json::JsonText;
 
 use crate::body::{LargeBody, Parameters};
 use crate::openapi::Operation;

@@ -11,8 +11,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use swim_cluster::diagnostics::Contact;
-use swim_cluster::internal::json::JsonText;
 use swim_cluster::{MemberInfo, MemberState, Members};
+use swim_util::json::JsonText;
 
 use crate::Shared;
 use crate::body::Parameters;

@@ -15,7 +15,7 @@ use swim_catalog::{
     Catalog, CatalogError, CheckState, Instance, InstanceInfo, Service, Status, TaggedAddress,
 };
 use swim_cluster::internal::Right;
-use swim_cluster::internal::json::JsonText;
+use swim_util::json::JsonText;
 
 use crate::address::HttpAddr;
 use crate::auth::check_right;

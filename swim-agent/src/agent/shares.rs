@@ -82,7 +82,7 @@ fn raise_soft_limit() -> Option<u64> {
     const OPEN_MAX: u64 = 10_240;
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
     if let Some(former) = current.filter(|_| current != maximum) {
-        swim_cluster::internal::shell::keep_limit_of_files(former);
+        swim_util::shell::keep_limit_of_files(former);
     }
     let set = |current| setrlimit(Resource::Nofile, Rlimit { current, maximum });
     if set(maximum).is_err() {

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use clap::ValueEnum;
 use clap::builder::PossibleValue;
 use swim_cli::output::secrets;
-use swim_cluster::internal::{duration, home};
+use swim_util::{duration, home};
 use toml::de::DeValue;
 
 use crate::settings::document::Entry;

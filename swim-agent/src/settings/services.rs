@@ -9,8 +9,8 @@ use std::path::Path;
 use serde_json::{Value, json};
 use swim_catalog::{Check, Service};
 use swim_cli::output::secrets;
-use swim_cluster::internal::home;
 use swim_handlers::script;
+use swim_util::home;
 
 use crate::settings::document::Entry;
 use crate::settings::kind::Syntax;

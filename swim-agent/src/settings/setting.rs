@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use swim_admin::address::{HttpAddr, UNIX_PREFIX};
-use swim_cluster::internal::home;
+use swim_util::home;
 
 use crate::settings::document::Entry;
 use crate::settings::kind::{Form, Kind, Syntax};

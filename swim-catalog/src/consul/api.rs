@@ -9,7 +9,7 @@ use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
 use futures_util::{StreamExt as _, stream};
 use swim_cluster::internal::Knowledge;
-use swim_cluster::internal::json::JsonText;
+use swim_util::json::JsonText;
 use tokio::task::yield_now;
 use tokio::time::timeout;
 

@@ -10,8 +10,8 @@ use std::sync::Arc;
 
 use serde::{Serialize, Serializer};
 use serde_json::{Value, json};
-use swim_cluster::internal::json::JsonText;
 use swim_cluster::{MemberInfo, MemberState, Members};
+use swim_util::json::JsonText;
 
 use crate::instance::InstanceInfo;
 use crate::status::Status;

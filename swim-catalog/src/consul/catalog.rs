@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use axum::extract::{Path, State};
 use axum::http::Uri;
 use serde_json::{Value, json};
-use swim_cluster::internal::json::JsonText;
+use swim_util::json::JsonText;
 
 use super::api::{self, Answer, Api};
 use super::bodies::{self, View};

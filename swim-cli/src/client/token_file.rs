@@ -3,9 +3,9 @@
 use std::path::Path;
 
 use swim_admin::Token;
-use swim_cluster::internal::home;
 use swim_cluster::keys::read_private;
 use swim_cluster::utf8_text;
+use swim_util::home;
 
 /// Maximum size of a token in bytes. A longer one means that the path names a wrong file.
 const MAX_TOKEN: usize = 1024;

@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use clap::Subcommand;
 use swim_admin::payload::PayloadBody;
 use swim_admin::routes::kv::{EntriesBody, EntryBody, WriteRequest, WrittenBody};
-use swim_cluster::internal::home;
 use swim_cluster::kv::{MAX_KEY, MAX_VALUE};
+use swim_util::home;
 
 use crate::client::{Client, Format};
 use crate::commands::event;

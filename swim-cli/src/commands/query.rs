@@ -7,7 +7,7 @@ use std::time::Duration;
 use swim_admin::payload::PayloadBody;
 use swim_admin::routes::query::{QueryLine, QueryRequest};
 use swim_admin::time::millis;
-use swim_cluster::internal::duration;
+use swim_util::duration;
 
 use crate::client::{Client, Format};
 use crate::commands::{event, members};

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use swim_admin::routes::health::HealthBody;
 #[cfg(feature = "catalog")]
 use swim_admin::routes::services::ServicesBody;
-use swim_cluster::internal::duration;
+use swim_util::duration;
 
 use crate::client::{Client, GET_TIMEOUT};
 use crate::output::failure::Failure;

@@ -8,8 +8,9 @@ use clap::{ArgGroup, Subcommand};
 use swim_admin::routes::info::InfoBody;
 use swim_admin::routes::services::{IdBody, MaintenanceRequest, ReportRequest};
 use swim_catalog::{Check, Service, Status, TaggedAddress};
-use swim_cluster::internal::{duration, file, home};
+use swim_cluster::internal::file;
 use swim_cluster::utf8_text;
+use swim_util::{duration, home};
 
 use crate::client::Client;
 use crate::commands::maintenance::{Switch, warn_if_not_stored};

@@ -1,14 +1,9 @@
 //! Utilities that the crates above this one share with it. They are not part of the public API.
 
-pub mod duration;
 pub mod file;
-pub mod home;
-pub mod json;
 mod mutex;
 mod right;
 pub mod run;
-#[cfg(feature = "_shell")]
-pub mod shell;
 
 pub use crate::diagnostics::shortage::ShortageLog;
 pub use crate::discovery::host::host_name;

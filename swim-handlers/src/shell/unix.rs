@@ -2,7 +2,7 @@
 
 use std::process::Stdio;
 
-use swim_cluster::internal::shell::command;
+use swim_util::shell::command;
 use tokio::process::{ChildStderr, ChildStdout};
 
 /// Returns whether a character must not be in the value of a variable.

@@ -8,8 +8,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use swim_cluster::internal::{file, home};
+use swim_cluster::internal::file;
 use swim_cluster::swim_transport::internal::{boxed, is_shortage};
+use swim_util::home;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, timeout_at};
 use tokio_rustls::rustls::ClientConfig;

@@ -1,0 +1,13 @@
+//! Utilities that `swim-catalog` and the parts of the program `swim` share. The catalog is optional
+//! in those parts, so it cannot hold them.
+//!
+//! This crate offers nothing to other programs, so its items are hidden, and any release may change
+//! them.
+#![doc(hidden)]
+#![forbid(unsafe_code)]
+
+pub mod duration;
+pub mod home;
+pub mod json;
+#[cfg(feature = "shell")]
+pub mod shell;
