@@ -106,7 +106,7 @@ pub(crate) fn answer(env: &mut Env, outbox: &mut Outbox, name: &str, to: SocketA
         }
         // The clock of user events, which must precede the members.
         ActionRef::Send { message: clock @ MessageRef::Recent { .. }, .. } => {
-            outbox.send(to, clock)
+            outbox.send(to, clock);
         }
         action => actions.push(action.into_action()),
     });
