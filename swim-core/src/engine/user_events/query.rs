@@ -160,7 +160,7 @@ impl<P: Profile> Engine<P> {
         }
         self.transmit_notices(Dest::Member(origin), NoticeMessage::Answer(answer), out);
         // This node may not have probed the origin yet, which then reports its bad paths itself.
-        let is_degraded = self.cx.config.mechanisms.by_stream && self.cx.table.is_degraded(origin);
+        let is_degraded = self.cx.tries_streams() && self.cx.table.is_degraded(origin);
         if is_degraded || self.detection.stream_fallback.only_streams_reach(&self.cx, origin) {
             self.send_notices_by_stream(origin, NoticeMessage::Answer(answer), out);
         }

@@ -1,3 +1,5 @@
+use swim_core::UserQuery;
+
 use super::*;
 
 #[test]
@@ -123,4 +125,14 @@ fn copies_from_others_do_not_stop_refutation() {
         (times_gossiped(&mut echoed, 0), times_gossiped(&mut undisturbed, 0));
     assert!(echoed > 0);
     assert_eq!(echoed, undisturbed);
+}
+
+#[test]
+fn answer_to_degraded_member_needs_no_stream() {
+    let mut protocol = protocol();
+    let metadata = Some(HashMap::from([(Member::DEGRADED.to_owned(), "1".to_owned())]));
+    receive(&mut protocol, 1, vec![MemberUpdate { metadata, ..alive(1, 0) }]);
+    let query = UserQuery { origin: name(1), ..UserQuery::new("load") };
+    let actions = protocol.answer_query(7, &query, b"low").unwrap();
+    assert!(matches!(actions[..], [GossipAction::Send { .. }]), "{actions:?}");
 }
