@@ -53,7 +53,8 @@ pub struct UserQuery {
     pub metadata: Vec<(String, String)>,
     /// True if members that the query is for acknowledge it at once.
     pub ack: bool,
-    /// Number of relays through which each answer is also sent, at most 8.
+    /// Number of random relays through which each answer is also sent; more than 8 count as 8. A
+    /// member with bad paths adds relays that have recently worked for it.
     pub relays: u8,
     /// Time for which answers are accepted, in whole milliseconds.
     pub timeout: Duration,

@@ -34,8 +34,8 @@
 //!
 //! - Readers see whole versions that the owner had, and never an older one after a newer one.
 //! - A deleted key does not return, after any partition or restart.
-//! - The data of a member stays readable until the member restarts or is reaped. Nothing is stored
-//!   on disk.
+//! - The data of a member stays readable until the member restarts or is reaped, or a
+//!   [limit](Limits) drops it. Nothing is stored on disk.
 //! - A copy [is marked](Copies::is_stale) if a newer version is known and does not arrive.
 //! - With a certificate for each member, no member can write the keys of another.
 //!

@@ -16,7 +16,9 @@
 //! - An extension that panics is stopped, and the node goes on.
 //! - An extension runs on the thread of its node. A call that blocks delays probes too.
 //!
-//! A node has at most eight extensions. The methods of [`Context`] state the other limits.
+//! A node has at most eight extensions, apart from the
+//! [optional](crate::Config::optional_extensions) ones. The methods of [`Context`] state the other
+//! limits.
 
 pub(crate) mod announcement;
 mod context;

@@ -75,8 +75,8 @@
 //!   the budget too. Otherwise, full packets open a stream each.
 //! - **Streams**: each is an [exchange, a link or a watch](Transport#exchanges-links-and-watches).
 //! - **Limits**: a node has up to 96 outbound streams open, possibly all to one peer, and 128 links
-//!   in each direction. It gives up `connect` after 5 seconds, and an inbound stream whose first
-//!   byte takes 2 seconds.
+//!   in each direction. Frames to members without links take up to 64 further streams. It gives up
+//!   `connect` after 5 seconds, and an inbound stream whose first byte takes 2 seconds.
 //! - **Errors** of `recv_from` and `accept` are logged, and the node calls them again.
 //! - **End**: the node drops the transport when it stops. Its `Drop` must end its tasks, free the
 //!   address, and close connections without an open stream.

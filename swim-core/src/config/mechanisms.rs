@@ -51,7 +51,8 @@ pub struct Mechanisms {
     /// Probes members that others suspect. With its own timers, a node then reports a silent member
     /// dead only on its own evidence, and tolerates pauses by default.
     pub verify: bool,
-    /// Gossips a suspicion only after a second failed probe.
+    /// Gossips a suspicion only after a second failed probe. Needs `deaf_guard`, owned timers and
+    /// three other members.
     pub quiet: bool,
     /// A node whose own network paths are bad marks itself degraded.
     pub degraded: bool,

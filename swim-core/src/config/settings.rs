@@ -9,8 +9,9 @@ pub struct GossipConfig {
     /// Milliseconds between two probes by one member, default 1,000. A longer interval lowers the
     /// load and delays detection.
     pub probe_interval: u64,
-    /// Longest timeout of a direct ping in milliseconds, default 500, at most `probe_interval`. The
-    /// actual timeout is learned from round trips and is usually far shorter.
+    /// Longest timeout of a healthy node's direct ping in milliseconds, default 500, at most
+    /// `probe_interval`. The actual timeout is learned from round trips and is usually far shorter.
+    /// Bad [local health](Mechanisms::scaled_timeout) extends it, also beyond this value.
     pub probe_timeout: u64,
     /// Number of relays that are asked when a direct ping fails, default 3, at most 8. Each relay
     /// multiplies the chance of a false suspicion by the loss rate of a round trip.
@@ -20,7 +21,7 @@ pub struct GossipConfig {
     /// detection and causes fewer false deaths.
     pub suspicion_multiplier: u32,
     /// Members that receive gossip in one round, default 3. One `tick` sends at most this many
-    /// messages.
+    /// messages, apart from those for user events and queries.
     pub fanout: usize,
     /// Maximum number of updates in one `Gossip`, default 10.
     pub max_piggyback: usize,
@@ -51,8 +52,10 @@ pub struct AdvancedGossipConfig {
     /// queue is full, the update that was sent most often is dropped and counted. Anti-entropy
     /// repairs the loss.
     pub broadcast_queue_size: usize,
-    /// Multiplier of the retransmit limit, default 4. Each update is sent at most
-    /// `retransmit_mult * ceil(log10(n + 1))` times.
+    /// Multiplier of the retransmit limit, default 4. The queue sends an update up to
+    /// `retransmit_mult * ceil(log10(n + 1))` times. The limit does not stop direct messages, such
+    /// as corrections and the first `fanout` copies of a node's own change. A node repeats its
+    /// leave until that is complete.
     pub retransmit_mult: u32,
     /// True if every `tick` calls `auto_tune`, default false.
     pub dynamic_tuning: bool,
@@ -136,8 +139,8 @@ pub struct Options {
     /// [`Builder::boot_nanos`](crate::Builder::boot_nanos) too if it may restart within one second.
     pub boot_epoch: u32,
     /// Milliseconds between two attempts to reconnect to a failed member or seed, default 5,000. An
-    /// attempt costs at most one small datagram. No attempts are made while no member has failed
-    /// and all seeds have answered.
+    /// attempt costs one small datagram, and a stream if only streams have reached that address. No
+    /// attempts are made while no member has failed and all seeds have answered.
     pub healing_interval: u64,
     /// Milliseconds until a dead or departed member is reaped, default 300,000. Until then its
     /// tombstone rejects stale updates. Choose a time after which no stale update is left in the

@@ -137,7 +137,8 @@ impl GossipProtocol {
     }
 
     /// Answers a query. If its origin is not a live member in this node's view, it may have just
-    /// joined or restarted. The answer then waits for its update, for at most ten seconds.
+    /// joined or restarted. The answer then waits for its update, for at most ten seconds. Up to 64
+    /// responses or 1 MiB wait, and further ones are dropped.
     ///
     /// # Errors
     /// The answer is above [`Options::event_limit`](crate::Options::event_limit).

@@ -30,8 +30,9 @@ pub struct IncomingRequest {
 }
 
 /// Reason why a request got no answer. Only after [`Gone`](Self::Gone), [`Failed`](Self::Failed),
-/// [`FailedWith`](Self::FailedWith), [`TimedOut`](Self::TimedOut) and [`Stopped`](Self::Stopped) may
-/// the handler have run.
+/// [`FailedWith`](Self::FailedWith), [`TimedOut`](Self::TimedOut) and [`Stopped`](Self::Stopped)
+/// may the handler have run, unless the member has restarted meanwhile. Its new process can decline
+/// a request that the old one has handled.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum RequestError {

@@ -365,8 +365,8 @@ impl Transport for MemoryTransport {
         Ok(from)
     }
 
-    /// Waits only for the [delays](Network::set_delay): the stream is open once it is in the queue
-    /// of the peer.
+    /// Waits only for the [delays](Network::set_delay), and while this process is
+    /// [frozen](Network::freeze). The stream is open once it is in the queue of the peer.
     async fn connect(&self, to: SocketAddr) -> io::Result<MemoryStream> {
         self.endpoint.process.run(self.open(to)).await
     }

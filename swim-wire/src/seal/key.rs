@@ -23,8 +23,8 @@ const TEXT_LEN: usize = SECRET_LEN.div_ceil(3) * 4;
 
 /// A secret of 256 bits, and the algorithm that uses it.
 ///
-/// Its memory is overwritten on drop. Debug output shows only its ID. [`to_text`](Self::to_text)
-/// returns the secret, as `algorithm:base64`.
+/// Its memory is overwritten on drop. Debug output shows only its algorithm and its ID.
+/// [`to_text`](Self::to_text) returns the secret, as `algorithm:base64`.
 ///
 /// ```
 /// use swim_wire::seal::{Algorithm, Key};

@@ -221,7 +221,8 @@ impl Seal {
     /// packet is rejected before that.
     ///
     /// # Errors
-    /// The reason why the packet is rejected. The packet and the replay windows are then unchanged.
+    /// The reason why the packet is rejected. The replay windows are then unchanged. So is the
+    /// packet, unless another thread has opened a copy of it at the same time.
     pub fn open<'p>(
         &self,
         carrier: Carrier,
