@@ -14,6 +14,7 @@ use crate::broadcast::Broadcast;
 use crate::frame::{Frame, Item, Request};
 use crate::missing::Missing;
 use crate::replica::Stamp;
+use crate::send::{send, send_reliably};
 use crate::store::{Age, Store, has_departed};
 use crate::tree::Tree;
 
@@ -295,7 +296,11 @@ fn fetch(
         want.asked = Some((source.clone(), cx.now()));
         requests.push(Request { member, history, version });
     }
+    let frame = Frame::Fetch { need, requests }.encode();
     // A large answer has a long timeout, so its fetch must not be lost.
-    let own_need = if bytes as usize > DATAGRAM_BYTES { Need::Reliable } else { need };
-    let _ = cx.deliver(source, &Frame::Fetch { need, requests }.encode(), own_need);
+    if is_late || bytes as usize > DATAGRAM_BYTES {
+        send_reliably(cx, source, &frame);
+    } else {
+        send(cx, source, &frame);
+    }
 }

@@ -15,7 +15,7 @@ use swim_node::swim_core::MemberId;
 use crate::answers::{Answers, Sent};
 use crate::frame::{Frame, Heads, MAX_BUCKETS, Request};
 use crate::replica::{Replica, Stamp};
-use crate::send::{Datagrams, send};
+use crate::send::{Datagrams, send, send_reliably};
 use crate::store::Store;
 use crate::table::bucket;
 use crate::tree::Tree;
@@ -240,12 +240,11 @@ fn ask(cx: &mut Context<'_>, member: &MemberId, own: &Replica, reliably: bool) {
     if !reliably {
         return;
     }
-    let _ = cx.deliver(member, &question, Need::Reliable);
+    send_reliably(cx, member, &question);
     // Only a fetch can demand a reliable reply. The reply repeats the last change.
     let (history, version) = (own.stamp.history, own.stamp.version - 1);
     if Datagrams::fits(cx, &own.item_since(&name, version)) {
         let requests = vec![Request { member: &name, history, version }];
-        let need = Need::Reliable;
-        let _ = cx.deliver(member, &Frame::Fetch { need, requests }.encode(), need);
+        send_reliably(cx, member, &Frame::Fetch { need: Need::Reliable, requests }.encode());
     }
 }

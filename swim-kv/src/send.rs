@@ -12,6 +12,13 @@ pub(crate) fn send(cx: &mut Context<'_>, to: &MemberId, frame: &[u8]) {
     let _ = cx.deliver(to, frame, Need::BestEffort);
 }
 
+/// Sends a frame by stream, or by datagram if the queue to the member is full.
+pub(crate) fn send_reliably(cx: &mut Context<'_>, to: &MemberId, frame: &[u8]) {
+    if cx.deliver(to, frame, Need::Reliable).is_err() {
+        let _ = cx.send(to, frame);
+    }
+}
+
 /// Packs short items into few datagrams.
 #[derive(Debug, Default)]
 pub(crate) struct Datagrams {

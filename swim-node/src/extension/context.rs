@@ -206,8 +206,10 @@ impl Context<'_> {
     }
 
     /// Sends a frame of any length up to [`MAX_STREAM_FRAME`](Self::MAX_STREAM_FRAME). The node
-    /// chooses datagram, stream or both, so the frame also passes a firewall that blocks UDP. A
-    /// short frame goes by datagram if no stream is free, whatever its need.
+    /// chooses datagram, stream or both, so the frame also passes a firewall that blocks UDP.
+    ///
+    /// If the queue to the member is full, a [reliable](Need::Reliable) frame is refused as
+    /// [`Busy`](SendError::Busy). Any other frame then goes by datagram, if it fits.
     ///
     /// # Errors
     /// The receiver is no peer, or a limit is reached. Nothing was sent.
@@ -217,6 +219,9 @@ impl Context<'_> {
             return self.send(to, frame);
         }
         let by_stream = self.send_by_stream(to, frame);
+        if by_stream.is_err() && need == Need::Reliable {
+            return by_stream;
+        }
         if way == Way::Both || by_stream.is_err() {
             return self.send(to, frame).or(by_stream);
         }
@@ -256,8 +261,8 @@ impl Context<'_> {
     /// one.
     ///
     /// Frames to a member with a [link](Self::has_link) wait in its queue, which has room for some
-    /// megabytes. To other members, each frame opens a stream: at most two at a time to one member,
-    /// and 100 a second.
+    /// megabytes. To other members, each frame opens a stream: at most two at a time to one member.
+    /// An extension may open 100 a second, with bursts of 100.
     ///
     /// # Errors
     /// The receiver is no peer, or a limit is reached. Nothing was sent.

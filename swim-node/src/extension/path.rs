@@ -20,8 +20,9 @@ const JOIN_TIME: Duration = Duration::from_secs(1);
 pub enum Need {
     /// The frame is sent once, in the cheapest way that seems to work.
     BestEffort,
-    /// The frame goes by stream, if one is free. A [link](super::Context::has_link) repeats it until
-    /// it arrives, or until 30 s have passed without progress.
+    /// The frame goes by stream, or is refused. A [link](super::Context::has_link) repeats it until
+    /// it arrives, or until 30 s have passed without progress. If all 128 links are in use, a link
+    /// gives way to a new one after 5 s without progress.
     Reliable,
 }
 

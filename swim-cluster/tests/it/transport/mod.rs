@@ -5,6 +5,7 @@ mod conformance;
 #[cfg(feature = "conformance")]
 mod conformance_datagrams;
 mod connections;
+mod full_queue;
 mod links;
 mod packets;
 #[cfg(feature = "kv")]
