@@ -22,7 +22,6 @@ use tokio::task::JoinHandle;
 use tracing::Instrument as _;
 
 use crate::builder::NodeBuilder;
-use crate::discovery::LOOKUP_TIMEOUT;
 use crate::driver::Outputs;
 use crate::driver::command::{Command, reply_with};
 use crate::error::{ForceLeaveError, JoinError, Joined, Stopped};
@@ -39,7 +38,7 @@ use crate::tasks::run_on;
 /// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
 /// let node = Node::builder().name("web-1").join(["10.0.0.1:7946"]).spawn().await?;
 /// node.handle_queries("load", async |_query| Ok("0.7".into()));
-/// // Until the join is done, the node knows only itself.
+/// // Until the join is done, the node may know only itself.
 /// node.joined().await?;
 /// let mut members = node.watch();
 /// while members.changed().await.is_ok() && members.borrow_and_update().live_count() > 1 {
@@ -54,7 +53,9 @@ use crate::tasks::run_on;
 /// once without a leave message, and the other members report a failure. Event streams and watches
 /// do not keep the node running.
 ///
-/// No use of a handle blocks the node. Its methods work on any thread, also without Tokio.
+/// The methods work on any thread, also without Tokio. No value that they return can block the
+/// node, except a [`watch`](Self::watch) in a seeded test. A
+/// [function that runs in the node's task](crate#your-code-in-the-node) can.
 #[derive(Clone)]
 #[must_use = "a node stops when its last handle is dropped"]
 pub struct Node {
@@ -81,7 +82,7 @@ impl Node {
         NodeBuilder::default()
     }
 
-    /// Returns the runtime on which the node runs.
+    /// Returns the runtime on which the node runs. A task that blocks it also blocks the node.
     pub fn runtime(&self) -> &Handle {
         &self.context.runtime
     }
@@ -119,21 +120,24 @@ impl Node {
         self.context.run
     }
 
-    /// Returns a snapshot of all members. Until the node has [joined](Self::joined), it knows only
-    /// itself. After the node has stopped, this is its last snapshot. O(1).
+    /// Returns a snapshot of all members. Until the node has [joined](Self::joined), it may know
+    /// only itself. After the node has stopped, this is its last snapshot. O(1).
     pub fn members(&self) -> Members {
         self.outputs.members.borrow().clone()
     }
 
     /// Returns a receiver that is notified of each change of a member.
     ///
-    /// Each call starts a small task that ends with the receiver or the node. So a borrow that is
-    /// held for long delays only this receiver.
+    /// Another thread updates the receiver, so it shows a change a moment after
+    /// [`members`](Self::members) does. A borrow that is held for long never blocks the node. It
+    /// blocks this receiver and its clones, also their further borrows, and delays other receivers
+    /// once by about 100 ms.
+    ///
+    /// **Seeded tests are the exception**, because they must replay. A node with a
+    /// [`seed`](crate::Options::seed) on the program's single-threaded runtime updates its receivers
+    /// on that runtime. A borrow across an `await` then deadlocks, so clone the snapshot.
     pub fn watch(&self) -> watch::Receiver<Members> {
-        let mut source = self.outputs.members.clone();
-        let (sender, receiver) = watch::channel(source.borrow_and_update().clone());
-        self.context.runtime.spawn(boxed(forward(source, sender)));
-        receiver
+        self.outputs.watchers.subscribe()
     }
 
     /// Returns the events from now on.
@@ -141,8 +145,8 @@ impl Node {
         self.events_with_backlog(0)
     }
 
-    /// Returns the last `most` events (at most 512) and all later ones, without gaps or
-    /// repetitions.
+    /// Returns the last `most` events (at most 512) and all later ones, each once. A reader that is
+    /// too slow gets [`Missed`](crate::EventItem::Missed) in place of the events that it lost.
     ///
     /// ```
     /// # async fn example(node: swim_cluster::Node) {
@@ -201,20 +205,22 @@ impl Node {
     /// Joins through `addresses`, each a [`Seed`](crate::Seed). Returns as soon as one of them has
     /// answered and its view is merged. The result is the number of addresses that have answered.
     ///
-    /// Names are resolved first, all at the same time, for at most ten seconds. A join of the
-    /// node's own cluster is harmless and synchronizes the views. Seeds of the builder are tried
-    /// independently.
+    /// Names are resolved first, each for at most ten seconds. A join of the node's own cluster is
+    /// harmless and synchronizes the views. Seeds of the builder are tried independently.
+    ///
+    /// The node asks up to 48 addresses at a time, and those of one name in groups of eight. The
+    /// others wait for their turn, so each 48 silent hosts can delay the call by 20 seconds.
     ///
     /// # Errors
     /// The error has a reason for each address. It is returned as soon as the requests to all
-    /// addresses have failed, or else after five seconds of retries. The node does not retry after
-    /// that.
+    /// addresses have failed, or else after five seconds of retries. That time counts from the turn
+    /// of the last address. The node does not retry after that.
     pub async fn join(&self, addresses: Vec<String>) -> Result<usize, JoinError> {
         Ok(self.join_through(addresses, false).await?.answered)
     }
 
-    /// Joins through all of `addresses`. Returns when each has answered or failed, or after five
-    /// seconds. The result lists the addresses that did not answer.
+    /// Joins through all of `addresses`. Returns when each has answered or failed, or after the
+    /// timeout of [`join`](Self::join). The result lists the addresses that did not answer.
     ///
     /// # Errors
     /// As [`join`](Self::join), if none of them answered.
@@ -224,6 +230,7 @@ impl Node {
 
     /// Replaces the seeds of [`NodeBuilder::join`](crate::NodeBuilder::join). The node asks the new
     /// ones until one answers, and keeps the members that it has. This does not wait for an answer.
+    /// The same seeds, in any order, change nothing, so you can pass each result of your discovery.
     ///
     /// # Errors
     /// The node has stopped. A seed that is invalid only counts as one that does not answer.
@@ -238,8 +245,7 @@ impl Node {
             return Err(JoinError::NoAddress);
         }
         let resolver = self.context.resolver.clone();
-        let resolve =
-            async move { resolver.resolve_all(addresses, LOOKUP_TIMEOUT, |_| false).await };
+        let resolve = async move { resolver.resolve_each(addresses).await };
         let targets = run_on(&self.context.runtime, resolve).await?;
         self.send_command(|reply| Command::Join { targets, all, reply }).await?
     }
@@ -397,18 +403,5 @@ impl Node {
         let (reply, answer) = oneshot::channel();
         self.commands.send(command(reply)).await.map_err(|_| Stopped)?;
         answer.await.map_err(|_| Stopped)
-    }
-}
-
-/// Forwards snapshots to one watcher.
-async fn forward(mut source: watch::Receiver<Members>, sender: watch::Sender<Members>) {
-    loop {
-        tokio::select! {
-            biased;
-            () = sender.closed() => return,
-            changed = source.changed() => if changed.is_err() { return },
-        }
-        let members = source.borrow_and_update().clone();
-        sender.send_replace(members);
     }
 }

@@ -162,6 +162,12 @@ impl Shared {
 
     /// Uses another identity for new connections, and closes those to peers that it rejects.
     pub(crate) fn set_identity(self: &Arc<Self>, identity: Identity) {
+        // New settings have a new key for retry tokens, which would fail the handshakes under way.
+        if identity == self.identity() {
+            // The warnings about its files may differ.
+            lock(&self.identity).0 = identity;
+            return;
+        }
         let (client, server) = connection_settings(&identity);
         self.endpoint.set_server_config(Some(server));
         let previous = {
@@ -255,7 +261,13 @@ impl Shared {
             (Some(mut handshake), _) => {
                 let result = handshake.wait_for(|progress| !matches!(progress, Progress::Open));
                 let Ok(result) = timeout(CONNECT_TIMEOUT, result).await else {
-                    return Err(Failure::from(&ConnectionError::TimedOut).to_io_error());
+                    let failure = if self.connections().has_started(to, Duration::MAX) {
+                        Failure::from(&ConnectionError::TimedOut)
+                    } else {
+                        let why = "was not tried: too many handshakes are open";
+                        Failure::new(io::ErrorKind::TimedOut, why)
+                    };
+                    return Err(failure.to_io_error());
                 };
                 match result.as_deref() {
                     Ok(Progress::Connected(connection)) => return Ok(connection.clone()),

@@ -18,7 +18,7 @@ use hickory_resolver::{Hosts, Resolver, TokioResolver};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout, timeout_at};
 
-use crate::discovery::{FoundAddresses, LOOKUP_TIMEOUT, MAX_ADDRESSES, keep_sample};
+use crate::discovery::{FoundAddresses, LOOKUP_TIMEOUT, shuffle_if_many};
 
 /// Timeout of one question. Each is sent twice.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -87,7 +87,7 @@ pub(crate) async fn service(
         match found {
             Ok(mut ips) => {
                 until = until.min(Instant::now() + OTHER_TARGETS_TIMEOUT);
-                keep_sample(&mut ips, MAX_ADDRESSES);
+                shuffle_if_many(&mut ips);
                 // The first address of each target comes before the second one of any.
                 let ips = ips.into_iter().enumerate();
                 let places = ips.map(|(number, ip)| ((number, place), SocketAddr::new(ip, port)));
@@ -99,8 +99,8 @@ pub(crate) async fn service(
     if !lookups.is_empty() {
         failed.get_or_insert_with(|| describe(NetError::Timeout));
     }
-    let first = |found: BTreeMap<_, _>| found.into_values().take(MAX_ADDRESSES).collect();
-    Ok(FoundAddresses { priorities: addresses.into_values().map(first).collect(), failed })
+    let in_order = |found: BTreeMap<_, _>| found.into_values().collect();
+    Ok(FoundAddresses { priorities: addresses.into_values().map(in_order).collect(), failed })
 }
 
 /// Orders targets at random. A target comes first with a probability in proportion to its weight

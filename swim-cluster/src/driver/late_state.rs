@@ -7,9 +7,6 @@ use swim_node::{Lookup, NodeCore};
 
 use crate::state::State;
 
-/// Number of stored members through which a single-node cluster joins.
-const ASKED_MEMBERS: usize = 64;
-
 /// Restores the metadata, except for keys that were changed since the start. A node that has found
 /// no other member joins through the stored ones.
 pub(super) fn apply(core: &mut NodeCore, state: &State, now: Instant) {
@@ -26,6 +23,6 @@ pub(super) fn apply(core: &mut NodeCore, state: &State, now: Instant) {
     if core.members().len() == 1 {
         let places = state.members.values().filter(|place| place.standing == Standing::Live);
         let lookup = |at: std::net::SocketAddr| Lookup::new(&at.to_string(), Ok(vec![at]));
-        core.join(now, places.take(ASKED_MEMBERS).map(|place| lookup(place.address)).collect());
+        core.join(now, places.map(|place| lookup(place.address)).collect());
     }
 }

@@ -185,6 +185,13 @@ impl GossipProtocol {
         self.drive(|engine, now, out| engine.join(now, &seeds, out))
     }
 
+    /// Asks `seeds` once, between the attempts of a [`bootstrap`](Self::bootstrap). It is for a
+    /// driver that had no stream for their requests.
+    #[doc(hidden)]
+    pub fn send_join_requests(&mut self, seeds: &[SocketAddr]) -> Vec<GossipAction> {
+        self.drive(|engine, _, out| engine.send_join_requests(seeds, out))
+    }
+
     /// Stops contacting the seeds that did not answer an earlier [`bootstrap`](Self::bootstrap).
     /// Otherwise they are tried without end, because they may have started another cluster.
     pub fn forget_seeds(&mut self) {
@@ -347,8 +354,8 @@ impl GossipProtocol {
         self.drive(|engine, _, out| engine.report_name_conflict(member, other, out))
     }
 
-    /// Leaves the cluster: sends a leave message to at most `fanout` members. Keep driving the
-    /// protocol until [`has_left`](Self::has_left).
+    /// Leaves the cluster: sends a leave message to at most `fanout` members, and to the seeds that
+    /// a join under way has asked. Keep driving the protocol until [`has_left`](Self::has_left).
     pub fn leave(&mut self) -> Vec<GossipAction> {
         self.drive(|engine, now, out| engine.leave(now, out))
     }

@@ -5,6 +5,9 @@ use std::net::SocketAddr;
 
 use crate::error::NoAnswer;
 
+/// Reason for an address whose first request has found no stream.
+pub(super) const NOT_ASKED: &str = "not asked so far, because too many streams are open";
+
 /// Explains the failure at a link-local address without its interface, an invalid argument. A node
 /// that is bound to a link-local address needs no interface.
 pub(super) fn explain_failure(to: SocketAddr, why: &NoAnswer) -> NoAnswer {

@@ -15,6 +15,7 @@ mod referred;
 mod rejoin;
 mod seed_addresses;
 mod seeds;
+mod turns;
 pub(crate) mod view_check;
 
 use std::collections::BTreeSet;
@@ -44,6 +45,7 @@ use reachability::ReachabilityQuestion;
 use referral::{Referrals, Referrer};
 use rejoin::Rejoin;
 use seeds::SeedJoin;
+use turns::Turns;
 
 /// All joins of a node.
 ///
@@ -67,6 +69,7 @@ pub(crate) struct Joiner {
     pub(crate) reachability: ReachabilityQuestion,
     pub(crate) referrer: Referrer,
     referrals: Referrals,
+    turns: Turns,
 }
 
 impl Joiner {
@@ -93,6 +96,7 @@ impl Joiner {
             reachability: ReachabilityQuestion::new(),
             referrer: Referrer::default(),
             referrals: Referrals::default(),
+            turns: Turns::default(),
         }
     }
 
@@ -171,6 +175,7 @@ impl Joiner {
         addresses.extend(self.calls.open_addresses());
         addresses.extend_from_slice(self.rejoin.asking());
         addresses.extend(also);
+        self.turns.add_surplus(&addresses);
         env.actions.extend(env.protocol.bootstrap(addresses));
     }
 
@@ -202,8 +207,16 @@ impl Joiner {
         id
     }
 
-    /// Replaces the configured seeds, and stops asking the former ones.
+    /// Replaces the configured seeds, and stops asking the former ones. The same seeds change nothing,
+    /// because a new start would drop the lookup and the waits that are under way.
     pub(crate) fn set_seeds(&mut self, env: &mut Env, seeds: Vec<String>) {
+        let latest = self.next_seeds.as_deref().unwrap_or(self.seeds.configured());
+        if BTreeSet::from_iter(latest) != BTreeSet::from_iter(&seeds) {
+            self.restart_with_seeds(env, seeds);
+        }
+    }
+
+    fn restart_with_seeds(&mut self, env: &mut Env, seeds: Vec<String>) {
         if self.seeds.lookups.is_resolving {
             self.next_seeds = Some(seeds);
         } else if !env.is_leaving {
@@ -223,13 +236,16 @@ impl Joiner {
     ) {
         if let Some(seeds) = self.next_seeds.take() {
             self.seeds.lookups.is_resolving = !is_last;
-            return self.set_seeds(env, seeds);
+            return self.restart_with_seeds(env, seeds);
         }
         found.iter_mut().for_each(|lookup| lookup.remove_forbidden(&env.allowed));
         let is_member = |address: &SocketAddr| has_live_member(&env.protocol, address);
         self.seeds.live_members = env.protocol.cluster_size();
         if self.seeds.handle_lookup(found, is_last, is_alone, is_member, env.now) {
             self.send_requests(env, None);
+        } else if is_last {
+            // The protocol repeats only the first of very many addresses.
+            self.turns.add_surplus(self.seeds.asking());
         }
     }
 
@@ -351,14 +367,6 @@ impl Joiner {
         self.seeds.handle_failure(to, why, kind, now);
         self.calls.note_failure(to, why);
         self.calls.handle_failure(to, kind, now)
-    }
-
-    /// Remembers that no stream was free for a request. The protocol repeats it.
-    pub(crate) fn note_unsent(&mut self, to: SocketAddr) {
-        let why = &"too many streams are open".into();
-        self.open_requests.remove(&to);
-        self.seeds.note_failure(to, why);
-        self.calls.note_failure(to, why);
     }
 
     /// Returns whether a packet is this node's own join request, which a load balancer or NAT has

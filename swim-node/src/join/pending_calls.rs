@@ -1,12 +1,14 @@
-//! Calls of `join` that wait for an answer, for at most five seconds.
+//! Calls of `join` that wait for an answer. A call times out only after all of its addresses have
+//! been asked.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use crate::error::{JoinError, Joined, NoAnswer, Unanswered};
 use crate::event::{Event, JoinId};
-use crate::join::failure_text::describe_failures;
+use crate::join::failure_text::{NOT_ASKED, describe_failures};
 use crate::join::lookup::Lookup;
 use crate::join::own_address::OwnAddress;
 use crate::random::Random;
@@ -14,9 +16,10 @@ use crate::transport::FailureKind;
 
 /// Timeout of a call.
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
-/// Time after which the SRV targets of the next priority are asked too. There are at most three
-/// priorities, so that all of them are asked before the timeout.
+/// Time after which the next addresses of a name are asked too, such as the next SRV priority.
 const FALLBACK_DELAY: Duration = Duration::from_millis(1_500);
+/// Shortest time for their answers. It exceeds the delay, so that the call lasts for all of them.
+const FALLBACK_TIMEOUT: Duration = Duration::from_secs(2);
 /// Shortest time until an overloaded seed is asked again. It doubles with each retry.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
@@ -27,13 +30,16 @@ struct PendingCall {
     /// Whether to wait for all targets, and not only for the first that answers.
     waits_for_all: bool,
     /// The latest failure at each address.
-    failures: Vec<(SocketAddr, NoAnswer)>,
-    answered: Vec<SocketAddr>,
+    failures: BTreeMap<SocketAddr, NoAnswer>,
+    answered: BTreeSet<SocketAddr>,
+    /// Addresses whose first request waits for its [turn](super::turns).
+    unasked: BTreeSet<SocketAddr>,
     /// Addresses that accepted a connection and did not answer.
     connected: Vec<SocketAddr>,
     /// Addresses from which no answer is expected any more.
-    failed: Vec<SocketAddr>,
+    failed: BTreeSet<SocketAddr>,
     deadline: Instant,
+    is_cancelled: bool,
     next_fallback: Instant,
     /// When to repeat the requests that an overloaded seed did not answer.
     next_retry: Option<Instant>,
@@ -59,11 +65,8 @@ impl PendingCalls {
 
     /// Returns when to call [`expire`](Self::expire) next.
     pub(super) fn next_deadline(&self) -> Option<Instant> {
-        let next = |call: &PendingCall| {
-            let timeout = call.deadline.min(call.next_fallback);
-            call.next_retry.map_or(timeout, |retry| retry.min(timeout))
-        };
-        self.calls.iter().map(next).min()
+        let times = |call: &PendingCall| [call.end(), Some(call.next_fallback), call.next_retry];
+        self.calls.iter().flat_map(times).flatten().min()
     }
 
     /// Returns whether a caller waits.
@@ -89,7 +92,10 @@ impl PendingCalls {
 
     /// Makes a call end with the next timers.
     pub(crate) fn cancel(&mut self, id: JoinId, now: Instant) {
-        self.calls.iter_mut().filter(|call| call.id == id).for_each(|call| call.deadline = now);
+        for call in self.calls.iter_mut().filter(|call| call.id == id) {
+            call.deadline = now;
+            call.is_cancelled = true;
+        }
     }
 
     /// Adds a call. Returns false if it has failed already, because no target is another node.
@@ -103,11 +109,13 @@ impl PendingCalls {
         let mut call = PendingCall {
             targets,
             waits_for_all,
-            failures: Vec::new(),
-            answered: Vec::new(),
+            failures: BTreeMap::new(),
+            answered: BTreeSet::new(),
+            unasked: BTreeSet::new(),
             connected: Vec::new(),
-            failed: Vec::new(),
+            failed: BTreeSet::new(),
             deadline: now + CALL_TIMEOUT,
+            is_cancelled: false,
             next_fallback: now + FALLBACK_DELAY,
             next_retry: None,
             retries: 0,
@@ -125,7 +133,8 @@ impl PendingCalls {
     /// Handles an answer with all members. Returns whether calls still wait for other answers.
     pub(super) fn handle_answer(&mut self, from: SocketAddr) -> bool {
         for call in self.calls_to(from) {
-            call.answered.push(from);
+            call.answered.insert(from);
+            call.unasked.remove(&from);
         }
         self.finish_calls(PendingCall::is_done);
         !self.calls.is_empty()
@@ -149,13 +158,14 @@ impl PendingCalls {
             if kind.is_temporary() || is_restarting {
                 call.retry_later(&mut self.random, now);
             } else {
-                call.failed.push(to);
+                call.failed.insert(to);
             }
         }
         let mut has_changed = false;
         for call in &mut self.calls {
             if call.add_fallbacks(&self.own_address, false) {
                 call.next_fallback = now + FALLBACK_DELAY;
+                call.prolong(now + FALLBACK_TIMEOUT);
                 has_changed = true;
             }
         }
@@ -165,8 +175,31 @@ impl PendingCalls {
     /// Remembers why a request to `to` failed. An answer may still come.
     pub(super) fn note_failure(&mut self, to: SocketAddr, why: &NoAnswer) {
         for call in self.calls_to(to) {
-            call.failures.retain(|(address, _)| *address != to);
-            call.failures.push((to, why.clone()));
+            call.failures.insert(to, why.clone());
+            call.unasked.remove(&to);
+        }
+    }
+
+    /// Handles a request that waits for a stream. Calls that have not asked `to` wait too.
+    pub(super) fn handle_delay(&mut self, to: SocketAddr) {
+        for call in self.calls_to(to) {
+            if !call.failures.contains_key(&to) && !call.answered.contains(&to) {
+                call.unasked.insert(to);
+            }
+        }
+    }
+
+    /// Returns true if a call waits for its first request to this address.
+    pub(super) fn awaits_turn_of(&self, address: &SocketAddr) -> bool {
+        self.calls.iter().any(|call| call.unasked.contains(address))
+    }
+
+    /// Ends the wait of a request for a stream. Its answer gets the whole timeout.
+    pub(super) fn handle_turn(&mut self, to: SocketAddr, now: Instant) {
+        for call in &mut self.calls {
+            if call.unasked.remove(&to) {
+                call.prolong(now + CALL_TIMEOUT);
+            }
         }
     }
 
@@ -179,9 +212,12 @@ impl PendingCalls {
         }
         for call in self.calls.iter_mut().filter(|call| call.next_fallback <= now) {
             call.next_fallback = now + FALLBACK_DELAY;
-            has_changed |= call.add_fallbacks(&self.own_address, true);
+            if call.add_fallbacks(&self.own_address, true) {
+                call.prolong(now + FALLBACK_TIMEOUT);
+                has_changed = true;
+            }
         }
-        self.finish_calls(|call| call.deadline <= now) || has_changed
+        self.finish_calls(|call| call.end().is_some_and(|end| end <= now)) || has_changed
     }
 
     /// Ends all calls, because this node leaves.
@@ -212,6 +248,17 @@ impl PendingCall {
         self.targets.iter().flat_map(|target| target.addresses.iter().flatten()).copied()
     }
 
+    /// Returns when the call times out, or `None` while an address waits for its turn.
+    fn end(&self) -> Option<Instant> {
+        (self.is_cancelled || self.unasked.is_empty()).then_some(self.deadline)
+    }
+
+    fn prolong(&mut self, until: Instant) {
+        if !self.is_cancelled {
+            self.deadline = self.deadline.max(until);
+        }
+    }
+
     /// Schedules a retry, unless one is scheduled already.
     fn retry_later(&mut self, random: &mut Random, now: Instant) {
         if self.next_retry.is_none() {
@@ -224,7 +271,7 @@ impl PendingCall {
     /// `is_late`, silent addresses count as failed. Returns whether there were any.
     fn add_fallbacks(&mut self, own_address: &OwnAddress, is_late: bool) -> bool {
         let can_answer = |address: &SocketAddr| {
-            let has_failed = self.failures.iter().any(|(failed, _)| failed == address);
+            let has_failed = self.failures.contains_key(address);
             !is_late && !has_failed && !own_address.is_reached_at(address)
         };
         let mut has_new = false;
@@ -287,8 +334,9 @@ impl PendingCall {
         if own_address.is_reached_at(&address) {
             return "it is this agent itself".into();
         }
-        match self.failures.iter().find(|(failed, _)| *failed == address) {
-            Some((_, why)) => why.clone(),
+        match self.failures.get(&address) {
+            Some(why) => why.clone(),
+            None if self.unasked.contains(&address) => NOT_ASKED.into(),
             None => NoAnswer {
                 why: format!("no answer within {} s", CALL_TIMEOUT.as_secs()),
                 kind: Some(ErrorKind::TimedOut),

@@ -1,5 +1,7 @@
 //! Asks the remembered members after a restart, eight at a time and with backoff. A cluster in
 //! which every member restarted reunites without seeds.
+//!
+//! Before the node gives up its awaited members, a last round asks each of them once more.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -15,6 +17,8 @@ use crate::unlisted::wait::MIN_WAIT;
 
 /// Number of addresses asked at a time.
 const ADDRESSES_PER_ATTEMPT: usize = 8;
+/// The same in the last round, which delays the end of the wait for the awaited members.
+const ADDRESSES_IN_LAST_ROUND: usize = 32;
 /// First and longest pause between two attempts.
 const PAUSES: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(60)];
 /// Maximum requests to one address once the node has found its cluster, unless the member is still
@@ -37,6 +41,8 @@ pub(crate) struct Rejoin {
     asking: Vec<SocketAddr>,
     next_attempt: Option<Instant>,
     pause: Duration,
+    /// Number of the first members that the last round has yet to ask.
+    last_round: usize,
     /// Until then, a node that has found nobody is not ready, and its user events are queued.
     ready_delay_end: Option<Instant>,
 }
@@ -54,6 +60,7 @@ impl Rejoin {
             asking: Vec::new(),
             next_attempt,
             pause: PAUSES[0],
+            last_round: 0,
             ready_delay_end: next_attempt.map(|_| now + MIN_WAIT),
         }
     }
@@ -97,7 +104,9 @@ impl Rejoin {
             _ => is_single_node || member.attempts < MAX_ATTEMPTS,
         });
         self.asking.clear();
-        let sample = self.members.len().min(ADDRESSES_PER_ATTEMPT);
+        let most = self.last_round.clamp(ADDRESSES_PER_ATTEMPT, ADDRESSES_IN_LAST_ROUND);
+        self.last_round = self.last_round.saturating_sub(most);
+        let sample = self.members.len().min(most);
         for member in self.members.iter_mut().take(sample) {
             member.attempts += 1;
             self.asking.push(member.address);
@@ -111,9 +120,24 @@ impl Rejoin {
             let all = self.members.len();
             log!(INFO, "rejoining through {sample} of {all} remembered addresses");
         }
-        self.next_attempt = Some(now + self.pause);
-        self.pause = (self.pause * 2).min(PAUSES[1]);
+        // The backoff is for repetitions. It must not delay the first request to a survivor.
+        let has_unasked = is_single_node && self.members.iter().any(|it| it.attempts == 0);
+        if has_unasked || self.last_round > 0 {
+            self.next_attempt = Some(now + PAUSES[0]);
+        } else {
+            self.next_attempt = Some(now + self.pause);
+            self.pause = (self.pause * 2).min(PAUSES[1]);
+        }
         true
+    }
+
+    /// Starts to ask each awaited member once more. Returns the time until the last request.
+    fn start_last_round(&mut self, now: Instant, is_awaited: impl Fn(&str) -> bool) -> Duration {
+        let members = self.members.make_contiguous();
+        members.sort_by_cached_key(|it| !is_awaited(&it.name));
+        self.last_round = members.partition_point(|it| is_awaited(&it.name));
+        self.next_attempt = Some(now);
+        PAUSES[0] * (self.last_round.saturating_sub(1) / ADDRESSES_IN_LAST_ROUND) as u32
     }
 
     /// Handles a request that this process could not send. Its member has not failed to answer, so
@@ -140,8 +164,8 @@ impl Rejoin {
         self.ready_delay_end.take_if(|end| *end <= env.now);
         if env.unlisted.take_last_attempt(env.now) && self.next_attempt.is_some() {
             let is_awaited = |name: &str| env.unlisted.absence(name) == Some(Absence::Awaited);
-            self.members.make_contiguous().sort_by_cached_key(|it| !is_awaited(&it.name));
-            self.next_attempt = Some(env.now);
+            let time = self.start_last_round(env.now, is_awaited);
+            env.unlisted.set_overtime(time);
         }
         let is_member = |address: &SocketAddr| has_live_member(&env.protocol, address);
         self.start_attempt(env.now, env.is_single_node, is_member, |name| {
@@ -200,11 +224,25 @@ mod tests {
                 |_| false,
                 |_| None
             ));
-            assert!(next - now <= PAUSES[1] && (round < 6 || next - now == PAUSES[1]));
+            assert!(next - now <= PAUSES[1] && (round < 8 || next - now == PAUSES[1]));
+            assert!(round > 2 || next - now == PAUSES[0], "no backoff before all were asked");
             now = next;
         }
         assert_eq!(asked[..20], addresses(20));
         assert_eq!(asked.len(), 30 * ADDRESSES_PER_ATTEMPT);
+    }
+
+    #[test]
+    fn last_round_asks_each_awaited_member() {
+        let now = Instant::now();
+        let mut rejoin = Rejoin::new(members(100), false, now);
+        let end = now + rejoin.start_last_round(now, |_| true);
+        let mut asked = Vec::new();
+        while let Some(at) = rejoin.next_attempt.filter(|at| *at <= end) {
+            assert!(rejoin.start_attempt(at, false, |_| false, |_| Some(Absence::Awaited)));
+            asked.extend_from_slice(rejoin.asking());
+        }
+        assert_eq!((&asked[..100], end - now), (&addresses(100)[..], 3 * PAUSES[0]));
     }
 
     #[test]

@@ -99,6 +99,10 @@ impl SeedAddresses {
         }
     }
 
+    pub(super) fn has_failure(&self, address: &SocketAddr) -> bool {
+        self.failures.contains_key(address)
+    }
+
     /// Remembers why a request failed.
     pub(super) fn note_failure(&mut self, address: SocketAddr, why: &NoAnswer) {
         self.failures.insert(address, why.clone());

@@ -15,6 +15,7 @@ use std::time::{Duration, Instant};
 
 use crate::clock::earliest;
 use crate::error::{NoAnswer, Unanswered};
+use crate::join::failure_text::NOT_ASKED;
 use crate::join::lookup::Lookup;
 use crate::join::own_address::OwnAddress;
 use crate::join::seed_addresses::SeedAddresses;
@@ -103,6 +104,10 @@ impl SeedJoin {
         }
     }
 
+    pub(super) fn configured(&self) -> &[String] {
+        self.addresses.seeds()
+    }
+
     /// Starts again with other seeds. A node that has joined stays joined.
     pub(super) fn replace(&mut self, seeds: Vec<String>, now: Instant) {
         let mut next = Self::new(self.own_address.clone(), seeds, self.random.fork(), now);
@@ -162,9 +167,14 @@ impl SeedJoin {
     /// Returns the seed addresses to ask. The protocol counts its attempts from one again.
     pub(super) fn start_attempt(&mut self) -> Vec<SocketAddr> {
         self.counted_attempts = 1;
+        self.asking().to_vec()
+    }
+
+    /// Returns the seed addresses from which this node wants an answer.
+    pub(super) fn asking(&self) -> &[SocketAddr] {
         match self.progress {
-            Progress::Asking | Progress::Merging => self.targets.clone(),
-            Progress::Unresolved | Progress::Joined => Vec::new(),
+            Progress::Asking | Progress::Merging => &self.targets,
+            Progress::Unresolved | Progress::Joined => &[],
         }
     }
 
@@ -436,6 +446,14 @@ impl SeedJoin {
             self.addresses.hasten_fallback(&self.targets, now);
         }
         self.cluster_start.handle_failure(to, kind, now);
+    }
+
+    /// Handles a request that waits for a stream. This node starts no cluster before each seed has
+    /// had its turn.
+    pub(super) fn handle_delay(&mut self, to: SocketAddr, now: Instant) {
+        if !self.addresses.has_failure(&to) {
+            self.handle_failure(to, &NOT_ASKED.into(), FailureKind::Shortage, now);
+        }
     }
 
     /// Remembers why a request failed, if it went to a seed.

@@ -24,8 +24,8 @@ use crate::unlisted::removal;
 
 /// Commands. Each is an input, so poll the outputs after it.
 impl NodeCore {
-    /// Joins through these seeds, for at most five seconds. The call ends after the first answer,
-    /// with [`Event::JoinEnded`](crate::Event::JoinEnded).
+    /// Joins through these seeds. The call ends with [`Event::JoinEnded`](crate::Event::JoinEnded):
+    /// after the first answer, or at most five seconds after the last address has had its turn.
     pub fn join(&mut self, now: Instant, seeds: Vec<Lookup>) -> JoinId {
         self.start_join(now, seeds, false)
     }
@@ -48,7 +48,7 @@ impl NodeCore {
     }
 
     /// Replaces [`Config::seeds`](crate::Config::seeds). The node asks the new seeds that are not
-    /// members, and keeps the members that it has.
+    /// members, and keeps the members that it has. The same seeds, in any order, change nothing.
     pub fn set_seeds(&mut self, now: Instant, seeds: Vec<String>) {
         self.input(now, |node| node.joiner.set_seeds(&mut node.env, seeds));
     }
@@ -71,7 +71,8 @@ impl NodeCore {
     }
 
     /// Starts a graceful leave, which ends with [`Event::Stopped`](crate::Event::Stopped) within
-    /// [`Config::leave_timeout`](crate::Config::leave_timeout).
+    /// [`Config::leave_timeout`](crate::Config::leave_timeout). With a limit below 400 ms, the
+    /// leave message can still take that long.
     ///
     /// The leave message waits until the caller has answered or declined the requests and queries
     /// that it has received, and until no extension

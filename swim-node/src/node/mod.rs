@@ -225,8 +225,9 @@ impl NodeCore {
         self.publish();
         self.outbox.flush();
         self.outbox.streams.send_waiting(self.env.now);
-        while let Some(to) = self.outbox.unsent_requests.pop() {
-            self.joiner.note_unsent(to);
+        if self.joiner.take_turns(&mut self.env, &mut self.outbox) {
+            self.execute_queued();
+            self.outbox.flush();
         }
         self.joiner.publish_results(&mut self.env);
         self.leave.stop_when_spread(&mut self.env, &self.joiner);

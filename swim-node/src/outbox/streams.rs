@@ -20,6 +20,8 @@ pub(crate) const WATCH_LIFETIME: Duration = Duration::from_secs(3_600);
 const MAX_STREAMS: usize = 64;
 /// Number of these streams that are reserved for probes, because failure detection depends on them.
 const FOR_PROBES: usize = 16;
+/// Maximum streams with requests, such as those of a join.
+pub(crate) const MAX_REQUESTS: usize = MAX_STREAMS - FOR_PROBES;
 /// Number of further streams that gossip and transfers must leave free for requests, so that they
 /// delay no join. Lost gossip is repeated by the next comparison of views, and transfers wait.
 const FOR_REQUESTS: usize = 16;
@@ -73,7 +75,7 @@ impl Purpose {
     fn slots(self) -> (usize, usize) {
         match self {
             Self::Probe => (0, MAX_STREAMS),
-            Self::Request => (0, MAX_STREAMS - FOR_PROBES),
+            Self::Request => (0, MAX_REQUESTS),
             Self::Transfer | Self::Gossip => (0, MAX_STREAMS - FOR_PROBES - FOR_REQUESTS),
             Self::Validate => (1, MAX_SEPARATE_STREAMS),
             Self::Frame => (2, MAX_FRAME_STREAMS),
@@ -239,6 +241,12 @@ impl OutboundStreams {
 
     pub(crate) fn is_open_to(&self, to: SocketAddr, purpose: Purpose) -> bool {
         self.open.values().any(|it| it.to == to && it.purpose == purpose)
+    }
+
+    /// Returns how many further requests get a stream.
+    pub(crate) fn free_requests(&self) -> usize {
+        let (set, limit) = Purpose::Request.slots();
+        limit.saturating_sub(self.used[set])
     }
 
     fn has_slot(&self, purpose: Purpose) -> bool {

@@ -211,6 +211,13 @@ impl Unlisted {
         }
     }
 
+    /// Delays the end of the wait by the time that the last attempt needs to ask all members.
+    pub(crate) fn set_overtime(&mut self, time: Duration) {
+        if let Some(wait) = &mut self.wait {
+            wait.overtime = time;
+        }
+    }
+
     /// Returns true if the awaited members are to be asked for the last time.
     pub(crate) fn take_last_attempt(&mut self, now: Instant) -> bool {
         self.wait.as_mut().is_some_and(|wait| wait.take_attempt(now))

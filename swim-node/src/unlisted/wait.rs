@@ -20,11 +20,13 @@ pub(super) struct Wait {
     contact: Option<Instant>,
     /// When the awaited members were last asked on behalf of this wait.
     last_attempt: Instant,
+    /// Further time for the last attempt, if it cannot ask all members at once.
+    pub(super) overtime: Duration,
 }
 
 impl Wait {
     pub(super) fn new(pause: Duration, now: Instant) -> Self {
-        Self { pause, started: now, contact: None, last_attempt: now }
+        Self { pause, started: now, contact: None, last_attempt: now, overtime: Duration::ZERO }
     }
 
     pub(super) fn set_contact(&mut self, is_in_touch: bool, now: Instant) {
@@ -39,6 +41,10 @@ impl Wait {
     }
 
     pub(super) fn end(&self) -> Instant {
+        self.planned_end() + self.overtime
+    }
+
+    fn planned_end(&self) -> Instant {
         match self.contact {
             Some(since) => (since + self.pause + ANSWER_TIME).max(self.started + MIN_WAIT),
             None => self.started + WAIT_ALONE.max(self.pause + ANSWER_TIME),
@@ -46,7 +52,7 @@ impl Wait {
     }
 
     fn open_attempt(&self) -> Option<Instant> {
-        Some(self.end() - ANSWER_TIME).filter(|due| self.last_attempt < *due)
+        Some(self.planned_end() - ANSWER_TIME).filter(|due| self.last_attempt < *due)
     }
 
     /// Returns true if the last attempt is due, once.

@@ -11,7 +11,8 @@ use tokio::time::timeout;
 
 use super::failure::Failure;
 
-/// Time after which the next address is tried, as in RFC 8305. It doubles with each silent one.
+/// Time after which the next address is tried, as in RFC 8305. It doubles with each silent one,
+/// but only once before each address has had its turn.
 const FIRST_TRY: Duration = Duration::from_millis(250);
 
 /// Connects to the first address that accepts. A silent one is tried again after the others.
@@ -26,7 +27,9 @@ async fn connect_by<S, F: Future<Output = io::Result<S>>>(
 ) -> Result<S, Failure> {
     let mut failure = Failure::Failed("the host has no address".to_owned());
     let (mut queue, mut limit) = (VecDeque::from_iter(addresses.iter().copied()), FIRST_TRY);
+    let mut untried = addresses.len();
     while let Some(address) = queue.pop_front() {
+        untried = untried.saturating_sub(1);
         let opened = match queue.is_empty() {
             true => Ok(open(address).await),
             false => timeout(limit, open(address)).await,
@@ -38,7 +41,7 @@ async fn connect_by<S, F: Future<Output = io::Result<S>>>(
             Ok(Err(error)) => failure = Failure::of(&explain_connect_error(error, address)),
             Err(_) => {
                 queue.push_back(address);
-                limit *= 2;
+                limit = 2 * if untried > 0 { FIRST_TRY } else { limit };
             }
         }
     }
@@ -82,6 +85,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn silent_address_does_not_hide_the_next() {
         assert_eq!(result(&[SILENT, SILENT, 10]).await, Ok(10));
+        assert_eq!(result(&[[SILENT; 7].as_slice(), &[10]].concat()).await, Ok(10));
         assert_eq!(result(&[4_000, REFUSES]).await, Ok(4_000));
         assert_eq!(result(&[600, SILENT]).await, Ok(600));
     }

@@ -4,6 +4,7 @@ mod balancers;
 mod clones;
 mod dns;
 mod joined;
+mod many_addresses;
 mod mdns;
 mod reachability;
 mod reused_addresses;

@@ -113,20 +113,24 @@ impl<P: Profile> Engine<P> {
         attempts: u32,
         out: &mut O,
     ) {
-        let me = self.cx.table.me;
-        let own = self.gossiper(out).rumor(me, 0);
-        let asked = &seeds[..seeds.len().min(SEEDS_PER_ATTEMPT)];
-        for &seed in asked {
-            self.gossiper(out).send_rumor(own, Dest::Address(seed));
-            self.cx.transmit(Dest::Address(seed), Message::SyncRequest, out);
-        }
-        self.membership.join.expect_answers(asked);
+        self.send_join_requests(&seeds[..seeds.len().min(SEEDS_PER_ATTEMPT)], out);
         let intervals = (1 << (attempts - 1).min(16)).min(MAX_DELAY);
         // Nodes that were rejected at the same time must not return at the same time.
         let jitter = if attempts > 1 { self.cx.rng.unit() / 2.0 } else { 0.0 };
         let delay = (self.cx.config.probe_interval * intervals).mul_f64(1.0 + jitter);
         self.cx.arm(Timer::Join, now, delay, out);
         self.membership.join.pending = Some(PendingJoin { seeds, attempts });
+    }
+
+    /// Asks each seed once, and expects its answer.
+    pub(crate) fn send_join_requests<O: Output<P>>(&mut self, seeds: &[P::Address], out: &mut O) {
+        let me = self.cx.table.me;
+        let own = self.gossiper(out).rumor(me, 0);
+        for &seed in seeds {
+            self.gossiper(out).send_rumor(own, Dest::Address(seed));
+            self.cx.transmit(Dest::Address(seed), Message::SyncRequest, out);
+        }
+        self.membership.join.expect_answers(seeds);
     }
 
     /// Asks the seeds again, because none has answered in time.
