@@ -16,7 +16,7 @@
 //!     let db = Agent::builder().name("db-1").bind(any).spawn().await?;
 //!     let seed = db.advertise_addr().to_string();
 //!     let web = Agent::builder().name("web-1").bind(any).join([seed]).spawn().await?;
-//!     // Until the join is done, an agent knows only itself.
+//!     // Until the join is done, an agent may know only itself.
 //!     web.joined().await?;
 //!     assert_eq!(web.members().live_count(), 2);
 //!     // Leave before you exit, or the other members report a failure.

@@ -29,8 +29,9 @@
 //! An [`Instance`] has an IP address and a port. [`Catalog::infos`] also returns the instances that
 //! have a host name or no port.
 //!
-//! Checks hold at most a quarter of the process's limit of open files. They look up names on
-//! threads of their own, so a silent name server does not block the pool of the runtime.
+//! Checks hold at most a quarter of the process's limit of open files, unless you
+//! [set another limit](Catalog::limit_checks). They look up names on threads of their own, so a
+//! silent name server does not block the pool of the runtime.
 //!
 //! [`dns`], [`prometheus`] and [`consul`] give the same answers to programs that know nothing of
 //! this crate.

@@ -279,7 +279,7 @@ impl<T: Transport, C: Codec> NodeBuilder<T, C> {
 
     /// Sets the options of the protocol. The node sets `timers`, `events` and `envelope` itself. A
     /// `boot_epoch` of 0 stands for the Unix time in seconds. With a data directory, the epoch is
-    /// always above that of the previous start.
+    /// above that of the previous start, unless that one was decades ahead.
     ///
     /// If you set `boot_epoch`, raise it at each start. Otherwise other members can see the keys of
     /// the previous run for some seconds. With a fixed `seed` too, these keys can stay.

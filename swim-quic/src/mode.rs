@@ -13,7 +13,7 @@ pub enum Mode {
     Accept = 0,
     /// Sends over QUIC, and accepts UDP, TCP and QUIC.
     Send = 1,
-    /// Sends and accepts QUIC only.
+    /// Sends and accepts messages over QUIC only. [Watches](crate#watches) still use TCP.
     #[default]
     Require = 2,
 }

@@ -16,7 +16,7 @@ impl Catalog {
     /// Returns the instances of a service on live members, healthy or not, sorted by member and ID.
     /// Each call decodes them, so [`watch`](Self::watch) is better than frequent calls.
     ///
-    /// Only [`infos`](Self::infos) has the instances with a host name or without a port.
+    /// Instances with a host name or without a port are left out. [`infos`](Self::infos) has them.
     pub fn instances(&self, service: &str) -> Vec<Arc<Instance>> {
         self.listings(Some(service)).filter_map(|it| it.instance()).map(Arc::new).collect()
     }

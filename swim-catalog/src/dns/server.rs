@@ -53,7 +53,7 @@ impl Server {
         (0..retries).find_map(|_| bind().ok()).map_or_else(bind, Ok)
     }
 
-    /// Sets the maximum number of TCP connections.
+    /// Sets the maximum number of TCP connections, at least 1. A further one closes the oldest.
     #[must_use]
     pub fn max_connections(self, max_connections: usize) -> Self {
         Self { max_connections, ..self }

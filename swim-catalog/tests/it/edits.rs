@@ -5,7 +5,7 @@ use std::time::Duration;
 use swim_catalog::{Catalog, Check, Service, Status};
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpListener;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use crate::support::{SECOND, alone, healthy, until};
 
@@ -92,4 +92,23 @@ async fn edited_slow_check_is_not_taken_for_hanging() {
     catalog.register(service(0, &server, 601)).await.unwrap();
     catalog.configure((1..40).map(|id| service(id, &silent, 600)).collect()).await.unwrap();
     answer(202, SECOND / 2).await;
+}
+
+#[tokio::test]
+async fn slow_check_repeats_with_unlimited_descriptors() {
+    let (catalog, server) = (alone().await, TcpListener::bind("127.0.0.1:0").await.unwrap());
+    catalog.limit_checks(usize::MAX);
+    let mut check = Check::http(format!("http://{}", server.local_addr().unwrap()));
+    check.interval = Some(SECOND / 20);
+    let mut service = Service::new("web", 80);
+    service.checks.push(check);
+    catalog.register(service).await.unwrap();
+
+    // After a timeout, the check gets a share of the descriptors only.
+    timeout(30 * SECOND, async {
+        let _timed_out = server.accept().await.unwrap();
+        server.accept().await.unwrap()
+    })
+    .await
+    .expect("a second run");
 }

@@ -56,7 +56,8 @@ pub struct Metric {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum MetricKind {
-    /// Starts at 0 with the node and only grows.
+    /// Starts at 0 and only grows. The counters of the transport start again when the node binds
+    /// another address.
     Counter,
     /// Can grow and shrink.
     Gauge,

@@ -32,9 +32,11 @@ pub enum EventItem {
 
 /// Events of a node, starting at a position that can be in the past.
 ///
-/// The node stores the last 512 events with at most 4 MiB of payload, and never waits for readers.
-/// Once a program has read an event, the node keeps all events of the last second, at most 65,536.
-/// So a prompt reader misses none when many members change at once.
+/// The node stores the last 512 events, and never waits for readers. Once a program has read an
+/// event, the node also keeps those of the last second, at most 65,536. So a prompt reader misses
+/// none when many members change at once. In both cases, the oldest events are dropped when all
+/// payloads together exceed 4 MiB.
+///
 /// The member snapshot is updated before the event of the change is sent.
 pub struct EventStream {
     log: EventLog,

@@ -12,15 +12,16 @@ use crate::internal::file::{self, Readers};
 /// the file is too long.
 ///
 /// # Errors
-/// The file cannot be read, is a directory, or is accessible to all users. All users may read it if
-/// it belongs to root or to a read-only file system, as a secret that is mounted into a container.
+/// The file cannot be read, is a directory, or is accessible to all users. All users may read a
+/// secret that is mounted into a container: a file on a read-only file system, or one of root if
+/// this process runs as another user.
 pub fn read_private(path: &Path, most: usize) -> io::Result<Zeroizing<Vec<u8>>> {
     let file = File::open(path)?;
     private(&file)?;
     // Allocated once, because a buffer that grows leaves copies of the secret in memory.
     let len = usize::try_from(file.metadata()?.len()).unwrap_or(usize::MAX);
     let mut text = Zeroizing::new(Vec::with_capacity(len.min(most) + 2));
-    file.take(most as u64 + 1).read_to_end(&mut text)?;
+    file.take((most as u64).saturating_add(1)).read_to_end(&mut text)?;
     Ok(text)
 }
 

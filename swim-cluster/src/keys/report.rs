@@ -24,11 +24,12 @@ const RELAYS: u8 = 2;
 pub struct KeyReport {
     /// Members that answered, this node included.
     pub members: BTreeMap<String, MemberKeys>,
-    /// Members that did not answer but are alive or may come back, each with the reason. The node
-    /// remembers the latest 256 dead members that were reaped. Members from before its start are
-    /// included only with a data directory.
+    /// Members that did not answer but are alive or may come back, each with the reason. Of
+    /// the dead members that were reaped, the node remembers at least the latest 256. Members from
+    /// before its start are included only with a data directory.
     pub silent: BTreeMap<String, String>,
-    /// Members that left in the last hour, and were not asked. Their hosts may only be rebooting.
+    /// Up to 1,024 members that left in the last hour, and were not asked. Their hosts may only be
+    /// rebooting.
     pub left: BTreeSet<String>,
 }
 
@@ -60,8 +61,9 @@ impl KeyReport {
     }
 }
 
-/// Key management; [`keys`](crate::keys) describes a rotation. Each method returns when all live
-/// members have answered, or after ten seconds.
+/// Key management; [`keys`](crate::keys) describes a rotation. Each query ends when all live
+/// members have answered, or after ten seconds. Without `force`, `use_key` and `remove_key` send
+/// two queries.
 impl Node {
     /// Lists the keys of all members.
     ///
@@ -112,7 +114,7 @@ impl Node {
     /// Reads the keyring file again, if there is one, and sets the mode.
     ///
     /// # Errors
-    /// The node has no keys, or the file is invalid or accessible to other users. Nothing has
+    /// The node has no keys, or the file is invalid or accessible to all users. Nothing has
     /// changed.
     pub async fn reload_keys(&self, mode: Mode) -> Result<(), KeysError> {
         self.read_keys().await?.apply(mode)

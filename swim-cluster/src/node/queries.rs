@@ -49,8 +49,8 @@ impl Node {
     ///
     /// Every query is gossiped to all members. To ask one, send it a [`request`](Self::request).
     ///
-    /// During a join, the query waits for at most its timeout and ten seconds, and is then sent to
-    /// the members known.
+    /// During a join, the query waits up to its timeout or ten seconds, whichever is shorter. It is
+    /// then sent to the members known.
     ///
     /// # Errors
     /// As [`send_event`](Self::send_event). Also an invalid pattern, timeout or number of relays,

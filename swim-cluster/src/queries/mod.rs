@@ -41,7 +41,7 @@ pub struct Query {
     /// [`NodeBuilder::patterns`](crate::NodeBuilder::patterns) defines how patterns match, by
     /// default as exact values. It should be the same on all nodes of a cluster.
     pub metadata: Vec<(String, String)>,
-    /// Time limit for answers, above zero and at most [`Query::MAX_TIMEOUT`].
+    /// Time limit for answers, from 1 ms to [`Query::MAX_TIMEOUT`].
     pub timeout: Duration,
     /// Requests an ack from each member that receives the query.
     pub ack: bool,
@@ -80,7 +80,7 @@ impl Query {
         Self { payload: payload.into(), ..self }
     }
 
-    /// Sets the time limit for answers, above zero and at most [`Query::MAX_TIMEOUT`].
+    /// Sets the time limit for answers, from 1 ms to [`Query::MAX_TIMEOUT`].
     #[must_use]
     pub fn with_timeout(self, timeout: Duration) -> Self {
         Self { timeout, ..self }

@@ -37,7 +37,8 @@
 //!   disk before the caller gets an answer. If the disk fails, that is logged and counted, and the
 //!   write is retried. [`Node::save`](crate::Node::save) returns the reason.
 //! - Damaged bytes cost at most the records that contain them, because the next intact record is
-//!   found by its mark. The damaged file is kept beside the repaired one.
+//!   found by its mark. The damaged file is kept beside the repaired one. A file with a damaged
+//!   header is rejected, and the node does not start.
 //!
 //! The file is compacted at each start, and when it is more than 64 KiB longer than twice its
 //! compacted size. The new file is written beside the old one, synced, and renamed.
@@ -73,10 +74,11 @@ pub fn compacted(state: &State) -> Vec<u8> {
     store::compacted(state)
 }
 
-/// Reads a data directory without locking or changing it. O(bytes).
+/// Reads a data directory without locking or changing it. The state is empty if the directory or
+/// its file `state` does not exist. O(bytes).
 ///
 /// # Errors
-/// The directory cannot be read, or is not a data directory.
+/// The file cannot be read, or is not a state file.
 pub fn read(directory: &Path) -> Result<State, StateError> {
     store::read(&directory.join("state")).map(|(state, _)| state)
 }

@@ -51,7 +51,8 @@ impl IdentityFlaw {
         self.part
     }
 
-    /// Returns true if only the time is wrong: a certificate has expired, or is not valid yet.
+    /// Returns true if a certificate has expired, or is not valid yet. The time is checked early,
+    /// so the identity may have further flaws.
     pub fn is_untimely(&self) -> bool {
         matches!(self.kind, IdentityError::Expired { .. } | IdentityError::NotYetValid { .. })
     }

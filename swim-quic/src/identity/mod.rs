@@ -151,9 +151,11 @@ impl Identity {
         self.with_rules(|rules| rules.names.rule = rule)
     }
 
-    /// Accepts only peers with one of these names in their certificates. An entry is a DNS name, a
-    /// URI, `*.DOMAIN` for one more label, or `URI/*` for all paths below. Without entries, every
-    /// certificate of the authorities is accepted.
+    /// Adds entries to the list of allowed names. An entry is a DNS name, a URI, `*.DOMAIN` for one
+    /// more label, or `URI/*` for all paths below.
+    ///
+    /// A peer is accepted only if its certificate has an allowed name, or exactly the names of this
+    /// node's certificate. While the list is empty, all certificates of the authorities are.
     ///
     /// # Errors
     /// An entry has another form.

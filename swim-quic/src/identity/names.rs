@@ -20,7 +20,8 @@ pub enum NameRule {
     /// account. **They can then act as each other.**
     ///
     /// A peer may use any name if its certificate has a name of this node's certificate, or an
-    /// [allowed](crate::Identity::allow) one. Other peers prove their full names only.
+    /// [allowed](crate::Identity::allow) one. Other peers prove their full names only. The name
+    /// `localhost` of this node counts only if both certificates have the same names.
     Shared,
 }
 

@@ -88,8 +88,8 @@ impl Slots {
 
     pub(super) fn resize(&self, descriptors: usize) {
         let mut state = lock(&self.0);
-        // A slow command must fit.
-        state.size = descriptors.max(4 * COMMAND_DESCRIPTORS);
+        // A slow command must fit, and the shares must not overflow.
+        state.size = descriptors.clamp(4 * COMMAND_DESCRIPTORS, usize::MAX / 4);
         state.start_waiting();
     }
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use crate::support::encryption::{counters, encrypted_cluster, new_key, suspected_members};
 use crate::support::{Raw, alive, builder, options, state, until};
-use swim_cluster::keys::{Keyring, Keys, Mode, write_private};
+use swim_cluster::keys::{Keyring, Keys, Mode, read_private, write_private};
 use swim_cluster::{BroadcastError, EventItem, Node, Query};
 use swim_core::{GossipMessage, MemberState, Notice, Said, Stamp, UserNotice, UserQuery};
 use swim_transport::Network;
@@ -279,4 +279,11 @@ async fn edited_keyring_is_not_overwritten_before_reload() {
     fs::remove_file(&path).unwrap();
     agent.remove_key(by_hand.id(), false).await.unwrap();
     assert_eq!(Keys::read(&path).unwrap().ring().len(), 2);
+}
+
+#[test]
+fn largest_limit_reads_the_whole_secret() {
+    let path = empty_dir("unlimited-secret").join("token");
+    write_private(&path, b"secret").unwrap();
+    assert_eq!(**read_private(&path, usize::MAX).unwrap(), *b"secret");
 }
