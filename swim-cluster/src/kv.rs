@@ -210,9 +210,10 @@ impl Kv {
         self.watch_members_with_keys(prefix, Duration::ZERO)
     }
 
-    /// Like [`watch_members`](Self::watch_members), but the join of a member waits for its first key
-    /// with this prefix. It waits until the member has been live for `timeout`, at most a day, and
-    /// delays no item of another member. A member that departs meanwhile has no item.
+    /// Like [`watch_members`](Self::watch_members), but the join or restart of a member waits for its
+    /// first key with this prefix. It waits until the member has been live for `timeout`, at most a
+    /// day, and delays no item of another member. A process that departs meanwhile has no item, but
+    /// the departure of its reported predecessor has one.
     pub fn watch_members_with_keys(
         &self,
         prefix: impl Into<String>,
@@ -221,7 +222,8 @@ impl Kv {
         MemberWatch::new(&self.node, prefix.into(), timeout.min(MAX_FIRST_KEYS_TIMEOUT))
     }
 
-    /// Returns the members with their keys, for a reader that finds the changes itself.
+    /// Returns the members with their keys, for a reader that finds the changes itself. A borrow
+    /// blocks the node, so clone the view at once.
     #[doc(hidden)]
     pub fn views(&self) -> watch::Receiver<KvView> {
         self.node.outputs.kv_view.clone()

@@ -23,7 +23,7 @@
 //!
 //!     let seed = db.advertise_addr().to_string();
 //!     let web = Node::builder().name("web-1").bind(any).join([seed]).spawn().await?;
-//!     // Until the join is done, a node knows only itself.
+//!     // Until the join is done, a node may know only itself.
 //!     web.joined().await?;
 //!     for member in web.members().live() {
 //!         println!("{} at {}: {:?}", member.name, member.address, member.metadata);
@@ -64,7 +64,8 @@
 //!   in [`diagnostics::Counters`] and traced at debug level.
 //! - Nothing global is installed. Log events go to the program's `tracing` subscriber, in a span
 //!   `agent` with the node's name. Several nodes can share a process.
-//! - An address without a known live member receives at most three times the bytes that it sent.
+//! - For each received datagram, a node sends at most three times its bytes to addresses that it
+//!   has not validated.
 //! - After a pause of the process, the sockets are read before any member is suspected.
 //! - The member table has a [size limit](NodeBuilder::max_members). You can restrict the
 //!   [networks](NodeBuilder::allow) of members, and accept or reject each
@@ -75,6 +76,23 @@
 //! With a [data directory](NodeBuilder::data_dir), a node that crashed comes back as the same
 //! member. It keeps the metadata that was changed at run time and rejoins through the members that
 //! it remembers. [`state`] describes the files and what a crash can lose.
+//!
+//! # Your code in the node
+//!
+//! The node's task calls the transport, the codec, extensions, and the functions of
+//! [`admit`](NodeBuilder::admit), [`admit_merge`](NodeBuilder::admit_merge),
+//! [`with_extension`](Node::with_extension) and `Kv::modify`. **While one of them blocks, the node
+//! answers no probe**, also on its own thread.
+//!
+//! After a panic, the node either works or has stopped:
+//!
+//! | panic in | result |
+//! |---|---|
+//! | a handler, a pattern, a resolver, `admit`, `Kv::modify` | That call fails. |
+//! | a stream, or the opening of one | That stream fails. |
+//! | an extension, or anything that it calls | The node runs on without the extension. |
+//! | any other method of the transport or the codec | The node stops as by [`Node::abort`]. |
+//! | the replication of keys and values | The node stops likewise. |
 //!
 //! # Cost
 //!
@@ -134,6 +152,7 @@ pub mod state;
 mod superseded;
 mod tasks;
 mod text;
+mod watchers;
 
 pub use builder::NodeBuilder;
 pub use discovery::Seed;

@@ -1,5 +1,7 @@
 //! Starts a node on a thread and a runtime of its own.
 
+use std::sync::Arc;
+
 use swim_transport::Transport;
 use swim_transport::internal::BoxFuture;
 use swim_wire::Codec;
@@ -51,15 +53,13 @@ fn start_thread(
     thread.map(|_| started).map_err(SpawnError::Thread)
 }
 
-/// Starts the node, and waits until it has stopped.
+/// Starts the node, and waits until it has stopped and its last snapshot is on its way.
 async fn run(start: BoxFuture<'static, Started>, caller: oneshot::Sender<Started>) {
     let started = start.await;
-    let members = started.as_ref().ok().map(|node| node.outputs.members.clone());
+    let watchers = started.as_ref().ok().map(|node| Arc::clone(&node.outputs.watchers));
     // If the caller has stopped waiting, this drops the node.
     drop(caller.send(started));
-    if let Some(mut members) = members {
-        while members.changed().await.is_ok() {}
+    if let Some(watchers) = watchers {
+        watchers.ended().await;
     }
-    // The tasks of watchers pass on the last snapshot.
-    tokio::task::yield_now().await;
 }

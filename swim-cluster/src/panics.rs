@@ -1,21 +1,33 @@
 //! Calls code of the embedding program, whose panics must not end a task of the node.
 
-use std::future::poll_fn;
-use std::task::Poll;
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
 
 pub(crate) use swim_node::catch;
 
 /// Returns the output of a future, or `None` if it panics, also while it is dropped.
 pub(crate) fn catch_future<F: Future>(future: F) -> impl Future<Output = Option<F::Output>> {
-    // An `async fn` would keep room for its argument beside the box.
-    let mut future = Box::pin(future);
-    async move {
-        let output = poll_fn(|context| match catch(|| future.as_mut().poll(context)) {
-            Some(poll) => poll.map(Some),
-            None => Poll::Ready(None),
-        });
-        let output = output.await;
-        catch(|| drop(future)).and(output)
+    Caught(Some(Box::pin(future)))
+}
+
+struct Caught<F>(Option<Pin<Box<F>>>);
+
+impl<F: Future> Future for Caught<F> {
+    type Output = Option<F::Output>;
+
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
+        let output = match self.0.as_mut().and_then(|it| catch(|| it.as_mut().poll(context))) {
+            Some(poll) => Some(ready!(poll)),
+            None => None,
+        };
+        Poll::Ready(catch(|| drop(self.0.take())).and(output))
+    }
+}
+
+impl<F> Drop for Caught<F> {
+    /// A future is dropped unfinished after a timeout, for example.
+    fn drop(&mut self) {
+        catch(|| drop(self.0.take()));
     }
 }
 
@@ -58,5 +70,6 @@ mod tests {
         assert_eq!(catch_future(async { 1 }).await, Some(1));
         assert_eq!(catch_future(async { panic!("polled") }).await, None::<()>);
         assert_eq!(catch_future(Ready(Bomb)).await, None);
+        drop(catch_future(Ready(Bomb)));
     }
 }

@@ -158,6 +158,7 @@ async fn start(
         keys,
         _seeded_start: start.clone().map(|start| start as _),
     });
+    let is_seeded = config.options.seed.is_some();
     let core = context.span().in_scope(|| {
         let (address, cluster) = (config.address, &config.cluster);
         tracing::info!(%address, bound = %local_addr, cluster, "agent started");
@@ -165,7 +166,15 @@ async fn start(
     })?;
     #[cfg(feature = "kv")]
     let core = settings.kv.write_initial_keys(core, driver::now())?;
-    let setup = Setup { context: Arc::clone(&context), core, meter, writer, announcement, watch };
+    let setup = Setup {
+        context: Arc::clone(&context),
+        core,
+        meter,
+        writer,
+        announcement,
+        watch,
+        is_seeded,
+    };
     let (commands, outputs) = driver::start(setup, bound);
     if let Some(start) = start {
         start.record(&commands);

@@ -28,8 +28,8 @@
 //!
 //! - The first datagram or stream to an address opens a connection. Both peers use it. It ends when
 //!   it was not used for 30 minutes.
-//! - There are at most 1,024 connections. A further one replaces the one that was unused for the
-//!   longest time.
+//! - A node is connected to at most 1,024 peers. A further one replaces the one that was unused for
+//!   the longest time.
 //! - The connections of a member that has left or died are closed four seconds later.
 //! - A restarted node resets its old connections. It needs the same private key as before.
 //!   Otherwise its peers open new connections when it has not answered for two seconds.
@@ -65,6 +65,7 @@ mod identity;
 pub mod internal;
 mod log_limit;
 mod mode;
+mod panics;
 mod provider;
 mod refusals;
 mod settings;

@@ -19,6 +19,8 @@ use swim_transport::Transport;
 use swim_transport::internal::canonical;
 use tokio::sync::mpsc;
 
+use crate::panics::{catch, catch_future};
+
 /// This bit is set in the first byte of each QUIC packet (RFC 9000, section 17).
 const QUIC_BIT: u8 = 0x40;
 /// Pause after an error of the inner transport, which may last.
@@ -49,7 +51,8 @@ fn receive<T: Transport>(inner: &Arc<T>, mut buf: BytesMut, pause: Duration) -> 
         if !pause.is_zero() {
             tokio::time::sleep(pause).await;
         }
-        (inner.recv_with_destination(&mut buf).await, buf)
+        let received = catch_future(async { inner.recv_with_destination(&mut buf).await }).await;
+        (received, buf)
     })
 }
 
@@ -86,9 +89,9 @@ impl<T: Transport> AsyncUdpSocket for Socket<T> {
     /// A datagram that cannot be sent is lost, as on any network.
     fn try_send(&self, transmit: &Transmit<'_>) -> io::Result<()> {
         let inner = self.open().as_ref().map(|open| Arc::clone(&open.inner));
+        let to = canonical(transmit.destination);
         if let Some(inner) = inner
-            && let Err(error) =
-                inner.send_from(transmit.src_ip, canonical(transmit.destination), transmit.contents)
+            && let Err(error) = catch(|| inner.send_from(transmit.src_ip, to, transmit.contents))
         {
             tracing::debug!(%error, "cannot send a QUIC packet");
         }

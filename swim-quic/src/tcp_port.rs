@@ -23,6 +23,7 @@ use crate::endpoint::Shared;
 use crate::identity::Identity;
 use crate::identity::trust::Usage;
 use crate::mode::CurrentMode;
+use crate::panics::catch_future;
 use crate::stream::{Kind, PlainUse, QuicStream};
 use crate::verifier::{PEER_NAME, tls_settings};
 
@@ -103,7 +104,7 @@ impl<S: AsyncRead + AsyncWrite + Send + Unpin + 'static> TcpPort<S> {
             turn: Mutex::default(),
         };
         let (release, released) = mpsc::channel(1);
-        let task = tokio::spawn(boxed(Arc::new(server).accept(inner, released))).abort_handle();
+        let task = tokio::spawn(boxed(Arc::new(server).accept(released, inner))).abort_handle();
         Self { task, release, plain: Mutex::new(plain), watches }
     }
 
@@ -115,6 +116,12 @@ impl<S: AsyncRead + AsyncWrite + Send + Unpin + 'static> TcpPort<S> {
     pub(crate) async fn release_watches(&self) {
         // An error means that they are released already.
         let _ = self.release.send(()).await;
+        self.release.closed().await;
+    }
+
+    /// Closes all connections, and waits until the task has ended.
+    pub(crate) async fn close(&self) {
+        self.task.abort();
         self.release.closed().await;
     }
 
@@ -140,8 +147,9 @@ impl<S> Drop for TcpPort<S> {
 impl<S: AsyncRead + AsyncWrite + Send + Unpin + 'static> Server<S> {
     async fn accept(
         self: Arc<Self>,
-        inner: Arc<impl Transport<Stream = S>>,
         mut released: mpsc::Receiver<()>,
+        // Dropped first, so that the address is free when the channel closes.
+        inner: Arc<impl Transport<Stream = S>>,
     ) {
         let mut new: VecDeque<NewConnection> = VecDeque::new();
         let mut evictions: VecDeque<oneshot::Sender<()>> = VecDeque::new();
@@ -153,6 +161,7 @@ impl<S: AsyncRead + AsyncWrite + Send + Unpin + 'static> Server<S> {
             self.watches.lock().is_any_open = !evictions.is_empty();
             let replaced = next_to_replace(&new);
             let room_at = replaced.map_or_else(Instant::now, |(_, due)| due);
+            let accept = catch_future(async { inner.accept().await });
             tokio::select! {
                 // In a fixed order, so that equal seeds give equal runs.
                 biased;
@@ -171,7 +180,7 @@ impl<S: AsyncRead + AsyncWrite + Send + Unpin + 'static> Server<S> {
                         connection.task.abort();
                     }
                 }
-                accepted = inner.accept(), if replaced.is_none() => match accepted {
+                accepted = accept, if replaced.is_none() => match accepted {
                     Ok((stream, from)) => {
                         let served = timeout(TIMEOUT, Arc::clone(&self).serve(stream, from));
                         let task = handshakes.spawn(served);

@@ -119,7 +119,8 @@ async fn retry_while_in_use(
 
 impl<T: Transport> QuicTransport<T> {
     /// Sends QUIC packets as datagrams of another transport, which must carry 1,232 bytes. Its
-    /// streams are used for [watches](crate#watches), and while a cluster changes to QUIC.
+    /// streams are used for [watches](crate#watches), and while a cluster changes to QUIC. If it
+    /// panics in a task of QUIC, that counts as an error of this one call.
     ///
     /// # Panics
     /// Outside of a Tokio runtime.
@@ -173,6 +174,7 @@ impl<T: Transport> QuicTransport<T> {
 
     /// Uses a renewed certificate, other authorities or another list of revoked peers. Closes the
     /// connections to peers that are no longer accepted, and all if an authority was removed.
+    /// An equal identity changes nothing.
     pub fn set_identity(&self, identity: Identity) {
         self.shared.set_identity(identity);
     }
@@ -193,9 +195,22 @@ impl<T: Transport> QuicTransport<T> {
         self.mode() == mode
     }
 
-    /// Returns the number of open connections.
+    /// Returns the number of peers with an open connection.
     pub fn connections(&self) -> usize {
         self.shared.connections().len()
+    }
+
+    /// Refuses new connections. The future sends the queued packets, closes the connections, and
+    /// then gives up the inner transport.
+    fn close_endpoint(&self) -> impl Future<Output = ()> + Send + use<T> {
+        let (socket, shared) = (Arc::clone(&self.socket), Arc::clone(&self.shared));
+        shared.endpoint.set_server_config(None);
+        async move {
+            sleep(LINGER).await;
+            shared.endpoint.close(0_u32.into(), b"the node has stopped");
+            let _ = timeout(LINGER, shared.endpoint.wait_idle()).await;
+            socket.close();
+        }
     }
 
     /// Returns false if another member has had this address since.
@@ -281,6 +296,11 @@ impl<T: Transport> Transport for QuicTransport<T> {
 
     async fn release_watches(&self) {
         self.tcp_port.release_watches().await;
+    }
+
+    async fn shut_down(&self) {
+        tokio::join!(biased; self.close_endpoint(), self.tcp_port.close());
+        T::shut_down(&self.inner).await;
     }
 
     fn watch_port(&self) -> Option<WatchPort> {
@@ -383,14 +403,6 @@ impl<T: Transport> Drop for QuicTransport<T> {
     /// Sends the queued packets, closes the connections, and then frees the address.
     fn drop(&mut self) {
         self.expiry_warning.abort();
-        let (socket, shared) = (Arc::clone(&self.socket), Arc::clone(&self.shared));
-        // No peer can open a connection from here on.
-        shared.endpoint.set_server_config(None);
-        self.shared.runtime.spawn(boxed(async move {
-            sleep(LINGER).await;
-            shared.endpoint.close(0_u32.into(), b"the node has stopped");
-            let _ = timeout(LINGER, shared.endpoint.wait_idle()).await;
-            socket.close();
-        }));
+        self.shared.runtime.spawn(boxed(self.close_endpoint()));
     }
 }

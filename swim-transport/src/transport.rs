@@ -304,6 +304,15 @@ pub trait Transport: Send + Sync + 'static {
         async {}
     }
 
+    /// Ends the work that would keep the address in use after this transport is dropped. A node
+    /// calls it last when it stops, and waits for at most a second. An `Arc` forwards the call only
+    /// if it has no clone, because the transport may still be in use.
+    ///
+    /// The default does nothing: the drop frees the address.
+    fn shut_down(&self) -> impl Future<Output = ()> + Send {
+        async {}
+    }
+
     /// Returns counters of the network traffic. The default returns `None`: nothing is counted.
     fn net_stats(&self) -> Option<NetStats> {
         None
@@ -446,6 +455,12 @@ impl<T: Transport> Transport for Arc<T> {
 
     fn release_watches(&self) -> impl Future<Output = ()> + Send {
         (**self).release_watches()
+    }
+
+    async fn shut_down(&self) {
+        if Arc::strong_count(self) == 1 {
+            (**self).shut_down().await;
+        }
     }
 
     fn net_stats(&self) -> Option<NetStats> {

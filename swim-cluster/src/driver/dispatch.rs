@@ -80,6 +80,7 @@ impl Driver {
             Input::Resolved { found, is_last: true } => core.handle_lookup(now, found),
             Input::Resolved { found, .. } => core.handle_partial_lookup(now, found),
             Input::Address(change) => self.handle_address(*change, now),
+            Input::Panicked => self.stop_after_panic(),
         }
     }
 

@@ -31,6 +31,7 @@ pub(crate) trait DynTransport: TransportInfo {
     fn open_watch(&self, to: SocketAddr) -> BoxFuture<'_, io::Result<(BoxStream, Arc<[String]>)>>;
     fn restrict_watches(&self, members_at: MembersAt);
     fn release_watches(&self) -> BoxFuture<'_, ()>;
+    fn shut_down(&self) -> BoxFuture<'_, ()>;
     fn disconnect(&self, peer: SocketAddr);
     fn reset_connections(&self);
     fn watch_port(&self) -> Option<WatchPort>;
@@ -75,6 +76,10 @@ impl<T: Transport> DynTransport for Erased<T> {
 
     fn release_watches(&self) -> BoxFuture<'_, ()> {
         Box::pin(self.0.release_watches())
+    }
+
+    fn shut_down(&self) -> BoxFuture<'_, ()> {
+        Box::pin(self.0.shut_down())
     }
 
     fn disconnect(&self, peer: SocketAddr) {

@@ -8,6 +8,7 @@ use tokio::time::{Instant, sleep};
 
 use super::sources::{Channels, Sources, Wake};
 use super::{Driver, MAX_INPUTS};
+use crate::panics::catch_future;
 
 /// Sleep time when no timer is set.
 const IDLE_SLEEP: Duration = Duration::from_secs(3600);
@@ -29,6 +30,13 @@ impl Driver {
         mut self: Box<Self>,
         mut sources: Sources<T>,
     ) -> (Box<Self>, Channels) {
+        if catch_future(self.handle_inputs(&mut sources)).await.is_none() {
+            self.stop_after_panic();
+        }
+        (self, sources.channels)
+    }
+
+    async fn handle_inputs<T: Transport>(&mut self, sources: &mut Sources<T>) {
         self.pass_on_outputs();
         let mut datagram = BytesMut::new();
         let mut sleep = std::pin::pin!(sleep(IDLE_SLEEP));
@@ -43,14 +51,13 @@ impl Driver {
             let wake = sources.next(&mut datagram, sleep.as_mut()).await;
             let is_datagram = matches!(wake, Wake::Datagram(_));
             if matches!(wake, Wake::Timeout) {
-                self.catch_up(timeout, &mut sources, &mut datagram).await;
+                self.catch_up(timeout, sources, &mut datagram).await;
             }
             self.handle(wake, &mut datagram);
             if is_datagram {
-                self.handle_waiting_datagrams(MAX_DATAGRAMS, &mut sources, &mut datagram).await;
+                self.handle_waiting_datagrams(MAX_DATAGRAMS, sources, &mut datagram).await;
             }
         }
-        (self, sources.channels)
     }
 
     /// Handles the inputs that have arrived, before the timers that were due at `timeout` fire.

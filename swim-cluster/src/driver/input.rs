@@ -45,6 +45,8 @@ pub(crate) enum Input {
         is_last: bool,
     },
     Address(Box<AddressChange>),
+    /// A task without which the node cannot work has panicked.
+    Panicked,
 }
 
 /// A report about a link.

@@ -60,6 +60,8 @@ pub(super) struct KvViewSender {
     /// The fields of the view that are read without its lock.
     progress: (Knowledge, bool),
     copies: watch::Receiver<Copies>,
+    /// Whether the node has started with the extension that sends the copies.
+    had_replicator: bool,
 }
 
 impl KvViewSender {
@@ -79,7 +81,14 @@ impl KvViewSender {
             log,
         };
         let progress = (view.knowledge, view.is_synced);
-        Self { view: watch::Sender::new(view), startup: Startup::new(core, now), progress, copies }
+        let (view, startup) = (watch::Sender::new(view), Startup::new(core, now));
+        Self { view, startup, progress, had_replicator: copies.has_changed().is_ok(), copies }
+    }
+
+    /// Returns true if the core has dropped the extension after a panic. That may have come from
+    /// the transport, which signs the keys.
+    pub(super) fn has_lost_replicator(&self) -> bool {
+        self.had_replicator && self.copies.has_changed().is_err()
     }
 
     /// Publishes a new view if any part has changed. O(1).

@@ -6,6 +6,9 @@
 //!
 //! This file starts and closes the driver. In between, [`event_loop`] waits for an input,
 //! [`dispatch`] passes it to the core, and [`outputs`] passes the results on.
+//!
+//! A panic may leave the core or the transport half changed. The driver then closes as after an
+//! abort, so that the node either works or has stopped.
 
 pub(crate) mod address_watch;
 mod callers;
@@ -46,11 +49,13 @@ use crate::Members;
 use crate::diagnostics::meter::Meter;
 use crate::discovery::Announcement;
 use crate::events::ring_buffer::EventLog;
+use crate::panics::{catch, catch_future};
 use crate::queries::handlers::QueryHandlers;
 use crate::queries::received::SharedQuery;
 use crate::requests::RequestHandlers;
 use crate::shared::NodeContext;
 use crate::state::StateWriter;
+use crate::watchers::Watchers;
 use address_watch::AddressWatch;
 use callers::Callers;
 use dyn_transport::DynTransport;
@@ -69,6 +74,8 @@ const MAX_COMMANDS: usize = 64;
 const MAX_INPUTS: usize = 64;
 /// Time limit for one byte on each watch, before a restart.
 const RELEASE_TIMEOUT: Duration = Duration::from_millis(400);
+/// Time limit for the transport to end its own tasks.
+const SHUT_DOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Returns the time of the runtime, which tests can pause.
 pub(crate) fn now() -> std::time::Instant {
@@ -107,12 +114,16 @@ pub(crate) struct Setup {
     /// Announces this node by multicast DNS until it is dropped.
     pub(crate) announcement: Option<Announcement>,
     pub(crate) watch: Option<AddressWatch>,
+    /// Whether the options have a seed for random numbers.
+    pub(crate) is_seeded: bool,
 }
 
 /// The ends of a running driver's channels that its handles have. They do not keep it running.
 #[derive(Clone)]
 pub(crate) struct Outputs {
     pub(crate) members: watch::Receiver<Members>,
+    /// Passes the members on to receivers that users can borrow.
+    pub(crate) watchers: Arc<Watchers>,
     pub(crate) events: EventLog,
     #[cfg(feature = "kv")]
     pub(crate) kv_view: watch::Receiver<kv_view::KvView>,
@@ -157,7 +168,7 @@ struct Driver {
 
 /// Starts the tasks of a node.
 pub(crate) fn start(setup: Setup, bound: BoundTransport) -> (mpsc::Sender<Command>, Outputs) {
-    let Setup { context, core, meter, writer, announcement, watch } = setup;
+    let Setup { context, core, meter, writer, announcement, watch, is_seeded } = setup;
     let BoundTransport { transport, run } = bound;
     let (commands, received_commands) = mpsc::channel(MAX_COMMANDS);
     let (inputs, received_inputs) = mpsc::channel(MAX_INPUTS);
@@ -166,6 +177,7 @@ pub(crate) fn start(setup: Setup, bound: BoundTransport) -> (mpsc::Sender<Comman
     let requests = RequestRouter::default();
     let outputs = Outputs {
         members: publisher.members.subscribe(),
+        watchers: Watchers::start(&context, publisher.members.subscribe(), is_seeded),
         events: publisher.events.log(),
         #[cfg(feature = "kv")]
         kv_view: publisher.kv.view.subscribe(),
@@ -178,15 +190,15 @@ pub(crate) fn start(setup: Setup, bound: BoundTransport) -> (mpsc::Sender<Comman
     let shortages = context.shortages.clone();
     let exchange = Arc::new(Exchange::new(Arc::clone(&meter), shortages, inputs.clone()));
     if let Some(watch) = watch.filter(AddressWatch::is_needed) {
-        let (members, inputs) = (outputs.members.clone(), inputs.clone());
+        let (members, to) = (outputs.members.clone(), inputs.clone());
         let watching = async move {
             tokio::select! {
                 biased;
-                () = inputs.closed() => {}
-                () = watch.run(members, inputs.clone()) => {}
+                () = to.closed() => {}
+                () = watch.run(members, to.clone()) => {}
             }
         };
-        runtime.spawn(boxed(watching.instrument(span.clone())));
+        spawn_essential(&context, inputs.clone(), watching);
     }
     let driver = Driver {
         links: Links::new(Arc::clone(&exchange)),
@@ -215,12 +227,34 @@ pub(crate) fn start(setup: Setup, bound: BoundTransport) -> (mpsc::Sender<Comman
     (commands, outputs)
 }
 
+/// Starts a task without which the node cannot work. If it panics, the node stops.
+fn spawn_essential(
+    context: &NodeContext,
+    inputs: mpsc::Sender<Input>,
+    task: impl Future<Output = ()> + Send + 'static,
+) -> JoinHandle<()> {
+    let task = catch_future(task);
+    let reporting = async move {
+        if task.await.is_none() {
+            // An error means that the driver has ended.
+            let _ = inputs.send(Input::Panicked).await;
+        }
+    };
+    context.runtime.spawn(boxed(reporting.instrument(context.span())))
+}
+
 /// Runs a driver on one transport after another, and closes it.
 async fn drive(mut driver: Box<Driver>, mut channels: Channels, mut run: Run) {
     loop {
         (driver, channels) = run(driver, channels).await;
         let Some(next) = driver.next_run.take().filter(|_| !driver.is_over) else { break };
-        std::mem::replace(&mut channels.accepting, driver.accept_streams()).abort();
+        match catch(|| driver.accept_streams()) {
+            Some(accepting) => std::mem::replace(&mut channels.accepting, accepting).abort(),
+            None => {
+                driver.stop_after_panic();
+                break;
+            }
+        }
         run = next;
     }
     Box::pin(driver.close(channels)).await;
@@ -240,16 +274,24 @@ impl Driver {
         }));
         let accept =
             streams::server::accept(transport, Arc::clone(exchange), self.core.stream_queue());
-        self.context.runtime.spawn(boxed(accept.instrument(self.context.span())))
+        spawn_essential(&self.context, self.inputs.clone(), accept)
+    }
+
+    fn stop_after_panic(&mut self) {
+        tracing::error!("this agent stops after a panic in one of its tasks");
+        self.is_over = true;
     }
 
     /// Ends all tasks and frees the address before the callers of `leave` get their replies.
+    /// A panic in the user's code, such as a destructor, skips no step.
     async fn close(mut self, mut channels: Channels) {
         let has_left = self.core.has_left();
         let is_restart = self.core.has_stopped_for_restart();
         self.publisher.ready.send_replace(false);
         // The last snapshot stays readable.
-        self.publisher.members.send_replace(self.core.into_members());
+        if let Some(members) = catch(|| self.core.into_members()) {
+            self.publisher.members.send_replace(members);
+        }
         if is_restart {
             self.streams.exchange.release_watches.notify_one();
         }
@@ -258,9 +300,11 @@ impl Driver {
             // An error means that the task was aborted.
             let _ = channels.accepting.await;
         }
-        drop((self.transport, channels.inputs));
+        catch(|| drop(channels.inputs));
         self.streams.close().await;
         self.links.close().await;
+        let transport = self.transport;
+        catch_future(async move { timeout(SHUT_DOWN_TIMEOUT, transport.shut_down()).await }).await;
         if let Some(writer) = self.writer {
             writer.close().await;
         }

@@ -23,6 +23,10 @@ impl Driver {
             self.handle_event(event);
         }
         self.publisher.publish(&self.core);
+        #[cfg(feature = "kv")]
+        if self.publisher.kv.has_lost_replicator() {
+            self.stop_after_panic();
+        }
         self.callers.send_replies(&self.core);
     }
 

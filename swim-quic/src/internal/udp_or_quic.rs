@@ -115,6 +115,10 @@ impl Transport for UdpOrQuic {
         forward!(self, transport => transport.release_watches().await);
     }
 
+    async fn shut_down(&self) {
+        forward!(self, transport => transport.shut_down().await);
+    }
+
     fn watch_port(&self) -> Option<WatchPort> {
         forward!(self, transport => transport.watch_port())
     }

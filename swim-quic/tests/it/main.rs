@@ -11,6 +11,7 @@ mod identity;
 mod kv;
 mod modes;
 mod nodes;
+mod panics;
 mod shared_identities;
 mod support;
 mod watches;

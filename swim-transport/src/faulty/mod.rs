@@ -155,6 +155,10 @@ impl<T: Transport> Transport for Faulty<T> {
         self.inner.release_watches().await;
     }
 
+    async fn shut_down(&self) {
+        T::shut_down(&self.inner).await;
+    }
+
     fn watch_port(&self) -> Option<WatchPort> {
         self.inner.watch_port()
     }

@@ -189,6 +189,10 @@ where
         self.inner.release_watches().await;
     }
 
+    async fn shut_down(&self) {
+        T::shut_down(&self.inner).await;
+    }
+
     fn watch_port(&self) -> Option<WatchPort> {
         self.hooks.watch_port(&self.inner)
     }

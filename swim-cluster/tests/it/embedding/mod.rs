@@ -1,6 +1,8 @@
 //! Handles, runtimes, seeded tests and the examples.
 
+mod borrowed_watches;
 mod equal_seeds;
 mod examples;
 mod handles;
 mod own_thread;
+mod panics;
