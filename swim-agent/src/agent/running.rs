@@ -1,0 +1,291 @@
+//! [`RunningAgent`]: the parts of a running agent, and the order in which they start and stop.
+
+use std::cell::Cell;
+use std::time::Duration;
+
+use swim_admin::address::HttpAddr;
+use swim_admin::server::Server;
+use swim_admin::{Admin, EndpointSettings, LeaveRequest};
+use swim_cli::output::failure::{Failure, cannot};
+use swim_cli::signals::{Hangups, INTERRUPT, Signals};
+use swim_cluster::Node;
+use swim_cluster::swim_transport::internal::{blocking, boxed};
+use swim_handlers::{Handlers, Surroundings};
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio::task::JoinSet;
+use tokio::{runtime, time};
+use tracing::info;
+
+#[cfg(feature = "catalog")]
+use crate::agent::catalog;
+use crate::agent::logging::{self, Log};
+use crate::agent::reload::{Reload, Targets};
+use crate::agent::shares::Shares;
+use crate::agent::start::bind_and_spawn;
+use crate::agent::{banner, systemd};
+use crate::settings::{Certificates, Flags, Loaded, Settings};
+
+/// Operators filter by this name, so it does not follow the module.
+const LOG_TARGET: &str = "swim_agent::agent";
+
+/// Time limit for the leave, which takes at most 5 s unless the disk hangs.
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(7);
+/// Time before a restart in which the node waits for the commands of handlers. They delay the exit,
+/// which would lengthen the pause. The stop of the node still fits into the time of the whole stop.
+const COMMANDS_TIME: Duration = Duration::from_secs(3);
+/// Time after which a stop no longer waits for the disk. With the checks and the log, it then takes
+/// less than 10 s.
+const STOP_TIMEOUT: Duration = Duration::from_millis(8_700);
+
+/// Time at the start of a stop in which signals are ignored. `timeout` sends its signal twice: to
+/// the process and to its group.
+const REPEAT_TIME: Duration = Duration::from_millis(100);
+
+/// Number of requests to reload that may wait.
+const WAITING_RELOADS: usize = 8;
+
+/// The things that an agent gets from its process.
+pub(super) struct Process {
+    pub(super) flags: Flags,
+    /// The limit of open files.
+    pub(super) open_files: usize,
+    pub(super) log: Log,
+    pub(super) signals: Signals,
+    pub(super) hangups: Hangups,
+}
+
+/// The way in which the agent stops.
+pub(super) enum Ending {
+    /// With the request, unless a signal was the cause.
+    Leave(Option<LeaveRequest>),
+    Restart,
+}
+
+/// A running agent.
+pub(super) struct RunningAgent {
+    /// The settings of the start.
+    settings: Settings,
+    node: Node,
+    handlers: Handlers,
+    #[cfg(feature = "catalog")]
+    services: catalog::Services,
+    server: Option<Server>,
+    /// The tasks that end as soon as the stop begins.
+    tasks: JoinSet<()>,
+    signals: Signals,
+    leave_requests: mpsc::Receiver<LeaveRequest>,
+}
+
+impl RunningAgent {
+    /// Starts all parts. Returns `None` if a signal comes before the node runs.
+    pub(super) async fn start(loaded: Loaded, process: Process) -> Result<Option<Self>, Failure> {
+        let Loaded { settings, tls, .. } = loaded;
+        let Process { flags, open_files, log, mut signals, hangups } = process;
+        let certificates = Certificates::default();
+        #[cfg(feature = "catalog")]
+        let ports = catalog::Ports::bind(&settings)?;
+        #[cfg(feature = "catalog")]
+        let shares = Shares::new(open_files, ports.listeners());
+        #[cfg(not(feature = "catalog"))]
+        let shares = Shares::new(open_files, crate::agent::shares::Listeners::default());
+        let (bound, node) = tokio::select! {
+            started = bind_and_spawn(&settings, tls.clone(), certificates.clone()) => started?,
+            signal = signals.next() => {
+                // No other member knows this agent yet, so it sends no leave message.
+                info!(target: LOG_TARGET, "{signal}: stopped during the start");
+                return Ok(None);
+            }
+        };
+        logging::report_missing_threads(node.shortages().clone());
+        let addresses: Vec<_> = bound.iter().map(|socket| socket.address.clone()).collect();
+        let access = watch::Sender::new(settings.access());
+        let token_file = watch::Sender::new(settings.token_path());
+        let surroundings = Surroundings {
+            node: node.clone(),
+            http_addr: addresses.first().unwrap_or(&HttpAddr::None).for_commands(),
+            token_file: token_file.subscribe(),
+            data_dir: settings.data_dir.clone(),
+            descriptors: shares.handlers,
+        };
+        // No member has joined yet, so handlers receive every event.
+        let (services, changes) = mpsc::unbounded_channel();
+        let handlers = Handlers::start(surroundings, settings.handlers(), services)
+            .map_err(cannot("start event handlers"))?;
+        #[cfg(feature = "catalog")]
+        let (ports, services) = (
+            ports.addresses(),
+            catalog::Services::start(&node, &settings, ports, &access, shares, changes).await?,
+        );
+        #[cfg(not(feature = "catalog"))]
+        let (ports, ()) = ([], drop(changes));
+        let (sender, leave_requests) = mpsc::channel(1);
+        let (reload_sender, reloads) = mpsc::channel(WAITING_RELOADS);
+        let banner = banner::text(&node, &addresses, settings.profile, &ports);
+        let server = (!bound.is_empty()).then(|| {
+            let endpoint = EndpointSettings {
+                addresses,
+                access: access.clone(),
+                event_limit: settings.options().event_limit,
+                unready_when_isolated: settings.unready_when_isolated,
+            };
+            let admin = Admin::new(node.clone(), endpoint, Some(sender), handlers.dropped.clone());
+            #[cfg(feature = "catalog")]
+            let admin = admin.with_catalog(services.catalog.clone());
+            Server::start(admin.with_reload(reload_sender), bound)
+        });
+        let server = server.transpose().map_err(cannot("start the HTTP API"))?;
+
+        let targets = Targets {
+            node: node.clone(),
+            handlers: handlers.lists.clone(),
+            access,
+            token_file,
+            certificates: certificates.clone(),
+            log,
+            #[cfg(feature = "catalog")]
+            catalog: services.catalog.clone(),
+        };
+        let mut tasks = JoinSet::new();
+        tasks.spawn(boxed(print_banner(banner, node.clone())));
+        tasks.spawn(boxed(certificates.renew(node.name().to_owned(), tls)));
+        tasks.spawn(boxed(Reload::new(flags, &settings, targets).run(hangups, reloads)));
+        tasks.spawn(boxed(systemd::supervise(node.clone())));
+        Ok(Some(Self {
+            settings,
+            node,
+            handlers,
+            #[cfg(feature = "catalog")]
+            services,
+            server,
+            tasks,
+            signals,
+            leave_requests,
+        }))
+    }
+
+    /// Waits for a signal or a request to leave.
+    pub(super) async fn wait_for_stop(&mut self) -> Result<Ending, Failure> {
+        tokio::select! {
+            signal = self.signals.next() => {
+                let own_rule = self.settings.leave_on_interrupt.filter(|_| signal == INTERRUPT);
+                if !own_rule.unwrap_or(self.settings.leave_on_stop) {
+                    info!(target: LOG_TARGET, "{signal}: stopping without a leave");
+                    return Ok(Ending::Restart);
+                }
+                info!(target: LOG_TARGET, "{signal}: leaving the cluster");
+                Ok(Ending::Leave(None))
+            }
+            Some(request) = self.leave_requests.recv() => {
+                info!(target: LOG_TARGET, "asked to leave the cluster");
+                Ok(Ending::Leave(Some(request)))
+            }
+            () = self.node.stopped() => {
+                Err(Failure::Failed("the agent has stopped: its sockets failed".to_owned()))
+            }
+        }
+    }
+
+    /// Stops all parts. If `ending` is an error, the node has stopped already.
+    pub(super) async fn stop(self, ending: Result<Ending, Failure>) -> Result<(), Failure> {
+        let Self { node, mut handlers, server, tasks, mut signals, mut leave_requests, .. } = self;
+        let deadline = time::Instant::now() + STOP_TIMEOUT;
+        drop(tasks);
+        systemd::report_stop();
+        let (commands, (ended, has_no_commands)) = (handlers.stop(), oneshot::channel::<()>());
+        let commands_ended = async move {
+            commands.await;
+            drop(ended);
+        };
+        let has_left = Cell::new(false);
+        let leaving = async {
+            let mut ending = ending?;
+            if matches!(ending, Ending::Restart) {
+                tokio::select! {
+                    _ = time::timeout(COMMANDS_TIME, has_no_commands) => {}
+                    Some(request) = leave_requests.recv() => ending = Ending::Leave(Some(request)),
+                }
+            }
+            match ending {
+                Ending::Leave(request) => leave_cluster(&node, request, leave_requests).await,
+                Ending::Restart => drop(time::timeout_at(deadline, node.stop_for_restart()).await),
+            }
+            has_left.set(true);
+            Ok(())
+        };
+        let stop = async {
+            // The last commands may ask the API for the members.
+            let (left, ()) = tokio::join!(leaving, commands_ended);
+            if let Some(server) = server {
+                server.finish().await;
+            }
+            left
+        };
+        let stopped = tokio::select! {
+            stopped = stop => stopped,
+            signal = second_signal(async || signals.next().await) => match has_left.get() {
+                true => Ok(()),
+                false => Err(Failure::Failed(format!("{signal} again: stopped before the leave message was sent"))),
+            },
+        };
+        handlers.kill().await;
+        #[cfg(feature = "catalog")]
+        self.services.stop(deadline).await;
+        stopped
+    }
+}
+
+/// Starts to print the banner, and returns the task that adds the line for readiness. The start does
+/// not wait for this output, because a stopped terminal must not stop the agent.
+fn print_banner(text: String, node: Node) -> impl Future<Output = ()> {
+    let printed = blocking::spawn(&runtime::Handle::current(), move || banner::print(&text));
+    async move {
+        // This fails only when the runtime ends.
+        let _ = printed.await;
+        banner::print_when_ready(&node).await;
+    }
+}
+
+/// Waits for a signal that cuts the stop short.
+async fn second_signal(mut next: impl AsyncFnMut() -> &'static str) -> &'static str {
+    let start = time::Instant::now();
+    loop {
+        let signal = next().await;
+        if start.elapsed() >= REPEAT_TIME {
+            return signal;
+        }
+    }
+}
+
+/// Leaves the cluster, and answers the requests to do so.
+async fn leave_cluster(
+    node: &Node,
+    first: Option<LeaveRequest>,
+    mut further: mpsc::Receiver<LeaveRequest>,
+) {
+    // This fails when the node has already stopped, or waits for a disk that hangs.
+    let _ = time::timeout(LEAVE_TIMEOUT, node.leave()).await;
+    tokio::spawn(boxed(async move {
+        // The clients may have gone.
+        let _ = first.map(|request| request.send(()));
+        while let Some(request) = further.recv().await {
+            let _ = request.send(());
+        }
+    }));
+    info!(target: LOG_TARGET, "left the cluster");
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn immediately_repeated_signal_is_ignored() {
+        let mut signals = [(1, "repeated"), (200, "second")].into_iter();
+        let next = async || {
+            let (pause, name) = signals.next().unwrap();
+            time::sleep(Duration::from_millis(pause)).await;
+            name
+        };
+        assert_eq!(second_signal(next).await, "second");
+    }
+}

@@ -1,0 +1,126 @@
+//! Starts the node of an agent, and explains why that fails.
+
+use swim_admin::server::BoundSocket;
+use swim_cli::output::failure::Failure;
+use swim_cluster::swim_core::ConfigError;
+use swim_cluster::{Node, SpawnError, state};
+
+use crate::settings::{Certificates, Settings, Tls};
+
+/// Binds the HTTP API, then starts the node. A node without its API must not join.
+pub(super) async fn bind_and_spawn(
+    settings: &Settings,
+    tls: Option<Tls>,
+    certificates: Certificates,
+) -> Result<(Vec<BoundSocket>, Node), Failure> {
+    let mut bound = Vec::new();
+    for address in &settings.http_addr {
+        let socket = BoundSocket::new(address, settings.http_socket_mode.into()).await;
+        bound.extend(socket.map_err(|error| {
+            Failure::Failed(format!(
+                "cannot bind the HTTP API on {address}: {error} (set another address with \
+                 --http-addr, or none)"
+            ))
+        })?);
+    }
+    let files = tls.clone();
+    let bind = move |address| {
+        let (certificates, tls) = (certificates.clone(), files.clone());
+        async move { certificates.bind(address, tls).await }
+    };
+    match (settings.node().bind_host_transport(bind).spawn().await, tls) {
+        (Ok(node), _) => Ok((bound, node)),
+        (Err(SpawnError::OtherName { name, .. }), Some(tls)) => {
+            Err(Failure::Usage(tls.name_error(&name)))
+        }
+        (Err(error @ SpawnError::Config(ConfigError::Metadata { .. })), _) => {
+            let hint = stored_metadata_hint(settings).unwrap_or_default();
+            Err(Failure::Usage(format!("{error}{hint}")))
+        }
+        (Err(error), _) => Err(spawn_failure(error)),
+    }
+}
+
+/// Names the keys of `swim meta set`, which a reader of the configuration does not see.
+fn stored_metadata_hint(settings: &Settings) -> Option<String> {
+    let directory = settings.data_dir.as_deref()?;
+    let stored = state::read(directory).ok()?;
+    let (keys, _) = stored.overlay.keys();
+    (!keys.is_empty()).then(|| {
+        format!(
+            " (the data directory {directory:?} adds the keys {keys:?}: start with the former \
+             configuration, and remove some with `swim meta rm`)"
+        )
+    })
+}
+
+/// Distinguishes invalid settings from a host or network that is not ready.
+///
+/// An interface may appear later, for example, so a service manager should start the agent again.
+fn spawn_failure(error: SpawnError) -> Failure {
+    let message = format!("{error}{}", swim_admin::flags::hint(error.setting()));
+    match error {
+        SpawnError::Config(_)
+        | SpawnError::Codec(_)
+        | SpawnError::Seal(_)
+        | SpawnError::Seed { .. }
+        | SpawnError::Outside { .. }
+        | SpawnError::NoRoom { .. }
+        | SpawnError::OtherName { .. }
+        | SpawnError::Advertise { .. } => Failure::Usage(message),
+        SpawnError::Bind(_) => {
+            Failure::Failed(format!("{error} (set another address with --bind)"))
+        }
+        SpawnError::State(_) => {
+            Failure::Failed(format!("{error} (set another directory with --data-dir)"))
+        }
+        _ => Failure::Failed(message),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Args as _;
+    use swim_admin::flags::hint;
+
+    use super::*;
+    use crate::agent::Args;
+
+    #[test]
+    fn settings_are_named_by_their_flags() {
+        let flags = Args::augment_args(clap::Command::new("agent"));
+        for setting in [
+            "name",
+            "bind",
+            "advertise",
+            "join",
+            "discover",
+            "discover_interface",
+            "allow",
+            "max_members",
+            "seal",
+        ] {
+            let message = hint(Some(setting));
+            let (_, flag) = message.strip_suffix(')').unwrap().split_once("--").unwrap();
+            assert!(flags.get_arguments().any(|known| known.get_long() == Some(flag)), "{message}");
+        }
+        assert_eq!(hint(Some("bind,max_members")), " (--bind; --max-members)");
+        assert!(spawn_failure(SpawnError::HostName).to_string().ends_with("`name` (--name)"));
+    }
+
+    #[test]
+    fn missing_network_is_no_usage_error() {
+        let bound = ([0, 0, 0, 0], 0).into();
+        let (name, why) = ("x".to_owned(), "it is not there".to_owned());
+        for later in [
+            SpawnError::NoAddress { bound, family: "IPv4" },
+            SpawnError::AdvertiseName { given: name.clone(), why: why.clone() },
+            SpawnError::Discover { name, why },
+            SpawnError::HostName,
+        ] {
+            assert!(matches!(spawn_failure(later), Failure::Failed(_)));
+        }
+        let never = SpawnError::Advertise { address: bound, why: "nobody can send to it" };
+        assert!(matches!(spawn_failure(never), Failure::Usage(_)));
+    }
+}
