@@ -202,3 +202,19 @@ async fn moved_expired_or_torn_failure_revives_nothing() {
         catalog.save().await.unwrap();
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn stopped_node_stores_no_further_reports() {
+    let (directory, node) = (directory("stopped"), node(&Network::new(), 1, "n1").await);
+    let catalog = Catalog::start(&node, Some(&directory)).await;
+    catalog.register(worker("job")).await.unwrap();
+    catalog.report("job", Ok(String::new())).unwrap();
+    catalog.save().await.unwrap();
+    node.abort().await;
+
+    let stored = || fs::read_to_string(directory.join("reports.jsonl")).unwrap();
+    let before = stored();
+    catalog.report("job", Err("broken".to_owned())).unwrap();
+    sleep(120 * SECOND).await;
+    assert_eq!(stored(), before);
+}
