@@ -63,7 +63,8 @@ impl Catalog {
         self.complete(|sources| async move { sources.configure(services).await }).await
     }
 
-    /// Adds a service, or replaces the one with its ID. Returns when it is stored.
+    /// Adds a service, or replaces the one with its ID. Returns when it is stored. The same service
+    /// again only restarts the time of [`remove_after`](crate::Check::remove_after).
     ///
     /// # Errors
     /// The service is invalid, has a command, or cannot be stored. Nothing has changed, unless the
@@ -92,7 +93,8 @@ impl Catalog {
         self.complete(|sources| sources.set_maintenance(id.to_owned(), reason)).await
     }
 
-    /// Starts a [maintenance](Self::set_maintenance) with a reason, which all members show.
+    /// Starts a [maintenance](Self::set_maintenance) with a reason. All members show its start as
+    /// the [`reason`](crate::InstanceInfo::reason) of the instance.
     ///
     /// # Errors
     /// Those of [`set_maintenance`](Self::set_maintenance), or the reason has more than 512 bytes.

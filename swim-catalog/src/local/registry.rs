@@ -35,6 +35,15 @@ pub(crate) struct Wanted {
     pub(crate) maintenance: Option<String>,
 }
 
+impl Wanted {
+    /// Returns true if the service runs in this state already.
+    fn is_met_by(&self, running: Option<&Running>) -> bool {
+        running.is_some_and(|it| {
+            self.service.as_ref() == Some(&it.service) && self.maintenance == it.maintenance
+        })
+    }
+}
+
 /// The changes of status that the tasks of the catalog have not seen yet.
 #[derive(Default)]
 struct Outdated {
@@ -98,11 +107,10 @@ impl Registry {
             let new = self.plan(wanted, old.as_ref());
             self.store_reports(old.as_ref(), new.as_ref());
             if let Some(new) = new {
-                for monitor in &new.monitors {
-                    // A program that restarts and registers again gets the whole time to recover.
-                    monitor.postpone_removal();
-                    self.start(id, monitor);
+                if !wanted.is_met_by(old.as_ref()) {
+                    new.postpone_removal();
                 }
+                new.monitors.iter().for_each(|monitor| self.start(id, monitor));
                 running.insert(id.clone(), new);
             }
         }
@@ -141,7 +149,7 @@ impl Registry {
             let planned = self.plan(wanted, running.get(&wanted.id));
             (wanted.id.clone(), planned.map(|it| it.publication(host.as_deref())))
         };
-        changes.iter().map(update).collect()
+        changes.iter().filter(|it| !it.is_met_by(running.get(&it.id))).map(update).collect()
     }
 
     /// Returns the current contents of these keys, or of all.
@@ -206,15 +214,16 @@ impl Registry {
     /// Starts or ends the maintenance of all present and future services.
     pub(crate) async fn set_host_maintenance(&self, reason: Option<String>) -> Result<(), KvError> {
         let mut publisher = self.publisher.lock().await;
-        if self.host_maintenance().is_some() {
-            lock(&self.running)
-                .values()
-                .flat_map(|it| &it.monitors)
-                .for_each(|it| it.postpone_removal());
+        let former = self.host_maintenance();
+        if former == reason {
+            return Ok(());
         }
-        let former = self.host_maintenance.send_replace(reason.clone());
+        if former.is_some() {
+            lock(&self.running).values().for_each(Running::postpone_removal);
+        }
+        self.host_maintenance.send_replace(reason);
         let updates = self.updates(None);
-        if former == reason || updates.is_empty() {
+        if updates.is_empty() {
             return Ok(());
         }
         let written = publisher.write(&updates).await;
@@ -248,6 +257,13 @@ impl Registry {
                     "the status of a service is not published: {error}"
                 );
             }
+        }
+    }
+
+    /// Lets the time for `remove_after` of a service begin anew.
+    pub(crate) fn postpone_removal(&self, id: &str) {
+        if let Some(running) = lock(&self.running).get(id) {
+            running.postpone_removal();
         }
     }
 

@@ -15,7 +15,8 @@ use crate::record::Reason;
 use crate::service::Service;
 use crate::status::Status;
 
-/// One check of a service of this member. Only this member knows it.
+/// One check of a service of this member. If it does not pass, other members can get its name and
+/// the start of its output as the reason.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "_schemas", derive(schemars::JsonSchema))]
 #[non_exhaustive]
@@ -120,6 +121,10 @@ impl Running {
     pub(super) fn reports(&self) -> BTreeMap<String, Option<Report>> {
         let reports = self.monitors.iter().map(|it| it.last_report());
         report_keys(&self.service).into_iter().zip(reports).collect()
+    }
+
+    pub(super) fn postpone_removal(&self) {
+        self.monitors.iter().for_each(|monitor| monitor.postpone_removal());
     }
 
     pub(super) fn removal_time(&self) -> Option<Instant> {

@@ -291,6 +291,8 @@ impl Sources {
             lists.unfit.extend(changes.into_iter().map(|it| it.id));
             lists.limit = error.to_string();
         }
+        // A program that restarts and registers again gets the whole time to recover.
+        group.iter().for_each(|edit| self.registry.postpone_removal(&edit.id));
     }
 
     /// Removes each service with a check that has been critical for its `remove_after`. Never

@@ -298,6 +298,23 @@ mod tests {
     use crate::{Catalog, Service};
 
     #[tokio::test(start_paused = true)]
+    async fn same_settings_raise_no_version() {
+        let transport = Network::new().bind(([10, 0, 0, 1], 7946).into()).unwrap();
+        let node = Node::builder().name("n1").transport(transport).spawn().await.unwrap();
+        let catalog = Catalog::start(&node, None).await;
+        let set = async || {
+            catalog.configure(vec![Service::new("db", 80)]).await.unwrap();
+            catalog.register(Service::new("web", 80)).await.unwrap();
+            catalog.start_maintenance("web", "upgrade").await.unwrap();
+            catalog.set_host_maintenance(Some("reboot")).await.unwrap();
+            catalog.set_policy(Policy { prefer_zone: true, ..Policy::default() }).await;
+            sleep(Duration::from_secs(20)).await;
+            catalog.index().version
+        };
+        assert_eq!(set().await, set().await);
+    }
+
+    #[tokio::test(start_paused = true)]
     async fn new_choice_raises_version_of_its_service() {
         let (network, mut members) = (Network::new(), Vec::new());
         let address = |number| SocketAddr::from(([10, 0, 0, number], 7946));

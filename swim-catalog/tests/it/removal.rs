@@ -73,3 +73,14 @@ async fn maintenance_suspends_the_removal() {
         assert!(!exists_after(&catalog, 2).await);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn same_settings_do_not_delay_the_removal() {
+    let catalog = alone().await;
+    catalog.configure(vec![web()]).await.unwrap();
+    assert!(exists_after(&catalog, 65).await);
+    catalog.configure(vec![web()]).await.unwrap();
+    catalog.set_maintenance("web", false).await.unwrap();
+    catalog.set_host_maintenance(None).await.unwrap();
+    assert!(!exists_after(&catalog, 6).await);
+}

@@ -18,21 +18,21 @@ use super::serial::{Entry, Serial};
 use crate::error::length;
 use crate::provider::algorithms;
 
-/// All revoked certificates.
+/// All revoked certificates. These are sets, because a difference replaces all connections.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Revocations {
     /// In lower case.
     names: BTreeSet<String>,
-    patterns: Vec<String>,
+    patterns: BTreeSet<String>,
     serials: BTreeSet<Serial>,
     /// By the name of the issuer. A list covers all keys of its authority (RFC 5280, section 5).
-    lists: Vec<(String, BTreeSet<Serial>)>,
+    lists: BTreeSet<(String, BTreeSet<Serial>)>,
 }
 
 impl Revocations {
     pub(super) fn add_entry(&mut self, entry: Entry) {
         match entry.name {
-            Some(pattern) if pattern.contains('*') => self.patterns.push(pattern),
+            Some(pattern) if pattern.contains('*') => _ = self.patterns.insert(pattern),
             name => self.names.extend(name),
         }
         self.serials.extend(entry.serials);
@@ -74,7 +74,7 @@ impl Revocations {
         }
         let is_restored = |reason| matches!(reason, Some((_, ReasonCode::RemoveFromCRL)));
         let revoked = entries().filter(|entry| !is_restored(entry.reason_code()));
-        self.lists.push((
+        self.lists.insert((
             normalized(list.issuer()),
             revoked.map(|it| Serial::from_bytes(it.raw_serial())).collect(),
         ));

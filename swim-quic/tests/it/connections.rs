@@ -374,3 +374,10 @@ async fn connections_that_are_not_urgent_are_spread_over_time() {
     deliver(&a, &b).await.expect("a connection");
     assert!(a.may_connect(addr(2)), "it is connected");
 }
+
+#[test]
+fn order_and_repeats_of_revocations_are_ignored() {
+    let identity = Authority::new().identity("a");
+    let one = identity.clone().revoke(["*.east", "*.west"]);
+    assert!(one == identity.revoke(["*.west", "*.east", "*.west"]));
+}
