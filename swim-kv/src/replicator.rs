@@ -425,10 +425,11 @@ impl Extension for Replicator {
         let is_peer = cx.peers().binary_search_by(|peer| peer.as_str().cmp(member)).is_ok();
         let alive = cx.member(member).filter(|it| is_peer && it.state == MemberState::Alive);
         tree.set_peer(member, alive.map(|_| zone(cx, member)));
-        if !is_peer || event.reason == Reason::Restarted {
+        let has_restarted = event.reason == Reason::Restarted;
+        if !is_peer || has_restarted {
             self.handover.forget(&member.into());
         }
-        if event.reason == Reason::Restarted {
+        if has_restarted {
             self.store.end_over_limit(member);
         }
         self.store.follow_member(cx, member);
@@ -437,12 +438,13 @@ impl Extension for Replicator {
         self.first_fetch.follow_owner(cx, &self.store, member);
         if is_peer
             && self.first_fetch.is_done()
-            && event.kind == EventKind::Joined
+            && (event.kind == EventKind::Joined || has_restarted)
             && event.by.as_ref().is_none_or(|by| by == member)
         {
             self.repair.greet(member, now);
         }
-        let has_returned = is_peer && event.old_state != Some(MemberState::Alive);
+        let has_returned =
+            is_peer && (event.old_state != Some(MemberState::Alive) || has_restarted);
         let frees_room = !is_peer && self.store.lacks_room();
         // A member that fails may have been the way into a zone.
         if (has_returned || frees_room || self.broadcast.tree.is_delegate())

@@ -93,12 +93,11 @@ impl LocalMetadata {
     ) -> Result<bool, MetadataError> {
         let mut overlay = self.overlay.clone();
         overlay.configured(&configured);
-        let mut changed = overlay.over(&configured);
+        let wanted = overlay.over(&configured);
         let current = &env.protocol.local_member().metadata;
-        let is_removed = |key: &&String| !changed.contains_key(*key) && !Member::is_reserved(key);
+        let is_removed = |key: &&String| !wanted.contains_key(*key) && !Member::is_reserved(key);
         let removed: Vec<String> = current.keys().filter(is_removed).cloned().collect();
-        changed.retain(|key, value| current.get(key) != Some(value));
-        self.try_change(env, changed, &removed)?;
+        self.try_change(env, wanted, &removed)?;
         self.configured = configured;
         Ok(self.replace_overlay(env, overlay))
     }
@@ -107,10 +106,14 @@ impl LocalMetadata {
     fn try_change(
         &mut self,
         env: &mut Env,
-        set: BTreeMap<String, String>,
+        mut set: BTreeMap<String, String>,
         remove: &[String],
     ) -> Result<(), MetadataError> {
         let before = env.protocol.local_member().metadata.clone();
+        // The protocol would raise the incarnation and gossip, even for the present values.
+        set.retain(|key, value| {
+            before.get(key) != Some(value) || remove.contains(key) || Member::is_reserved(key)
+        });
         env.actions.extend(env.protocol.try_change_metadata(set, remove)?);
         self.changes.record(&before, &env.protocol.local_member().metadata, env.now);
         Ok(())

@@ -12,7 +12,8 @@ pub struct MemberChange {
     /// The member, with its address and metadata.
     pub member: MemberInfo,
     /// All of its keys. They can arrive a moment after a join or a restart, and are empty until then.
-    /// With [`Kv::watch_members_with_keys`](super::Kv::watch_members_with_keys), a join waits for them.
+    /// With [`Kv::watch_members_with_keys`](super::Kv::watch_members_with_keys), the item waits
+    /// for them.
     pub keys: Snapshot,
     /// The keys with the prefix that differ from the member's previous item, sorted. After a join,
     /// these are all keys with the prefix.

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use swim_core::MemberState;
+use swim_core::{Incarnation, MemberState};
 use swim_kv::Snapshot;
 use swim_node::MemberInfo;
 use tokio::sync::watch;
@@ -40,6 +40,13 @@ impl Departure {
     }
 }
 
+/// A new process of a member, whose join or restart waits for its first keys.
+#[derive(Clone, Copy)]
+struct Arrival {
+    incarnation: Incarnation,
+    deadline: Instant,
+}
+
 pub(super) struct Follower {
     node: Arc<NodeContext>,
     views: watch::Receiver<KvView>,
@@ -48,15 +55,14 @@ pub(super) struct Follower {
     /// The view of the last comparison.
     compared: Option<KvView>,
     reported: BTreeMap<String, (MemberInfo, Snapshot)>,
-    /// The members whose joins wait for their first keys, each with the end of that wait.
-    joins: BTreeMap<String, Instant>,
+    arrivals: BTreeMap<String, Arrival>,
     departures: BTreeMap<String, Departure>,
     found: Vec<MemberChange>,
 }
 
 impl Follower {
     pub(super) fn new(node: &Node, prefix: String, first_keys_timeout: Duration) -> Self {
-        let (compared, reported, joins, departures, found) = Default::default();
+        let (compared, reported, arrivals, departures, found) = Default::default();
         let (views, node) = (node.outputs.kv_view.clone(), Arc::clone(&node.context));
         Self {
             node,
@@ -65,7 +71,7 @@ impl Follower {
             first_keys_timeout,
             compared,
             reported,
-            joins,
+            arrivals,
             departures,
             found,
         }
@@ -89,7 +95,8 @@ impl Follower {
             return Ok(());
         }
         let departures = self.departures.values().map(|departure| departure.deadline);
-        let Some(due) = departures.chain(self.joins.values().copied()).min() else {
+        let arrivals = self.arrivals.values().map(|arrival| arrival.deadline);
+        let Some(due) = departures.chain(arrivals).min() else {
             return self.views.changed().await;
         };
         tokio::select! {
@@ -102,9 +109,8 @@ impl Follower {
     fn compare_all(&mut self) {
         let (view, now) = (self.views.borrow_and_update().clone(), Instant::now());
         let mut names = self.touched_members(&view).unwrap_or_else(|| self.all_members(&view));
-        names.extend(
-            self.joins.iter().filter(|(_, due)| **due <= now).map(|(name, _)| name.clone()),
-        );
+        let overdue = self.arrivals.iter().filter(|(_, arrival)| arrival.deadline <= now);
+        names.extend(overdue.map(|(name, _)| name.clone()));
         for name in names {
             match view.members.get(&name).filter(|it| it.state.is_live()) {
                 Some(member) => self.compare_live(member, &view),
@@ -142,14 +148,12 @@ impl Follower {
             item.member.name == *name || item.member.address == member.address
         });
         let keys = view.copies.of(name).cloned().unwrap_or_default();
-        if !self.reported.contains_key(name) && keys.prefix(&self.prefix).next().is_none() {
-            let (now, wait) =
-                (Instant::now(), self.first_keys_timeout.saturating_sub(member.live_for()));
-            if !wait.is_zero() && now < *self.joins.entry(name.clone()).or_insert(now + wait) {
-                return;
-            }
+        if let Some(arrival) = self.take_arrival(member)
+            && keys.prefix(&self.prefix).next().is_none()
+        {
+            self.arrivals.insert(name.clone(), arrival);
+            return;
         }
-        self.joins.remove(name);
         let before = self.reported.insert(name.clone(), (member.clone(), keys.clone()));
         let (former, former_keys) = before.unzip();
         let former_keys = former_keys.unwrap_or_default();
@@ -171,8 +175,24 @@ impl Follower {
         self.found.push(MemberChange { kind, member: member.clone(), keys, changes });
     }
 
+    /// Takes or begins the wait for the first keys of a process. Returns `None` if that process is
+    /// reported already, or its time is over.
+    fn take_arrival(&mut self, member: &MemberInfo) -> Option<Arrival> {
+        let waiting = self.arrivals.remove(&member.name);
+        let reported = self.reported.get(&member.name);
+        if reported.is_some_and(|(former, _)| !member.has_restarted_since(former.incarnation)) {
+            return None;
+        }
+        let now = Instant::now();
+        let mut deadline = now + self.first_keys_timeout.saturating_sub(member.live_for());
+        if let Some(waiting) = waiting.filter(|it| !member.has_restarted_since(it.incarnation)) {
+            deadline = deadline.min(waiting.deadline);
+        }
+        (now < deadline).then_some(Arrival { incarnation: member.incarnation, deadline })
+    }
+
     fn compare_departed(&mut self, name: &str, view: &KvView) {
-        self.joins.remove(name);
+        self.arrivals.remove(name);
         let Some((former, former_keys)) = self.reported.get(name) else { return };
         let listed =
             view.members.get(name).filter(|it| !it.has_restarted_since(former.incarnation));

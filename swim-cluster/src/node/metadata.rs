@@ -8,6 +8,8 @@ use crate::node::Node;
 
 /// Metadata of this node. With a data directory, a change is on disk when its method returns,
 /// unless the disk fails or takes longer than two seconds. [`save`](Self::save) reports that.
+///
+/// A call that leaves all values as they are sends nothing, and causes no event.
 impl Node {
     /// Sets one key of this node's metadata, and gossips the change.
     ///

@@ -229,3 +229,34 @@ async fn new_seeds_replace_the_former_ones() {
         assert_eq!(removed.members().live().count(), 1, "{former:?}");
     }
 }
+
+/// Returns whether a node joins within a minute, while it gets these lists of seeds in turn.
+async fn joins_despite(node: &Node, lists: &[Vec<String>]) -> bool {
+    let polling = async {
+        for list in lists.iter().cycle().take(60) {
+            sleep(Duration::from_secs(1)).await;
+            node.set_seeds(list.clone()).await.unwrap();
+        }
+    };
+    tokio::select! {
+        joined = node.joined() => joined.is_ok(),
+        () = polling => false,
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn same_seeds_do_not_restart_the_join() {
+    let network = Network::new();
+    let first = Node::builder().name("n1").transport(network.bind(addr(1)).unwrap());
+    let first = start(first, 1, 2).await;
+    let reordered = [2, 1, 2].map(|number| addr(number).to_string()).to_vec();
+    assert!(joins_despite(&first, &[seeds(2), reordered]).await);
+
+    let slow =
+        Node::builder().name("n3").options(lan(3)).join(["seed:7946"]).resolve_hosts(async |_| {
+            sleep(Duration::from_secs(3)).await;
+            Ok(vec![addr(1).ip()])
+        });
+    let slow = slow.transport(network.bind(addr(3)).unwrap()).spawn().await.unwrap();
+    assert!(joins_despite(&slow, &[vec!["seed:7946".to_owned()]]).await);
+}

@@ -139,3 +139,52 @@ async fn join_can_wait_for_the_first_keys() {
     let _nodes = (start(&network, 2, 1, "other").await, start(&network, 3, 1, "s/3").await);
     assert_eq!(read(&mut watch).await, [r#"n3 Joined ["s/3": Some("v")]"#, "n2 Joined []"]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn restart_waits_for_the_first_keys_too() {
+    let network = Network::new();
+    let reader = start(&network, 1, 1, "s/1").await;
+    network.set_delay(addr(2), Duration::from_millis(5));
+    let mut node = start(&network, 2, 1, "s/a").await;
+    let mut watch = reader.kv().watch_members_with_keys("s/", Duration::from_secs(3));
+    read(&mut watch).await;
+    for (epoch, key, item) in [
+        (2, "s/b", r#"n2 Restarted ["s/a": None, "s/b": Some("v")]"#),
+        (3, "other", r#"n2 Restarted ["s/b": None]"#),
+    ] {
+        node.stop_for_restart().await.unwrap();
+        node = start(&network, 2, epoch, key).await;
+        assert_eq!(read(&mut watch).await, [item]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn restart_begins_the_wait_for_keys_anew() {
+    let network = Network::new();
+    let reader = start(&network, 1, 1, "s/1").await;
+    let mut watch = reader.kv().watch_members_with_keys("s/", Duration::from_secs(10));
+    read(&mut watch).await;
+    let runs = async {
+        let first = start(&network, 2, 1, "other").await;
+        sleep(Duration::from_secs(8)).await;
+        first.stop_for_restart().await.unwrap();
+        let second = start(&network, 2, 2, "other").await;
+        sleep(Duration::from_secs(8)).await;
+        second.kv().set("s/2", "v").await.unwrap();
+        second
+    };
+    let (items, _node) = tokio::join!(read(&mut watch), runs);
+    assert_eq!(items, [r#"n2 Joined ["s/2": Some("v")]"#]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn same_metadata_and_keys_are_no_update() {
+    let node = start(&Network::new(), 1, 1, "s/1").await;
+    let set = async || {
+        node.update_metadata("role", "db").await.unwrap();
+        node.configure_metadata([("zone".to_owned(), "a".to_owned())].into()).await.unwrap();
+        node.remove_metadata("missing").await.unwrap();
+        (node.kv().set("s/1", "w").await.unwrap(), node.members().local().incarnation)
+    };
+    assert_eq!(set().await, set().await);
+}
