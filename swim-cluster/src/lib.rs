@@ -96,9 +96,10 @@
 //!
 //! # Cost
 //!
-//! A node runs a main task, a task that accepts streams, and a short task per stream. It takes
-//! about 50 KiB of memory, plus 600 bytes per member. An idle node wakes for each packet, and once
-//! per [probe interval](swim_core::GossipConfig::probe_interval).
+//! A node runs a few tasks, and a short one per stream. While you hold a [watch](Node::watch), a
+//! change of the members starts a short-lived thread. A node takes about 50 KiB of memory, plus 600
+//! bytes per member. An idle node wakes for each packet, and once per
+//! [probe interval](swim_core::GossipConfig::probe_interval).
 //!
 //! # Encryption
 //!

@@ -278,7 +278,7 @@ impl Node {
 
     /// Leaves the cluster and stops the node, within five seconds or another
     /// [time limit](NodeBuilder::leave_timeout). Returns when the node's address is free again. A
-    /// data directory that hangs can add five seconds.
+    /// data directory that hangs can add five seconds, and the transport's shutdown one.
     ///
     /// The node first finishes what it has begun, and declines new requests and queries as
     /// [busy](crate::Decline::Busy):
