@@ -1,4 +1,4 @@
-# kubectl create secret generic swim-token --from-literal=token="$(openssl rand -hex 32)"
+# token=$(openssl rand -hex 32) && kubectl create secret generic swim-token --from-literal=token="$token"
 # swim keygen --out keyring && kubectl create secret generic swim-keyring --from-file=keyring
 # kubectl apply -f deploy/kubernetes.yaml
 # kubectl exec swim-0 -- swim members

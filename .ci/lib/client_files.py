@@ -16,6 +16,14 @@ def configuration(file: str) -> str:
     return block[0]
 
 
+def script(page: str, part: str) -> str:
+    """Returns the first block of shell commands of a page that contains this text."""
+    blocks = re.findall(r"```sh\n(.*?)```", (TASKS / page).read_text(), re.DOTALL)
+    found = [block for block in blocks if part in block]
+    assert found, f"{page} has no commands with {part!r}"
+    return found[0]
+
+
 def replaced(text: str, old: str, new: str) -> str:
     assert old in text, f"the manual has no {old!r}"
     return text.replace(old, new)

@@ -9,10 +9,16 @@ import sys
 from lab import Lab, sandbox
 from lib.applications.ansible import try_ansible
 from lib.applications.nomad import try_nomad
+from lib.applications.renewal import try_renewal
 from lib.applications.site import Site
 from lib.applications.vault import try_vault
 
-APPLICATIONS = {"ansible": try_ansible, "vault": try_vault, "nomad": try_nomad}
+APPLICATIONS = {
+    "ansible": try_ansible,
+    "vault": try_vault,
+    "renewal": try_renewal,
+    "nomad": try_nomad,
+}
 
 
 def main(swim: str, *names: str) -> None:
