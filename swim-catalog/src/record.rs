@@ -67,7 +67,7 @@ impl Reason {
 }
 
 /// Returns the start of a text, as one line without control characters.
-fn short_line(text: &str) -> String {
+pub(crate) fn short_line(text: &str) -> String {
     let mut line = String::new();
     for letter in text.trim().chars().map(|it| if it.is_control() { ' ' } else { it }) {
         if line.len() + letter.len_utf8() > MAX_REASON {

@@ -269,14 +269,13 @@ impl Service {
         })
     }
 
-    /// Checks a service that does not come from the configuration, and so must run no command.
+    /// Checks a service that does not come from the configuration, and so has no privileges.
     pub(crate) fn validate_registration(&self) -> Result<(), CatalogError> {
-        self.validate()?;
-        if self.checks.iter().any(|check| check.command.is_some()) {
-            let why = "a check with a command is allowed only in the configuration file";
-            return Err(CatalogError::Invalid(why.to_owned()));
+        if let Some(privilege) = self.checks.iter().find_map(Check::privilege) {
+            let why = format!("a check with {privilege} is allowed only in the configuration file");
+            return Err(CatalogError::Invalid(why));
         }
-        Ok(())
+        self.validate()
     }
 
     /// Checks all fields.

@@ -21,7 +21,11 @@ pub(crate) fn report_unknown(
     let key = shortened(entry.key);
     let is_in_table = entry.name != key;
     let hint = if let Some(hint) = misplaced(&key, table) {
-        format!(" here, but {hint}")
+        // `tls_cert` is the agent's own certificate, and `tls_cert_file` that of a check.
+        match expected.iter().find(|it| it.strip_suffix("_file") == Some(&*key)) {
+            Some(local) => format!(" here: did you mean `{local}`? Otherwise {hint}"),
+            None => format!(" here, but {hint}"),
+        }
     } else if let Some(instead) = serf::replacement(&key).filter(|_| !is_in_table) {
         format!(", which is a key of Serf: {instead}")
     } else if let Some(instead) = consul::replacement(&key).filter(|_| !is_in_table) {

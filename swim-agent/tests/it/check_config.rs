@@ -477,11 +477,30 @@ fn likely_mistakes_in_checks_get_warnings() {
     for (check, warning) in [
         ("command = '/no/such/script'", "command: there is no file /no/such/script"),
         ("http = 'https://localhost'\ntls_ca_file = '/no/such.pem'", "there is no such file"),
+        (
+            "http = 'https://localhost'\ntls_cert_file = '/no/such.pem'\ntls_key_file = 'key'",
+            "the check fails: tls_cert_file /no/such.pem",
+        ),
         ("ttl = '1m'\ninterval = '1s'", "interval: a TTL check ignores this"),
     ] {
         let text = format!("[[services]]\nname = 'web'\n[[services.checks]]\n{check}\n");
         let output = run(&["check-config", &file("check-mistakes.toml", &text)]);
         assert!(output.status.success() && stderr(&output).contains(warning), "{output:?}");
+    }
+}
+
+#[test]
+fn wrong_client_certificate_is_explained_without_its_key() {
+    for (keys, why) in [
+        ("tls_cert = 'a.pem'", "did you mean `tls_cert_file`?"),
+        ("tls_cert_file = 'a.pem'", "needs both"),
+        ("tls_cert_file = 'a.pem'\ntls_key_file = '-----BEGIN s3cr3t'", "not its contents"),
+    ] {
+        let check = format!("[[services.checks]]\nhttp = 'https://localhost'\n{keys}");
+        let text = format!("[[services]]\nname = 'web'\n{check}\n");
+        let output = run(&["check-config", &file("check-certificate.toml", &text)]);
+        assert_fails(&output, 2, why);
+        assert!(!stderr(&output).contains("s3cr3t"), "{output:?}");
     }
 }
 

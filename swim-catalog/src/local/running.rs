@@ -7,11 +7,11 @@ use serde::{Deserialize, Serialize};
 use swim_cluster::internal::Right;
 use tokio::time::Instant;
 
-use crate::local::checks::{Check, Verdict};
+use crate::local::checks::Verdict;
 use crate::local::monitor::Monitor;
 use crate::local::publisher::Publication;
 use crate::local::storage::{Report, report_keys};
-use crate::record::Reason;
+use crate::record::{Reason, short_line};
 use crate::service::Service;
 use crate::status::Status;
 
@@ -60,61 +60,91 @@ pub(super) struct Running {
     pub(super) publishes_output: bool,
 }
 
+/// The check that decides the status of a service that does not pass.
+struct WorstCheck<'a> {
+    /// Its place among the checks.
+    at: usize,
+    status: Status,
+    name: &'a str,
+    /// Without the parts that stay on this agent, but not cut yet.
+    output: &'a str,
+}
+
+impl WorstCheck<'_> {
+    fn reason(&self) -> String {
+        match (self.status, self.output) {
+            // Each start of an agent would publish such a reason for each of its services.
+            (Status::Starting, _) => String::new(),
+            (status, "") => format!("{}: {status}", self.name),
+            (_, output) => format!("{}: {output}", self.name),
+        }
+    }
+
+    /// Returns the part of the output that is left when the reason is cut.
+    fn published_output(&self) -> String {
+        if self.output.is_empty() {
+            return String::new();
+        }
+        let start = format!("{}: ", self.name.trim_start());
+        short_line(&self.reason()).strip_prefix(&start).unwrap_or_default().to_owned()
+    }
+}
+
 impl Running {
     pub(super) fn publication(&self, host_maintenance: Option<&str>) -> Publication {
-        let maintenances = [self.maintenance.as_deref(), host_maintenance].into_iter().flatten();
-        let (status, reason) = match maintenances.min_by_key(|reason| reason.is_empty()) {
+        let (status, reason) = match self.maintenance_reason(host_maintenance) {
             Some(reason) => (Status::Maintenance, reason.to_owned()),
-            None => self.worst_check(),
+            None => match self.worst_check(&self.verdicts()) {
+                Some(worst) => (worst.status, worst.reason()),
+                None => (Status::Passing, String::new()),
+            },
         };
         let reason = Reason::new(&reason, host_maintenance.is_some());
         Publication { service: Arc::clone(&self.service), status, reason }
     }
 
-    /// Returns the status of the checks, and its reason.
-    fn worst_check(&self) -> (Status, String) {
+    fn maintenance_reason<'a>(&'a self, of_host: Option<&'a str>) -> Option<&'a str> {
+        let reasons = [self.maintenance.as_deref(), of_host].into_iter().flatten();
+        reasons.min_by_key(|reason| reason.is_empty())
+    }
+
+    fn verdicts(&self) -> Vec<Verdict> {
+        self.monitors.iter().map(|monitor| monitor.verdict()).collect()
+    }
+
+    /// Returns `None` if all checks pass.
+    fn worst_check<'a>(&'a self, verdicts: &'a [Verdict]) -> Option<WorstCheck<'a>> {
         let order = [Status::Critical, Status::Starting, Status::Warning];
-        let verdicts = self.monitors.iter().map(|monitor| (&monitor.check, monitor.verdict()));
-        let rank = |verdict: &Verdict| order.iter().position(|it| *it == verdict.status);
-        match verdicts.filter(|it| rank(&it.1).is_some()).min_by_key(|it| rank(&it.1)) {
-            None => (Status::Passing, String::new()),
-            // Each start of an agent would publish such a reason for each of its services.
-            Some((_, Verdict { status: Status::Starting, .. })) => {
-                (Status::Starting, String::new())
-            }
-            Some((check, verdict)) => {
-                let (status, output) = (verdict.status, self.shared_output(check, &verdict));
-                let name = check.name.as_deref().unwrap_or(check.kind());
-                let output = if output.is_empty() { status.as_str() } else { output };
-                (status, format!("{name}: {output}"))
-            }
-        }
+        let at =
+            order.iter().find_map(|worst| verdicts.iter().position(|it| it.status == *worst))?;
+        let (check, verdict) = (&self.monitors[at].check, &verdicts[at]);
+        // The author of a command expects only its failures to be published. A check that recovers
+        // is still critical, but has the output of a success.
+        let is_recovering = verdict.status == Status::Critical && verdict.streak > 0;
+        let is_private = !self.publishes_output || check.command.is_some() && is_recovering;
+        let output = if is_private { "" } else { check.without_secrets(&verdict.output) };
+        let name = check.name.as_deref().unwrap_or(check.kind());
+        Some(WorstCheck { at, status: verdict.status, name, output })
     }
 
-    /// Returns the part of an output that other members get, and clients without all rights.
-    fn shared_output<'a>(&self, check: &Check, verdict: &'a Verdict) -> &'a str {
-        // The author of a command expects only its failures to be published.
-        let is_private = check.command.is_some() && verdict.status == Status::Passing;
-        if is_private || !self.publishes_output {
-            ""
-        } else {
-            check.without_secrets(&verdict.output)
-        }
-    }
-
-    /// Returns the checks as a client with this right sees them.
-    pub(super) fn checks(&self, right: Right) -> Vec<CheckState> {
-        let describe = |(at, monitor): (usize, &Arc<Monitor>)| {
-            let (verdict, check) = (monitor.verdict(), &monitor.check);
-            let output = match right {
-                Right::Full => &verdict.output,
-                _ => self.shared_output(check, &verdict),
+    /// Returns the checks as a client with this right sees them. Without all rights, it gets no
+    /// more of their outputs than the [`publication`](Self::publication) has.
+    pub(super) fn checks(&self, right: Right, host_maintenance: Option<&str>) -> Vec<CheckState> {
+        let verdicts = self.verdicts();
+        let is_in_maintenance = self.maintenance_reason(host_maintenance).is_some();
+        let published = self.worst_check(&verdicts).filter(|_| !is_in_maintenance);
+        let describe = |(at, verdict): (usize, &Verdict)| {
+            let output = match &published {
+                _ if right == Right::Full => verdict.output.to_string(),
+                Some(worst) if worst.at == at => worst.published_output(),
+                _ => String::new(),
             };
+            let check = &self.monitors[at].check;
             let (name, notes) = (check.name.clone(), check.notes.clone());
             let (kind, id) = (check.kind().to_owned(), self.service.check_id(at));
-            CheckState { kind, status: verdict.status, output: output.to_owned(), id, name, notes }
+            CheckState { kind, status: verdict.status, output, id, name, notes }
         };
-        self.monitors.iter().enumerate().map(describe).collect()
+        verdicts.iter().enumerate().map(describe).collect()
     }
 
     /// Returns the last report of each check, by the key under which it is stored.

@@ -251,6 +251,14 @@ fn invalid_requests_are_refused_without_their_secrets() {
         (r#""http": "http://a", "tls_ca_file": "ca""#, "needs a URL with https"),
         (r#""http": "https://a", "tls_ca_file": """#, "is a path"),
         (r#""http": "https://a", "tls_ca_file": "ca", "tls_skip_verify": true"#, "either"),
+        (r#""http": "https://a", "tls_cert_file": "a""#, "needs both"),
+        (r#""http": "https://a", "tls_key_file": "a""#, "needs both"),
+        (r#""http": "http://a", "tls_cert_file": "a", "tls_key_file": "a""#, "with https"),
+        (r#""tcp": "a:1", "tls_cert_file": "a", "tls_key_file": "a""#, "one that uses TLS"),
+        (
+            r#""http": "https://a", "tls_cert_file": "a", "tls_key_file": "-----BEGIN s3cr3t""#,
+            "path",
+        ),
     ] {
         let mut service = Service::new("web", 80);
         service.checks.push(serde_json::from_str(&format!("{{{keys}}}")).unwrap());
@@ -293,7 +301,7 @@ async fn https_check_with(
     Check::http(format!("https://127.0.0.1:{port}/200"))
 }
 
-fn temporary_file(name: &str) -> PathBuf {
+pub(crate) fn temporary_file(name: &str) -> PathBuf {
     Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("{name}-{}.pem", std::process::id()))
 }
 

@@ -122,6 +122,7 @@ async fn refusal_names_the_field_and_changes_nothing() {
         (r#""Check": {"UDP": "localhost:1", "Interval": "1s"}"#, "\"UDP\""),
         (r#""Checks": [{"TTL": "1s"}, {"AliasService": "db"}]"#, "\"AliasService\""),
         (r#""Check": {"args": ["true"], "interval": "1s"}"#, "Args: a check with a command"),
+        (r#""Check": {"TCP": "a:1", "Interval": "1s", "tls_cert_file": "a"}"#, "tls_cert_file"),
         (r#""Check": {"TCP": "a:1"}"#, "Interval is missing"),
         (r#""Check": {"Name": "disk"}"#, "one of HTTP, TCP, GRPC and TTL"),
         (r#""Check": {"TTL": "-1s"}"#, "TTL: expected a time"),

@@ -13,15 +13,17 @@ use tokio_rustls::rustls::{ServerConfig, crypto};
 use crate::checks::result;
 use crate::support::SECOND;
 
-/// Answers one call. The name of the service selects the answer.
+/// Answers one call. The name of the service selects the answer, and may be the called host.
 async fn answer(stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static) {
     let mut connection = h2::server::handshake(stream).await.unwrap();
     let (request, mut respond) = connection.accept().await.unwrap().unwrap();
     tokio::spawn(async move { connection.accept().await.map(drop) });
     assert_eq!(request.uri().path(), "/grpc.health.v1.Health/Check");
+    let host = request.uri().host().unwrap().to_owned();
     let frame = request.into_body().data().await.unwrap().unwrap();
     let (body, status): (&'static [u8], u16) = match frame.get(7..).unwrap_or_default() {
         b"" => (b"\0\0\0\0\x02\x08\x01", 0),
+        named if named == host.as_bytes() => (b"\0\0\0\0\x02\x08\x01", 0),
         b"down" => (b"\0\0\0\0\x02\x08\x02", 0),
         b"unset" => (b"\0\0\0\0\0", 0),
         b"cut" => (b"\0\0\0\0\x03\x08\x01", 0),
@@ -37,7 +39,7 @@ async fn answer(stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static) {
         .unwrap();
 }
 
-async fn server(tls: Option<TlsAcceptor>) -> String {
+pub(crate) async fn server(tls: Option<TlsAcceptor>) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     tokio::spawn(async move {
@@ -98,6 +100,13 @@ async fn tls_verifies_the_name_of_the_server() {
     assert!(result(check.clone()).await.1.contains("not valid for name"));
     check.tls_server_name = Some("orders".to_owned());
     assert_eq!(result(check.clone()).await, (true, "SERVING".to_owned()));
+
+    for (name, host) in [("orders", "orders"), ("10.0.0.1", "10.0.0.1"), ("::1", "[::1]")] {
+        let mut named = Check::grpc(format!("{}/{host}", check.grpc.as_ref().unwrap()));
+        (named.grpc_use_tls, named.tls_skip_verify) = (true, true);
+        named.tls_server_name = Some(name.to_owned());
+        assert!(result(named).await.0, "the authority of the call is {host}");
+    }
 
     check.tcp = check.grpc.take();
     (check.tcp_use_tls, check.grpc_use_tls) = (true, false);

@@ -2,6 +2,7 @@
 
 mod checks;
 mod choice;
+mod client_certificates;
 mod consul;
 mod consul_applications;
 mod consul_clients;

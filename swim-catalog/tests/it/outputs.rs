@@ -71,3 +71,46 @@ async fn listed_exit_code_is_a_warning() {
         assert_eq!(has_text, [code > 0, code > 0, true]);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn readers_get_only_the_published_output() {
+    let long = format!("a\n{}secret", "é".repeat(150));
+    for name in ["disk".to_owned(), " disk: ".to_owned(), "n".repeat(199), "n".repeat(300)] {
+        let (catalog, mut check) = (alone().await, Check::ttl(60 * SECOND));
+        check.name = Some(name.clone());
+        configure(&catalog, check).await;
+        catalog.report("web", Err(long.clone())).unwrap();
+        let [reason, read, whole] = outputs(&catalog, Status::Critical).await;
+        let start = format!("{}: ", name.trim_start());
+        assert_eq!((&*read, &whole), (reason.strip_prefix(&start).unwrap_or_default(), &long));
+        assert_eq!(read.starts_with("a é"), name.len() < 10);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn readers_get_no_output_without_a_reason() {
+    let (catalog, mut service) = (alone().await, Service::new("web", 80));
+    service.checks = vec![Check::ttl(60 * SECOND); 2];
+    catalog.register(service).await.unwrap();
+    let read = || {
+        let checks = catalog.own_services_for(None, Right::Services).remove(0).checks;
+        Vec::from_iter(checks.into_iter().map(|it| it.output))
+    };
+    catalog.report("web", Ok("fine".to_owned())).unwrap();
+    assert_eq!(read(), ["", ""]);
+    catalog.report("web", Err("full".to_owned())).unwrap();
+    assert_eq!(read(), ["full", ""]);
+    catalog.set_host_maintenance(Some("")).await.unwrap();
+    assert_eq!(read(), ["", ""]);
+}
+
+#[cfg(unix)]
+#[tokio::test]
+async fn success_of_a_recovering_command_stays_local() {
+    let (catalog, mut check) = (alone().await, Check::default());
+    check.command = Some("echo secret".to_owned());
+    (check.initial_status, check.successes) = (Some(Status::Critical), Some(100));
+    configure(&catalog, check).await;
+    until(|| catalog.checks("web")[0].output == "secret").await;
+    assert_eq!(outputs(&catalog, Status::Critical).await, ["command: critical", "", "secret"]);
+}

@@ -220,6 +220,9 @@ async fn bad_entry_costs_only_itself() {
         "value": {"name": "value", "port": "secret"},
         "command": {"name": "command", "port": 1, "checks": [{"command": ran}]},
         "other": {"name": "good", "port": 2},
+        "with-key": {"name": "with-key", "checks": [
+            {"http": "https://127.0.0.1:1", "tls_cert_file": "a", "tls_key_file": "a"},
+        ]},
         "null": null,
     });
     let file = json!({"services": services, "maintenance": ["good"], "later": 1});
@@ -227,7 +230,8 @@ async fn bad_entry_costs_only_itself() {
     let catalog = start(&directory).await;
     until(|| shown(&catalog) == ["good maintenance"]).await;
     let problems = catalog.storage_problems();
-    assert_eq!(problems.len(), 5, "{problems:?}");
+    assert_eq!(problems.len(), 6, "{problems:?}");
+    assert!(problems[5].contains("a client certificate is allowed only"), "{problems:?}");
     assert!(problems[0].contains("only in the configuration") && problems[1].contains("`later`"));
     assert!(!problems.concat().contains("secret"), "{problems:?}");
 
@@ -237,7 +241,7 @@ async fn bad_entry_costs_only_itself() {
     assert!(main["services"].as_object().unwrap().keys().eq(["good", "value"]));
     let extended = read(directory.join("services.extended.json"));
     assert_eq!(extended["services"]["field"][0]["service"], services["field"]);
-    assert_eq!(start(&directory).await.storage_problems().len(), 3);
+    assert_eq!(start(&directory).await.storage_problems().len(), 4);
     assert_eq!(restarted(&directory).await, ["good maintenance", "value passing"]);
 }
 

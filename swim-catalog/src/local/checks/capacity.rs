@@ -8,10 +8,13 @@ use swim_cluster::internal::lock;
 use tokio::sync::Semaphore;
 use tokio::task::yield_now;
 use tokio::time::Instant;
+use tokio_rustls::rustls::sign::CertifiedKey;
 
 use super::authorities::Authorities;
+use super::client_certificate::CertificateFiles;
 use super::lookups::Lookups;
 use super::slots::Slots;
+use super::tls_files::Sources;
 
 /// Operators filter by this name, so it does not follow the module.
 const LOG_TARGET: &str = "swim_catalog::checks::capacity";
@@ -31,6 +34,7 @@ pub(crate) struct Capacity {
     pub(super) slots: Slots,
     pub(super) lookups: Lookups,
     pub(super) authorities: Authorities,
+    pub(super) certificates: Sources<CertificateFiles, CertifiedKey>,
     starts: Semaphore,
     /// The last fraction of [`spread`](Self::spread), in units of 2^-32.
     fraction: AtomicU32,
@@ -51,6 +55,7 @@ impl Default for Capacity {
             slots: Slots::new(open_files_limit() / 4),
             lookups: Lookups::default(),
             authorities: Authorities::default(),
+            certificates: Sources::default(),
             starts: Semaphore::new(STARTS_PER_ROUND),
             fraction: AtomicU32::new(0),
             not_run: NotRunMark::default(),

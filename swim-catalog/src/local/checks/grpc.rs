@@ -13,6 +13,7 @@ use super::{Check, Outcome};
 
 /// The name of HTTP/2 in a TLS handshake.
 pub(super) const PROTOCOL: &[u8] = b"h2";
+const METHOD: &str = "/grpc.health.v1.Health/Check";
 /// Maximum bytes of the headers of a response, and of its body.
 const MAX_RESPONSE: u32 = 16 << 10;
 /// The states of a service, by their numbers.
@@ -35,6 +36,8 @@ pub(super) struct Call {
     pub(super) target: Target,
     /// The name that the server's certificate must have.
     pub(super) server_name: String,
+    /// Proxies route by its authority. As in gRPC's own clients, `tls_server_name` replaces that.
+    url: String,
     /// Empty for the whole server.
     service: String,
 }
@@ -44,12 +47,18 @@ impl Call {
     pub(super) fn of(check: &Check, text: &str) -> Result<Self, String> {
         let (address, service) = text.split_once('/').unwrap_or((text, ""));
         let scheme = if check.grpc_use_tls { "https" } else { "http" };
-        let target = Target::parse(&format!("{scheme}://{address}/grpc.health.v1.Health/Check"));
+        let target = Target::parse(&format!("{scheme}://{address}{METHOD}"));
         let has_port = |it: &Target| it.uri.port_u16().is_some_and(|port| port != 0);
         let target = target.filter(|it| has_port(it) && !address.contains(['?', '#']));
         let target = target.ok_or("a gRPC check needs HOST:PORT or HOST:PORT/SERVICE")?;
-        let server_name = server_name(check)?.unwrap_or_else(|| target.host.clone());
-        Ok(Self { target, server_name, service: service.to_owned() })
+        let name = server_name(check)?;
+        let url = match &name {
+            Some(ipv6) if ipv6.contains(':') => format!("{scheme}://[{ipv6}]{METHOD}"),
+            Some(name) => format!("{scheme}://{name}{METHOD}"),
+            None => target.uri.to_string(),
+        };
+        let server_name = name.unwrap_or_else(|| target.host.clone());
+        Ok(Self { target, server_name, url, service: service.to_owned() })
     }
 
     pub(super) async fn run(&self, stream: impl AsyncRead + AsyncWrite + Unpin) -> Outcome {
@@ -64,7 +73,7 @@ impl Call {
     }
 
     async fn exchange(&self, sender: SendRequest<Bytes>) -> Outcome {
-        let request = hyper::Request::post(&self.target.uri)
+        let request = hyper::Request::post(&self.url)
             .header(CONTENT_TYPE, "application/grpc")
             .header(TE, "trailers")
             .header(USER_AGENT, "swim-check");

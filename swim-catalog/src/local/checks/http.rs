@@ -4,10 +4,11 @@
 //! client hangs up early.
 
 use std::cmp::Reverse;
+use std::error::Error as _;
 use std::future::poll_fn;
 use std::io;
 use std::pin::Pin;
-use std::task::{Context, Poll, Waker};
+use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
 use hyper::StatusCode;
@@ -27,6 +28,9 @@ const MAX_BODY: usize = 1 << 20;
 /// Bytes of a body that are kept. Secrets are removed before the text is cut, so this is longer
 /// than the output with the longest header.
 const KEPT_BODY: usize = 4 * MAX_OUTPUT + 8_192;
+/// Bytes of one read. Larger reads make hyper grow its buffer up to 400 KiB, for each of thousands
+/// of running checks. Its own setting for that would also limit the headers of a response.
+const MAX_READ: usize = 4_096;
 /// Headers whose values are no secrets.
 const PUBLIC_HEADERS: [&str; 4] = ["accept", "content-type", "host", "user-agent"];
 /// A shorter value is no secret, and is part of many words.
@@ -163,11 +167,15 @@ pub(super) async fn exchange(
     };
     // The connection closes when `receive` has ended, and passes its errors to it.
     let (received, _): (hyper::Result<()>, _) = tokio::join!(receive, connection);
-    received.map_err(|error| error.to_string())
+    // The cause can be the alert with which the server refuses the client's certificate.
+    received.map_err(|error| match error.source() {
+        Some(cause) => format!("{error}: {cause}"),
+        None => error.to_string(),
+    })
 }
 
 /// Reads nothing before the first write. A server such as `nc -l` answers as soon as it accepts,
-/// and hyper refuses a response that precedes the request.
+/// and hyper refuses a response that precedes the request. Then reads [`MAX_READ`] at a time.
 struct WriteFirst<S> {
     stream: S,
     has_written: bool,
@@ -184,7 +192,12 @@ impl<S: AsyncRead + Unpin> AsyncRead for WriteFirst<S> {
             self.reader = Some(cx.waker().clone());
             return Poll::Pending;
         }
-        Pin::new(&mut self.stream).poll_read(cx, buffer)
+        let room = buffer.remaining().min(MAX_READ);
+        let mut part = ReadBuf::new(buffer.initialize_unfilled_to(room));
+        ready!(Pin::new(&mut self.stream).poll_read(cx, &mut part))?;
+        let bytes = part.filled().len();
+        buffer.advance(bytes);
+        Poll::Ready(Ok(()))
     }
 }
 

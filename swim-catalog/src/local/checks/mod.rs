@@ -5,6 +5,7 @@
 mod authorities;
 mod blocking;
 mod capacity;
+mod client_certificate;
 mod command;
 mod connect;
 mod failure;
@@ -16,6 +17,7 @@ mod request;
 mod schedule;
 mod slots;
 mod tls;
+mod tls_files;
 mod validation;
 
 use std::collections::BTreeMap;
@@ -45,6 +47,9 @@ const MAX_THRESHOLD: u8 = 100;
 const MAX_TARGET: usize = 4_096;
 /// Characters of a result that are kept.
 const MAX_OUTPUT: usize = 512;
+/// Bytes that a check and each of its headers take in memory, apart from their texts.
+const CHECK_OVERHEAD: usize = 512;
+const HEADER_OVERHEAD: usize = 128;
 
 /// The result of one run in words; an error if it has failed.
 pub(crate) type Outcome = Result<String, String>;
@@ -111,6 +116,7 @@ pub struct Check {
     #[cfg_attr(feature = "_schemas", schemars(length(max = request::MAX_BODY)))]
     pub body: Option<String>,
     /// The name that TLS asks for, and expects in the certificate. Default: the checked host.
+    /// It is also the authority of a gRPC call.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "_schemas", schemars(length(min = 1)))]
     pub tls_server_name: Option<String>,
@@ -163,6 +169,15 @@ pub struct Check {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "_schemas", schemars(range(min = 1, max = MAX_THRESHOLD)))]
     pub failures_before_warning: Option<u8>,
+    /// A PEM file with the certificate that TLS presents to the server, followed by its issuers.
+    /// Only configured services may have one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "_schemas", schemars(skip))]
+    pub tls_cert_file: Option<PathBuf>,
+    /// A PEM file with the private key of `tls_cert_file`. It may be the same file.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "_schemas", schemars(skip))]
+    pub tls_key_file: Option<PathBuf>,
 }
 
 const INITIAL_STATUSES: &str = "initial_status is passing, warning or critical";
@@ -205,6 +220,8 @@ impl fmt::Debug for Check {
             .field("tcp_use_tls", &self.tcp_use_tls)
             .field("fail_on_redirect", &self.fail_on_redirect)
             .field("failures_before_warning", &self.failures_before_warning)
+            .field("tls_cert_file", &self.tls_cert_file)
+            .field("tls_key_file", &self.tls_key_file)
             .finish_non_exhaustive()
     }
 }
@@ -240,6 +257,8 @@ impl Check {
         "tcp_use_tls",
         "fail_on_redirect",
         "failures_before_warning",
+        "tls_cert_file",
+        "tls_key_file",
     ];
 
     /// Creates a check of a URL.
@@ -277,9 +296,26 @@ impl Check {
         self.kinds().next().unwrap_or_default()
     }
 
+    /// Returns the bytes that count towards the limit of all added checks.
+    pub(crate) fn size(&self) -> usize {
+        let text = serde_json::to_vec(self).map_or(0, |json| json.len());
+        text + CHECK_OVERHEAD + HEADER_OVERHEAD * self.headers.len()
+    }
+
     /// Returns true if the settings of TLS apply. A redirect can take any HTTP check to `https`.
     pub(crate) fn can_use_tls(&self) -> bool {
         self.http.is_some() || self.grpc_use_tls || self.tcp_use_tls
+    }
+
+    /// Names the setting that acts with the agent's own rights, and so is not for clients.
+    pub(crate) fn privilege(&self) -> Option<&'static str> {
+        if self.command.is_some() {
+            Some("a command")
+        } else if self.tls_cert_file.is_some() || self.tls_key_file.is_some() {
+            Some("a client certificate")
+        } else {
+            None
+        }
     }
 
     /// Returns an output without the response, if the request may have a secret. A response can
@@ -293,12 +329,12 @@ impl Check {
 
 /// Runs one check by HTTP, TCP, gRPC or command again and again.
 pub(crate) struct Runner {
-    check: Check,
+    check: Arc<Check>,
     schedule: Schedule<Probe>,
 }
 
 impl Runner {
-    pub(crate) fn new(check: Check, capacity: Arc<Capacity>, last: LastRun) -> Self {
+    pub(crate) fn new(check: Arc<Check>, capacity: Arc<Capacity>, last: LastRun) -> Self {
         Self { check, schedule: Schedule::new(Arc::clone(&capacity), Probe::new(capacity), last) }
     }
 
@@ -327,14 +363,15 @@ impl Runner {
 #[derive(Debug, Clone)]
 pub(crate) struct Verdict {
     pub(crate) status: Status,
-    pub(crate) output: String,
+    /// Shared with the stored report.
+    pub(crate) output: Arc<str>,
     /// Results in a row that contradict the status.
     pub(crate) streak: u8,
 }
 
 impl Default for Verdict {
     fn default() -> Self {
-        Self { status: Status::Starting, output: String::new(), streak: 0 }
+        Self { status: Status::Starting, output: Arc::default(), streak: 0 }
     }
 }
 
@@ -347,7 +384,10 @@ impl Verdict {
             // The thresholds protect clients, and these changes do not concern them.
             _ => None,
         };
-        self.output = output.trim().chars().take(MAX_OUTPUT).collect();
+        let output: String = output.trim().chars().take(MAX_OUTPUT).collect();
+        if *self.output != output {
+            self.output = output.into();
+        }
         self.streak = if status == self.status { 0 } else { self.streak.saturating_add(1) };
         let before = self.status;
         if self.streak >= needed.unwrap_or(1) {

@@ -5,9 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::io::AsyncWriteExt as _;
+use tokio::time::timeout;
+use tokio_rustls::rustls::sign::CertifiedKey;
 
-use super::authorities::Source;
 use super::capacity::Capacity;
+use super::client_certificate::CertificateFiles;
 use super::connect::connect;
 use super::failure::Failure;
 use super::grpc::{self, Call};
@@ -15,15 +17,18 @@ use super::http::{self, Response};
 use super::lookups::Name;
 use super::request::{Request, Target};
 use super::schedule::Run;
-use super::tls::{self, Trusted};
+use super::tls::{self, Credentials, Trusted};
+use super::tls_files::Source;
 use super::{Check, command};
 
 const MAX_REDIRECTS: usize = 10;
+/// Longest time for which a TCP check waits whether the server refuses its certificate.
+const REFUSAL_TIME: Duration = Duration::from_secs(1);
 
 /// The step for which a run waits.
 enum Step {
     Lookup(String, Arc<Name>),
-    Authorities,
+    Certificates,
     Service,
 }
 
@@ -34,12 +39,15 @@ pub(super) struct Probe {
     request: Option<Box<Request>>,
     addresses: Vec<SocketAddr>,
     trusted: Option<Arc<Trusted>>,
+    certificate: Option<Arc<CertifiedKey>>,
     response: Option<Response>,
     /// Whether the HTTP status or the exit code that has decided the run counts as a warning.
     pub(super) is_warning: bool,
     /// These keep their last results from one run to the next.
     name: Option<Arc<Name>>,
-    authorities: Option<Arc<Source>>,
+    authorities: Option<Arc<Source<Trusted>>>,
+    /// Set once its files were usable.
+    certificate_source: Option<Arc<Source<CertifiedKey>>>,
 }
 
 impl Run for Probe {
@@ -55,7 +63,7 @@ impl Run for Probe {
             self.prepare_request(check, &call.target).await
         } else if let Some((host, port)) = check.tcp.as_deref().and_then(split_address) {
             if check.tcp_use_tls {
-                self.load_authorities(check).await?;
+                self.load_certificates(check).await?;
             }
             self.resolve(host, port).await
         } else {
@@ -93,8 +101,8 @@ impl Run for Probe {
             Step::Lookup(host, _) => {
                 Failure::Failed(format!("cannot resolve {host}: no result within {limit:?}"))
             }
-            Step::Authorities => {
-                Failure::NotRun("the disk with the trusted certificates is slow".to_owned())
+            Step::Certificates => {
+                Failure::NotRun("the disk with the certificates is slow".to_owned())
             }
             Step::Service => Failure::Failed(format!("no result within {limit:?}")),
         }
@@ -103,19 +111,18 @@ impl Run for Probe {
 
 impl Probe {
     pub(super) fn new(capacity: Arc<Capacity>) -> Self {
-        let (request, addresses, trusted, response, is_warning, name, authorities) =
-            Default::default();
-        let step = Step::Service;
         Self {
             capacity,
-            step,
-            request,
-            addresses,
-            trusted,
-            response,
-            is_warning,
-            name,
-            authorities,
+            step: Step::Service,
+            request: None,
+            addresses: Vec::new(),
+            trusted: None,
+            certificate: None,
+            response: None,
+            is_warning: false,
+            name: None,
+            authorities: None,
+            certificate_source: None,
         }
     }
 
@@ -126,16 +133,27 @@ impl Probe {
 
     async fn prepare_request(&mut self, check: &Check, target: &Target) -> Result<(), Failure> {
         if target.is_https {
-            self.load_authorities(check).await?;
+            self.load_certificates(check).await?;
         }
         self.resolve(&target.host, target.port).await
     }
 
-    async fn load_authorities(&mut self, check: &Check) -> Result<(), Failure> {
+    async fn load_certificates(&mut self, check: &Check) -> Result<(), Failure> {
+        self.step = Step::Certificates;
         if !check.tls_skip_verify {
-            self.step = Step::Authorities;
             let source = self.capacity.authorities.start(check.tls_ca_file.as_deref());
-            self.trusted = Some(self.authorities.insert(source).trusted().await?);
+            self.trusted = Some(self.authorities.insert(source).contents().await?);
+        }
+        if let Some(files) = CertificateFiles::of(check) {
+            let source = self.capacity.certificates.start(files, CertificateFiles::read);
+            self.certificate = match source.contents().await {
+                // A renewal replaces one file after the other, and must not fail a healthy service.
+                Err(Failure::Failed(why)) if self.certificate_source.is_some() => {
+                    return Err(Failure::NotRun(why));
+                }
+                read => Some(read?),
+            };
+            self.certificate_source = Some(source);
         }
         Ok(())
     }
@@ -167,12 +185,12 @@ impl Probe {
 
     async fn run_grpc(&mut self, check: &Check, target: &str) -> Result<String, Failure> {
         let call = Call::of(check, target).map_err(Failure::Failed)?;
-        let trusted = self.take_trusted(check);
+        let credentials = self.take_credentials(check);
         let stream = connect(&self.addresses).await?;
         if !check.grpc_use_tls {
             return call.run(stream).await.map_err(Failure::Failed);
         }
-        let stream = tls::connect(stream, &call.server_name, trusted, &[grpc::PROTOCOL]).await;
+        let stream = tls::connect(stream, &call.server_name, credentials, &[grpc::PROTOCOL]).await;
         let stream = stream.map_err(|why| Failure::Failed(format!("TLS: {why}")))?;
         call.run(stream).await.map_err(Failure::Failed)
     }
@@ -180,19 +198,25 @@ impl Probe {
     async fn run_handshake(&mut self, check: &Check) -> Result<String, Failure> {
         let (host, _) = check.tcp.as_deref().and_then(split_address).unwrap_or_default();
         let name = check.tls_server_name.as_deref().unwrap_or(host);
-        let trusted = self.take_trusted(check);
-        let stream = tls::connect(connect(&self.addresses).await?, name, trusted, &[]).await;
+        let credentials = self.take_credentials(check);
+        let stream = tls::connect(connect(&self.addresses).await?, name, credentials, &[]).await;
         let mut stream = stream.map_err(|why| Failure::Failed(format!("TLS: {why}")))?;
         // Servers log an error if a client closes without notice.
         let _ = stream.shutdown().await;
+        let limit = REFUSAL_TIME.min(check.timeout() / 2);
+        if check.tls_cert_file.is_some()
+            && let Ok(Some(alert)) = timeout(limit, tls::read_alert(&mut stream)).await
+        {
+            return Err(Failure::Failed(format!("TLS: {alert}")));
+        }
         Ok("connected".to_owned())
     }
 
-    /// Returns `None` if any certificate is accepted. A check that rests must not keep old
-    /// certificates in memory.
-    fn take_trusted(&mut self, check: &Check) -> Option<Arc<Trusted>> {
+    /// A check that rests must not keep old certificates in memory.
+    fn take_credentials(&mut self, check: &Check) -> Credentials {
         let trusted = self.trusted.take().unwrap_or_default();
-        (!check.tls_skip_verify).then_some(trusted)
+        let trusted = (!check.tls_skip_verify).then_some(trusted);
+        Credentials { trusted, certificate: self.certificate.take() }
     }
 
     async fn run_http(&mut self, check: &Check, mut request: Request) -> Result<String, Failure> {
@@ -213,12 +237,15 @@ impl Probe {
 
     async fn send(&mut self, check: &Check, request: &Request) -> Result<Response, Failure> {
         self.step = Step::Service;
-        let trusted = self.take_trusted(check);
+        let mut credentials = self.take_credentials(check);
+        if request.has_left_server {
+            credentials.certificate = None;
+        }
         let stream = connect(&self.addresses).await?;
         let sent = if request.target.is_https {
             // Other checks do not need the memory for TLS.
             Box::pin(async {
-                let stream = tls::connect(stream, request.server_name(), trusted, &[]).await;
+                let stream = tls::connect(stream, request.server_name(), credentials, &[]).await;
                 let stream = stream.map_err(|why| format!("TLS: {why}"))?;
                 http::exchange(stream, request, &mut self.response).await
             })

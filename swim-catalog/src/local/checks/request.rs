@@ -49,6 +49,8 @@ pub(super) struct Request {
     headers: HeaderMap,
     body: String,
     server_name: Option<String>,
+    /// Whether a redirect has led to another server, which must not get the client certificate.
+    pub(super) has_left_server: bool,
 }
 
 impl Request {
@@ -89,7 +91,8 @@ impl Request {
         if body.len() > MAX_BODY {
             return Err(format!("the body of a check has at most {MAX_BODY} bytes"));
         }
-        Ok(Self { target, method, headers, body, server_name: server_name(check)? })
+        let server_name = server_name(check)?;
+        Ok(Self { target, method, headers, body, server_name, has_left_server: false })
     }
 
     /// Returns the name that the server's certificate must have.
@@ -124,6 +127,7 @@ impl Request {
         let is_same_port = (old.is_https, old.port) == (new.is_https, new.port);
         let is_upgrade = (old.is_https, old.port, new.is_https, new.port) == (false, 80, true, 443);
         if !old.host.eq_ignore_ascii_case(&new.host) || !is_same_port && !is_upgrade {
+            self.has_left_server = true;
             self.headers.clear();
             self.body.clear();
         }

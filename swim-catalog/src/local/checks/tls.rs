@@ -1,7 +1,9 @@
 //! The TLS client of checks, and the server certificates that it accepts.
 
+use std::io;
 use std::sync::Arc;
 
+use tokio::io::AsyncReadExt as _;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
@@ -14,6 +16,7 @@ use tokio_rustls::rustls::crypto::{
 };
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use tokio_rustls::rustls::server::ParsedCertificate;
+use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
 use tokio_rustls::rustls::{
     CertificateError, ClientConfig, DigitallySignedStruct, Error, PeerMisbehaved, RootCertStore,
     SignatureScheme,
@@ -53,32 +56,51 @@ fn issuers<'a>(all: &'a [CertificateDer<'_>]) -> impl Iterator<Item = Certificat
     all.iter().filter(move |der| !is_ruled_out(der)).map(|der| der.as_ref().into())
 }
 
-/// Returns the settings of a client. Without `trusted`, the server may have any certificate.
-pub(super) fn config(trusted: Option<Arc<Trusted>>) -> Result<ClientConfig, String> {
+/// The certificates for one handshake.
+pub(super) struct Credentials {
+    /// Without these, the server may have any certificate.
+    pub(super) trusted: Option<Arc<Trusted>>,
+    /// The client's own.
+    pub(super) certificate: Option<Arc<CertifiedKey>>,
+}
+
+/// Returns the settings of a client.
+pub(super) fn config(credentials: Credentials) -> Result<ClientConfig, String> {
+    let Credentials { trusted, certificate } = credentials;
     #[allow(deprecated, reason = "only for its lack of post-quantum algorithms")]
     let provider = Arc::new(ring::default_provider());
     let verifier = Verifier { trusted, algorithms: provider.signature_verification_algorithms };
-    let config = ClientConfig::builder_with_provider(provider)
+    let builder = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .map_err(|error| error.to_string())?
         .dangerous()
-        .with_custom_certificate_verifier(Arc::new(verifier))
-        .with_no_client_auth();
-    Ok(config)
+        .with_custom_certificate_verifier(Arc::new(verifier));
+    Ok(match certificate {
+        Some(it) => builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(it))),
+        None => builder.with_no_client_auth(),
+    })
 }
 
 /// Runs the handshake, and offers the server these protocols.
 pub(super) async fn connect(
     stream: TcpStream,
     host: &str,
-    trusted: Option<Arc<Trusted>>,
+    credentials: Credentials,
     protocols: &[&[u8]],
 ) -> Result<TlsStream<TcpStream>, String> {
-    let mut config = config(trusted)?;
+    let mut config = config(credentials)?;
     config.alpn_protocols = protocols.iter().map(|it| it.to_vec()).collect();
     let name = ServerName::try_from(host.to_owned()).map_err(|error| error.to_string())?;
     let connected = TlsConnector::from(Arc::new(config)).connect(name, stream).await;
     connected.map_err(|error| error.to_string())
+}
+
+/// Waits until the server sends or closes, and returns its alert. In TLS 1.3, a server refuses a
+/// certificate only after the client has finished its handshake.
+pub(super) async fn read_alert(stream: &mut TlsStream<TcpStream>) -> Option<io::Error> {
+    let error = stream.read_u8().await.err()?;
+    let is_alert = matches!(error.get_ref()?.downcast_ref(), Some(Error::AlertReceived(_)));
+    is_alert.then_some(error)
 }
 
 #[derive(Debug)]

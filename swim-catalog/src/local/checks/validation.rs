@@ -1,5 +1,6 @@
 //! The rules for the settings of a check.
 
+use std::path::Path;
 use std::time::Duration;
 
 use super::grpc::Call;
@@ -66,6 +67,10 @@ impl Check {
             "only an HTTP check without follow_redirects has fail_on_redirect"
         } else if !self.can_use_tls() && has_tls {
             "only an HTTP check, or one that uses TLS, has tls_ca_file and tls_server_name"
+        } else if self.tls_cert_file.is_some() != self.tls_key_file.is_some() {
+            "a client certificate needs both tls_cert_file and tls_key_file"
+        } else if !self.can_use_tls() && self.tls_cert_file.is_some() {
+            "only an HTTP check, or one that uses TLS, has tls_cert_file and tls_key_file"
         } else if self.command.is_none() && !self.warning_exit_codes.is_empty() {
             "only a check with a command has warning_exit_codes"
         } else {
@@ -93,17 +98,34 @@ impl Check {
             _ if self.tcp_use_tls => server_name(self).map(|_| true)?,
             _ => return Ok(()),
         };
-        let Some(path) = &self.tls_ca_file else { return Ok(()) };
-        let is_path =
-            |it: &str| (1..=MAX_TARGET).contains(&it.len()) && !it.contains(char::is_control);
-        if !path.to_str().is_some_and(is_path) {
-            Err(format!("tls_ca_file is a path of 1 to {MAX_TARGET} bytes of printable text"))
-        } else if self.tls_skip_verify {
-            Err("set either tls_ca_file or tls_skip_verify".to_owned())
-        } else if !has_tls && !self.follow_redirects {
-            Err("tls_ca_file needs a URL with https".to_owned())
-        } else {
-            Ok(())
+        let files = [
+            ("tls_ca_file", &self.tls_ca_file),
+            ("tls_cert_file", &self.tls_cert_file),
+            ("tls_key_file", &self.tls_key_file),
+        ];
+        for (key, path) in files {
+            let Some(path) = path else { continue };
+            if !is_path(path) {
+                return Err(format!(
+                    "{key} is a path of 1 to {MAX_TARGET} bytes of printable text"
+                ));
+            } else if !has_tls && !self.follow_redirects {
+                return Err(format!("{key} needs a URL with https"));
+            }
         }
+        if self.tls_ca_file.is_some() && self.tls_skip_verify {
+            return Err("set either tls_ca_file or tls_skip_verify".to_owned());
+        }
+        // The output of the check would show a key that stands in the place of its path.
+        let is_pem = |path: &Path| path.to_string_lossy().contains("-----BEGIN");
+        if self.tls_cert_file.iter().chain(&self.tls_key_file).any(|path| is_pem(path)) {
+            return Err("expected the path of a PEM file, and not its contents".to_owned());
+        }
+        Ok(())
     }
+}
+
+fn is_path(path: &Path) -> bool {
+    let is_text = |it: &str| (1..=MAX_TARGET).contains(&it.len()) && !it.contains(char::is_control);
+    path.to_str().is_some_and(is_text)
 }
