@@ -44,7 +44,7 @@ function reasonOf({ status, reason, host_maintenance: isWholeHost, avoided, chec
   if (avoided) return `avoided: ${AVOIDED[avoided] ?? avoided}`;
   // Only the agent that runs a check has its whole output.
   const failed = ['critical', 'warning'].includes(status) && checks.find((check) => check.status === status);
-  return failed ? `${failed.kind}: ${failed.output}` : reason ?? '';
+  return failed?.output ? `${failed.kind}: ${failed.output}` : reason ?? '';
 }
 
 /** Returns the address at which clients reach an instance. */
