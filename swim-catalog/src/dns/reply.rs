@@ -57,6 +57,8 @@ pub(super) struct Reply {
     pub(super) is_dnssec_ok: bool,
     /// Seconds for which clients may keep the records.
     pub(super) ttl: u32,
+    /// Seconds for which clients may keep an empty answer. The SOA record has them (RFC 2308).
+    pub(super) negative_ttl: u32,
 }
 
 impl Reply {
@@ -67,7 +69,7 @@ impl Reply {
         bytes.push(to[3] & CHECKING_DISABLED);
         bytes.resize(HEADER, 0);
         let limit = limit - options.map_or(0, |options| 1 + RECORD + options.len());
-        Self { bytes, limit, options, is_dnssec_ok: false, ttl: 0 }
+        Self { bytes, limit, options, is_dnssec_ok: false, ttl: 0, negative_ttl: 0 }
     }
 
     /// Repeats the question. Returns the place at which its name ends.
@@ -93,8 +95,7 @@ impl Reply {
     ) -> bool {
         let fits = name.len() + RECORD + data.len() <= self.room();
         if fits {
-            // The SOA record says how long an empty answer holds. A new service must show at once.
-            let ttl = if kind == RecordType::SOA { 0 } else { self.ttl };
+            let ttl = if kind == RecordType::SOA { self.negative_ttl } else { self.ttl };
             self.write(section, name, [kind.into(), 1, (ttl >> 16) as u16, ttl as u16], data);
         }
         fits

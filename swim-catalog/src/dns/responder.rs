@@ -26,8 +26,8 @@ use crate::view::selection::{Candidates, Family, Selection};
 const UDP_LIMITS: (usize, usize) = (512, 65_507);
 /// The EDNS option 15 for extended errors, with the error 3, "stale answer" (RFC 8914).
 const STALE: &[u8] = &[0, 15, 0, 2, 0, 3];
-/// The refresh, retry, expiry and negative TTL of the SOA record, in seconds.
-const SOA_TIMES: [u32; 4] = [3_600, 600, 86_400, 0];
+/// The refresh, retry and expiry of the SOA record, in seconds.
+const SOA_TIMES: [u32; 3] = [3_600, 600, 86_400];
 
 /// How a question has arrived, which limits the size of its answer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -84,8 +84,10 @@ impl Responder {
         Self { catalog, domain, ttl: 0, random, hosts, awaited: Awaited::default() }
     }
 
-    /// Lets clients cache the records for this time, in whole seconds. The default is zero. Empty
-    /// answers are never cached.
+    /// Lets clients cache the records for this time, in whole seconds. The default is zero.
+    ///
+    /// They may also cache that a name with records has none of another type, such as AAAA. They
+    /// never cache that a name is missing, so a new service shows at once.
     #[must_use]
     pub fn ttl(self, ttl: Duration) -> Self {
         // The maximum of RFC 2181, section 8.
@@ -167,6 +169,23 @@ impl Responder {
     }
 }
 
+/// The content of the zone at a name.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Presence {
+    /// The name has records, perhaps of other types than the question asks for.
+    Records,
+    /// Only names below it may have records.
+    Branch,
+    /// NXDOMAIN, which also says that no name below this one exists (RFC 8020).
+    Missing,
+}
+
+impl Presence {
+    fn without_records(has_name_below: bool) -> Self {
+        if has_name_below { Self::Branch } else { Self::Missing }
+    }
+}
+
 /// The answer to a question for a name in the zone.
 struct Answer<'a> {
     reply: &'a mut Reply,
@@ -195,25 +214,25 @@ impl Answer<'_> {
         if needs_cluster && certainty == Certainty::Unknown {
             return ResponseCode::ServFail;
         }
-        // NXDOMAIN also says that no name below this one exists (RFC 8020).
-        let exists = match subject {
+        let presence = match subject {
             Subject::Apex => {
                 self.add_apex();
-                true
+                Presence::Records
             }
             Subject::NameServer => {
                 self.add_address(self.origin.server);
-                true
+                Presence::Records
             }
             Subject::Address(ip) => {
                 self.add_address(ip);
-                true
+                Presence::Records
             }
             Subject::Service { name, tag } => self.add_service(&name, &tag),
             Subject::Member(name) => self.add_member(&name),
-            Subject::Branch => true,
-            Subject::Nothing => false,
+            Subject::Branch => Presence::Branch,
+            Subject::Nothing => Presence::Missing,
         };
+        let exists = presence != Presence::Missing;
         // A name with healthy instances keeps its empty answer for the other family. Some
         // resolvers would fail the whole lookup otherwise.
         if needs_cluster && certainty == Certainty::Partial && !exists {
@@ -221,6 +240,11 @@ impl Answer<'_> {
         }
         self.reply.set_authoritative();
         if !self.reply.has_answers() {
+            // Programs ask for A and AAAA together, so a cache helps only if it has both answers.
+            // Other empty answers are not cached, because a new service must show at once.
+            if presence == Presence::Records {
+                self.reply.negative_ttl = self.reply.ttl;
+            }
             self.add_soa(Section::Authority);
         }
         if exists { ResponseCode::NoError } else { ResponseCode::NXDomain }
@@ -251,7 +275,8 @@ impl Answer<'_> {
         let serial =
             SystemTime::now().duration_since(UNIX_EPOCH).map_or(1, |it| it.as_secs() as u32);
         let mut data = [self.child(NAME_SERVER), self.child("hostmaster")].concat();
-        data.extend([serial].into_iter().chain(SOA_TIMES).flat_map(u32::to_be_bytes));
+        let numbers = [serial].into_iter().chain(SOA_TIMES).chain([self.reply.negative_ttl]);
+        data.extend(numbers.flat_map(u32::to_be_bytes));
         self.reply.add(section, &self.apex, RecordType::SOA, &data);
     }
 
@@ -262,17 +287,15 @@ impl Answer<'_> {
         }
     }
 
-    /// Returns whether the name or one below it exists.
-    fn add_member(&mut self, name: &str) -> bool {
+    fn add_member(&mut self, name: &str) -> Presence {
         let Some(ip) = self.catalog.index().address_of(name) else {
-            return self.catalog.index().names.has_name_below(name);
+            return Presence::without_records(self.catalog.index().names.has_name_below(name));
         };
         self.add_address(ip);
-        true
+        Presence::Records
     }
 
-    /// Returns whether the name or one below it exists.
-    fn add_service(&mut self, name: &str, tag: &str) -> bool {
+    fn add_service(&mut self, name: &str, tag: &str) -> Presence {
         let selection = Selection::tagged(tag);
         let candidates = self.catalog.index().candidates(name);
         if !candidates.iter().any(|it| selection.selects(it)) {
@@ -280,14 +303,14 @@ impl Answer<'_> {
             // a name without instances does not exist, unless it ends a tag with dots, or may be
             // the protocol of an SRV name.
             if tag.is_empty() {
-                return name.starts_with('_');
+                return Presence::without_records(name.starts_with('_'));
             }
             let has_longer_tag = |it: &Listing| it.labels.tags().any(|own| is_below(own, tag));
             let mut all = candidates.iter();
-            return all.any(|it| it.is_healthy() && has_longer_tag(it));
+            return Presence::without_records(all.any(|it| it.is_healthy() && has_longer_tag(it)));
         }
         self.add_instances(&candidates, selection);
-        true
+        Presence::Records
     }
 
     fn add_instances(&mut self, candidates: &Candidates, mut selection: Selection) {

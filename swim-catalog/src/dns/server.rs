@@ -4,7 +4,7 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use swim_transport::internal::boxed;
+use swim_transport::internal::{boxed, without_delay};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
@@ -154,6 +154,7 @@ fn is_of_one_datagram(error: &io::Error) -> bool {
 
 async fn serve_stream(mut stream: TcpStream, mut responder: Responder) {
     let (Ok(from), Ok(to)) = (stream.peer_addr(), stream.local_addr()) else { return };
+    without_delay(&stream);
     let origin = Origin::new(Carrier::Stream, from.ip(), to.ip());
     loop {
         let exchange = async {

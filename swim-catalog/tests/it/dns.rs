@@ -344,3 +344,22 @@ async fn only_records_get_the_ttl() {
     assert_eq!((found.answers[0].ttl, found.additionals[0].ttl), (86_400, 86_400));
     assert_eq!(ask(&mut responder, "db.service.consul.", RecordType::A).authorities[0].ttl, 0);
 }
+
+#[tokio::test(start_paused = true)]
+async fn missing_type_of_existing_name_is_cacheable() {
+    let mut responder = responder(&with_instances(1).await).ttl(120 * SECOND);
+    for (name, ttl) in [
+        ("web.service.consul.", 120),
+        ("0a000001.addr.consul.", 120),
+        ("ns.consul.", 120),
+        ("db.service.consul.", 0),
+        ("tag.web.service.consul.", 0),
+        ("service.consul.", 0),
+    ] {
+        for kind in [RecordType::AAAA, RecordType::HTTPS] {
+            let soa = &ask(&mut responder, name, kind).authorities[0];
+            assert_eq!(soa.ttl, ttl, "{name}");
+            assert!(soa.data.to_string().ends_with(&format!(" {ttl}")), "{name}: {soa}");
+        }
+    }
+}

@@ -6,5 +6,5 @@ mod boxed;
 pub mod wildcard;
 
 pub use self::boxed::{BoxFuture, boxed};
-pub use crate::net::{canonical, explain_connect_error, refuse_self_connection};
+pub use crate::net::{canonical, explain_connect_error, refuse_self_connection, without_delay};
 pub use crate::shortage::is_shortage;

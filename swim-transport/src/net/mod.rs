@@ -21,7 +21,7 @@ use udp::Udp;
 
 pub use dual_stack::canonical;
 pub use stats::NetStats;
-pub use tcp::{explain_connect_error, refuse_self_connection};
+pub use tcp::{explain_connect_error, refuse_self_connection, without_delay};
 
 /// Number of ports to try if port 0 is requested. On a busy machine, about one port in several
 /// thousand is free for TCP but in use for UDP. Windows assigns ports in sequence, and reserves

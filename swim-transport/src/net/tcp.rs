@@ -140,7 +140,7 @@ fn source_towards(to: SocketAddr) -> io::Result<IpAddr> {
 
 /// Sets `TCP_NODELAY`, so that small answers do not wait for acknowledgements. It fails only on a
 /// closed stream, where the next read reports the error.
-fn without_delay(stream: &TcpStream) {
+pub fn without_delay(stream: &TcpStream) {
     let _ = stream.set_nodelay(true);
 }
 

@@ -5,7 +5,9 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use swim_cluster::swim_transport::internal::{explain_connect_error, refuse_self_connection};
+use swim_cluster::swim_transport::internal::{
+    explain_connect_error, refuse_self_connection, without_delay,
+};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
@@ -17,8 +19,8 @@ const FIRST_TRY: Duration = Duration::from_millis(250);
 
 /// Connects to the first address that accepts. A silent one is tried again after the others.
 pub(super) async fn connect(addresses: &[SocketAddr]) -> Result<TcpStream, Failure> {
-    connect_by(addresses, |to| async move { refuse_self_connection(TcpStream::connect(to).await?) })
-        .await
+    let open = |to| async move { refuse_self_connection(TcpStream::connect(to).await?) };
+    connect_by(addresses, open).await.inspect(without_delay)
 }
 
 async fn connect_by<S, F: Future<Output = io::Result<S>>>(
@@ -70,6 +72,13 @@ mod tests {
             }
         };
         timeout(Duration::from_secs(5), connect_by(&addresses, open)).await.unwrap()
+    }
+
+    #[tokio::test]
+    async fn small_writes_await_no_acknowledgement() {
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let stream = connect(&[listener.local_addr().unwrap()]).await.unwrap();
+        assert!(stream.nodelay().unwrap());
     }
 
     #[tokio::test]
