@@ -1,20 +1,27 @@
 //! `POST /v1/join`: joins a cluster.
 
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
+use std::time::Duration;
+
 use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use swim_cluster::{JoinError, Unanswered};
+use swim_cluster::{JoinError, Node, Unanswered};
+use tokio::time::{Instant, sleep};
 
-use crate::Shared;
 use crate::address::seed;
 use crate::body::RequestBody;
 use crate::error::ApiError;
 use crate::openapi::Operation;
+use crate::{Admin, Shared, flags};
 
 /// Maximum number of addresses in one request to join.
 pub const MAX_ADDRESSES: usize = 64;
+/// Time in which a member must confirm that it reaches the agent. Its pings time out after 3 s.
+const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(25);
 
 /// Body of `POST /v1/join`.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
@@ -57,12 +64,16 @@ impl From<Unanswered> for UnansweredBody {
 
 pub(crate) fn describe() -> Operation {
     Operation::new("agent", "join", "Join a cluster")
-        .details("The response comes when each seed has answered, failed or timed out.")
+        .details(
+            "The response comes when each seed has answered, failed or timed out, and a member \
+             has tried to reach the agent.",
+        )
         .body::<JoinRequest>()
         .json::<JoinBody>("At least one seed has answered.")
         .error(400, &format!("There is no valid address, or there are more than {MAX_ADDRESSES}."))
         .error(409, "The agent is leaving.")
         .error(504, "No seed has answered.")
+        .error(504, "A seed has answered, but the members do not reach or accept the agent.")
 }
 
 /// Responds when each address has answered, failed or timed out.
@@ -90,9 +101,68 @@ pub(crate) async fn join(
         return Err(ApiError::bad_request(wrong.join("; ")));
     }
     let joined = admin.node.join_all(addresses).await?;
+    wait_until_reached(&admin).await?;
     let unanswered = joined.unanswered.into_iter().map(UnansweredBody::from).collect();
     let not_stored = admin.save().await;
     Ok(Json(JoinBody { joined: joined.answered, unanswered, not_stored }))
+}
+
+/// Fails if the members do not reach or accept the agent. The answer of a seed shows only that the
+/// other direction works.
+///
+/// A "no" does not end the wait. It may stem from an earlier join, or the next member may say "yes".
+async fn wait_until_reached(admin: &Admin) -> Result<(), ApiError> {
+    let failure = |why: String, setting: Option<&str>| {
+        let hint = flags::hint(setting.filter(|_| admin.has_flags()));
+        let message = format!("a seed has answered, but {why}{hint}");
+        ApiError::new(StatusCode::GATEWAY_TIMEOUT, message)
+    };
+    let deadline = Instant::now() + CONFIRMATION_TIMEOUT;
+    loop {
+        let info = admin.node.info().await?;
+        let own = info.advertise_addr;
+        // A member with another kind of address never confirms a loopback address.
+        let outside = if is_loopback(own) { outside_loopback(&admin.node) } else { Vec::new() };
+        if outside.iter().copied().any(is_on_this_host) {
+            return Ok(());
+        }
+        if !outside.is_empty() {
+            let why = format!(
+                "other hosts cannot reach this agent at {own}: restart it with an address that \
+                 they reach"
+            );
+            return Err(failure(why, Some("bind")));
+        }
+        if info.reached {
+            return Ok(());
+        }
+        if Instant::now() >= deadline {
+            return info.unreached.map_or(Ok(()), |it| Err(failure(it.to_string(), it.setting())));
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+fn is_loopback(address: SocketAddr) -> bool {
+    address.ip().to_canonical().is_loopback()
+}
+
+/// Returns the addresses of the live members, except for loopback addresses.
+fn outside_loopback(node: &Node) -> Vec<SocketAddr> {
+    let members = node.members();
+    let live = members.iter().filter(|member| member.state.is_live());
+    live.map(|member| member.address).filter(|address| !is_loopback(*address)).collect()
+}
+
+/// The system selects a destination on this host as its own source. Nothing is sent.
+fn is_on_this_host(address: SocketAddr) -> bool {
+    let any: IpAddr =
+        if address.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
+    let source = UdpSocket::bind((any, 0)).and_then(|socket| {
+        socket.connect(address)?;
+        socket.local_addr()
+    });
+    source.is_ok_and(|source| source.ip() == address.ip())
 }
 
 impl From<JoinError> for ApiError {

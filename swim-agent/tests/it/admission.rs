@@ -82,3 +82,12 @@ fn changed_allowed_networks_apply_after_restart() {
     });
     assert_eq!(text(&a.json(&["info"])["allow"][0]), "127.0.0.0/24");
 }
+
+#[test]
+fn join_fails_if_nobody_reaches_the_agent() {
+    let silent = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
+    let advertised = silent.local_addr().unwrap().to_string();
+    let (a, b) = (Agent::start("a", &[]), Agent::start("b", &["--advertise", &advertised]));
+    let why = format!("no answer from this agent at the advertised address {advertised}");
+    assert_fails(&b.run(&["join", &a.gossip.to_string()]), 1, &why);
+}

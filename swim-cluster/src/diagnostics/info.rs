@@ -96,6 +96,10 @@ pub struct Info {
     /// Whether the join is complete: the node has found its cluster, and a member has confirmed
     /// that it reaches the node. Members of older releases need not confirm. Stays true.
     pub ready: bool,
+    /// Whether the member that the node last asked reaches it. Unlike `ready`, this is false for a
+    /// node that has started its own cluster and asked nobody. The answer comes shortly after
+    /// [`Node::join`](crate::Node::join) has returned.
+    pub reached: bool,
     /// Why the member that the node asked does not reach or accept it. `None` if it does, or if no
     /// answer has come so far.
     pub unreached: Option<Unreached>,
@@ -163,6 +167,7 @@ impl Info {
             unanswered_seeds: status.unanswered_seeds,
             joined: status.joined,
             ready: status.ready,
+            reached: status.reached,
             unreached: status.unreached,
             probe_interval: protocol.probe_interval(),
             suspicion_timeout: protocol.suspicion_timeout(),

@@ -30,6 +30,9 @@ pub struct Status {
     pub joined: bool,
     /// Whether a member has also confirmed that it reaches the node. Stays true.
     pub ready: bool,
+    /// Whether the member that the node last asked reaches it. Unlike `ready`, this is false for a
+    /// node that has started its own cluster and asked nobody.
+    pub reached: bool,
     /// Why the member that the node asked does not reach or accept it.
     pub unreached: Option<Unreached>,
     /// Last pause of a second or more.

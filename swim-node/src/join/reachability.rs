@@ -71,6 +71,11 @@ impl ReachabilityQuestion {
         self.is_required && !self.is_settled
     }
 
+    /// Returns true if the latest answer was a "yes", or came from an older member.
+    pub(crate) fn is_reached(&self, now: Instant) -> bool {
+        self.is_settled && self.unreached(now).is_none()
+    }
+
     /// Returns why the latest member that was asked does not reach this node.
     pub(crate) fn unreached(&self, now: Instant) -> Option<&Unreached> {
         let (unreached, _) = self.unreached.as_ref()?;

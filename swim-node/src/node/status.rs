@@ -73,6 +73,7 @@ impl NodeCore {
             unanswered_seeds: joiner.seeds.unanswered(env.is_single_node),
             joined: joiner.seeds.has_joined() || !env.is_single_node,
             ready: joiner.is_ready(env, now),
+            reached: joiner.reachability.is_reached(now),
             unreached: joiner.reachability.unreached(now).cloned(),
             standstill: view.isolation.standstill(now),
             isolation: view.isolation.isolation(now),
