@@ -7,12 +7,13 @@ use std::fs::File;
 use std::future::poll_fn;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use swim_cluster::diagnostics::Shortage;
 use swim_cluster::internal::ShortageLog;
+use swim_cluster::swim_transport::internal::{BoxFuture, boxed, without_delay};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpSocket};
 use tokio::time::sleep;
@@ -21,6 +22,7 @@ use super::listener::Accept;
 #[cfg(unix)]
 use super::unix_socket::{self, SocketFile};
 use crate::address::{HttpAddr, SocketMode};
+use crate::unbound::UnboundAddress;
 
 /// Connections that may wait to be accepted. Prometheus opens one for each service.
 const BACKLOG: u32 = 4_096;
@@ -36,6 +38,7 @@ pub struct BoundSocket {
 
 enum Unregistered {
     Tcp(std::net::TcpListener),
+    Later(UnboundAddress),
     #[cfg(unix)]
     Unix(SocketFile, std::os::unix::net::UnixListener),
 }
@@ -43,6 +46,7 @@ enum Unregistered {
 /// The file is dropped first. No new agent can bind its path while the socket listens.
 enum Socket {
     Tcp(TcpListener),
+    Later(BoxFuture<'static, Socket>),
     #[cfg(unix)]
     Unix {
         _file: SocketFile,
@@ -85,9 +89,17 @@ impl BoundSocket {
         })
     }
 
+    /// Like [`tcp`](Self::tcp), but the server binds the address as soon as the host has it.
+    pub fn later(unbound: UnboundAddress) -> Self {
+        Self { address: HttpAddr::Tcp(unbound.address()), socket: Unregistered::Later(unbound) }
+    }
+
     fn register(self) -> io::Result<Socket> {
         Ok(match self.socket {
             Unregistered::Tcp(listener) => Socket::Tcp(listener.try_into()?),
+            Unregistered::Later(unbound) => {
+                Socket::Later(boxed(unbound.bind(|address| Self::tcp(address)?.register())))
+            }
             #[cfg(unix)]
             Unregistered::Unix(_file, listener) => {
                 Socket::Unix { _file, listener: listener.try_into()? }
@@ -104,11 +116,16 @@ impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
 type Accepted = (Box<dyn Stream>, Option<IpAddr>);
 
 impl Socket {
-    fn poll_accept(&self, context: &mut Context<'_>) -> Poll<io::Result<Accepted>> {
+    fn poll_accept(&mut self, context: &mut Context<'_>) -> Poll<io::Result<Accepted>> {
         match self {
-            Self::Tcp(listener) => listener
-                .poll_accept(context)
-                .map_ok(|(it, from)| (Box::new(it) as _, Some(from.ip()))),
+            Self::Tcp(listener) => listener.poll_accept(context).map_ok(|(stream, from)| {
+                without_delay(&stream);
+                (Box::new(stream) as _, Some(from.ip()))
+            }),
+            Self::Later(binding) => {
+                *self = ready!(binding.poll_unpin(context));
+                self.poll_accept(context)
+            }
             #[cfg(unix)]
             Self::Unix { listener, .. } => {
                 listener.poll_accept(context).map_ok(|(it, _)| (Box::new(it) as _, None))

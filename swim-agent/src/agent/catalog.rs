@@ -3,11 +3,13 @@
 //! The checks have a thread, and so has each server. The clients of one server then delay neither
 //! the other server, nor a check, nor a probe.
 
+use std::future::ready;
 use std::net::SocketAddr;
 use std::time::Duration;
 use std::{io, thread};
 
 use swim_admin::server::BoundSocket;
+use swim_admin::unbound::{UnboundAddress, UnboundAddresses};
 use swim_admin::{Access, consul};
 use swim_catalog::consul::{router, router_with_writes};
 use swim_catalog::dns::{self, Responder};
@@ -21,6 +23,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, timeout, timeout_at};
 use tracing::{error, warn};
 
+use crate::agent::addresses;
 use crate::agent::shares::{CATALOG_DISK_THREADS, Listeners, Shares};
 use crate::settings::Settings;
 
@@ -29,39 +32,53 @@ const SAVE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Time limit for killing the commands of checks.
 const STOP_TIMEOUT: Duration = Duration::from_millis(200);
 
+/// The sockets of one listener.
+struct Listener<S> {
+    bound: Vec<S>,
+    /// Empty unless an address is bound.
+    later: Vec<UnboundAddress>,
+}
+
+impl<S> Listener<S> {
+    fn bind(
+        key: &'static str,
+        addresses: &[SocketAddr],
+        bind: fn(SocketAddr) -> io::Result<S>,
+        unbound: &UnboundAddresses,
+    ) -> Result<Self, Failure> {
+        let failed = |address, error| {
+            let hint = format!("set another address with --{}", key.replace('_', "-"));
+            Failure::Failed(format!("cannot bind {address}: {error} ({hint})"))
+        };
+        let (now, later) = addresses::split(key, addresses, |it| Some(*it), unbound);
+        let bound = now.into_iter().map(|it| bind(*it).map_err(|error| failed(it, error)));
+        Ok(Self { bound: bound.collect::<Result<_, _>>()?, later })
+    }
+}
+
 /// The bound ports, which answer nothing yet.
 pub(crate) struct Ports {
-    dns: Vec<dns::Server>,
-    consul: Vec<BoundSocket>,
+    dns: Listener<dns::Server>,
+    consul: Listener<BoundSocket>,
 }
 
 impl Ports {
-    pub(crate) fn bind(settings: &Settings) -> Result<Self, Failure> {
-        fn bind<T>(
-            flag: &str,
-            addresses: &[SocketAddr],
-            bind: fn(SocketAddr) -> io::Result<T>,
-        ) -> Result<Vec<T>, Failure> {
-            let hint = format!("set another address with {flag}");
-            let failed = |address, error| {
-                Failure::Failed(format!("cannot bind {address}: {error} ({hint})"))
-            };
-            addresses.iter().map(|it| bind(*it).map_err(|error| failed(it, error))).collect()
-        }
+    pub(crate) fn bind(settings: &Settings, unbound: &UnboundAddresses) -> Result<Self, Failure> {
+        let Settings { dns_listen, consul_listen, .. } = settings;
         Ok(Self {
-            dns: bind("--dns-listen", &settings.dns_listen, dns::Server::bind)?,
-            consul: bind("--consul-listen", &settings.consul_listen, BoundSocket::tcp)?,
+            dns: Listener::bind("dns_listen", dns_listen, dns::Server::bind, unbound)?,
+            consul: Listener::bind("consul_listen", consul_listen, BoundSocket::tcp, unbound)?,
         })
     }
 
     pub(super) fn listeners(&self) -> Listeners {
-        Listeners { dns: !self.dns.is_empty(), consul: !self.consul.is_empty() }
+        Listeners { dns: !self.dns.bound.is_empty(), consul: !self.consul.bound.is_empty() }
     }
 
     /// Returns the lines for the banner.
     pub(crate) fn addresses(&self) -> Vec<(&'static str, String)> {
-        let dns = self.dns.iter().map(|server| ("dns", server.local_addr().to_string()));
-        let consul = self.consul.iter().map(|socket| ("consul", socket.address.to_string()));
+        let dns = self.dns.bound.iter().map(|server| ("dns", server.local_addr().to_string()));
+        let consul = self.consul.bound.iter().map(|socket| ("consul", socket.address.to_string()));
         dns.chain(consul).collect()
     }
 }
@@ -160,21 +177,27 @@ fn serve(
             error!("the server for {server} has ended: {error}");
         }
     };
-    if !ports.dns.is_empty() {
+    if !ports.dns.bound.is_empty() {
         let responder =
             Responder::new(catalog.clone(), settings.dns_domain.clone()).ttl(settings.dns_ttl);
-        let connections = (shares.dns / ports.dns.len()).max(1);
+        let connections = (shares.dns / settings.dns_listen.len()).max(1);
         let (runtime, stop) = spawn_thread("dns")?;
-        for server in ports.dns {
-            let serving = server.max_connections(connections).serve(responder.clone());
-            runtime.spawn(boxed(async move { log("DNS", serving.await) }));
+        let bound = ports.dns.bound.into_iter().map(|server| boxed(ready(server)));
+        let later = ports.dns.later.into_iter().map(|it| boxed(it.bind(dns::Server::bind)));
+        for server in bound.chain(later) {
+            let responder = responder.clone();
+            runtime.spawn(boxed(async move {
+                log("DNS", server.await.max_connections(connections).serve(responder).await);
+            }));
         }
         threads.push(stop);
     }
-    if !ports.consul.is_empty() {
+    if !ports.consul.bound.is_empty() {
         let router = if settings.consul_writes { router_with_writes } else { router };
         let (routes, shortages) = (router(catalog.clone()), node.shortages().clone());
-        let serving = consul::serve(ports.consul, routes, access.clone(), shares.consul, shortages);
+        let Listener { mut bound, later } = ports.consul;
+        bound.extend(later.into_iter().map(BoundSocket::later));
+        let serving = consul::serve(bound, routes, access.clone(), shares.consul, shortages);
         let (runtime, stop) = spawn_thread("consul")?;
         runtime.spawn(boxed(async move { log("Consul's clients", serving.await) }));
         threads.push(stop);

@@ -1,5 +1,6 @@
 //! `swim agent`: one member, with its HTTP API.
 
+mod addresses;
 mod banner;
 #[cfg(feature = "catalog")]
 mod catalog;

@@ -1,5 +1,6 @@
 //! Starts the node of an agent, and explains why that fails.
 
+use swim_admin::address::HttpAddr;
 use swim_admin::server::BoundSocket;
 use swim_cli::output::failure::Failure;
 use swim_cluster::swim_core::ConfigError;
@@ -10,11 +11,12 @@ use crate::settings::{Certificates, Settings, Tls};
 /// Binds the HTTP API, then starts the node. A node without its API must not join.
 pub(super) async fn bind_and_spawn(
     settings: &Settings,
+    http_addresses: Vec<&HttpAddr>,
     tls: Option<Tls>,
     certificates: Certificates,
 ) -> Result<(Vec<BoundSocket>, Node), Failure> {
     let mut bound = Vec::new();
-    for address in &settings.http_addr {
+    for address in http_addresses {
         let socket = BoundSocket::new(address, settings.http_socket_mode.into()).await;
         bound.extend(socket.map_err(|error| {
             Failure::Failed(format!(

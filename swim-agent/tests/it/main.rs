@@ -34,6 +34,8 @@ mod json_log;
 mod keys;
 mod kv;
 mod limits;
+#[cfg(feature = "catalog")]
+mod listeners;
 mod metrics;
 mod odd_names;
 mod openapi;
