@@ -206,6 +206,9 @@ tests:
       - {series: 'swim_degradations_total{job="swim", instance="degraded"}', values: '0x50 1x10'}
       - {series: 'swim_state_errors_total{job="swim", instance="no-disk"}', values: '0x50 1x10'}
       - {series: 'swim_service_storage_problems{job="swim", instance="bad-service"}', values: '0x50 1x10'}
+      - {series: 'swim_unbound_addresses{job="swim", instance="no-bridge"}', values: '1x60'}
+      - {series: 'swim_unbound_addresses{job="swim", instance="late-bridge"}', values: '1x8 0x52'}
+      - {series: 'swim_reload_failed{job="swim", instance="typing-error"}', values: '0x30 1x30'}
       - {series: 'swim_shortages_total{job="swim", instance="no-descriptors"}', values: '0x50 1x10'}
       - {series: 'swim_checks_not_run{job="swim", instance="no-threads"}', values: '0x50 1x10'}
       - {series: 'swim_certificate_expires_soon{job="swim", instance="old-certificate"}', values: '0x30 1x30'}
@@ -266,6 +269,8 @@ tests:
           - {labels: '{alertname="SwimStateNotWritten", instance="no-disk"}', value: 1}
           - {labels: '{alertname="SwimStateNotWritten", instance="hanging-disk"}', value: 1}
           - {labels: '{alertname="SwimStateNotWritten", instance="bad-service"}', value: 1}
+          - {labels: '{alertname="SwimAddressUnbound", instance="no-bridge"}', value: 1}
+          - {labels: '{alertname="SwimReloadFailed", instance="typing-error"}', value: 1}
           - {labels: '{alertname="SwimShortage", instance="no-descriptors"}', value: 1}
           - {labels: '{alertname="SwimShortage", instance="no-threads"}', value: 1}
           - {labels: '{alertname="SwimServiceFailing", instance="failing-check"}', value: 1}

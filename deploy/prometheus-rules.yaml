@@ -240,6 +240,26 @@ groups:
             starts from the last state that was saved. `swim services` names each stored service
             that the agent cannot use.
 
+      - alert: SwimAddressUnbound
+        expr: swim_unbound_addresses > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Agent {{ or $labels.pod $labels.instance }} does not listen on an address"
+          runbook: >-
+            `swim info` names the address and the reason. The agent serves it as soon as it exists.
+            Start the container bridge, or correct the address and restart the agent.
+
+      - alert: SwimReloadFailed
+        expr: swim_reload_failed == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The last reload of agent {{ or $labels.pod $labels.instance }} has failed"
+          runbook: >-
+            The agent runs with old settings. Replaced tokens may still be valid, and the next start
+            may fail. The log and `swim info` have the reason. Correct it, and reload again.
+
       - alert: SwimShortage
         expr: increase(swim_shortages_total[10m]) > 0 or swim_checks_not_run > 0
         labels: {severity: warning}

@@ -72,7 +72,7 @@ async fn authenticate(
     let client =
         Credentials { token: sent.or_else(|| Token::of(request.headers())), consul_client };
     let unauthorized = || {
-        let why = "send the text of the agent's token file as the token of Consul";
+        let why = "send a line of the agent's token file as the token of Consul";
         ApiError::no_token().with_message(why)
     };
     auth::admit(&access, client, PathKind::Protected, unauthorized, request, next).await

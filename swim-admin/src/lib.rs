@@ -33,6 +33,8 @@ pub mod server;
 pub mod service_events;
 #[doc(hidden)]
 pub mod time;
+#[doc(hidden)]
+pub mod unbound;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -55,6 +57,7 @@ use error::ApiError;
 use routes::reload::ReloadRequest;
 use routes::series::{self, Series};
 use service_events::ServiceEvents;
+use unbound::UnboundAddresses;
 
 /// Maximum number of event streams. Each keeps a connection and a task.
 const MAX_STREAMS: usize = 64;
@@ -81,7 +84,7 @@ impl AdminApi {
     pub fn new(node: Node, token: impl AsRef<str>) -> Self {
         let api = Self::without_token(node);
         let tokens = vec![(Token::new(token.as_ref()), Right::Full)];
-        api.settings.access.send_modify(|access| access.tokens = tokens);
+        api.settings.access.send_modify(|access| access.tokens = Some(tokens));
         api
     }
 
@@ -119,7 +122,11 @@ pub type LeaveRequest = oneshot::Sender<()>;
 pub struct EndpointSettings {
     /// The bound addresses. Empty if a service has the endpoint.
     pub addresses: Vec<HttpAddr>,
+    /// The addresses of all listeners that are not bound yet.
+    pub unbound: UnboundAddresses,
     pub access: watch::Sender<Access>,
+    /// Why the last reload has failed. The text may quote the configuration.
+    pub failed_reload: watch::Sender<Option<String>>,
     /// [`swim_cluster::Options::event_limit`]. It limits the size of request bodies.
     pub event_limit: usize,
     /// Whether `/readyz` responds with 503 while the agent is isolated.

@@ -54,8 +54,15 @@ fn all(admin: &Admin, info: &Info) -> Vec<Metric> {
     }
     metrics.extend(own_counters(admin));
     let tasks = tokio::runtime::Handle::current().metrics().num_alive_tasks();
+    let has_failed = admin.settings.failed_reload.borrow().is_some();
     metrics.extend([
+        Metric::size("reload_failed", usize::from(has_failed), "1 if the last reload has failed."),
         Metric::size("streams_open", admin.streams_open(), "Open event streams."),
+        Metric::size(
+            "unbound_addresses",
+            admin.settings.unbound.problems().len(),
+            "Addresses of listeners that are not bound yet.",
+        ),
         Metric::gauge("tasks", tasks as f64, "Tasks of the agent's async runtime."),
         Metric::size("build_info", 1, "Version of the agent; the value is always 1.")
             .with_labels(&[("version", env!("CARGO_PKG_VERSION"))]),
@@ -68,7 +75,7 @@ fn all(admin: &Admin, info: &Info) -> Vec<Metric> {
 }
 
 /// Returns the counters of this endpoint and of the event handlers.
-fn own_counters(admin: &Admin) -> [Metric; 4] {
+fn own_counters(admin: &Admin) -> [Metric; 5] {
     let counter = |name, count: &AtomicU64, help| Metric::counter(name, count.load(Relaxed), help);
     [
         counter(
@@ -94,6 +101,11 @@ fn own_counters(admin: &Admin) -> [Metric; 4] {
             &admin.requests_dropped,
             "Requests to the HTTP API that were rejected, because too many event streams, \
              queries or large bodies were open.",
+        ),
+        Metric::counter(
+            "http_tokens_refused",
+            admin.settings.access.borrow().refusals.count(),
+            "Requests to the HTTP API or to Consul's API that were refused for a wrong token.",
         ),
     ]
 }

@@ -34,6 +34,11 @@ function findProblems(info, counts) {
   }
   const files = info.data_dir_problems ?? [];
   if (files.length > 0) failure('the data directory is not written', { note: files.join('; ') });
+  if (info.failed_reload) failure('the last reload has failed', { note: info.failed_reload });
+  const unbound = info.unbound_addresses ?? [];
+  if (unbound.length > 0) {
+    warning('this agent does not listen on all its addresses', { note: unbound.join('; ') });
+  }
   if (counts.suspect > 0) warning(`${format.count(counts.suspect, 'member')} suspect`);
   const missing = info.members_missing;
   const awaited = info.members_awaited;

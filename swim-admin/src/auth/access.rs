@@ -5,19 +5,23 @@ use std::net::IpAddr;
 use swim_cluster::access::Subnet;
 use swim_cluster::internal::Right;
 
+use super::refusals::Refusals;
 use super::token::Token;
 
-/// The clients of both HTTP listeners, and what they may do. A reload replaces it.
+/// The clients of both HTTP listeners, and what they may do. A reload updates it.
 #[derive(Debug, Clone, Default)]
 pub struct Access {
-    /// Without tokens, every client has all rights. Only this host can then reach the listeners.
-    pub tokens: Vec<(Token, Right)>,
+    /// With `None`, every client has all rights. Only this host can then reach the listeners. An
+    /// empty list accepts no token.
+    pub tokens: Option<Vec<(Token, Right)>>,
     /// The networks whose clients need no token on Consul's port.
     pub consul_networks: Vec<(Subnet, Right)>,
     /// The names that `Host` may have in a request without a token.
     pub hosts: Vec<String>,
     /// Whether it may be any name, because a service authenticates all requests.
     pub any_host: bool,
+    /// The requests that these rules, and those before them, have refused.
+    pub refusals: Refusals,
 }
 
 /// The proofs that a request has.
@@ -28,8 +32,13 @@ pub(crate) struct Credentials {
 }
 
 impl Access {
+    /// Takes the rules of `next`, and keeps the record of refusals.
+    pub fn update(&mut self, next: Self) {
+        *self = Self { refusals: self.refusals.clone(), ..next };
+    }
+
     pub(super) fn right(&self, client: &Credentials) -> Right {
-        if self.tokens.is_empty() {
+        if self.tokens.is_none() {
             return Right::Full;
         }
         self.right_of_token(client).max(self.right_of_network(client)).unwrap_or(Right::Open)
@@ -43,7 +52,13 @@ impl Access {
 
     fn right_of_token(&self, client: &Credentials) -> Option<Right> {
         let sent = client.token.as_ref()?;
-        self.tokens.iter().filter(|(token, _)| token == sent).map(|(_, right)| *right).max()
+        // All tokens are compared, so that the time does not show which one has matched.
+        self.tokens
+            .iter()
+            .flatten()
+            .filter(|(token, _)| token == sent)
+            .map(|(_, right)| *right)
+            .max()
     }
 
     fn right_of_network(&self, client: &Credentials) -> Option<Right> {

@@ -5,9 +5,11 @@
 
 pub(crate) mod access;
 mod foreign_pages;
+mod refusals;
 pub(crate) mod token;
 
 use std::future::pending;
+use std::net::IpAddr;
 
 use axum::Extension;
 use axum::body::{Body, HttpBody as _};
@@ -51,6 +53,9 @@ pub(crate) async fn admit(
         access.right(&client)
     };
     if right == Right::Open && path == PathKind::Protected {
+        if client.token.is_some() {
+            access.borrow().refusals.record(client_address(&request));
+        }
         return Err(unauthorized());
     }
     request.extensions_mut().insert(right);
@@ -71,6 +76,16 @@ pub(crate) async fn admit(
         return Ok(response);
     }
     Ok(response.map(|body| Body::from_stream(body.into_data_stream().take_until(revoked))))
+}
+
+#[cfg(feature = "server")]
+fn client_address(request: &Request) -> Option<IpAddr> {
+    request.extensions().get::<crate::http::ClientAddress>()?.0
+}
+
+#[cfg(not(feature = "server"))]
+fn client_address(_: &Request) -> Option<IpAddr> {
+    None
 }
 
 /// Middleware that refuses a client without the right of the route.

@@ -47,7 +47,7 @@ pub(crate) fn document(
         let mut operation = operation.into_json(&mut schemas, body::large_limit(admin));
         // An empty requirement makes the token optional. So a client that is generated from an
         // agent without a token also works with agents that have one.
-        if is_open || admin.settings.access.borrow().tokens.is_empty() {
+        if is_open || admin.settings.access.borrow().tokens.is_none() {
             operation["security"] = json!([{}, { TOKEN: [] }]);
         } else {
             operation["security"] = json!([{ TOKEN: [] }]);

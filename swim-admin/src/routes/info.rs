@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::SystemTime;
 
-use axum::Json;
 use axum::extract::State;
+use axum::{Extension, Json};
 use schemars::{JsonSchema, schema_for};
 use serde::{Deserialize, Serialize};
 use swim_cluster::diagnostics::{Coordinate, Missing, WatchState};
+use swim_cluster::internal::Right;
 
 use crate::body::Parameters;
 use crate::openapi::Operation;
@@ -158,6 +159,13 @@ pub struct InfoBody {
     /// Each file of the data directory that hangs or cannot be written, with the reason.
     #[serde(default)]
     pub data_dir_problems: Vec<String>,
+    /// Each address of a listener that is not bound yet, with the reason. The agent keeps trying.
+    #[serde(default)]
+    pub unbound_addresses: Vec<String>,
+    /// Why the last reload has failed, until one succeeds. Replaced tokens may still be valid, and
+    /// the next start may fail. Only a client with all rights gets the details.
+    #[serde(default)]
+    pub failed_reload: Option<String>,
     /// Longest time for which the agent has been waiting for the latest keys and services of a
     /// member.
     #[serde(default)]
@@ -299,6 +307,7 @@ async fn late_keys(kv: &swim_cluster::kv::Kv) -> (u64, MissingBody) {
 /// Responds with the state of the agent. `?explain=true` adds a description of each field.
 pub(crate) async fn info(
     State(admin): Shared,
+    Extension(right): Extension<Right>,
     Parameters(InfoQuery { explain }): Parameters<InfoQuery>,
 ) -> Result<Json<InfoBody>, ApiError> {
     let info = admin.node.info().await?;
@@ -379,6 +388,8 @@ pub(crate) async fn info(
         members_missing: info.members_missing.into(),
         members_awaited: info.members_awaited.into(),
         data_dir_problems: info.disk_problems,
+        unbound_addresses: admin.settings.unbound.problems(),
+        failed_reload: failed_reload(&admin, right),
         #[cfg(feature = "catalog")]
         services: admin.catalog.as_ref().map(swim_catalog::Catalog::summary),
         #[cfg(feature = "catalog")]
@@ -390,6 +401,12 @@ pub(crate) async fn info(
         name: info.name,
         cluster: info.cluster,
     }))
+}
+
+/// The reason may quote a secret of the configuration, such as a header of a check.
+fn failed_reload(admin: &Admin, right: Right) -> Option<String> {
+    let why = admin.settings.failed_reload.borrow().clone()?;
+    Some(if right == Right::Full { why } else { "the agent's log has the reason".to_owned() })
 }
 
 /// Returns the encryption mode.

@@ -27,7 +27,7 @@ pub struct ReloadBody {
     pub needs_restart: Vec<String>,
     /// Parts of the configuration that are valid, but probably mistakes.
     pub warnings: Vec<String>,
-    /// Why the agent keeps its old certificate, although it has applied everything else.
+    /// Why the agent has applied only a part: all but the certificate, or only the tokens.
     #[serde(default)]
     pub refused: Option<String>,
 }

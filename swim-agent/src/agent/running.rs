@@ -4,7 +4,8 @@ use std::cell::Cell;
 use std::time::Duration;
 
 use swim_admin::address::HttpAddr;
-use swim_admin::server::Server;
+use swim_admin::server::{BoundSocket, Server};
+use swim_admin::unbound::UnboundAddresses;
 use swim_admin::{Admin, EndpointSettings, LeaveRequest};
 use swim_cli::output::failure::{Failure, cannot};
 use swim_cli::signals::{Hangups, INTERRUPT, Signals};
@@ -22,7 +23,7 @@ use crate::agent::logging::{self, Log};
 use crate::agent::reload::{Reload, Targets};
 use crate::agent::shares::Shares;
 use crate::agent::start::bind_and_spawn;
-use crate::agent::{banner, systemd};
+use crate::agent::{addresses, banner, systemd};
 use crate::settings::{Certificates, Flags, Loaded, Settings};
 
 /// Operators filter by this name, so it does not follow the module.
@@ -82,14 +83,17 @@ impl RunningAgent {
         let Loaded { settings, tls, .. } = loaded;
         let Process { flags, open_files, log, mut signals, hangups } = process;
         let certificates = Certificates::default();
+        let unbound = UnboundAddresses::default();
+        let (now, later) =
+            addresses::split("http_addr", &settings.http_addr, HttpAddr::tcp, &unbound);
         #[cfg(feature = "catalog")]
-        let ports = catalog::Ports::bind(&settings)?;
+        let ports = catalog::Ports::bind(&settings, &unbound)?;
         #[cfg(feature = "catalog")]
         let shares = Shares::new(open_files, ports.listeners());
         #[cfg(not(feature = "catalog"))]
         let shares = Shares::new(open_files, crate::agent::shares::Listeners::default());
-        let (bound, node) = tokio::select! {
-            started = bind_and_spawn(&settings, tls.clone(), certificates.clone()) => started?,
+        let (mut bound, node) = tokio::select! {
+            started = bind_and_spawn(&settings, now, tls.clone(), certificates.clone()) => started?,
             signal = signals.next() => {
                 // No other member knows this agent yet, so it sends no leave message.
                 info!(target: LOG_TARGET, "{signal}: stopped during the start");
@@ -98,7 +102,9 @@ impl RunningAgent {
         };
         logging::report_missing_threads(node.shortages().clone());
         let addresses: Vec<_> = bound.iter().map(|socket| socket.address.clone()).collect();
+        bound.extend(later.into_iter().map(BoundSocket::later));
         let access = watch::Sender::new(settings.access());
+        let failed_reload = watch::Sender::new(None);
         let token_file = watch::Sender::new(settings.token_path());
         let surroundings = Surroundings {
             node: node.clone(),
@@ -124,7 +130,9 @@ impl RunningAgent {
         let server = (!bound.is_empty()).then(|| {
             let endpoint = EndpointSettings {
                 addresses,
+                unbound,
                 access: access.clone(),
+                failed_reload: failed_reload.clone(),
                 event_limit: settings.options().event_limit,
                 unready_when_isolated: settings.unready_when_isolated,
             };
@@ -139,6 +147,7 @@ impl RunningAgent {
             node: node.clone(),
             handlers: handlers.lists.clone(),
             access,
+            failed_reload,
             token_file,
             certificates: certificates.clone(),
             log,

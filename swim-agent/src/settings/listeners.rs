@@ -15,9 +15,12 @@ const MAX_ADDRESSES: usize = 8;
 
 impl Settings {
     pub(crate) fn access(&self) -> Access {
-        let tokens = self.tokens().map(|(_, file, right)| (file.token.clone(), right)).collect();
+        let tokens = self
+            .tokens()
+            .flat_map(|(_, file, right)| file.tokens.iter().map(move |it| (it.clone(), right)));
         Access {
-            tokens,
+            // The setting decides whether the API is open, and never the contents of a file.
+            tokens: self.http_token_file.is_some().then(|| tokens.collect()),
             hosts: self.http_hosts.clone(),
             #[cfg(feature = "catalog")]
             consul_networks: {
@@ -26,6 +29,16 @@ impl Settings {
                 read.chain(write).collect()
             },
             ..Access::default()
+        }
+    }
+
+    /// Returns these settings with the tokens of `other`.
+    pub(crate) fn with_tokens_of(&self, other: &Self) -> Self {
+        Self {
+            http_token_file: other.http_token_file.clone(),
+            http_service_token_file: other.http_service_token_file.clone(),
+            http_read_token_file: other.http_read_token_file.clone(),
+            ..self.clone()
         }
     }
 
@@ -40,7 +53,7 @@ impl Settings {
         }
     }
 
-    /// Returns the tokens that are set, each with the key of its setting.
+    /// Returns the token files that are set, each with the key of its setting.
     fn tokens(&self) -> impl Iterator<Item = (&'static str, &TokenFile, Right)> {
         let all = [
             ("http_token_file", &self.http_token_file, Right::Full),
@@ -141,8 +154,8 @@ fn check_tokens(settings: &Settings, report: &mut Report) {
         }
     }
     for (at, (key, file, _)) in settings.tokens().enumerate() {
-        if let Some((other, ..)) = settings.tokens().take(at).find(|it| it.1.token == file.token) {
-            let why = format!("this is also the token of {other}, and would have its rights");
+        if let Some((other, ..)) = settings.tokens().take(at).find(|it| it.1.overlaps(file)) {
+            let why = format!("a line is also the token of {other}, and would have its rights");
             report.error(report.place(key), why);
         }
     }

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 use std::time::Duration;
 
@@ -30,8 +30,8 @@ use crate::settings::{handlers, metadata};
 
 pub(crate) static TABLE: LazyLock<Table> = LazyLock::new(Table::new);
 
-fn token_file() -> Setting<Option<TokenFile>> {
-    optional(file(TokenFile::read), "none").reloads().may_be_read_once()
+fn token_file(read: fn(&Path) -> Result<TokenFile, String>) -> Setting<Option<TokenFile>> {
+    optional(file(read), "none").reloads().may_be_read_once()
 }
 
 settings! {
@@ -100,14 +100,14 @@ settings! {
         // SWIM_HTTP_ADDR selects the agent that commands contact, which may be on another host.
         http_addr: Vec<HttpAddr> =
             list_or(text("ADDR", values::from_str), "127.0.0.1:7373").variable("SWIM_HTTP_LISTEN");
-        /// File with the token that allows all requests to the HTTP API and to Consul's API.
+        /// File with the tokens that allow all requests to the HTTP API and to Consul's API.
         /// Required if other machines can reach one of them.
-        http_token_file: Option<TokenFile> = token_file();
-        /// File with a token for applications. It allows reads, reports to TTL checks, and changes
+        http_token_file: Option<TokenFile> = token_file(TokenFile::read);
+        /// File with tokens for applications. They allow reads, reports to TTL checks, and changes
         /// to services that are not in the configuration.
-        http_service_token_file: Option<TokenFile> = token_file();
-        /// File with a token for dashboards. It allows only reads that show no secret.
-        http_read_token_file: Option<TokenFile> = token_file();
+        http_service_token_file: Option<TokenFile> = token_file(TokenFile::read_optional);
+        /// File with tokens for dashboards. They allow only reads that show no secret.
+        http_read_token_file: Option<TokenFile> = token_file(TokenFile::read_optional);
         /// Host names by which clients without a token may address both APIs, besides localhost. A
         /// name never replaces a token.
         http_hosts: Vec<String> = list(text("NAME", values::host_name), "none").reloads();

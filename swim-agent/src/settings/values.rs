@@ -105,17 +105,30 @@ pub(crate) fn path(path: &Path) -> Result<PathBuf, String> {
     Ok(path.to_owned())
 }
 
-/// The token of the HTTP API, and its file for the commands of event handlers.
+/// The tokens of one right, and their file for the commands of event handlers.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct TokenFile {
-    pub(crate) token: Token,
+    pub(crate) tokens: Vec<Token>,
     pub(crate) path: PathBuf,
 }
 
 impl TokenFile {
+    /// Reads the file of the operators. An empty one would lock them out.
     pub(crate) fn read(path: &Path) -> Result<Self, String> {
-        let token = token_file::read(path)?;
-        Ok(Self { token, path: std::path::absolute(path).map_err(|error| error.to_string())? })
+        Self::new(token_file::read(path)?, path)
+    }
+
+    /// Reads a file that revokes its right if it is empty.
+    pub(crate) fn read_optional(path: &Path) -> Result<Self, String> {
+        Self::new(token_file::read_optional(path)?, path)
+    }
+
+    fn new(tokens: Vec<Token>, path: &Path) -> Result<Self, String> {
+        Ok(Self { tokens, path: std::path::absolute(path).map_err(|error| error.to_string())? })
+    }
+
+    pub(crate) fn overlaps(&self, other: &Self) -> bool {
+        self.tokens.iter().any(|token| other.tokens.contains(token))
     }
 }
 

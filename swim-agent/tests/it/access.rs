@@ -55,10 +55,11 @@ fn insecure_or_invalid_token_file_is_rejected() {
         ("writable", "secret\n", 0o602, "chmod 600"),
         ("empty", "", 0o600, "the file is empty"),
         ("blank", "\n \n", 0o600, "the file is empty"),
-        ("two", "one\ntwo\n", 0o600, "one line"),
+        ("two", "one\ntwo\n", 0o600, "at least 16 characters"),
         ("words", "two words", 0o600, "one line"),
         ("umlaut", "geh\u{e9}im", 0o600, "ASCII"),
-        ("huge", &"x".repeat(10_000_000), 0o600, "more than 1024 bytes"),
+        ("long", &"x".repeat(1_025), 0o600, "more than 1024 bytes"),
+        ("huge", &"x".repeat(10_000_000), 0o600, "more than 16384 bytes"),
     ] {
         let path = token(&format!("refused-{name}"), text, mode);
         let agent = ["agent", "--bind", "127.0.0.1:0", "--http-addr", "127.0.0.1:0"];

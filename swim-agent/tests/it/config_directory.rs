@@ -70,10 +70,28 @@ fn file_of_consul_gets_instructions() {
 }
 
 #[test]
-fn ignored_json_gets_a_warning() {
-    let path = files("conf-json", &[("a.toml", ""), ("join.json", r#"{"retry_join": ["a"]}"#)]);
-    let output = run(&["check-config", &path]);
-    assert!(output.status.success() && stderr(&output).contains("join.json: ignored"));
+fn skipped_configuration_gets_a_warning() {
+    let service = "# The shop.\n[[services]]\nname = 'web'";
+    let warned = [
+        ("join.json", r#"{"retry_join": ["a"]}"#),
+        ("web.TOML", ""),
+        ("web.conf", ""),
+        ("web.tmol", service),
+        ("web", "log_level = 'warn'"),
+    ];
+    let silent = [
+        ("a.toml", ""),
+        ("a.toml~", service),
+        ("a.toml.dpkg-old", service),
+        ("token", "c2VjcmV0=="),
+        ("check.sh", "#!/bin/sh\n[ $1 = up ]"),
+    ];
+    let output = run(&["check-config", &files("conf-skipped", &[warned, silent].concat())]);
+    let warnings = stderr(&output);
+    assert!(output.status.success() && warnings.lines().count() == warned.len(), "{warnings}");
+    for (name, _) in warned {
+        assert!(warnings.contains(&format!("{name}: ignored")), "{warnings}");
+    }
 }
 
 #[test]

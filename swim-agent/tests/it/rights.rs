@@ -220,3 +220,112 @@ fn missing_file_restores_no_replaced_token() {
     fs::remove_file(path).unwrap();
     assert_eq!(["second", "first", "second"].map(reload), [200, 401, 200]);
 }
+
+const OLD: &str = "old-0123456789abcdef";
+const NEW: &str = "new-0123456789abcdef";
+
+impl Site {
+    fn reload(&self) -> u16 {
+        status(&self.http, "POST /v1/reload", "full", "")
+    }
+
+    /// Returns whether both listeners accept a token.
+    fn accepts(&self, token: &str) -> bool {
+        let own = status(&self.http, "GET /v1/info", token, "");
+        assert_eq!(status(&self.consul, "GET /v1/agent/self", token, ""), own);
+        own == 200
+    }
+
+    fn metrics(&self) -> String {
+        read_all(send_head(&self.http, "GET /metrics", "Accept: text/plain", ""))
+    }
+
+    fn info(&self, key: &str) -> String {
+        self.agent.ok(&["info", "--token-file", self.folder.join(key).to_str().unwrap()])
+    }
+}
+
+#[test]
+fn tokens_overlap_and_an_empty_file_revokes_them() {
+    let site = Site::start("rights-overlap", "");
+    for key in ["http_read_token_file", "http_service_token_file"] {
+        for tokens in [&[OLD, NEW][..], &[NEW], &[]] {
+            write_token(&site.folder, key, &tokens.join("\n"));
+            assert_eq!(site.reload(), 200);
+            for token in [OLD, NEW, ""] {
+                assert_eq!(site.accepts(token), tokens.contains(&token), "{tokens:?}: {token}");
+            }
+        }
+    }
+    write_token(&site.folder, "http_token_file", "");
+    assert_eq!(site.reload(), 409);
+    assert!(site.accepts("full") && !site.accepts(""));
+}
+
+#[test]
+fn commands_send_the_first_token() {
+    let site = Site::start("rights-first", "");
+    write_token(&site.folder, "http_read_token_file", NEW);
+    assert_eq!(site.reload(), 200);
+    write_token(&site.folder, "http_read_token_file", &format!("{NEW}\n{OLD}"));
+    site.info("http_read_token_file");
+    write_token(&site.folder, "http_service_token_file", OLD);
+    assert_eq!(site.reload(), 409, "the second token is in two files");
+}
+
+#[test]
+fn refused_tokens_are_counted_and_never_logged() {
+    let site = Site::start("rights-refused", "");
+    assert!(!site.accepts(OLD) && !site.accepts(NEW) && !site.accepts(""));
+    assert_eq!(site.reload(), 200);
+    assert!(site.metrics().contains("\nswim_http_tokens_refused_total 4\n"));
+    until("it is logged", || site.agent.process.stderr().contains("reloaded"));
+    let log = site.agent.process.stderr();
+    assert_eq!(log.matches("wrong token").count(), 1, "{log}");
+    assert!(!log.contains(OLD) && !log.contains(NEW), "{log}");
+}
+
+#[test]
+fn failed_reload_is_a_problem_until_one_succeeds() {
+    let site = Site::start("rights-failed", "");
+    fs::write(site.folder.join("shop.toml"), "prot = 80").unwrap();
+    assert_eq!(site.reload(), 409);
+    let [full, read] = ["http_token_file", "http_read_token_file"].map(|it| site.info(it));
+    assert!(full.contains("shop.toml:1") && !read.contains("shop.toml"), "{full}\n{read}");
+    assert!(read.contains("the last reload has failed"), "{read}");
+    assert!(site.metrics().contains("\nswim_reload_failed 1\n"));
+    fs::remove_file(site.folder.join("shop.toml")).unwrap();
+    assert_eq!(site.reload(), 200);
+    assert!(!site.info("http_token_file").contains("the last reload has failed"));
+    assert!(site.metrics().contains("\nswim_reload_failed 0\n"));
+}
+
+#[test]
+fn added_services_cannot_keep_a_token_valid() {
+    let site = Site::start("rights-room", "kv_member_limit = 1500");
+    let tag = "t".repeat(800);
+    let added = format!(r#"{{"Name": "app", "Tags": ["{tag}"]}}"#);
+    assert_eq!(status(&site.consul, "PUT /v1/agent/service/register", "service", &added), 200);
+    let configured = format!("[[services]]\nname = 'shop'\ntags = ['{tag}']");
+    fs::write(site.folder.join("shop.toml"), configured).unwrap();
+    assert_eq!(site.reload(), 409);
+    write_token(&site.folder, "http_service_token_file", NEW);
+    assert_eq!(site.reload(), 200);
+    assert!(site.accepts(NEW) && !site.accepts("service"));
+    assert!(site.info("http_token_file").contains("only the tokens were changed"));
+}
+
+#[test]
+fn added_check_hides_no_configured_one() {
+    let site = Site::start("rights-check-id", "");
+    let register = |id| {
+        let body = format!(r#"{{"Name": "zoo", "Check": {{"CheckID": "{id}", "TTL": "1h"}}}}"#);
+        status(&site.consul, "PUT /v1/agent/service/register", "service", &body)
+    };
+    assert_eq!(["service:db", "service:shop"].map(register), [400, 200]);
+    let configured = "[[services]]\nname = 'shop'\nchecks = [{ttl = '1h'}]";
+    fs::write(site.folder.join("shop.toml"), configured).unwrap();
+    assert_eq!(site.reload(), 200);
+    let checks = read_all(send(&site.consul, "GET /v1/agent/checks", "read", ""));
+    assert!(checks.contains("service:shop") && !checks.contains("zoo"), "{checks}");
+}

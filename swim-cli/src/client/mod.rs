@@ -27,6 +27,11 @@ use crate::output;
 use crate::output::failure::Failure;
 use exchange::{Exchange, Limit};
 
+/// The heading in `--help` of the flags that say how to reach the agent.
+const CONNECTION: &str = "Connection to the agent";
+/// Puts a flag after the command's own flags in `--help`. Clap has 999 for `--help` itself.
+const LAST: usize = 998;
+
 /// The client of one agent, as the flags of a command select it.
 #[derive(Clone, clap::Args)]
 pub(crate) struct Client {
@@ -37,19 +42,22 @@ pub(crate) struct Client {
         env = "SWIM_HTTP_ADDR",
         default_value = "127.0.0.1:7373",
         value_name = "ADDR",
-        value_parser = address::admin
+        value_parser = address::admin,
+        help_heading = CONNECTION
     )]
     pub(crate) http_addr: String,
-    /// File with the agent's token, if the agent requires one.
+    /// File with the agent's token, if the agent requires one. Of several, the first is sent.
     #[arg(long, global = true, env = "SWIM_TOKEN_FILE", value_name = "FILE", value_parser = token_file::parse)]
+    #[arg(help_heading = CONNECTION)]
     token_file: Option<Token>,
     /// PEM file with the authority of a TLS proxy [default: the authorities of this host].
     #[cfg_attr(feature = "catalog", arg(long, global = true, env = "SWIM_CA_FILE"))]
     #[cfg_attr(feature = "catalog", arg(value_name = "FILE", value_parser = tls::ca_file))]
+    #[cfg_attr(feature = "catalog", arg(help_heading = CONNECTION))]
     #[cfg_attr(not(feature = "catalog"), arg(skip))]
     ca_file: Option<Arc<Path>>,
     /// Output format.
-    #[arg(long, global = true, value_enum, default_value_t = Format::Table)]
+    #[arg(long, global = true, value_enum, default_value_t = Format::Table, display_order = LAST)]
     pub(crate) format: Format,
     /// Replaces the usual time limit of each request.
     #[arg(skip)]

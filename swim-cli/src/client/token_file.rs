@@ -1,4 +1,6 @@
-//! Reads the token of the HTTP API from its file.
+//! Reads the tokens of the HTTP API from their file, which has one on each line.
+//!
+//! No error quotes the file.
 
 use std::path::Path;
 
@@ -9,20 +11,72 @@ use swim_util::home;
 
 /// Maximum size of a token in bytes. A longer one means that the path names a wrong file.
 const MAX_TOKEN: usize = 1024;
+/// The same for the whole file.
+const MAX_FILE: usize = 16 << 10;
+/// Minimum size of a token among several. A stray word or the rest of a wrapped line must not become
+/// a token that anybody can guess.
+const MIN_TOKEN: usize = 16;
 
-/// Reads the token in the file that a flag names.
+/// Reads the token that commands send, which is the first in the file that a flag names.
 pub(crate) fn parse(path: &str) -> Result<Token, String> {
-    read(&home::expand(path)?)
+    Ok(read(&home::expand(path)?)?.remove(0))
 }
 
-pub fn read(path: &Path) -> Result<Token, String> {
-    let text = read_private(path, MAX_TOKEN).map_err(|error| error.to_string())?;
-    if text.len() > MAX_TOKEN {
-        return Err(format!("a token of more than {MAX_TOKEN} bytes"));
+/// Reads one or more tokens.
+pub fn read(path: &Path) -> Result<Vec<Token>, String> {
+    let tokens = read_optional(path)?;
+    if tokens.is_empty() { Err("the file is empty".to_owned()) } else { Ok(tokens) }
+}
+
+/// Reads a file that may be empty.
+pub fn read_optional(path: &Path) -> Result<Vec<Token>, String> {
+    let bytes = read_private(path, MAX_FILE).map_err(|error| error.to_string())?;
+    if bytes.len() > MAX_FILE {
+        return Err(format!("more than {MAX_FILE} bytes"));
     }
-    match utf8_text(&text).map_err(|error| error.to_string())?.trim_ascii() {
-        "" => Err("the file is empty".to_owned()),
-        token if token.bytes().all(|byte| byte.is_ascii_graphic()) => Ok(Token::new(token)),
-        _ => Err("a token is one line of visible ASCII characters without spaces".to_owned()),
+    tokens(utf8_text(&bytes).map_err(|error| error.to_string())?)
+}
+
+fn tokens(text: &str) -> Result<Vec<Token>, String> {
+    let lines = (1_usize..).zip(text.lines().map(str::trim_ascii));
+    let lines = Vec::from_iter(lines.filter(|(_, line)| !line.is_empty()));
+    let has_several = lines.len() > 1;
+    let token = |(number, line): (usize, &str)| {
+        let why = if has_several && line.starts_with('#') {
+            "a token file cannot have comments".to_owned()
+        } else if line.len() > MAX_TOKEN {
+            format!("a token of more than {MAX_TOKEN} bytes")
+        } else if !line.bytes().all(|byte| byte.is_ascii_graphic()) {
+            "a token is one line of visible ASCII characters without spaces".to_owned()
+        } else if has_several && line.len() < MIN_TOKEN {
+            format!("each of several tokens needs at least {MIN_TOKEN} characters")
+        } else {
+            return Ok(Token::new(line));
+        };
+        Err(format!("line {number}: {why}"))
+    };
+    lines.into_iter().map(token).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Token, tokens};
+
+    const LONG: &str = "0123456789abcdef";
+
+    #[test]
+    fn each_line_is_a_token() {
+        let both = [Token::new(LONG), Token::new("fedcba9876543210")];
+        assert_eq!(tokens(&format!("\n{LONG}\r\n\n fedcba9876543210")).unwrap(), both);
+        assert_eq!(tokens("#1\n\n").unwrap(), [Token::new("#1")]);
+        assert!(tokens(" \r\n\n").unwrap().is_empty());
+    }
+
+    #[test]
+    fn stray_line_is_no_token() {
+        for line in [&LONG[1..], "#0123456789abcdef", "replaced on the first of May"] {
+            let error = tokens(&format!("{LONG}\n{line}\n")).unwrap_err();
+            assert!(error.starts_with("line 2: ") && !error.contains(line), "{error}");
+        }
     }
 }

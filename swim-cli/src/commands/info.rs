@@ -205,6 +205,8 @@ fn fields(info: &InfoBody) -> Vec<(&'static str, &'static str, String)> {
             "data_dir_problems",
             list_or(&info.data_dir_problems, "; ", "no problem"),
         ),
+        ("failed reload", "failed_reload", list_or(info.failed_reload.as_slice(), "", "no")),
+        ("unbound addresses", "unbound_addresses", list_or(&info.unbound_addresses, "; ", "none")),
         ("members awaited", "members_awaited", missing_members(&info.members_awaited)),
         ("members missing", "members_missing", missing_members(&info.members_missing)),
         ("accusations", "accusations", accusations),

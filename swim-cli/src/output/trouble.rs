@@ -54,6 +54,12 @@ pub(crate) fn problems(info: &InfoBody) -> Vec<Problem> {
     if !info.data_dir_problems.is_empty() {
         problems.push(failure("the data directory is not written".to_owned()));
     }
+    if info.failed_reload.is_some() {
+        problems.push(failure("the last reload has failed".to_owned()));
+    }
+    if !info.unbound_addresses.is_empty() {
+        problems.push(warning("this agent does not listen on all its addresses".to_owned()));
+    }
     if info.members.suspect > 0 {
         problems.push(warning(format!("{} suspect", count(info.members.suspect, "member"))));
     }
