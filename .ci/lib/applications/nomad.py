@@ -1,4 +1,7 @@
-"""Nomad places a job with checks and templates, updates it one instance at a time, and stops it."""
+"""Nomad places a job with checks and templates, updates it one instance at a time, and stops it.
+
+In between, it gets a new token as the manual says.
+"""
 
 from __future__ import annotations
 
@@ -8,11 +11,12 @@ import sys
 from pathlib import Path
 from typing import Any
 
-from lab import Failure, http_client, wait
+from lab import Failure, Process, http_client, wait
 from lab.waiting import LIMIT
 from lib.applications.site import TOKEN, Site
 
 HERE = Path(__file__).parent
+NEXT_TOKEN = "the-next-token-of-the-applications"
 
 
 def ask(path: str, method: str = "GET") -> Any:
@@ -54,18 +58,44 @@ def expect_quiet_sync(site: Site) -> None:
         raise Failure(f"Nomad has repeated {repeated} registrations: {site.get('agent/services')}")
 
 
-def try_nomad(site: Site) -> None:
+def start(site: Site, token: str) -> Process:
     command = ["nomad", "agent", f"-config={HERE}/nomad.hcl", f"-data-dir={site.lab.folder}/nomad"]
     # As root, Nomad needs control groups and mounts file systems.
     as_user = ["unshare", "--map-user=1000", "--map-group=1000"]
     # Templates get no token from Nomad's configuration.
-    process = site.lab.start("nomad", [*as_user, *command], env={"CONSUL_HTTP_TOKEN": TOKEN})
+    process = site.lab.start("nomad", [*as_user, *command], env={"CONSUL_HTTP_TOKEN": token})
     wait("Nomad's client passes", lambda: site.passing("nomad-client"), step=0.2)
-    deploy(site, 0)
-    deploy(site, 1)
-    expect_quiet_sync(site)
-    ask("job/web", "DELETE")
-    wait("the job is deregistered", lambda: "web" not in site.get("catalog/services"))
+    return process
+
+
+def stop(process: Process) -> None:
     process.end(signal.SIGINT)
     if complaints := re.findall(r"(?i)\[(?:WARN|ERROR)\].*consul.*", process.output()):
         raise Failure("\n".join(["Nomad has logged:", *complaints]))
+
+
+def task_starts() -> dict[str, str]:
+    """Returns the start time of each running task."""
+    tasks = {it["ID"]: it["TaskStates"]["server"] for it in ask("job/web/allocations")}
+    return {key: it["StartedAt"] for key, it in tasks.items() if it["State"] == "running"}
+
+
+def try_nomad(site: Site) -> None:
+    process = start(site, TOKEN)
+    deploy(site, 0)
+    deploy(site, 1)
+
+    before = task_starts()
+    site.accept(TOKEN, NEXT_TOKEN)
+    stop(process)
+    process = start(site, NEXT_TOKEN)
+    site.accept(NEXT_TOKEN)
+    syncs = site.count("agent/services")
+    wait("Nomad syncs", lambda: site.count("agent/services") > syncs)
+    expect_quiet_sync(site)
+    if len(before) != 2 or task_starts() != before:
+        raise Failure(f"the tasks were {before}, and with the new token are {task_starts()}")
+
+    ask("job/web", "DELETE")
+    wait("the job is deregistered", lambda: "web" not in site.get("catalog/services"))
+    stop(process)

@@ -7,6 +7,8 @@ from __future__ import annotations
 
 import contextlib
 import http.client
+import select
+import socket
 import threading
 from dataclasses import dataclass
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -33,18 +35,26 @@ class Site(ThreadingHTTPServer):
         self.requests: list[Request] = []
         flags = ["--cluster=dc1", f"--consul-listen={AGENT}", "--consul-writes", "--data-dir=swim"]
         flags += [f"--http-service-token-file={lab.secret_file('service.token', TOKEN)}"]
-        agent = lab.agent("swim", *flags)
-        agent.token_file = lab.secret_file("full.token", "the-token-of-the-operator")
-        agent.start(until="ready")
+        self.token = TOKEN
+        self.agent = lab.agent("swim", *flags)
+        self.agent.token_file = lab.secret_file("full.token", "the-token-of-the-operator")
+        self.agent.start(until="ready")
         threading.Thread(target=self.serve_forever, daemon=True).start()
 
     def __exit__(self, *_: object) -> None:
         self.shutdown()
         self.server_close()
 
+    def accept(self, *tokens: str) -> None:
+        """Replaces the tokens of the applications."""
+        self.lab.secret_file("service.token", "\n".join(tokens))
+        self.agent.swim("reload")
+        self.token = tokens[0]
+
     def get(self, path: str) -> Any:
         """Asks the agent without the proxy."""
-        return http_client.request(AGENT, f"/v1/{path}", headers={"X-Consul-Token": TOKEN}).json()
+        headers = {"X-Consul-Token": self.token}
+        return http_client.request(AGENT, f"/v1/{path}", headers=headers).json()
 
     def passing(self, service: str) -> list[Any]:
         return [row["Service"] for row in self.get(f"health/service/{service}?passing")]
@@ -70,6 +80,10 @@ class Site(ThreadingHTTPServer):
 class Proxy(BaseHTTPRequestHandler):
     server: Site
 
+    def has_client_ended(self) -> bool:
+        is_readable = bool(select.select([self.connection], [], [], 0)[0])
+        return is_readable and not self.connection.recv(1, socket.MSG_PEEK)
+
     def forward(self) -> None:
         body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
         # Either side may end during a blocking query.
@@ -80,6 +94,9 @@ class Proxy(BaseHTTPRequestHandler):
             agent.request(self.command, self.path, body or None, dict(self.headers))
             response = agent.getresponse()
             answer = response.read()
+            # This proxy keeps the blocking queries of an ended client open, with its old token.
+            if response.status == 401 and self.has_client_ended():
+                return
             self.server.requests.append(Request(self.command, self.path, response.status, answer))
             self.send_response_only(response.status)
             for name, value in response.getheaders():
