@@ -159,6 +159,7 @@ export class Table {
     this.arrangeRows();
     this.updateRows();
     this.showCounts(all, matching.length, lastPage);
+    byId('members').classList.toggle('without-metadata', all.every(({ pairs }) => pairs.length === 0));
   }
 
   /** Adds, removes and moves rows. Rows that are in the right place are not touched. */

@@ -81,6 +81,15 @@ for (const element of all('[tabindex]')) if (element.tabIndex > 0) wrong.push('a
 return wrong;
 """
 
+# Returns the number of lines of each element that a selector matches.
+LINES = """
+return [...document.querySelectorAll(arguments[0])].map((element) => {
+  const range = document.createRange();
+  range.selectNodeContents(element);
+  return new Set([...range.getClientRects()].map(({ top }) => Math.round(top))).size;
+});
+"""
+
 
 class Looks(PageTest):
     def full(self):
@@ -163,6 +172,21 @@ class Looks(PageTest):
         self.emulate(360, 780)
         for button in ["#theme", "#toggles button", "#head button"]:
             self.assertGreaterEqual(self.js("return document.querySelector(arguments[0]).offsetHeight", button), 24)
+
+    def test_long_host_names_use_the_free_room(self) -> None:
+        name = "web-1.eu-central-1.prod.example.com"
+        a, b = self.cluster("a", name)
+        b.swim("service", "add", "web", "--port=8080", f"--address={name}")
+        self.open(a)
+        self.until_rows("a:alive", f"{name}:alive")
+        until("the service is there", lambda: name in self.text("#services"))
+        for width in [1000, 1200, 1400, 1920]:
+            self.emulate(width, 780)
+            self.assertEqual(self.js(LINES, "#rows .name bdi, .instance bdi"), [1] * 4, width)
+        self.picture("long-names")
+        self.assertFalse(self.one("#head .metadata").is_displayed())
+        b.swim("meta", "set", "role=web")
+        until("the metadata has a column", self.one("#head .metadata").is_displayed)
 
     def test_phone_shows_members_without_scrolling(self) -> None:
         self.full()

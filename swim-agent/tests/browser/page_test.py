@@ -81,6 +81,8 @@ class Members(PageTest):
 
     def test_every_column_sorts_in_both_orders(self):
         agents = self.cluster("a", "b", "c")
+        # Without any metadata, its column is hidden.
+        agents[0].swim("meta", "set", "role=db")
         self.open(agents[0])
         self.until_rows("a:alive", "b:alive", "c:alive")
         agents[1].end()
