@@ -28,6 +28,23 @@ fn help_lists_each_command_once_under_a_heading() {
 }
 
 #[test]
+fn help_keeps_connection_flags_apart() {
+    let flags = |text: &str| -> Vec<String> {
+        let first_words = text.lines().filter_map(|line| line.split_whitespace().next());
+        first_words.filter(|word| word.starts_with("--")).map(str::to_owned).collect()
+    };
+    for command in [&["members"][..], &["query"], &["keys", "use"], &["service", "add"]] {
+        let help = stdout(&run(&[command, &["--help"]].concat()));
+        let (own, connection) = help.split_once("\nConnection to the agent:\n").expect(&help);
+        assert_eq!(flags(connection)[..3], ["--http-addr", "--token-file", "--ca-file"], "{help}");
+        let (options, checks) = own.split_once("\nHealth checks:\n").unwrap_or((own, ""));
+        assert_eq!(flags(options).last().unwrap(), "--format", "{help}");
+        assert!(!flags(options).iter().any(|flag| flag.starts_with("--check-")), "{help}");
+        assert!(flags(checks).iter().all(|flag| flag.starts_with("--check-")), "{help}");
+    }
+}
+
+#[test]
 fn columns_of_members_are_explained() {
     let help = stdout(&run(&["members", "--help"]));
     for column in ["INCARNATION", "AGE", "SEEN", "RTT", "STREAM"] {

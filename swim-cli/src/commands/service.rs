@@ -75,6 +75,7 @@ struct Report {
 #[derive(clap::Args)]
 #[command(group = ArgGroup::new("check").multiple(true))]
 #[command(group = ArgGroup::new("tls").multiple(true))]
+#[command(mut_args = with_heading)]
 struct Definition {
     /// Letters, digits and `-_.:/@`. A name without the last four suits DNS best.
     name: String,
@@ -166,6 +167,12 @@ struct Definition {
     /// HTTP status that counts as a warning; may be given several times.
     #[arg(long, value_name = "STATUS", requires = "check_http")]
     check_warning_status: Vec<u16>,
+}
+
+/// Gives the flags of the checks their own heading in `--help`.
+fn with_heading(flag: clap::Arg) -> clap::Arg {
+    let is_for_checks = flag.get_id().as_str().starts_with("check_");
+    if is_for_checks { flag.help_heading("Health checks") } else { flag }
 }
 
 impl Definition {
