@@ -19,7 +19,7 @@ def configuration(file: str) -> str:
 def script(page: str, part: str) -> str:
     """Returns the first block of shell commands of a page that contains this text."""
     blocks = re.findall(r"```sh\n(.*?)```", (TASKS / page).read_text(), re.DOTALL)
-    found = [block for block in blocks if part in block]
+    found: list[str] = [block for block in blocks if part in block]
     assert found, f"{page} has no commands with {part!r}"
     return found[0]
 
