@@ -241,8 +241,8 @@ pub(crate) static TUNABLES: LazyLock<Vec<Tunable>> = LazyLock::new(|| {
         gossip_interval = millis() => gossip_interval;
         /// Most updates in one message, 1 to 255.
         max_piggyback = number() => gossip.base.max_piggyback;
-        /// Each of `n` members sends an update at most this many times `ceil(log10(n + 1))`; 1 to
-        /// 1,000.
+        /// Each of `n` members sends a queued update up to this many times `ceil(log10(n + 1))`;
+        /// 1 to 1,000.
         retransmit_mult = number() => gossip.retransmit_mult;
         /// Most updates that wait to be gossiped, 1 to 65,534.
         broadcast_queue_size = number() => gossip.broadcast_queue_size;
