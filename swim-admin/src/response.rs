@@ -36,9 +36,13 @@ pub(crate) async fn large_json<B: Serialize>(
     off_thread(move || Json(body()).into_response()).await
 }
 
+pub(crate) fn json_text(value: &impl Serialize) -> JsonText {
+    JsonText::raw(serde_json::to_vec(value).expect("keys are text"))
+}
+
 /// Returns a list whose items are made only when they are written.
 pub(crate) fn json_list(items: impl Iterator<Item: Serialize> + Send + 'static) -> JsonText {
-    JsonText::list(items.map(|it| JsonText::raw(serde_json::to_vec(&it).expect("keys are text"))))
+    JsonText::list(items.map(|it| json_text(&it)))
 }
 
 /// Writes a text on another thread. A short one is sent whole, and a long one while the client

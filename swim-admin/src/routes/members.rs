@@ -19,7 +19,7 @@ use crate::body::Parameters;
 use crate::error::ApiError;
 use crate::openapi::Operation;
 use crate::patterns::Budget;
-use crate::response::{chunked_json, json_list, large_json, off_thread};
+use crate::response::{chunked_json, json_list, json_text, off_thread};
 use crate::routes::history::{self, IncidentBody, PathBody};
 #[cfg(feature = "catalog")]
 use crate::routes::services;
@@ -214,16 +214,23 @@ pub(crate) async fn member(
         }
         None => None,
     };
-    large_json(move || MemberDetailBody {
-        agent: admin.node.name().to_owned(),
-        member,
-        missing: missing.map(|address| address.to_string()),
-        history: history::bodies(history),
+    // The fields of `MemberDetailBody`.
+    let fields = off_thread(move || {
+        let mut fields = vec![
+            ("agent", json_text(&admin.node.name())),
+            ("member", json_text(&member)),
+            ("missing", json_text(&missing.map(|address| address.to_string()))),
+            ("history", json_text(&history::bodies(history))),
+        ];
         #[cfg(feature = "catalog")]
-        instances: services::instances_of(&admin, &name, *right),
-        service_history: admin.service_events.of(&name),
-    })
-    .await
+        fields.extend(services::instances_of(&admin, &name, *right).map(|it| ("instances", it)));
+        let changes = admin.service_events.of(&name);
+        if !changes.is_empty() {
+            fields.push(("service_history", json_text(&changes)));
+        }
+        fields
+    });
+    chunked_json(JsonText::object(fields.await?.into_iter())).await
 }
 
 fn matching_names(members: &Members, query: &[(String, String)]) -> Result<Vec<String>, ApiError> {

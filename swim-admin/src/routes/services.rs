@@ -290,14 +290,18 @@ fn to_body(
     }
 }
 
-/// Returns the instances of a live or dead member. O(n) in all instances.
-pub(super) fn instances_of(admin: &Admin, member: &str, right: Right) -> Vec<InstanceBody> {
-    let Some(catalog) = &admin.catalog else { return Vec::new() };
-    let of_member = |all: Listings| all.filter(|it| it.member() == member).collect::<Vec<_>>();
+/// Returns the instances of a live or dead member, if it has any. O(n) in all instances.
+pub(super) fn instances_of(admin: &Admin, member: &str, right: Right) -> Option<JsonText> {
+    let catalog = admin.catalog.as_ref()?;
+    let of_member = |all: Listings| {
+        let member = member.to_owned();
+        let mut listings = all.filter(move |it| it.member() == member).peekable();
+        listings.peek().is_some().then_some(listings)
+    };
     // An isolated agent keeps the instances of a dead member for its clients too.
     let dead = of_member(catalog.dead_listings(None));
-    let shown = if dead.is_empty() { of_member(catalog.listings(None)) } else { dead };
-    shown.into_iter().map(to_body(admin, catalog.clone(), None, right)).collect()
+    let shown = dead.or_else(|| of_member(catalog.listings(None)))?;
+    Some(json_list(shown.map(to_body(admin, catalog.clone(), None, right))))
 }
 
 pub(crate) fn describe_register() -> Operation {
@@ -305,11 +309,12 @@ pub(crate) fn describe_register() -> Operation {
         .details(
             "The ID, the tags and the keys of the metadata must not have control characters. The \
              address must not be `0.0.0.0` or `::`. Only services in the configuration file can \
-             have a check with `command`.",
+             have a check with `command`, or with a client certificate.",
         )
         .large_body::<Service>()
         .json::<IdBody>("The service is registered.")
         .error(400, "The service or a check is invalid, or the agent has too many services.")
+        .error(400, "The checks of all added services would exceed their size limit.")
         .error(409, CONFIGURED)
         .error(409, "The services would exceed `kv_member_limit` or `kv_total_limit`.")
         .error(503, NOT_STORED)

@@ -67,8 +67,8 @@ impl Catalog {
     /// again only restarts the time of [`remove_after`](crate::Check::remove_after).
     ///
     /// # Errors
-    /// The service is invalid, has a command, or cannot be stored. Nothing has changed, unless the
-    /// error is [`CatalogError::OutcomeOpen`].
+    /// The service is invalid, has a command or a client certificate, exceeds a limit, or cannot be
+    /// stored. Nothing has changed, unless the error is [`CatalogError::OutcomeOpen`].
     pub async fn register(&self, service: Service) -> Result<(), CatalogError> {
         service.validate_registration()?;
         self.complete(|sources| sources.change(service.id().to_owned(), Some(service))).await
@@ -205,6 +205,38 @@ impl Catalog {
     /// Returns a running service of this member.
     pub fn own_service(&self, id: &str) -> Option<OwnService> {
         self.own_services_for(Some(id), Right::Full).pop()
+    }
+
+    /// Returns all services, without each added check that has the ID of a configured one. It was
+    /// registered before the configuration had that ID.
+    pub(crate) fn without_hidden_checks(
+        &self,
+        right: Right,
+    ) -> impl Iterator<Item = OwnService> + use<> {
+        let (sources, taken) = (Arc::clone(&self.0.sources), self.0.sources.configured_check_ids());
+        self.each_own_service(None, right).map(move |mut own| {
+            if !sources.is_configured(own.service.id()) {
+                own.checks.retain(|check| !taken.contains(&check.id));
+            }
+            own
+        })
+    }
+
+    /// Returns the services with this name or all, sorted by ID. Each is read only when its turn
+    /// comes, so that a slow client holds no copy of all checks.
+    pub(crate) fn each_own_service(
+        &self,
+        name: Option<&str>,
+        right: Right,
+    ) -> impl Iterator<Item = OwnService> + use<> {
+        let (catalog, name, mut id) = (self.clone(), name.map(str::to_owned), String::new());
+        std::iter::from_fn(move || {
+            let is_selected =
+                |it: &Service| name.as_ref().is_none_or(|name| it.name.eq_ignore_ascii_case(name));
+            id = catalog.0.sources.registry.next_id(&id, is_selected)?;
+            Some(catalog.own_services_for(Some(&id), right))
+        })
+        .flatten()
     }
 
     /// Restarts the TTLs of these checks, unless a registration of their service would be refused.

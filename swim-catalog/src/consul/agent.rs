@@ -6,8 +6,9 @@ use axum::extract::{Path, State};
 use axum::http::{HeaderMap, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use serde_json::{Value, json};
-use swim_cluster::internal::Knowledge;
+use swim_cluster::internal::{Knowledge, Right};
 use swim_cluster::{MemberInfo, MemberState};
+use swim_util::json::JsonText;
 
 use super::api::{self, Answer, Api};
 use super::bodies::{self, CheckRow};
@@ -91,8 +92,8 @@ fn member(it: &MemberInfo, datacenter: &str) -> Value {
 
 pub(super) async fn services(State(api): State<Api>, uri: Uri) -> Answer {
     let parameters = api.parameters(&uri, &["filter"])?;
-    let rows =
-        api.catalog.own_services().into_iter().map(move |own| definition(&api, &own.service));
+    let services = api.catalog.each_own_service(None, Right::Full);
+    let rows = services.map(move |own| definition(&api, &own.service));
     Ok(api::json(bodies::object("ID", parameters.filter.apply(rows)?)))
 }
 
@@ -123,7 +124,7 @@ fn definition(api: &Api, it: &Service) -> Value {
 pub(super) async fn checks(State(api): State<Api>, Granted(right): Granted, uri: Uri) -> Answer {
     let parameters = api.parameters(&uri, &["filter"])?;
     let (of_host, member) = (host_maintenance(&api), api.catalog.node().name().to_owned());
-    let services = api.catalog.own_services_for(None, right).into_iter();
+    let services = api.catalog.without_hidden_checks(right);
     let rows = services.flat_map(move |own| checks_of(&member, &own)).chain(of_host);
     Ok(api::json(bodies::object("CheckID", parameters.filter.apply(rows)?)))
 }
@@ -169,7 +170,8 @@ pub(super) async fn health_by_id(
     headers: HeaderMap,
 ) -> Answer {
     let found = api.catalog.own_services_for(Some(&id), right);
-    answer_health(&api, &uri, &headers, &found, |mut rows| rows.swap_remove(0))
+    let body = |own| bodies::text(health_row(&api, own));
+    answer_health(&api, &uri, &headers, found.iter().map(|own| own.status), || body(&found[0]))
 }
 
 pub(super) async fn health_by_name(
@@ -179,9 +181,22 @@ pub(super) async fn health_by_name(
     uri: Uri,
     headers: HeaderMap,
 ) -> Answer {
-    let mut found = api.catalog.own_services_for(None, right);
-    found.retain(|own| own.service.name.eq_ignore_ascii_case(&name));
-    answer_health(&api, &uri, &headers, &found, Value::Array)
+    let found = || api.catalog.each_own_service(Some(&name), right);
+    answer_health(&api, &uri, &headers, found().map(|own| own.status), || {
+        let api = api.clone();
+        bodies::list(found().map(move |own| health_row(&api, &own)))
+    })
+}
+
+fn health_word(status: Status) -> &'static str {
+    if status == Status::Maintenance { "maintenance" } else { bodies::status(status) }
+}
+
+fn health_row(api: &Api, own: &OwnService) -> Value {
+    let mut checks = checks_of(api.catalog.node().name(), own);
+    checks.extend(host_maintenance(api));
+    let service = definition(api, &own.service);
+    json!({"AggregatedStatus": health_word(own.status), "Service": service, "Checks": checks})
 }
 
 /// Answers with the worst health as the status of the response, which load balancers can test.
@@ -189,8 +204,8 @@ fn answer_health(
     api: &Api,
     uri: &Uri,
     headers: &HeaderMap,
-    found: &[OwnService],
-    body: fn(Vec<Value>) -> Value,
+    statuses: impl Iterator<Item = Status>,
+    body: impl FnOnce() -> JsonText,
 ) -> Answer {
     let parameters = api.parameters(uri, &["format"])?;
     let severity = |status: &Status| match status {
@@ -198,20 +213,14 @@ fn answer_health(
         Status::Warning => StatusCode::TOO_MANY_REQUESTS,
         _ => StatusCode::SERVICE_UNAVAILABLE,
     };
-    let Some(worst) = found.iter().map(|own| own.status).max_by_key(severity) else {
+    let Some(worst) = statuses.max_by_key(severity) else {
         return Err(Refusal(StatusCode::NOT_FOUND, "this agent has no such service".to_owned()));
     };
-    let word = |it| if it == Status::Maintenance { "maintenance" } else { bodies::status(it) };
-    let (status, reason) = (severity(&worst), [("x-consul-reason", word(worst))]);
+    let word = health_word(worst);
+    let (status, reason) = (severity(&worst), [("x-consul-reason", word)]);
     let accepted = headers.get(header::ACCEPT).map(|it| it.as_bytes());
     if parameters.wants_text || accepted.is_some_and(|it| it.starts_with(b"text/plain")) {
-        return Ok((status, reason, word(worst)).into_response());
+        return Ok((status, reason, word).into_response());
     }
-    let row = |own: &OwnService| {
-        let mut checks = checks_of(api.catalog.node().name(), own);
-        checks.extend(host_maintenance(api));
-        let service = definition(api, &own.service);
-        json!({"AggregatedStatus": word(own.status), "Service": service, "Checks": checks})
-    };
-    Ok((status, reason, json(body(found.iter().map(row).collect()))).into_response())
+    Ok((status, reason, api::json(body())).into_response())
 }

@@ -91,7 +91,7 @@ pub(super) async fn deregister_check(
     }
     // Several services may have a check with this ID.
     let has_check = |own: &OwnService| own.checks.iter().any(|check| check.id == id);
-    for found in api.catalog.own_services().into_iter().filter(has_check) {
+    for found in api.catalog.each_own_service(None, Right::Full).filter(has_check) {
         let editing = api.editing.lock(found.service.id()).await;
         let Some(own) = api.catalog.own_service(found.service.id()) else { continue };
         let mut service = with_check_ids(&own);
@@ -172,7 +172,8 @@ async fn set_service_maintenance(
 async fn set_host_maintenance(api: &Api, reason: Option<&str>) -> Done {
     applied(api.catalog.set_host_maintenance(reason).await)?;
     // All services change at once, but one that is in maintenance itself does not show that.
-    if let Some(own) = api.catalog.own_services().iter().find(|own| own.maintenance.is_none()) {
+    let mut services = api.catalog.each_own_service(None, Right::Full);
+    if let Some(own) = services.find(|own| own.maintenance.is_none()) {
         wait_until_listed(api, &own.service).await;
     }
     Ok(())

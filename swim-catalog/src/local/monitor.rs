@@ -20,7 +20,7 @@ pub(crate) type Listener = Box<dyn Fn(Option<Verdict>) + Send + Sync>;
 
 /// One check of a service. It runs from [`start`](Self::start) until it is dropped.
 pub(crate) struct Monitor {
-    pub(crate) check: Check,
+    pub(crate) check: Arc<Check>,
     health: Mutex<Health>,
     running: OnceLock<(AbortHandle, Listener)>,
 }
@@ -96,7 +96,7 @@ impl Monitor {
 
     fn with_health(check: &Check, health: Health) -> Arc<Self> {
         Arc::new(Self {
-            check: check.clone(),
+            check: Arc::new(check.clone()),
             health: Mutex::new(health),
             running: OnceLock::new(),
         })
@@ -124,7 +124,7 @@ impl Monitor {
         let passes = former.iter().all(|monitor| monitor.status().is_healthy());
         let is_another = |old: &Check, new: &Check| old.id.is_some() && old.id != new.id;
         let monitor = |(check, origin): (&Check, Option<&Arc<Self>>)| match origin {
-            Some(old) if old.check == *check => Arc::clone(old),
+            Some(old) if *old.check == *check => Arc::clone(old),
             Some(old) if check.initial_status.is_some() && is_another(&old.check, check) => {
                 Self::new(check, None)
             }
@@ -141,7 +141,7 @@ impl Monitor {
     fn with_settings_of(&self, check: &Check) -> Arc<Self> {
         let mut health = lock(&self.health).clone();
         // The edited check may no longer show that the output can have a secret.
-        health.verdict.output = self.check.without_secrets(&health.verdict.output).to_owned();
+        health.verdict.output = self.check.without_secrets(&health.verdict.output).into();
         health.report = health.report.map(|it| self.without_secrets(it));
         if let (Some(old), Some(new)) = (self.check.ttl, check.ttl) {
             // A shorter TTL counts from now, because the service could not know it before.
@@ -152,7 +152,7 @@ impl Monitor {
     }
 
     fn borrowing(check: &Check, status: Status) -> Arc<Self> {
-        let verdict = Verdict { status, output: "no result since the edit".to_owned(), streak: 0 };
+        let verdict = Verdict { status, output: "no result since the edit".into(), streak: 0 };
         let mut health = Health::new(verdict, check.ttl.unwrap_or_default(), true);
         if status == Status::Critical || status.is_healthy() && check.ttl.is_some() {
             health.renew_report(check.ttl);
@@ -168,7 +168,7 @@ impl Monitor {
                 Some(ttl) => tokio::spawn(boxed(expire(monitor, ttl))),
                 None if capacity.is_offline => tokio::spawn(boxed(async {})),
                 None => {
-                    let (check, last_run) = (self.check.clone(), lock(&self.health).last_run);
+                    let (check, last_run) = (Arc::clone(&self.check), lock(&self.health).last_run);
                     tokio::spawn(boxed(probe(
                         monitor,
                         Runner::new(check, Arc::clone(capacity), last_run),
@@ -217,7 +217,10 @@ impl Monitor {
     }
 
     fn without_secrets(&self, mut report: Report) -> Report {
-        report.output = self.check.without_secrets(&report.output).to_owned();
+        let shown = self.check.without_secrets(&report.output);
+        if shown.len() < report.output.len() {
+            report.output = shown.into();
+        }
         report
     }
 

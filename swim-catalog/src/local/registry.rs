@@ -1,6 +1,7 @@
 //! The running services of this member: starts their checks, and publishes their status.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -375,6 +376,17 @@ impl Registry {
         count
     }
 
+    /// Returns the first ID of a selected service after this one.
+    pub(crate) fn next_id(
+        &self,
+        after: &str,
+        is_selected: impl Fn(&Service) -> bool,
+    ) -> Option<String> {
+        let running = lock(&self.running);
+        let mut later = running.range::<str, _>((Bound::Excluded(after), Bound::Unbounded));
+        later.find(|(_, it)| is_selected(&it.service)).map(|(id, _)| id.clone())
+    }
+
     /// Returns the service with this ID, or all.
     pub(crate) fn own_services(&self, id: Option<&str>, right: Right) -> Vec<OwnService> {
         let (host, running) = (self.host_maintenance(), lock(&self.running));
@@ -383,7 +395,7 @@ impl Registry {
             OwnService {
                 service,
                 status,
-                checks: it.checks(right),
+                checks: it.checks(right, host.as_deref()),
                 maintenance: it.maintenance.clone(),
             }
         };

@@ -25,7 +25,7 @@ pub(super) fn reports_for(service: &Service, reports: &Reports) -> Vec<Option<Re
         }
         Some(own) => Some(own),
         None if reports.is_incomplete() && check.initial_status.is_some_and(Status::is_healthy) => {
-            let output = "the status from before the restart is lost".to_owned();
+            let output = "the status from before the restart is lost".into();
             Some(Report::new(Verdict { status: Status::Critical, output, streak: 0 }, check.ttl))
         }
         None => failure.clone(),

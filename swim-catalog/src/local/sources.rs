@@ -25,6 +25,9 @@ use crate::service::Service;
 const LOG_TARGET: &str = "swim_catalog::sources";
 /// Maximum number of services of one member, of each source.
 const MAX_SERVICES: usize = 4_096;
+/// Maximum size of the checks of all registered services, in MiB. The limits of keys bound the rest
+/// of a service. Stored services are restored even above this limit.
+const MAX_CHECK_MEBIBYTES: usize = 32;
 /// Pause before the disk is tried again, or a service that did not fit.
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
 /// Time in which a burst of changes can grow. A fast disk would write all services for each few.
@@ -154,6 +157,26 @@ impl Sources {
         lock(&self.lists).configured.contains_key(id)
     }
 
+    pub(crate) fn configured_check_ids(&self) -> BTreeSet<String> {
+        let services = &lock(&self.lists).configured;
+        services.values().flat_map(|it| (0..it.checks.len()).map(|at| it.check_id(at))).collect()
+    }
+
+    /// Refuses a check with the ID of a configured one. Consul's clients know a check only by its ID.
+    fn refuse_configured_checks(&self, service: &Service) -> Result<(), CatalogError> {
+        let lists = lock(&self.lists);
+        for check in (0..service.checks.len()).map(|at| service.check_id(at)) {
+            let mut configured = lists.configured.values();
+            if let Some(owner) = configured.find(|it| it.find_check(&check).is_some()) {
+                return Err(CatalogError::Invalid(format!(
+                    "the configured service {:?} has a check with the ID {check:?}: set another ID",
+                    owner.id()
+                )));
+            }
+        }
+        Ok(())
+    }
+
     /// Replaces the configured services, and returns the former ones.
     pub(crate) async fn configure(
         &self,
@@ -184,6 +207,9 @@ impl Sources {
     ) -> Result<(), CatalogError> {
         if self.is_configured(&id) {
             return Err(CatalogError::Configured(id));
+        }
+        if let Some(service) = &service {
+            self.refuse_configured_checks(service)?;
         }
         let entry = service.map(|service| Arc::new(Entry::new(service)));
         let mut outcome = lock(&self.waiting).push(id, entry);
@@ -217,7 +243,8 @@ impl Sources {
 
     /// Stores and applies the edits that are within the limits, and refuses the others.
     async fn commit(&self, mut turn: Turn, group: Vec<Edit>) {
-        let group = self.refuse_oversized(self.refuse_invalid(group)).await;
+        let group = self.refuse_large_checks(self.refuse_invalid(group));
+        let group = self.refuse_oversized(group).await;
         if group.is_empty() {
             return;
         }
@@ -250,6 +277,28 @@ impl Sources {
             match checked {
                 Ok(()) => accepted.push(edit),
                 refusal => edit.finish(refusal),
+            }
+        }
+        accepted
+    }
+
+    /// Returns the edits whose checks fit into the limit, or do not grow.
+    fn refuse_large_checks(&self, group: Vec<Edit>) -> Vec<Edit> {
+        let services = &lock(&self.lists).stored.services;
+        let size = |entry: Option<&Arc<Entry>>| entry.map_or(0, |it| it.size_of_checks);
+        let used = services.values().map(|it| it.size_of_checks).sum();
+        let (mut accepted, mut room) =
+            (Vec::new(), (MAX_CHECK_MEBIBYTES << 20).saturating_sub(used));
+        for edit in group {
+            let growth = size(edit.entry.as_ref()).saturating_sub(size(services.get(&edit.id)));
+            if growth <= room {
+                room -= growth;
+                accepted.push(edit);
+            } else {
+                edit.finish(Err(CatalogError::Invalid(format!(
+                    "the checks of all added services have at most {MAX_CHECK_MEBIBYTES} MiB: \
+                     remove services, or shorten the notes, headers and bodies of checks"
+                ))));
             }
         }
         accepted

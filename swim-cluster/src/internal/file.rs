@@ -46,7 +46,19 @@ pub fn is_unconfirmed(error: &io::Error) -> bool {
 /// # Errors
 /// Returns the error of the system. The file is unchanged, unless the error [`is_unconfirmed`].
 pub fn replace(path: &Path, bytes: &[u8], readers: Readers) -> io::Result<()> {
-    let new = NewFile::write(path, bytes, readers)?;
+    replace_with(path, readers, |file| file.write_all(bytes))
+}
+
+/// Like [`replace`], for contents that are too large for a copy in memory.
+///
+/// # Errors
+/// As [`replace`], and those of `write`.
+pub fn replace_with(
+    path: &Path,
+    readers: Readers,
+    write: impl FnOnce(&mut File) -> io::Result<()>,
+) -> io::Result<()> {
+    let new = NewFile::write_with(path, readers, write)?;
     // A directory that cannot be synced is an error while the old file is still in place.
     let sync = directory_sync(path)?;
     sync()?;
@@ -76,6 +88,14 @@ pub(crate) struct NewFile {
 impl NewFile {
     /// Writes and syncs the contents.
     pub(crate) fn write(target: &Path, bytes: &[u8], readers: Readers) -> io::Result<Self> {
+        Self::write_with(target, readers, |file| file.write_all(bytes))
+    }
+
+    fn write_with(
+        target: &Path,
+        readers: Readers,
+        write: impl FnOnce(&mut File) -> io::Result<()>,
+    ) -> io::Result<Self> {
         let mut name = OsString::from(if readers == Readers::Owner { "." } else { "" });
         name.push(target.file_name().ok_or(io::ErrorKind::InvalidFilename)?);
         name.push(".new");
@@ -86,7 +106,7 @@ impl NewFile {
         if readers == Readers::All {
             file.set_permissions(std::os::unix::fs::PermissionsExt::from_mode(0o644))?;
         }
-        file.write_all(bytes)?;
+        write(&mut file)?;
         file.sync_all()?;
         Ok(new)
     }

@@ -5,6 +5,7 @@ mod agent_allocations;
 mod allocations;
 mod memory;
 mod nodes;
+mod own_services;
 mod profiles;
 mod seal_allocations;
 mod services;

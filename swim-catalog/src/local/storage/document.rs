@@ -1,10 +1,14 @@
 //! Reads and writes a file of services as plain JSON, so that damage costs only the damaged parts.
+//!
+//! A tree of JSON takes many times the memory of its text, so only one entry at a time becomes one.
 
+use std::collections::BTreeMap;
+use std::io::{BufWriter, Seek as _};
 use std::path::Path;
 use std::{fs, io};
 
-use serde::Serialize;
-use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
 use serde_json::{Deserializer, Map, Value};
 use swim_cluster::internal::file::{self, Readers};
 
@@ -16,8 +20,8 @@ pub(super) const HOST_MAINTENANCE: &str = "host_maintenance";
 
 /// The parts of a file that could be read.
 #[derive(Debug, Default)]
-pub(super) struct Document {
-    pub(super) services: Map<String, Value>,
+pub(super) struct Document<'a> {
+    services: BTreeMap<String, &'a RawValue>,
     pub(super) maintenance: Vec<String>,
     /// The other keys at the top.
     pub(super) rest: Map<String, Value>,
@@ -25,26 +29,32 @@ pub(super) struct Document {
     pub(super) damage: Option<String>,
 }
 
-impl Document {
-    /// Reads a file. A missing one is empty.
-    pub(super) fn read(path: &Path) -> io::Result<Self> {
-        let bytes = match file::read(path, MAX_MEBIBYTES) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Self::default()),
-            bytes => bytes.map_err(|error| named(path, error))?,
-        };
-        Ok(match serde_json::from_slice(&bytes) {
-            Ok(Value::Object(top)) => Self::from_object(top),
-            Ok(_) => Self::salvage(&bytes, "it is no JSON object".to_owned()),
-            Err(error) => Self::salvage(&bytes, error.to_string()),
+/// Reads a file. A missing one is an empty object.
+pub(super) fn read(path: &Path) -> io::Result<Vec<u8>> {
+    match file::read(path, MAX_MEBIBYTES) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(b"{}".to_vec()),
+        bytes => bytes.map_err(|error| named(path, error)),
+    }
+}
+
+impl<'a> Document<'a> {
+    pub(super) fn parse(bytes: &'a [u8]) -> Self {
+        Self::from_object(bytes).unwrap_or_else(|error| match error.is_data() {
+            true => Self::salvage(bytes, "it is no JSON object".to_owned()),
+            false => Self::salvage(bytes, error.to_string()),
         })
     }
 
-    fn from_object(mut rest: Map<String, Value>) -> Self {
-        let mut document = Self::default();
-        match rest.remove("services") {
-            Some(Value::Object(services)) => document.services = services,
-            Some(_) => document.damage = Some("`services` is no object".to_owned()),
-            None => {}
+    fn from_object(bytes: &'a [u8]) -> serde_json::Result<Self> {
+        let (mut document, mut rest) = (Self::default(), Map::new());
+        for (key, text) in serde_json::from_slice::<BTreeMap<String, &RawValue>>(bytes)? {
+            if key != "services" {
+                rest.insert(key, serde_json::from_str(text.get())?);
+            } else if text.get().starts_with('{') {
+                document.services = serde_json::from_str(text.get())?;
+            } else {
+                document.damage = Some("`services` is no object".to_owned());
+            }
         }
         let ids = match rest.remove("maintenance") {
             Some(Value::Array(ids)) => ids,
@@ -56,12 +66,12 @@ impl Document {
                 _ => document.damage = Some("`maintenance` is no list of IDs".to_owned()),
             }
         }
-        Self { rest, ..document }
+        Ok(Self { rest, ..document })
     }
 
     /// Finds the intact entries of a file that is no JSON. [`write`] begins a line with four spaces
     /// and a text only for the ID of a service, and for an ID in maintenance.
-    fn salvage(bytes: &[u8], why: String) -> Self {
+    fn salvage(bytes: &'a [u8], why: String) -> Self {
         let mut document = Self { damage: Some(why), ..Self::default() };
         let starts = (0..bytes.len()).filter(|at| bytes[*at..].starts_with(b"\n    \""));
         for (id, rest) in starts.filter_map(|at| first_value::<String>(&bytes[at..])) {
@@ -81,13 +91,20 @@ impl Document {
         document
     }
 
-    /// Treats the entries with more than this many levels of lists and objects as damaged.
-    pub(super) fn limit_depth(&mut self, levels: usize) {
-        let before = self.services.len();
-        self.services.retain(|_, entry| depth(entry) <= levels);
-        if self.services.len() < before {
-            self.damage = Some("an entry is nested too deeply".to_owned());
-        }
+    /// Returns the IDs of the entries that are not taken yet.
+    pub(super) fn ids(&self) -> Vec<String> {
+        self.services.keys().cloned().collect()
+    }
+
+    /// Takes an entry. One with more than this many levels of lists and objects is damaged.
+    pub(super) fn take(&mut self, id: &str, levels: usize) -> Option<Value> {
+        let why = match serde_json::from_str(self.services.remove(id)?.get()) {
+            Ok(entry) if depth(&entry) <= levels => return Some(entry),
+            Ok(_) => "an entry is nested too deeply".to_owned(),
+            Err(error) => format!("an entry is no JSON: {error}"),
+        };
+        self.damage.get_or_insert(why);
+        None
     }
 
     /// Keeps a damaged file under a second name, and returns the problem.
@@ -112,7 +129,7 @@ fn depth(value: &Value) -> usize {
 }
 
 /// Returns the JSON value at the start, and the bytes after it.
-fn first_value<T: DeserializeOwned>(bytes: &[u8]) -> Option<(T, &[u8])> {
+fn first_value<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Option<(T, &'a [u8])> {
     let mut values = Deserializer::from_slice(bytes).into_iter();
     let value = values.next()?.ok()?;
     Some((value, &bytes[values.byte_offset()..]))
@@ -120,13 +137,17 @@ fn first_value<T: DeserializeOwned>(bytes: &[u8]) -> Option<(T, &[u8])> {
 
 /// Replaces a file as a whole.
 pub(super) fn write(path: &Path, contents: &impl Serialize) -> io::Result<()> {
-    let bytes = serde_json::to_vec_pretty(contents)?;
-    if bytes.len() as u64 > MAX_MEBIBYTES << 20 {
-        let why = format!("the file would exceed its limit of {MAX_MEBIBYTES} MiB");
-        return Err(named(path, io::Error::other(why)));
-    }
     // A check may have a secret.
-    file::replace(path, &bytes, Readers::Owner).map_err(|error| named(path, error))
+    let written = file::replace_with(path, Readers::Owner, |file| {
+        let mut file = BufWriter::new(file);
+        serde_json::to_writer_pretty(&mut file, contents)?;
+        if file.into_inner()?.stream_position()? > MAX_MEBIBYTES << 20 {
+            let why = format!("the file would exceed its limit of {MAX_MEBIBYTES} MiB");
+            return Err(io::Error::other(why));
+        }
+        Ok(())
+    });
+    written.map_err(|error| named(path, error))
 }
 
 /// Adds the path to an error, unless that would hide that it is unconfirmed.

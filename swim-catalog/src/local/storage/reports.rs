@@ -10,7 +10,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
-use std::io::{self, Write as _};
+use std::io::{self, BufWriter, Write as _};
+use std::ops::Bound;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -52,13 +53,13 @@ const MAX_EXPIRED: usize = 8_192;
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Report {
     /// Begins with the ID of the service.
-    id: String,
+    id: Arc<str>,
     /// Unix time in milliseconds.
     at: u64,
     /// The status after the thresholds. `starting` stands for no report.
     pub(crate) status: Status,
-    #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub(crate) output: String,
+    #[serde(default, skip_serializing_if = "str::is_empty")]
+    pub(crate) output: Arc<str>,
     /// See [`Verdict`].
     #[serde(default)]
     pub(crate) streak: u8,
@@ -72,9 +73,9 @@ impl Report {
         let Verdict { status, mut output, streak } = verdict;
         if status == Status::Passing && ttl.is_none() {
             // It may have secrets, and the next run fetches a new one at once.
-            output.clear();
+            output = Arc::default();
         }
-        Self { id: String::new(), at: now(), status, output, streak, ttl }
+        Self { id: Arc::default(), at: now(), status, output, streak, ttl }
     }
 
     pub(crate) fn verdict(&self) -> Verdict {
@@ -125,13 +126,13 @@ pub(crate) struct Reports {
 
 #[derive(Debug, Default)]
 struct Pending {
-    latest: BTreeMap<String, Report>,
+    latest: BTreeMap<Arc<str>, Report>,
     /// The healthy results of the run before. They are never written again.
-    former: BTreeMap<String, Report>,
+    former: BTreeMap<Arc<str>, Report>,
     read_at: Option<Instant>,
     /// Whether the file may have lacked a failure of the services that are being restored.
     is_incomplete: bool,
-    unwritten: BTreeSet<String>,
+    unwritten: BTreeSet<Arc<str>>,
     /// Whether one of those has a new status.
     has_change: bool,
     /// Whether the file has a passing report of one of those that no longer passes.
@@ -165,9 +166,11 @@ impl Reports {
         let pending = lock(&self.pending);
         let is_recent = pending.read_at.is_some_and(|it| it.elapsed() <= Stamp::MAX_AGE);
         let maps = is_recent.then_some(&pending.former).into_iter().chain([&pending.latest]);
-        let near = maps.flat_map(|map| map.range(id.to_owned()..format!("{id} ")));
+        let end = format!("{id} ");
+        let range = (Bound::Included(id), Bound::Excluded(end.as_str()));
+        let near = maps.flat_map(|map| map.range::<str, _>(range));
         let own = near.filter(|(key, it)| service_of(key) == id && it.status != Status::Starting);
-        own.map(|(key, report)| (key.clone(), report.clone())).collect()
+        own.map(|(key, report)| (key.to_string(), report.clone())).collect()
     }
 
     /// Returns true if a check without a report may have failed in the run before.
@@ -185,13 +188,15 @@ impl Reports {
             return;
         }
         let mut pending = lock(&self.pending);
-        let (status, report) = (report.status, Report { id: id.to_owned(), ..report });
+        // The map keeps its key when a report is replaced, so the new report shares that one.
+        let key = pending.latest.get(id).map_or_else(|| id.into(), |it| Arc::clone(&it.id));
+        let (status, report) = (report.status, Report { id: Arc::clone(&key), ..report });
         if pending.latest.get(id) == Some(&report) {
             return;
         }
         let former = pending.former.remove(id);
-        let before = pending.latest.insert(id.to_owned(), report).or(former).map(|it| it.status);
-        pending.unwritten.insert(id.to_owned());
+        let before = pending.latest.insert(Arc::clone(&key), report).or(former).map(|it| it.status);
+        pending.unwritten.insert(key);
         if before != Some(status) {
             pending.has_change = true;
             pending.has_revocation |=
@@ -288,15 +293,15 @@ impl Reports {
             (pending.take(is_whole), is_whole, has_change, has_revocation, needs_stamp)
         };
         let written = blocking::spawn(&Handle::current(), move || {
-            let mut bytes = lines(&reports)?;
-            if needs_stamp {
-                bytes.append(&mut lines(Stamp::now(log.run.epoch).as_slice())?);
-            }
+            let stamp = if needs_stamp { Stamp::now(log.run.epoch) } else { None };
+            let write = |file: &mut File| {
+                Ok(write_lines(file, &reports)? + write_lines(file, stamp.as_slice())?)
+            };
             let (directory, path) = (log.directory.clone(), log.path.clone());
             directory.write(&path, || {
                 let written = match is_whole {
-                    true => log.replace(&bytes),
-                    false => log.append(&bytes, has_change),
+                    true => log.replace(write),
+                    false => log.append(write, has_change),
                 };
                 written.inspect_err(|_| {
                     log.room = 0;
@@ -333,43 +338,53 @@ impl Log {
         }
     }
 
-    fn replace(&mut self, reports: &[u8]) -> io::Result<usize> {
-        let mut bytes = lines(&[Header { series: self.run.series }])?;
-        bytes.extend_from_slice(reports);
-        file::replace(&self.path, &bytes, Readers::Owner)?;
-        self.room = bytes.len() + SLACK;
-        Ok(bytes.len())
+    fn replace(&mut self, write: impl FnOnce(&mut File) -> io::Result<usize>) -> io::Result<usize> {
+        let mut bytes = 0;
+        file::replace_with(&self.path, Readers::Owner, |file| {
+            bytes = write_lines(file, &[Header { series: self.run.series }])? + write(file)?;
+            Ok(())
+        })?;
+        self.room = bytes + SLACK;
+        Ok(bytes)
     }
 
     /// A renewal is not synced. A loss of power then only shortens the time of a report.
-    fn append(&mut self, bytes: &[u8], needs_sync: bool) -> io::Result<usize> {
+    fn append(
+        &mut self,
+        write: impl FnOnce(&mut File) -> io::Result<usize>,
+        needs_sync: bool,
+    ) -> io::Result<usize> {
         let mut file = File::options().append(true).open(&self.path)?;
-        file.write_all(bytes)?;
+        let bytes = write(&mut file)?;
         if needs_sync {
             file.sync_data()?;
         }
-        self.room = self.room.saturating_sub(bytes.len());
-        Ok(bytes.len())
+        self.room = self.room.saturating_sub(bytes);
+        Ok(bytes)
     }
 }
 
-fn lines(values: &[impl Serialize]) -> io::Result<Vec<u8>> {
-    let mut bytes = Vec::new();
+/// Returns the number of bytes.
+fn write_lines(file: &mut File, values: &[impl Serialize]) -> io::Result<usize> {
+    let (mut file, mut bytes) = (BufWriter::new(file), 0);
     for value in values {
-        serde_json::to_writer(&mut bytes, value)?;
-        bytes.push(b'\n');
+        let mut line = serde_json::to_vec(value)?;
+        line.push(b'\n');
+        file.write_all(&line)?;
+        bytes += line.len();
     }
+    file.flush()?;
     Ok(bytes)
 }
 
-fn id_in_damaged(line: &[u8]) -> Option<String> {
+fn id_in_damaged(line: &[u8]) -> Option<Arc<str>> {
     let rest = line.strip_prefix(br#"{"id":"#)?;
     serde_json::Deserializer::from_slice(rest).into_iter().next()?.ok()
 }
 
 /// Returns the last report of each check. A damaged line costs the healthy report of its check, and
 /// the results that need a stamp.
-fn read(path: &Path, own: Run) -> io::Result<BTreeMap<String, Report>> {
+fn read(path: &Path, own: Run) -> io::Result<BTreeMap<Arc<str>, Report>> {
     let (bytes, mut reports) = (file::read(path, MAX_MEBIBYTES)?, BTreeMap::new());
     if bytes.is_empty() {
         return Err(io::Error::other("the run before could not store a failure"));

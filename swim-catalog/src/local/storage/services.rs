@@ -9,18 +9,20 @@
 //! `null`. That file also has the entries that the agent cannot run, `maintenance_reasons` and
 //! `host_maintenance`.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, Serializer};
 use serde_json::{Map, Value, json};
 use swim_cluster::internal::DataDir;
 use swim_cluster::internal::file::is_unconfirmed;
 
 use super::document::{self, Document, HOST_MAINTENANCE};
 use super::format1;
+use crate::local::checks::Check;
 use crate::service::Service;
 
 /// The key of the reasons of maintenance, at the top of `services.extended.json`. They are a list
@@ -48,35 +50,73 @@ pub(crate) struct Stored {
 pub(crate) struct Entry {
     /// The service, or why it cannot run. Such an entry is kept for a later release.
     pub(crate) service: Result<Arc<Service>, String>,
-    extension: Option<Extension>,
+    /// The sum of [`Check::size`].
+    pub(crate) size_of_checks: usize,
+    layout: Layout,
+}
+
+/// How an entry is stored. Its JSON is made anew for each write, because a tree of JSON takes
+/// several times the memory of the service.
+#[derive(Debug, PartialEq, Eq)]
+enum Layout {
+    /// As it is, in `services.json`.
+    Whole,
+    /// As the [extension of its service](Extension::of).
+    Extended,
+    /// As an extension that this release would not write.
+    Foreign(Box<Extension>),
 }
 
 /// A service that `services.json` cannot hold as it is.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Extension {
-    service: Value,
     /// Its entry in `services.json`.
     reduced: Option<Value>,
+    service: Value,
 }
 
-/// By ID. During a change, an ID has the old extension and the new one.
-type Extensions = BTreeMap<String, Vec<Extension>>;
+/// The entries with an extension, by ID. During a change, an ID has the old one and the new one.
+type Extensions = BTreeMap<String, Vec<Extended>>;
+
+/// An entry that is written as its extension.
+#[derive(Debug, PartialEq, Eq)]
+struct Extended(Arc<Entry>);
 
 /// An entry of `services.json`.
 #[derive(Serialize)]
 #[serde(untagged)]
 enum Form<'a> {
     Whole(&'a Service),
-    Reduced(&'a Value),
+    Reduced(Value),
+}
+
+impl Extension {
+    fn of(service: &Service) -> Self {
+        let service = json!(service);
+        Self { reduced: format1::reduce(&service), service }
+    }
+}
+
+impl Serialize for Extended {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        self.0.extension().serialize(to)
+    }
 }
 
 impl Entry {
     pub(crate) fn new(service: Service) -> Self {
-        let whole = json!(service);
-        let reduced = format1::reduce(&whole);
-        let is_whole = reduced.as_ref() == Some(&whole);
-        let extension = (!is_whole).then_some(Extension { service: whole, reduced });
-        Self { service: Ok(Arc::new(service)), extension }
+        let Extension { reduced, service: whole } = Extension::of(&service);
+        let layout = if reduced == Some(whole) { Layout::Whole } else { Layout::Extended };
+        Self::with_layout(Ok(service), layout)
+    }
+
+    fn with_layout(service: Result<Service, String>, layout: Layout) -> Self {
+        let size_of_checks = service.iter().flat_map(|it| &it.checks).map(Check::size).sum();
+        let service = service.map(|mut service| {
+            service.checks.shrink_to_fit();
+            Arc::new(service)
+        });
+        Self { service, size_of_checks, layout }
     }
 
     fn from_json(id: &str, json: Value) -> Self {
@@ -87,12 +127,23 @@ impl Entry {
     }
 
     fn from_extension(id: &str, extension: Extension) -> Self {
-        Self { service: parse(id, &extension.service).map(Arc::new), extension: Some(extension) }
+        let service = parse(id, &extension.service);
+        let is_own = service.as_ref().is_ok_and(|it| Extension::of(it) == extension);
+        let layout = if is_own { Layout::Extended } else { Layout::Foreign(Box::new(extension)) };
+        Self::with_layout(service, layout)
+    }
+
+    fn extension(&self) -> Option<Cow<'_, Extension>> {
+        match &self.layout {
+            Layout::Whole => None,
+            Layout::Extended => self.service.as_deref().ok().map(Extension::of).map(Cow::Owned),
+            Layout::Foreign(extension) => Some(Cow::Borrowed(extension)),
+        }
     }
 
     fn form(&self) -> Option<Form<'_>> {
-        match &self.extension {
-            Some(extension) => extension.reduced.as_ref().map(Form::Reduced),
+        match self.extension() {
+            Some(extension) => extension.into_owned().reduced.map(Form::Reduced),
             None => self.service.as_deref().ok().map(Form::Whole),
         }
     }
@@ -129,19 +180,18 @@ impl Stored {
         if self.form(id) != json!(entry.and_then(Entry::form)) {
             return Some(DecidingFile::Main);
         }
-        let extension = entry.and_then(|it| it.extension.as_ref());
-        (self.extension(id) != extension).then_some(DecidingFile::Extended)
+        let extension = self.services.get(id).and_then(|it| it.extension());
+        (extension != entry.and_then(Entry::extension)).then_some(DecidingFile::Extended)
     }
 
-    fn extension(&self, id: &str) -> Option<&Extension> {
-        self.services.get(id)?.extension.as_ref()
+    /// Returns the entry with this ID, if it has an extension.
+    fn extended(&self, id: &str) -> Option<Extended> {
+        self.services.get(id).filter(|it| it.layout != Layout::Whole).cloned().map(Extended)
     }
 
     fn extensions(&self) -> Extensions {
-        let of = |(id, entry): (&String, &Arc<Entry>)| {
-            entry.extension.as_ref().map(|extension| (id.clone(), vec![extension.clone()]))
-        };
-        self.services.iter().filter_map(of).collect()
+        let of = |id: &String| self.extended(id).map(|entry| (id.clone(), vec![entry]));
+        self.services.keys().filter_map(of).collect()
     }
 
     /// Replaces the keys for maintenance at the top of `services.extended.json`.
@@ -192,29 +242,35 @@ impl Files {
 
     /// Returns the contents, and a problem for each file that was damaged.
     pub(super) fn read(&mut self) -> io::Result<(Stored, Vec<String>)> {
-        let read = |path| self.directory.access(path, || Document::read(path));
-        let (mut main, mut extended) = (read(&self.main)?, read(&self.extended)?);
-        main.limit_depth(MAX_DEPTH);
-        // There, a list and an extension enclose the service.
-        extended.limit_depth(MAX_DEPTH + 2);
+        let read = |path| self.directory.access(path, || document::read(path));
+        let (main, extended) = (read(&self.main)?, read(&self.extended)?);
+        let (mut main, mut extended) = (Document::parse(&main), Document::parse(&extended));
         let (mut services, mut extensions) = (BTreeMap::new(), Extensions::new());
-        for (id, list) in std::mem::take(&mut extended.services) {
+        for id in extended.ids() {
+            // There, a list and an extension enclose the service.
+            let Some(list) = extended.take(&id, MAX_DEPTH + 2) else { continue };
             let Ok(list) = Vec::<Extension>::deserialize(list) else {
                 extended.damage = Some("an entry is no list of services".to_owned());
                 continue;
             };
-            if let Some(it) = list.iter().find(|it| it.reduced.as_ref() == main.services.get(&id)) {
-                main.services.remove(&id);
-                services.insert(id.clone(), Arc::new(Entry::from_extension(&id, it.clone())));
-            }
+            let form = main.take(&id, MAX_DEPTH);
+            let applying = list.iter().position(|it| it.reduced == form);
+            let entry = |it| Extended(Arc::new(Entry::from_extension(&id, it)));
+            let list = Vec::from_iter(list.into_iter().map(entry));
+            let entry = match applying {
+                Some(at) => Some(Arc::clone(&list[at].0)),
+                None => form.map(|json| Arc::new(Entry::from_json(&id, json))),
+            };
+            services.extend(entry.map(|entry| (id.clone(), entry)));
             extensions.insert(id, list);
         }
-        let keep = |it: &Document, path| self.directory.write(path, || it.keep_if_damaged(path));
-        let damage = [keep(&main, &self.main)?, keep(&extended, &self.extended)?];
-        for (id, json) in main.services {
-            let entry = Entry::from_json(&id, json);
-            services.insert(id, Arc::new(entry));
+        for id in main.ids() {
+            let entry = main.take(&id, MAX_DEPTH).map(|json| Entry::from_json(&id, json));
+            services.extend(entry.map(|entry| (id, Arc::new(entry))));
         }
+        let keep =
+            |it: &Document<'_>, path| self.directory.write(path, || it.keep_if_damaged(path));
+        let damage = [keep(&main, &self.main)?, keep(&extended, &self.extended)?];
         let reasons = extended.rest.get(REASONS).map(Vec::<(String, String)>::deserialize);
         let mut reasons = BTreeMap::from_iter(reasons.and_then(Result::ok).unwrap_or_default());
         let with_reason = |id| reasons.remove_entry(&id).unwrap_or((id, String::new()));
@@ -241,13 +297,13 @@ impl Files {
         let after = next.extensions();
         let ids: BTreeSet<String> = both.keys().chain(after.keys()).cloned().collect();
         for id in ids {
-            if self.stored.extension(&id) == next.extension(&id) {
+            if self.stored.extended(&id) == next.extended(&id) {
                 continue;
             }
             if self.stored.form(&id) == next.form(&id) {
                 is_decided_last = true;
-            } else if let Some(extension) = next.extension(&id) {
-                both.entry(id).or_default().push(extension.clone());
+            } else if let Some(entry) = next.extended(&id) {
+                both.entry(id).or_default().push(entry);
             }
         }
         let written = self.write_extensions(both, &next).and_then(|()| self.write_main(&next));
@@ -268,15 +324,23 @@ impl Files {
         struct Main<'a> {
             // First, so that a file without its end still has it.
             maintenance: Vec<&'a String>,
-            services: BTreeMap<&'a String, Form<'a>>,
+            #[serde(serialize_with = "write_forms")]
+            services: &'a Stored,
         }
-        let forms = stored.services.iter().filter_map(|(id, entry)| Some((id, entry.form()?)));
-        let main =
-            Main { maintenance: stored.maintenance.keys().collect(), services: forms.collect() };
+        fn write_forms<S: Serializer>(stored: &Stored, to: S) -> Result<S::Ok, S::Error> {
+            to.collect_map(stored.services.iter().filter_map(|(id, it)| Some((id, it.form()?))))
+        }
+        let main = Main { maintenance: stored.maintenance.keys().collect(), services: stored };
         self.directory.write(&self.main, || document::write(&self.main, &main))
     }
 
     fn write_extensions(&mut self, extensions: Extensions, next: &Stored) -> io::Result<()> {
+        #[derive(Serialize)]
+        #[serde(untagged)]
+        enum Part<'a> {
+            Services(&'a Extensions),
+            Other(&'a Value),
+        }
         let mut top = self.top.clone();
         next.put_maintenance(&mut top);
         let is_current = match self.directory.access(&self.extended, || self.extended.exists()) {
@@ -284,8 +348,9 @@ impl Files {
             false => extensions.is_empty() && top.is_empty(),
         };
         if !is_current {
-            let mut contents = top.clone();
-            contents.insert("services".to_owned(), json!(extensions));
+            let others = top.iter().map(|(key, value)| (key.as_str(), Part::Other(value)));
+            let mut contents = BTreeMap::from_iter(others);
+            contents.insert("services", Part::Services(&extensions));
             self.directory.write(&self.extended, || document::write(&self.extended, &contents))?;
         }
         (self.extensions, self.top) = (extensions, top);
@@ -313,6 +378,15 @@ mod tests {
         };
         let entries = entries.into_iter().chain([Entry::new(Service::new("web", 1))]);
         entries.map(stored).chain([Stored::default()]).collect()
+    }
+
+    #[test]
+    fn extension_is_not_kept_after_a_restart() {
+        let mut service = Service::new("web", 1);
+        service.checks = vec![Check { notes: Some("a".to_owned()), ..Check::tcp("a:1") }];
+        let read = Entry::from_extension("web", Extension::of(&service));
+        assert_eq!(read.layout, Layout::Extended);
+        assert_eq!(read, Entry::new(service));
     }
 
     #[test]
