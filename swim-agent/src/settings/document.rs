@@ -3,12 +3,34 @@
 use swim_cli::output::secrets;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
+use toml_parser::Source;
+use toml_parser::lexer::TokenKind;
 
 use crate::settings::report::{Place, Report, shortened};
 
 /// Quotes and a space that web pages and word processors write in place of plain ones.
 const LOOKALIKES: [char; 6] =
     ['\u{201c}', '\u{201d}', '\u{201e}', '\u{2018}', '\u{2019}', '\u{a0}'];
+
+/// A table takes as much memory in the parser as this many values, about a kilobyte.
+pub(super) const VALUES_PER_TABLE: usize = 5;
+
+/// Returns about how many values a text has, without the memory that parsing it would take. That can
+/// be 500 times the text, because each dot of a key such as `a.a.a` begins a table.
+pub(super) fn count_values(text: &str) -> usize {
+    let (mut count, mut last) = (0, TokenKind::Newline);
+    let kinds = Source::new(text).lex().map(|token| token.kind());
+    for kind in kinds.filter(|kind| *kind != TokenKind::Whitespace) {
+        count += match kind {
+            TokenKind::LeftSquareBracket if last == TokenKind::Newline => VALUES_PER_TABLE,
+            TokenKind::LeftCurlyBracket | TokenKind::Dot => VALUES_PER_TABLE,
+            TokenKind::LeftSquareBracket | TokenKind::Equals | TokenKind::Comma => 1,
+            _ => 0,
+        };
+        last = kind;
+    }
+    count
+}
 
 /// The parts of a file that are valid TOML.
 pub(crate) struct Document<'a> {
@@ -22,6 +44,8 @@ pub(crate) struct Document<'a> {
 impl<'a> Document<'a> {
     /// Parses a text whose lines end with line feeds, and reports its syntax errors.
     pub(crate) fn parse(file: &'a str, text: &'a str, report: &mut Report) -> Self {
+        // The further errors would not be listed.
+        let text = if report.is_full() { "" } else { text };
         let line_starts = [0].into_iter().chain(text.match_indices('\n').map(|(at, _)| at + 1));
         let (root, errors) = DeTable::parse_recoverable(text);
         let document =

@@ -8,6 +8,7 @@ use swim_cluster::internal::file;
 use swim_cluster::utf8_text;
 
 use crate::settings::consul;
+use crate::settings::document::{VALUES_PER_TABLE, count_values};
 use crate::settings::report::{Place, Report};
 
 /// Size limit of one file in MiB. That is room for 30,000 seeds or 10,000 handlers.
@@ -15,6 +16,8 @@ const MAX_MEBIBYTES: u64 = 1;
 /// The same for all files together.
 const MAX_TOTAL_MEBIBYTES: usize = 8;
 const MAX_FILES: usize = 10_000;
+/// Bounds the memory of the parser. That is room for 4,096 services with 8 checks of 5 keys each.
+const MAX_VALUES: usize = 600_000;
 
 pub(super) struct ConfigFile {
     /// The path, for messages.
@@ -48,17 +51,23 @@ pub(super) fn read(given: &[PathBuf], report: &mut Report) -> Vec<ConfigFile> {
     }
     let mut seen = BTreeSet::new();
     paths.retain(|path| seen.insert(fs::canonicalize(path).unwrap_or_else(|_| path.clone())));
-    let (mut files, mut bytes) = (Vec::new(), 0);
+    let (mut files, mut bytes, mut values) = (Vec::new(), 0, 0);
     for path in paths {
         match ConfigFile::read(&path) {
             Ok(file) => {
                 bytes += file.text.len();
+                values += count_values(&file.text);
                 files.push(file);
             }
             Err(error) => fail(&path, error.to_string(), report),
         }
         if files.len() > MAX_FILES || bytes > MAX_TOTAL_MEBIBYTES << 20 {
             let limit = format!("{MAX_FILES} files with {MAX_TOTAL_MEBIBYTES} MiB in all");
+            fail(&path, format!("the configuration exceeds the limit of {limit}"), report);
+            return Vec::new();
+        }
+        if values > MAX_VALUES {
+            let limit = format!("{MAX_VALUES} values, where a table counts as {VALUES_PER_TABLE}");
             fail(&path, format!("the configuration exceeds the limit of {limit}"), report);
             return Vec::new();
         }
@@ -103,11 +112,33 @@ fn selects(path: &Path, report: &mut Report) -> bool {
         {
             true
         }
-        Some("json") => {
+        _ if looks_like_configuration(path) => {
             let why = "ignored, because swim reads only files *.toml";
             report.warn(Place::default(), format!("{}: {why}", path.display()));
             false
         }
         _ => false,
     }
+}
+
+/// Returns whether the name or the first line of a file suggests settings. Backups, and files such
+/// as tokens and scripts, lie in the directory on purpose.
+fn looks_like_configuration(path: &Path) -> bool {
+    const FORMATS: [&str; 8] = ["toml", "conf", "cfg", "ini", "json", "hcl", "yaml", "yml"];
+    const BACKUPS: [&str; 10] =
+        ["bak", "old", "orig", "save", "tmp", "disabled", "example", "dpkg-", "rpm", "ucf-"];
+    let extension = path.extension().unwrap_or_default().to_string_lossy().to_ascii_lowercase();
+    if extension.ends_with(['~', '#']) || BACKUPS.iter().any(|it| extension.starts_with(it)) {
+        return false;
+    }
+    let begins_like_toml = |file: ConfigFile| {
+        let mut lines = file.text.lines().map(str::trim);
+        let first = lines.find(|line| !line.is_empty() && !line.starts_with('#'));
+        first.is_some_and(|line| {
+            let start = line.split_once(" = ").map_or("", |(key, _)| key.trim_end());
+            let header = line.strip_prefix('[').unwrap_or_default();
+            [start, header].iter().any(|it| !it.is_empty() && !it.contains(' '))
+        })
+    };
+    FORMATS.contains(&extension.as_str()) || ConfigFile::read(path).is_ok_and(begins_like_toml)
 }

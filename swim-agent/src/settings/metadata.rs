@@ -17,13 +17,17 @@ use crate::settings::{hints, kind};
 /// Settings whose names are also common keys of metadata. These get only a warning.
 const COMMON_KEYS: [&str; 4] = ["name", "cluster", "profile", "dns_domain"];
 
+/// Pairs that are read from the files. No datagram holds as many, so the size is an error anyway.
+const MAX_PAIRS: usize = 1 << 16;
+
 /// Reads `[metadata]`, and adds the pairs of the flags.
 pub(crate) fn read(input: &Input<'_>, report: &mut Report) -> BTreeMap<String, String> {
     let mut pairs: Vec<(String, String, Place)> = Vec::new();
     let mut seen = BTreeMap::new();
     for table in input.parts() {
         let is_error = |about: &About, _: &str| !COMMON_KEYS.contains(&about.key);
-        for (entry, value) in texts(table, input.table, is_error, report) {
+        let room = MAX_PAIRS - pairs.len();
+        for (entry, value) in texts(table, input.table, is_error, report).into_iter().take(room) {
             pairs.push((entry.key.to_owned(), value.to_owned(), entry.place()));
             if let Some(first) = seen.insert(entry.key, entry.clone()) {
                 entry.report_repeated(&first, report);

@@ -227,11 +227,11 @@ pub(crate) fn optional<T: 'static>(kind: Kind<T>, default: &'static str) -> Sett
 pub(crate) fn list<T: 'static>(kind: Kind<T>, default: &'static str) -> Setting<Vec<T>> {
     let about = About { default, form: kind.form.clone(), arity: Arity::List, ..About::default() };
     let read = move |input: &Input<'_>, report: &mut Report| {
-        let written = input.entries.first().map(|entry| elements(&kind.form, entry, report));
-        let mut parse =
-            |all: &[Given]| all.iter().filter_map(|it| kind.parse(it, report)).collect();
-        let of_file = parse(&written.unwrap_or_default());
-        if input.overrides.is_empty() { of_file } else { parse(input.overrides) }
+        let written = input.entries.first().map(|entry| elements(&kind, entry, report));
+        if input.overrides.is_empty() {
+            return written.unwrap_or_default();
+        }
+        input.overrides.iter().filter_map(|it| kind.parse(it, report)).collect()
     };
     Setting { about, read: Box::new(read) }
 }
@@ -276,21 +276,22 @@ fn read_one<T>(kind: &Kind<T>, input: &Input<'_>, report: &mut Report) -> Option
 }
 
 /// Returns the values of a list in the file, or of one string with commas between the values.
-fn elements(form: &Form, entry: &Entry<'_>, report: &mut Report) -> Vec<Given> {
+fn elements<T>(kind: &Kind<T>, entry: &Entry<'_>, report: &mut Report) -> Vec<T> {
     if let Some(elements) = entry.elements() {
-        return elements.iter().filter_map(|element| form.given(element, report)).collect();
+        return elements.iter().filter_map(|element| kind.read(element, report)).collect();
     }
     let texts = comma_separated(entry.value().as_str().unwrap_or_default());
     if texts.is_empty() {
         // An empty text is no empty list, because no networks would allow all hosts.
-        report
-            .error(entry.place(), format!("expected a list of strings, each {}", form.value_name));
+        let why = format!("expected a list of strings, each {}", kind.form.value_name);
+        report.error(entry.place(), why);
     }
+    let place = entry.place().without_value();
     let given = |text: &str| {
         let value = Some(format!("{text:?}"));
-        Given { text: text.into(), place: Place { value, ..entry.place() } }
+        Given { text: text.into(), place: Place { value, ..place.clone() } }
     };
-    texts.into_iter().map(given).collect()
+    texts.into_iter().filter_map(|text| kind.parse(&given(text), report)).collect()
 }
 
 pub(crate) fn comma_separated(text: &str) -> Vec<&str> {

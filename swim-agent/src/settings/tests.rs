@@ -282,3 +282,20 @@ mod services {
         assert!(!report.lines(report.errors()).concat().contains("secret"), "{report:?}");
     }
 }
+
+#[test]
+fn tables_count_as_several_values() {
+    let count = document::count_values;
+    assert_eq!(count("a = 'b.c, {[' # d.e\nf = [1, 2]"), 4);
+    assert_eq!([count("a.b.c = 1"), count("a = {b = {}}"), count(" [a]\n[[b.c]]")], [11, 12, 16]);
+}
+
+#[test]
+fn configuration_with_too_many_tables_is_refused() {
+    let path = std::env::temp_dir().join(format!("swim-tables-{}.toml", std::process::id()));
+    std::fs::write(&path, "a.".repeat(130_000)).unwrap();
+    let mut report = Report::default();
+    assert!(files::read(std::slice::from_ref(&path), &mut report).is_empty());
+    std::fs::remove_file(path).unwrap();
+    assert!(report.errors()[0].error.contains("the limit of 600000 values"));
+}
