@@ -74,7 +74,8 @@ pub enum Format {
     Json,
 }
 
-/// Time limit of a request that changes something. Leaving or joining takes an agent less time.
+/// Time limit of a request that changes something. Only a join through more than a hundred silent
+/// addresses takes an agent longer.
 pub(crate) const CHANGE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Time limit of a request that only reads.
 pub(crate) const GET_TIMEOUT: Duration = Duration::from_secs(10);
