@@ -35,6 +35,8 @@ def unit(key: str) -> str:
     """Returns the commands of the installed unit for a key, with the paths of the empty root."""
     text = Path("root/lib/systemd/system/swim.service").read_text().replace("\\\n", "")
     commands = "\n".join(re.findall(rf"^{key}=(.*)", text, re.MULTILINE))
+    # systemd ignores the failure of a command that begins with "-".
+    commands = re.sub(r"^-(.*)", r"\1 || true", commands, flags=re.MULTILINE)
     return re.sub(r"/(etc|usr/bin)/swim", r"root\g<0>", commands)
 
 
@@ -78,6 +80,7 @@ def run(lab: Lab) -> None:
     service.write_text("[no-such-table]\n")
     errors = subprocess.run(reload, capture_output=True, text=True, timeout=60).stderr
     assert "shop.toml:1" in errors, "the reload does not list an error in conf.d"
+    assert "the last reload has failed" in lab.swim("info"), "the agent misses a failed reload"
     service.unlink()
     # The file is valid, but the agent has no room for its metadata.
     lab.swim("meta", "set", f"large={0:0300}")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import gzip
 import os
+import re
 import shutil
 import subprocess
 from pathlib import Path
@@ -40,7 +41,7 @@ def build(root: Path, archive: Path, version: str, target: str, out: Path) -> No
     (tree / "etc/swim/conf.d").mkdir()
     # systemd would prefer another program of that name in /usr/local/bin.
     unit = tree / PLACES["deploy/swim.service"]
-    write(unit, unit.read_bytes().replace(b"=swim ", b"=/usr/bin/swim "))
+    write(unit, re.sub(rb"(=-?)swim ", rb"\1/usr/bin/swim ", unit.read_bytes()))
     for page in (archive / "man").iterdir():
         write(tree / f"usr/share/man/man1/{page.name}.gz", page.read_bytes())
     shutil.copytree(archive / "docs", tree / "usr/share/doc/swim/docs")
