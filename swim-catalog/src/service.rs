@@ -20,6 +20,8 @@ const MAX_TAG_BYTES: usize = 48 << 10;
 /// Maximum bytes of a metadata key and of its value, and of a tagged address and of its name.
 const MAX_TEXT: usize = 512;
 const MAX_CHECKS: usize = 8;
+/// Consul's clients see the maintenance of a service as a check with this prefix before its ID.
+pub(crate) const MAINTENANCE_CHECK: &str = "_service_maintenance:";
 /// Maximum bytes of the name of a service, and of a host name.
 const MAX_NAME: usize = MAX_ID;
 const MAX_HOST_NAME: usize = 253;

@@ -70,7 +70,6 @@ impl Catalog {
     /// The service is invalid, has a command or a client certificate, exceeds a limit, or cannot be
     /// stored. Nothing has changed, unless the error is [`CatalogError::OutcomeOpen`].
     pub async fn register(&self, service: Service) -> Result<(), CatalogError> {
-        service.validate_registration()?;
         self.complete(|sources| sources.change(service.id().to_owned(), Some(service))).await
     }
 

@@ -14,6 +14,7 @@ use swim_cluster::{MemberInfo, MemberState, Members};
 use swim_util::json::JsonText;
 
 use crate::instance::InstanceInfo;
+use crate::service::MAINTENANCE_CHECK;
 use crate::status::Status;
 use crate::tagged_address::TaggedAddress;
 
@@ -119,7 +120,7 @@ impl<'a> CheckRow<'a> {
     pub(super) fn maintenance(&self, reason: &'a str) -> Self {
         let (id, name) = match self.service_id {
             "" => ("_node_maintenance".to_owned(), "Node Maintenance Mode"),
-            id => (format!("_service_maintenance:{id}"), "Service Maintenance Mode"),
+            id => (format!("{MAINTENANCE_CHECK}{id}"), "Service Maintenance Mode"),
         };
         CheckRow {
             id: id.into(),

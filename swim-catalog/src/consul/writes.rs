@@ -18,7 +18,7 @@ use crate::error::CatalogError;
 use crate::instance::InstanceInfo;
 use crate::local::checks::Check;
 use crate::local::running::OwnService;
-use crate::service::Service;
+use crate::service::{MAINTENANCE_CHECK, Service};
 use crate::status::Status;
 use crate::view::index::Index;
 
@@ -83,7 +83,7 @@ pub(super) async fn deregister_check(
 ) -> Done {
     api.parameters(&uri, &[])?;
     // A maintenance is a check in Consul, and ends with it.
-    if let Some(service) = id.strip_prefix("_service_maintenance:") {
+    if let Some(service) = id.strip_prefix(MAINTENANCE_CHECK) {
         return set_service_maintenance(&api, granted, service, None).await;
     } else if id == "_node_maintenance" {
         granted.require(Right::Full)?;

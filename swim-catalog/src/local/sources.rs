@@ -19,7 +19,7 @@ use crate::local::edits::{Edit, Edits};
 use crate::local::registry::{Registry, Wanted};
 use crate::local::storage::{Disk, Entry, Stored, Turn};
 use crate::record::encode_plain;
-use crate::service::Service;
+use crate::service::{MAINTENANCE_CHECK, Service};
 
 /// Operators filter by this name, so it does not follow the module.
 const LOG_TARGET: &str = "swim_catalog::sources";
@@ -157,17 +157,22 @@ impl Sources {
         lock(&self.lists).configured.contains_key(id)
     }
 
+    /// Returns the IDs of the configured checks, and of those that stand for a maintenance.
     pub(crate) fn configured_check_ids(&self) -> BTreeSet<String> {
         let services = &lock(&self.lists).configured;
-        services.values().flat_map(|it| (0..it.checks.len()).map(|at| it.check_id(at))).collect()
+        let checks =
+            services.values().flat_map(|it| (0..it.checks.len()).map(|at| it.check_id(at)));
+        checks.chain(services.keys().map(|id| format!("{MAINTENANCE_CHECK}{id}"))).collect()
     }
 
     /// Refuses a check with the ID of a configured one. Consul's clients know a check only by its ID.
     fn refuse_configured_checks(&self, service: &Service) -> Result<(), CatalogError> {
         let lists = lock(&self.lists);
         for check in (0..service.checks.len()).map(|at| service.check_id(at)) {
-            let mut configured = lists.configured.values();
-            if let Some(owner) = configured.find(|it| it.find_check(&check).is_some()) {
+            let maintained = check.strip_prefix(MAINTENANCE_CHECK);
+            let is_owner =
+                |it: &Service| maintained == Some(it.id()) || it.find_check(&check).is_some();
+            if let Some(owner) = lists.configured.values().find(|it| is_owner(it)) {
                 return Err(CatalogError::Invalid(format!(
                     "the configured service {:?} has a check with the ID {check:?}: set another ID",
                     owner.id()
@@ -209,6 +214,7 @@ impl Sources {
             return Err(CatalogError::Configured(id));
         }
         if let Some(service) = &service {
+            service.validate_registration()?;
             self.refuse_configured_checks(service)?;
         }
         let entry = service.map(|service| Arc::new(Entry::new(service)));

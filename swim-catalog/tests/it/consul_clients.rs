@@ -8,7 +8,7 @@ use axum::Router;
 use axum::body::{Body, to_bytes};
 use axum::http::Request;
 use serde_json::{Value, json};
-use swim_catalog::{Catalog, Policy, Service, consul};
+use swim_catalog::{Catalog, Check, Policy, Service, consul};
 use swim_cluster::swim_transport::Network;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, advance, sleep};
@@ -379,4 +379,33 @@ async fn index_moves_with_members_and_their_maintenance() {
     let before = index("health/state/any").await;
     catalogs[0].set_host_maintenance(Some("")).await.unwrap();
     assert!(index("health/state/any").await > before);
+}
+
+#[tokio::test(start_paused = true)]
+async fn added_check_hides_no_maintenance_of_a_configured_service() {
+    let catalog = alone().await;
+    let client = Client::new(&catalog);
+    let check = json!({"CheckID": "_service_maintenance:web", "TTL": "1h", "Status": "passing"});
+    let added = json!({"Name": "zoo", "Check": check});
+    client.put(REGISTER, added.clone()).await;
+    catalog.configure(vec![Service::new("web", 80)]).await.unwrap();
+    catalog.set_maintenance("web", true).await.unwrap();
+    assert_eq!(client.column("agent/checks", "/ServiceID").await, ["web"]);
+    assert_eq!(client.send("PUT", REGISTER, &added.to_string()).await.status, 400);
+}
+
+#[tokio::test(start_paused = true)]
+async fn configured_service_is_a_conflict_whatever_its_checks() {
+    let (catalog, mut service) = (alone().await, Service::new("web", 80));
+    let mut check = Check::http("https://127.0.0.1:1");
+    (check.tls_cert_file, check.tls_key_file) = (Some("a.pem".into()), Some("a.key".into()));
+    service.checks.push(check);
+    catalog.configure(vec![service]).await.unwrap();
+    for (path, body) in [
+        (REGISTER, r#"{"Name": "web"}"#),
+        ("agent/check/register", r#"{"Name": "disk", "ServiceID": "web", "TTL": "1h"}"#),
+    ] {
+        let answer = Client::new(&catalog).send("PUT", path, body).await;
+        assert_eq!(answer.status, 409, "{path}: {answer:?}");
+    }
 }
