@@ -6,7 +6,7 @@ import signal
 import subprocess
 from contextlib import ExitStack
 
-from lab import wait
+from lab import Agent, wait
 from lib.compatibility.cluster import Cluster, step
 
 
@@ -46,10 +46,11 @@ def try_bare_cores(cluster: Cluster) -> None:
         leaving = Bare(stack, cluster, "leaving", new.gossip)
 
         def agree(states: dict[str, str]) -> None:
-            wait(f"the bare seed lists {states}", lambda: states.items() <= seed.states().items())
-            cluster.agree(
-                f"{states}", among=[old, new], condition=lambda it: states.items() <= it.states().items()
-            )
+            def lists(member: Agent | Bare) -> bool:
+                return states.items() <= member.states().items()
+
+            wait(f"the bare seed lists {states}", lambda: lists(seed))
+            cluster.agree(f"the states are {states}", among=[old, new], condition=lists)
 
         ends = {"crashing": "dead", "new-killed": "dead", "leaving": "left", "new-stopped": "left"}
         agree(dict.fromkeys([old.name, new.name, *ends], "alive"))

@@ -31,7 +31,7 @@ pub(crate) fn read(input: &Input<'_>, report: &mut Report) -> Vec<Service> {
         for check in checks.iter().filter(|it| it.value().is_table()) {
             let entries = check.entries(report);
             report_settings_in_headers(&entries, input, report);
-            warn_of_mistakes(&entries, report);
+            warn_of_mistakes(check, &entries, report);
         }
         let validate = |it: Service| it.validate().map(|()| it).map_err(|error| error.to_string());
         match table.deserialize().and_then(validate) {
@@ -78,7 +78,7 @@ fn report_settings_in_headers(check: &[Entry<'_>], input: &Input<'_>, report: &m
 }
 
 /// Warns of the keys of a check that have no effect, or name a file that cannot be used yet.
-fn warn_of_mistakes(check: &[Entry<'_>], report: &mut Report) {
+fn warn_of_mistakes(table: &Entry<'_>, check: &[Entry<'_>], report: &mut Report) {
     let is_ttl = check.iter().any(|entry| entry.key == "ttl");
     for entry in check {
         let warning = match (entry.key, entry.value().as_str()) {
@@ -87,12 +87,19 @@ fn warn_of_mistakes(check: &[Entry<'_>], report: &mut Report) {
             ("tls_ca_file", Some(path)) if !home::expand(path).is_ok_and(|it| it.is_file()) => {
                 Some("there is no such file".to_owned())
             }
+            ("tls_cert_file", _) => client_certificate_warning(table),
             _ => None,
         };
         if let Some(warning) = warning {
             report.warn(entry.place().without_value(), warning);
         }
     }
+}
+
+/// Bad files are no error, because they concern only one check, and may be issued after the start.
+fn client_certificate_warning(table: &Entry<'_>) -> Option<String> {
+    let check: Check = table.deserialize().ok()?;
+    Some(format!("the check fails: {}", check.client_certificate_problem()?))
 }
 
 /// Reports each key of a service that is missing or invalid, apart from the metadata.
@@ -141,6 +148,9 @@ fn explain_check(table: &Entry<'_>, input: &Input<'_>, report: &mut Report) {
                 "grpc_use_tls" => json!({"grpc": "localhost:1"}),
                 "tcp_use_tls" => json!({"tcp": "localhost:1"}),
                 "warning_exit_codes" => json!({"command": "true"}),
+                "tls_cert_file" | "tls_key_file" => {
+                    json!({"http": "https://localhost", "tls_cert_file": "a", "tls_key_file": "a"})
+                }
                 _ => json!({"http": "https://localhost"}),
             };
             let tried = to_json(entry).and_then(|value| {
@@ -183,6 +193,7 @@ fn report_error(entry: &Entry<'_>, tried: Result<(), String>, report: &mut Repor
         "expected a sequence" => "expected a list".to_owned(),
         why => why.to_owned(),
     };
-    let has_secret = ["http", "command", "headers", "body"].contains(&entry.key);
+    let has_secret = ["http", "command", "headers", "body", "tls_cert_file", "tls_key_file"]
+        .contains(&entry.key);
     report.error(if has_secret { entry.place().without_value() } else { entry.place() }, why);
 }
