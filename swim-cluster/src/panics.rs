@@ -62,7 +62,7 @@ mod tests {
         impl Future for Ready {
             type Output = u8;
 
-            fn poll(self: std::pin::Pin<&mut Self>, _: &mut std::task::Context<'_>) -> Poll<u8> {
+            fn poll(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<u8> {
                 Poll::Ready(1)
             }
         }
