@@ -29,7 +29,6 @@ const MAX_HEAD: usize = 80 << 10;
 
 /// The address of a request's client. `None` on a Unix socket.
 #[derive(Clone, Copy)]
-#[cfg_attr(not(feature = "catalog"), expect(dead_code, reason = "only Consul's port reads it"))]
 pub(crate) struct ClientAddress(pub(crate) Option<IpAddr>);
 
 /// Serves requests until `stop`, and then completes the open responses. `dropped` counts the
