@@ -34,6 +34,8 @@ const FIXED: usize = GOSSIP + HTTP_API + LOOKUPS + OTHER;
 const MIN_LIMIT: usize = 1_024;
 /// A higher limit gives no part a larger share. Connections need memory too.
 const MAX_LIMIT: usize = 16_384;
+/// A running HTTP check takes up to 45 KiB. More of them could exceed the memory of the agent.
+const MAX_CHECKS: usize = 3_072;
 
 /// The descriptors of the parts that grow with the limit of open files.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -62,7 +64,7 @@ impl Shares {
         let rest = free.saturating_sub(handlers + dns);
         // Prometheus holds a connection for each service.
         let consul = if listeners.consul { (rest * 2 / 3).clamp(1, 4_096) } else { 0 };
-        Self { handlers, dns, consul, checks: rest.saturating_sub(consul) }
+        Self { handlers, dns, consul, checks: rest.saturating_sub(consul).min(MAX_CHECKS) }
     }
 }
 
@@ -121,7 +123,7 @@ mod tests {
         let rows = shares.map(|it| [it.handlers, it.dns, it.consul, it.checks]);
         assert_eq!(
             rows,
-            [[90, 45, 150, 75], [1_024, 128, 4_096, 2_280], [1_024, 128, 4_096, 10_472]]
+            [[90, 45, 150, 75], [1_024, 128, 4_096, 2_280], [1_024, 128, 4_096, 3_072]]
         );
     }
 }
