@@ -40,7 +40,7 @@ fn restarted(number: usize, members: impl IntoIterator<Item = (usize, Standing)>
     config
 }
 
-/// Starts a further node that awaits one member. Returns whether it is told that this has left.
+/// Starts a further node that awaits one member. Returns true if a peer reports its leave.
 fn is_reported_as_left(cluster: &mut Cluster, member: usize) -> bool {
     let config = restarted(cluster.nodes.len(), [(member, Standing::Live)]);
     cluster.nodes.push(NodeCore::new(config, cluster.now).unwrap());

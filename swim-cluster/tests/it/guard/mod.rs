@@ -1,4 +1,4 @@
-//! What peers may make a node do.
+//! The checks of received packets, and the limits on peers.
 
 pub(crate) mod admission;
 mod allowed_networks;
