@@ -3,9 +3,22 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from .sources import Figure
 
 NUMBER = re.compile(r"\d+(?:,\d{3})*(?:\.\d+)?")
 TOLERANCE = 0.05
+
+
+@dataclass(frozen=True)
+class Passage:
+    """The numbers that follow the words `after`, in order. `None` skips a number."""
+
+    after: str
+    figures: Sequence[Figure | None]
+    file: str = "docs/results.md"
 
 
 def find(text: str, after: str, place: int) -> re.Match[str]:

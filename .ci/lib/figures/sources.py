@@ -19,6 +19,10 @@ class Figure:
         """Returns the figure in a larger unit."""
         return Figure(self.command, lambda output: self.read(output) / unit)
 
+    def relative_to(self, base: Figure) -> Figure:
+        """Returns the figure as a multiple of another one of the same command."""
+        return Figure(self.command, lambda output: self.read(output) / base.read(output))
+
 
 @dataclass(frozen=True)
 class Command:
