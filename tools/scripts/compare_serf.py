@@ -2,7 +2,7 @@
 """Compares `swim agent` with HashiCorp's `serf agent` in the same tests.
 
     cargo build --release
-    tools/scripts/compare_serf.py [--quick] [--only serf|swim] [--steps idle stuck ...]
+    tools/scripts/compare_serf.py [--quick] [--only serf|swim] [--steps idle crash ...]
 
 The script runs four agents of one kind on loopback addresses, then four of the other. Both use
 their default LAN profile and their own commands. It needs Debian's package `serf`, and installs it
@@ -12,7 +12,6 @@ Figures are the median and the worst of several runs. The time of a command incl
 Linux only; needs Python 3.11 and no packages.
 """
 import argparse
-import json
 import os
 import re
 import secrets
@@ -21,13 +20,12 @@ import signal
 import statistics
 import subprocess
 import sys
-import threading
 import time
 from pathlib import Path
 
 sys.path.append(str(Path(__file__).resolve().parents[1]))
 
-from serf_and_swim import FinishedCommand, Serf, Swim
+from serf_and_swim import Serf, Swim
 
 from lab import Failure, Lab, seconds_until, wait
 
@@ -52,27 +50,19 @@ class Comparison:
         self.column[what] = reached
         print(f"  {what}: {reached}", flush=True)
 
-    STEPS = ["idle", "queries", "events", "hangup", "crash", "pause", "terminate", "force_leave", "prune", "stuck", "stop"]
+    STEPS = ["idle", "queries", "events", "crash", "pause"]
 
     def marks(self, index):
         directory = self.kind.directory
         path = os.path.join(directory, f"{self.kind.name}-{index}")
         return [f"user:{name}=date +%s.%N >> {path}-{name}" for name in ("small", "big")] + ["query:load=echo 0.7"]
 
-    def launch(self, index, join=None, handlers=None):
+    def launch(self, index, join=None):
         """Starts an agent, and waits until it and all others know each other."""
         at = time.monotonic()
-        self.agents[index] = self.kind.start(index, join, self.marks(index) if handlers is None else handlers)
+        self.agents[index] = self.kind.start(index, join, self.marks(index))
         wait(f"n{index} has joined", lambda: self.alive(index), step=0.1)
         return time.monotonic() - at
-
-    def restart_all(self, handlers=None):
-        """Starts four new agents. The handlers are for n1."""
-        for index in list(self.agents):
-            self.end(index)
-        self.launch(1, None, handlers)
-        for index in (2, 3, 4):
-            self.launch(index, 1)
 
     def alive(self, index):
         states = self.kind.states(self.agents[index])
@@ -80,15 +70,17 @@ class Comparison:
             states.get(f"n{other}") == "alive" and (self.kind.states(agent) or {}).get(f"n{index}") == "alive"
             for other, agent in self.agents.items())
 
-    def end(self, index, how=signal.SIGKILL):
-        return self.agents.pop(index).end(how)
+    def end(self, index):
+        return self.agents.pop(index).end(signal.SIGKILL)
 
     def others(self, index):
         return [agent for other, agent in self.agents.items() if other != index]
 
     def run(self, steps):
         print(f"{self.kind.name}:", flush=True)
-        self.restart_all()
+        self.launch(1)
+        for index in (2, 3, 4):
+            self.launch(index, 1)
         for step in steps:
             try:
                 getattr(self, step)()
@@ -143,16 +135,6 @@ class Comparison:
             return None
         return max(float(read(path)[n:].split()[0]) for path, n in zip(paths, had)) - at
 
-    def hangup(self):
-        count = 0
-        for _ in range(self.times):
-            wait("metadata set", lambda: self.kind.run(self.agents[2], *self.kind.meta).code == 0, step=0.1)
-            wait("metadata known", lambda: "canary" in self.kind.run(self.agents[2], *self.kind.list).text, step=0.1)
-            self.agents[2].send(signal.SIGHUP)
-            time.sleep(1)
-            count += "canary" in self.kind.run(self.agents[2], *self.kind.list).text
-        self.row("SIGHUP: metadata set at run time is kept", f"{count} of {self.times} times")
-
     def crash(self):
         first, everywhere = [], []
         for _ in range(self.times):
@@ -187,124 +169,6 @@ class Comparison:
         runs = [stop_until(lambda at: all(agent.when(died, at) for agent in self.others(4)), 90)
                 for _ in range(self.times)]
         self.row("silent for good: dead at all 3 agents", span([max(run, default=None) for run in runs]))
-
-    def terminate(self):
-        took, codes, seen, known = [], set(), set(), []
-        for _ in range(self.times):
-            at = time.monotonic()
-            codes.add(self.end(4, signal.SIGTERM))
-            took.append(time.monotonic() - at)
-            gone = ("left", self.kind.dead)
-            seconds_until(lambda: self.state_of(4, gone), 60, 0.1)
-            known.append(time.monotonic() - at)
-            seen.add(str(self.state_of(4, gone)))
-            self.launch(4, 1)
-        self.row("SIGTERM: exit code", " and ".join(map(str, sorted(codes))))
-        self.row("SIGTERM: ended after", span(took))
-        self.row("SIGTERM: state at the others, and when", f"{' or '.join(sorted(seen))}, {span(known)}")
-
-    def state_of(self, index, states):
-        """Returns the state of a member at n1, if it is one of these."""
-        state = (self.kind.states(self.agents[1]) or {}).get(f"n{index}")
-        return state if state in states else None
-
-    def force_leave(self):
-        if not self.has_force_leave():
-            self.row("force-leave of a dead member", "not in this build")
-            return
-        took, blocked, after = [], [], set()
-        for _ in range(2 if self.quick else 3):
-            at = time.monotonic()
-            self.end(4)
-            wait("n4 is dead", lambda: all(a.when(self.kind.died.format("n4"), at) for a in self.others(4)), step=0.1)
-            done, waits = self.run_while_listing(lambda: self.kind.run(self.agents[1], "force-leave", "n4"))
-            took.append(done.took if done.code == 0 else None)
-            blocked.append(max(waits))
-            time.sleep(1)
-            after.add(str((self.kind.states(self.agents[2]) or {}).get("n4", "gone")))
-            self.launch(4, 1)
-        self.row("force-leave of a dead member: command returns after", span(took))
-        self.row("force-leave: slowest `members` on the other agents", span(blocked))
-        self.row("force-leave: state afterwards", " or ".join(sorted(after)))
-
-    def prune(self):
-        if not self.has_force_leave():
-            self.row("force-leave and prune of a live member", "not in this build")
-            return
-        took, blocked, back = [], [], []
-        for _ in range(1 if self.quick else 3):
-            self.restart_all()
-            done, waits = self.run_while_listing(lambda: self.kind.run(self.agents[1], "force-leave", self.kind.prune, "n4"))
-            took.append(done.took if done.code == 0 else None)
-            blocked.append(max(waits))
-            back.append(seconds_until(lambda: self.alive(4), 30, 0.1))
-        self.row("prune of a live member: command returns after", span(took))
-        self.row("prune: slowest `members` on the other agents", span(blocked))
-        self.row("prune: the member has rejoined by itself after", span(back))
-
-    def has_force_leave(self):
-        return "force-leave" in FinishedCommand([self.kind.binary, "--help"], {}, 10).text
-
-    def run_while_listing(self, command):
-        """Runs a command. Returns its result, and the times of `members` on the other agents."""
-        waits, threads, over = [], [], threading.Event()
-        for agent in self.others(1):
-            # The update takes a moment to reach the others.
-            def ask(agent=agent):
-                while not over.wait(0.2):
-                    waits.append(self.kind.run(agent, *self.kind.list).took)
-            threads.append(threading.Thread(target=ask))
-        for thread in threads:
-            thread.start()
-        done = command()
-        time.sleep(2)
-        over.set()
-        for thread in threads:
-            thread.join()
-        return done, waits
-
-    def stuck(self):
-        count, limit = 6000, 60
-        self.restart_all(["user=sleep 600"])
-        first = self.agents[1]
-        at = time.monotonic()
-        taken = self.kind.flood(first, count, limit)
-        self.row(f"stuck handler, {count:,} events: accepted", f"{taken:,} in {time.monotonic() - at:.1f} s")
-        asked = [self.kind.run(first, *self.kind.list, limit=10) for _ in range(self.times)]
-        answers = [done.took if done.code == 0 else None for done in asked]
-        self.row("stuck handler: `members` returns after", span(answers, digits=3).replace("never", "not in 10 s"))
-        five = self.kind.start(5, 2, [])
-        self.agents[5] = five
-        took = self.seen(first, "n5", "alive")
-        self.row("stuck handler: new member listed after", span([took]) if took else "not in 30 s")
-        at = time.monotonic()
-        self.end(4)
-        took = self.seen(first, "n4", self.kind.dead)
-        self.row("stuck handler: crash listed after", span([took]) if took else "not in 30 s")
-        self.row("stuck handler: state at the others", str((self.kind.states(self.agents[2]) or {}).get("n1")))
-        try:
-            self.row("stuck handler: dropped events", self.kind.dropped(first))
-        except ValueError as error:
-            self.row("stuck handler: dropped events", f"not reported: {error}")
-        self.row("stuck handler: resident memory", f"{memory(first)[0]:.1f} MiB")
-
-    def seen(self, agent, name, state):
-        return seconds_until(lambda: (self.kind.states(agent, 10) or {}).get(name) == state, 30, 0.1)
-
-    def stop(self):
-        took, codes = [], []
-        for _ in range(1 if self.quick else 3):
-            self.restart_all()
-            time.sleep(2)
-            at = time.monotonic()
-            for agent in self.agents.values():
-                agent.send(signal.SIGINT)
-            codes += [agent.popen.wait(60) for agent in self.agents.values()]
-            took.append(time.monotonic() - at)
-            self.agents = {}
-        codes_text = ", ".join(f"{codes.count(code)} with {code}" for code in sorted(set(codes)))
-        self.row("all 4 stopped by SIGINT at once: last ended after", span(took))
-        self.row("all 4 stopped by SIGINT: exit codes", codes_text)
 
 
 def read(path):

@@ -14,9 +14,8 @@ suspicion. It also fails if an agent keeps more than 8 tasks, 2 threads, 8 file 
 above what it had before. On an overloaded machine, which `swim_late_wakeups_total` shows, false
 deaths are reported but fail no case.
 
-The script prints one table, and fails if a case fails. `docs/results.md` describes the
-cases, and `faults.py` contains them. Needs Linux, iproute2, nftables, libfaketime, Python 3.11
-without packages, and either root or user namespaces.
+The script prints one table, and fails if a case fails. `faults.py` has the cases. Needs Linux,
+iproute2, nftables, libfaketime, Python 3.11 without packages, and either root or user namespaces.
 """
 import argparse
 import os

@@ -1,8 +1,6 @@
-"""Starts, queries and floods the agents of `compare_serf.py`."""
-import http.client
+"""Starts and queries the agents of `compare_serf.py`."""
 import json
 import os
-import socket
 import subprocess
 import sys
 import time
@@ -50,10 +48,9 @@ class Kind:
 
 
 class Serf(Kind):
-    name, net, variable, state, dead = "serf", 1, "SERF_RPC_ADDR", "status", "failed"
-    list, meta = ("members", "-format", "json"), ("tags", "-set", "canary=1")
+    name, net, variable, state = "serf", 1, "SERF_RPC_ADDR", "status"
+    list = ("members", "-format", "json")
     event, query = ("event", "-coalesce=false"), ("query",)
-    prune, dropped_line = "-prune", "handler queue full"
     joined, died = r"EventMemberJoin: {}\b", r"EventMemberFailed: {}\b"
 
     def command(self, index, host, join, handlers):
@@ -65,40 +62,11 @@ class Serf(Kind):
         command += [f"-event-handler={handler}" for handler in handlers]
         return command + ([f"-join={join}:7946"] if join else [])
 
-    def flood(self, agent, count, limit):
-        """Submits events as fast as possible. Returns the number accepted within the limit."""
-        def text(value):
-            return bytes([0xA0 | len(value)]) + value.encode()
-
-        def request(command, seq, body):
-            return b"\x82" + text("Command") + text(command) + text("Seq") + b"\xce" + seq.to_bytes(4, "big") + body
-        event = b"\x83" + text("Name") + text("e") + text("Payload") + text("") + text("Coalesce") + b"\xc2"
-        done, buffered, end = 0, b"", time.monotonic() + limit
-        with socket.create_connection((self.host(agent.index), 7373), 5) as rpc:
-            rpc.sendall(request("handshake", 0, b"\x81" + text("Version") + b"\x01"))
-            # One at a time. The answer to a successful request is a map with an empty Error.
-            for seq in range(count + 1):
-                if seq:
-                    rpc.sendall(request("event", seq, event))
-                while b"\xa5Error\xa0" not in buffered or b"\xa3Seq" not in buffered:
-                    rpc.settimeout(max(end - time.monotonic(), 0.01))
-                    try:
-                        buffered += rpc.recv(4096)
-                    except socket.timeout:
-                        return done
-                done, buffered = seq, b""
-        return done
-
-    def dropped(self, agent):
-        lines = sum(self.dropped_line in line for _, line in agent.lines)
-        return f"not counted; {lines} lines in the log"
-
 
 class Swim(Kind):
-    name, net, variable, state, dead = "swim", 2, "SWIM_HTTP_ADDR", "state", "dead"
-    list, meta = ("members", "--format", "json"), ("meta", "set", "canary=1")
+    name, net, variable, state = "swim", 2, "SWIM_HTTP_ADDR", "state"
+    list = ("members", "--format", "json")
     event, query = ("event",), ("query",)
-    prune = "--prune"
     joined, died = r"member joined.*member={}\b", r"member died.*member={}\b"
 
     def command(self, index, host, join, handlers):
@@ -112,22 +80,3 @@ class Swim(Kind):
         for handler in handlers:
             command += ["--event-handler", handler]
         return command + (["--join", f"{join}:7946"] if join else [])
-
-    def flood(self, agent, count, limit):
-        done, end = 0, time.monotonic() + limit
-        client = http.client.HTTPConnection(self.host(agent.index), 7373, timeout=10)
-        while done < count and time.monotonic() < end:
-            client.request("POST", "/v1/event", '{"name":"e"}', {"Content-Type": "application/json"})
-            answer = client.getresponse()
-            answer.read()
-            done += answer.status == 200
-            # The queue is full: the agent answers 503, and has room later.
-            time.sleep(0.01 if answer.status == 503 else 0)
-        client.close()
-        return done
-
-    def info(self, agent):
-        return json.loads(self.run(agent, "info", "--format", "json").text)
-
-    def dropped(self, agent):
-        return f"{self.info(agent)['counters']['handler_events_dropped']} counted"
