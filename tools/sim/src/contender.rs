@@ -18,7 +18,7 @@ use crate::network::{Latency, Network};
 use crate::node::Node;
 use crate::nodes::foca::{FocaNode, lan_config};
 use crate::nodes::swim::{Setup, SwimNode};
-use crate::nodes::whole::WholeNode;
+use crate::nodes::whole::{Equipment, WholeNode};
 
 /// Implementation with its configuration.
 #[derive(Debug, Clone)]
@@ -31,9 +31,7 @@ pub struct Contender {
 #[derive(Debug, Clone)]
 enum Kind {
     /// Whole nodes with these options.
-    Whole(Box<Options>),
-    /// Whole nodes with these options, over a model of QUIC.
-    Quic(Box<Options>),
+    Whole(Box<Options>, Equipment),
     /// The bare engine.
     Engine(Box<Setup>),
     /// The crate foca.
@@ -133,15 +131,25 @@ impl Contender {
     /// Like [`named`](Self::named) for the shipped configurations, with any profile.
     pub fn shipped(name: &str, n: u32, profile: Profile) -> Option<Self> {
         match name {
-            WHOLE if n <= MAX_WHOLE_NODES => {
-                Some(Self { name: name.to_owned(), kind: Kind::Whole(Box::new(profile.options())) })
-            }
-            QUIC => {
-                Some(Self { name: name.to_owned(), kind: Kind::Quic(Box::new(profile.options())) })
-            }
+            WHOLE if n <= MAX_WHOLE_NODES => Some(Self::whole(name, profile)),
+            QUIC => Some(Self::whole(name, profile)),
             WHOLE | ENGINE => Some(Self::engine(ENGINE, Setup::of(profile.options()))),
             _ => None,
         }
+    }
+
+    /// Gives whole nodes keys, requests and links. Other contenders stay as they are.
+    #[must_use]
+    pub fn with_extensions(mut self) -> Self {
+        if let Kind::Whole(_, equipment) = &mut self.kind {
+            equipment.has_extensions = true;
+        }
+        self
+    }
+
+    fn whole(name: &str, profile: Profile) -> Self {
+        let equipment = Equipment { has_handshakes: name == QUIC, has_extensions: false };
+        Self { name: name.to_owned(), kind: Kind::Whole(Box::new(profile.options()), equipment) }
     }
 
     fn foca(name: &str, config: foca::Config) -> Self {
@@ -154,16 +162,15 @@ impl Contender {
 
     /// Returns about the bytes of memory that a cluster of this size takes.
     pub fn memory(&self, n: u32) -> u64 {
-        let per_record =
-            if matches!(self.kind, Kind::Whole(_) | Kind::Quic(_)) { 750 } else { 100 };
+        let per_record = if matches!(self.kind, Kind::Whole(..)) { 750 } else { 100 };
         per_record * u64::from(n) * u64::from(n)
     }
 
     /// Returns true if a cluster of this size runs in reasonable time.
     pub fn is_feasible(&self, n: u32) -> bool {
         match self.kind {
-            Kind::Whole(_) | Kind::Engine(_) => true,
-            Kind::Quic(_) => n <= MAX_WHOLE_NODES,
+            Kind::Whole(..) => n <= MAX_WHOLE_NODES,
+            Kind::Engine(_) => true,
             Kind::Foca(_) => n <= MAX_FOCA_NODES,
         }
     }
@@ -176,14 +183,10 @@ impl Contender {
     /// Runs an experiment.
     pub fn run<E: Experiment>(&self, experiment: &E, seed: u64) -> E::Outcome {
         match &self.kind {
-            Kind::Whole(options) => {
-                let options = options.clone();
-                experiment.run(move |me, boot, seed| WholeNode::new(&options, me, boot, seed), seed)
-            }
-            Kind::Quic(options) => {
-                let options = options.clone();
+            Kind::Whole(options, equipment) => {
+                let (options, equipment) = (options.clone(), *equipment);
                 let make =
-                    move |me, boot, seed| WholeNode::with_handshakes(&options, me, boot, seed);
+                    move |me, boot, seed| WholeNode::equipped(&options, equipment, me, boot, seed);
                 experiment.run(make, seed)
             }
             Kind::Engine(setup) => {

@@ -178,6 +178,12 @@ pub trait Node {
         false
     }
 
+    /// Returns true if the node has fetched the keys of the cluster, or has no extension for keys.
+    fn poll_synced(&mut self, now: Time, io: &mut Io<Self::Packet>) -> bool {
+        let _ = (now, io);
+        true
+    }
+
     /// Blocks the node at its first send, as the Lifeguard paper does with agents: loops stop,
     /// suspicion timers go on.
     fn block(&mut self) {}

@@ -20,6 +20,7 @@ mod lifeguard;
 mod load;
 mod loss;
 mod machines;
+mod mass_join;
 mod partition;
 mod rapid;
 mod rolling;
@@ -45,6 +46,7 @@ pub use leadership::{Leadership, LeadershipOutcome, Outage};
 pub use load::{Load, LoadOutcome};
 pub use loss::{Loss, LossOutcome};
 pub use machines::{Machines, MachinesOutcome};
+pub use mass_join::{MassJoin, MassJoinOutcome};
 pub use partition::{Partition, PartitionOutcome};
 pub use rapid::{Fault, Rapid, RapidOutcome, ViewSample};
 pub use rolling::{Rolling, RollingOutcome};
@@ -96,6 +98,7 @@ pub static ALL: &[&Scenario] = &[
     &join::JOIN,
     &boot::BOOT,
     &boot::SLOW_SEED,
+    &mass_join::MASS_JOIN,
     &partition::PARTITION,
     &agreement::AGREEMENT,
     &udp_blocked::UDP_BLOCKED,

@@ -17,6 +17,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use swim_core::{Member, MemberIdx, MemberState, Options, Stamp, Time};
+use swim_kv::{Limits, Replicator};
+use swim_node::extension::Context;
 use swim_node::{
     Answer, BytesMut, Config, Event, FailureKind, IncomingRequest, Lookup, NodeCore, StreamFailure,
     StreamQueue,
@@ -43,13 +45,22 @@ thread_local! {
     static HOST_CLOCK: Cell<Instant> = Cell::new(Instant::now());
 }
 
+/// The optional parts of a whole member.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Equipment {
+    /// Whether its transport has the handshakes and the limits of QUIC.
+    pub has_handshakes: bool,
+    /// Whether it has keys, requests and links, like a node of `swim-cluster`.
+    pub has_extensions: bool,
+}
+
 /// One whole member.
 #[derive(Debug)]
 pub struct WholeNode {
     core: NodeCore,
     me: MemberIdx,
-    /// The options and the seed of `core`, if it was made without its system time.
-    settings: Option<(Options, u64)>,
+    /// The options, the equipment and the seed of `core`, if it was made without its system time.
+    settings: Option<(Options, Equipment, u64)>,
     /// The start of the node on the clock of `core`. No decision depends on its value.
     origin: Instant,
     /// The same moment on the simulated clock. The first call sets it.
@@ -73,21 +84,23 @@ pub struct WholeNode {
 impl WholeNode {
     /// Creates a node without members.
     pub fn new(options: &Options, me: MemberIdx, boot: u32, seed: u64) -> Self {
-        Self::create(options, me, boot, seed, false)
+        Self::equipped(options, Equipment::default(), me, boot, seed)
     }
 
-    /// Creates a node whose transport has the handshakes and the limits of QUIC.
-    pub fn with_handshakes(options: &Options, me: MemberIdx, boot: u32, seed: u64) -> Self {
-        Self::create(options, me, boot, seed, true)
-    }
-
-    fn create(options: &Options, me: MemberIdx, boot: u32, seed: u64, is_quic: bool) -> Self {
+    /// Creates a node without members that has optional parts.
+    pub fn equipped(
+        options: &Options,
+        equipment: Equipment,
+        me: MemberIdx,
+        boot: u32,
+        seed: u64,
+    ) -> Self {
         let options = Options { boot_epoch: epoch(me, boot), ..options.clone() };
         let origin = Instant::now();
-        let connections = is_quic.then(|| Arc::new(Connections::new(me, origin)));
-        let config = config(me, options.clone(), seed, connections.as_ref());
+        let connections = equipment.has_handshakes.then(|| Arc::new(Connections::new(me, origin)));
+        let config = config(me, options.clone(), equipment, seed, connections.as_ref());
         let node = Self::with_origin(config, boot, origin);
-        Self { settings: Some((options, seed)), connections, ..node }
+        Self { settings: Some((options, equipment, seed)), connections, ..node }
     }
 
     /// Creates a node that joins through the seeds of `config`, which must be addresses.
@@ -155,8 +168,8 @@ impl WholeNode {
 
     /// Creates the member again with the right system time, which only the first call shows.
     fn start_at(&mut self, now: Time) {
-        let Some((options, seed)) = self.settings.take() else { return };
-        let mut config = config(self.me, options, seed, self.connections.as_ref());
+        let Some((options, equipment, seed)) = self.settings.take() else { return };
+        let mut config = config(self.me, options, equipment, seed, self.connections.as_ref());
         config.started += now.since(Time::ZERO);
         self.core = NodeCore::new(config, self.origin).expect("valid options");
         self.inbound = self.core.stream_queue();
@@ -240,6 +253,7 @@ impl WholeNode {
 fn config(
     me: MemberIdx,
     options: Options,
+    equipment: Equipment,
     seed: u64,
     connections: Option<&Arc<Connections>>,
 ) -> Config {
@@ -247,6 +261,11 @@ fn config(
     config.options = options;
     config.secret = Some(u128::from(seed).to_le_bytes());
     config.monotonic_clock = Some(|| HOST_CLOCK.get());
+    if equipment.has_extensions {
+        config.links = true;
+        config.requests = true;
+        config.optional_extensions.push(Box::new(Replicator::new(Limits::default())));
+    }
     if let Some(connections) = connections {
         config.transport = Arc::clone(connections) as _;
     }
@@ -391,6 +410,11 @@ impl Node for WholeNode {
     fn is_leader(&self, now: Time, stable_for: Duration, expected: usize) -> bool {
         HOST_CLOCK.set(self.origin + now.since(self.started.unwrap_or(now)));
         self.core.members().is_leader(stable_for, expected)
+    }
+
+    fn poll_synced(&mut self, now: Time, io: &mut Io<WirePacket>) -> bool {
+        let is_synced = |keys: &mut Replicator, _: &mut Context<'_>| keys.is_synced();
+        self.command(now, io, |core, now| core.with_extension(now, is_synced)).unwrap_or(true)
     }
 
     fn state(&self, member: MemberIdx) -> Option<MemberState> {
