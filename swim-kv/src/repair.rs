@@ -61,7 +61,7 @@ pub(crate) struct Repair {
     /// Whether that datagram may go to another zone.
     may_fill_far: bool,
     idle_checks: u64,
-    /// New members that have contacted this node themselves, and when they are greeted.
+    /// Members that may have joined through this node, and when they are greeted.
     greetings: Vec<MemberId>,
     next_greeting: Option<Instant>,
     visits: Option<(Instant, usize)>,
@@ -115,7 +115,7 @@ impl Repair {
         }
     }
 
-    /// Sends a check to a new member soon. It then knows a peer that accepts its frames.
+    /// Sends a check to a new member soon. It then knows a synced peer that accepts its frames.
     pub(crate) fn greet(&mut self, member: &str, now: Instant) {
         if self.greetings.len() < MAX_GREETINGS {
             self.greetings.push(member.into());
@@ -145,7 +145,9 @@ impl Repair {
         let is_due = |time: &mut Option<Instant>| time.take_if(|due| *due <= now).is_some();
         let mut checked = Vec::new();
         if is_due(&mut self.next_greeting) {
-            checked.append(&mut self.greetings);
+            // A greeting is worth no connection. A node that has just joined would open one to
+            // many of the members that join with it.
+            checked.extend(self.greetings.drain(..).filter(|it| !cx.prefers_stream(it)));
         }
         if is_due(&mut self.next_check) {
             self.checks_left -= 1;
@@ -198,6 +200,8 @@ impl Repair {
         to: &MemberId,
         after: &str,
     ) {
+        // A greeting would make the member ask for the same heads again.
+        self.greetings.retain(|member| member != to);
         let most = if cx.revision(to) == Revision::First { usize::MAX } else { MAX_HEADS };
         if !self.take_visits(most.min(store.table().len()), cx.now()) {
             return;

@@ -67,6 +67,16 @@ pub struct Replicator {
     listener: Option<Listener>,
 }
 
+/// Returns true if a member may have joined through this node, after its start or a restart.
+///
+/// A request to join comes by stream, and so names no sender. The records of a comparison of views
+/// can come by stream too, but only their reason tells them apart.
+fn may_be_join_request(event: &MemberEvent) -> bool {
+    let is_new = event.kind == EventKind::Joined || event.reason == Reason::Restarted;
+    let is_from_other = event.by.as_ref().is_some_and(|by| *by != event.name);
+    is_new && !is_from_other && event.reason != Reason::AntiEntropy
+}
+
 impl Replicator {
     /// Creates the extension, without any keys.
     pub fn new(limits: Limits) -> Self {
@@ -436,11 +446,7 @@ impl Extension for Replicator {
         self.fetcher.follow_member(cx, &self.store, member);
         self.missing.follow_member(cx, &mut self.store, member);
         self.first_fetch.follow_owner(cx, &self.store, member);
-        if is_peer
-            && self.first_fetch.is_done()
-            && (event.kind == EventKind::Joined || has_restarted)
-            && event.by.as_ref().is_none_or(|by| by == member)
-        {
+        if is_peer && self.first_fetch.is_done() && may_be_join_request(event) {
             self.repair.greet(member, now);
         }
         let has_returned =
