@@ -171,7 +171,7 @@ impl<P: Profile> Engine<P> {
         let longest_interval = self.cx.config.gossip_interval.max(self.cx.config.probe_interval);
         let since_last_round = now.since(queue.last_round).min(longest_interval);
         let since_hurried = queue.hurried.map(|at| now.since(at).min(longest_interval));
-        (since_last_round, since_hurried).hash(to);
+        (since_last_round, since_hurried, &self.dissemination.burst).hash(to);
     }
 
     pub(crate) fn visit_tables(&self, visit: &mut dyn FnMut(&'static str, usize, usize)) {

@@ -137,5 +137,5 @@ fn three_hundred_cores_converge_under_loss() {
     let in_all = until_learned + cluster.run(WINDOW.saturating_sub(known));
     println!("a late joiner lists all after {learned:?}, and all list it after {known:?}");
     println!("its bytes: {until_learned} until then, {in_all} in {WINDOW:?}");
-    assert!(known < WINDOW && in_all < 100_000);
+    assert!(known < WINDOW && in_all < 25_000);
 }

@@ -97,6 +97,7 @@ impl<P: Profile> Engine<P> {
             let room = self.room_for_events(bytes_left);
             self.gossip_events(Dest::Member(target), room, out);
         }
+        self.gossiper(out).compare_for_burst();
         if self.dissemination.queue.heap.is_empty() {
             self.anti_entropy.expect_checks();
             self.dissemination.queue.heap.give_back(RARE_QUEUE);
@@ -136,7 +137,7 @@ impl<P: Profile> Engine<P> {
     /// Arms the next gossip round if there is something to send.
     #[inline]
     pub(crate) fn arm_gossip<O: Output<P>>(&mut self, now: Time, out: &mut O) {
-        if self.has_gossip() {
+        if self.has_gossip() || self.dissemination.burst.is_spreading() {
             self.gossiper(out).arm_round(now);
         }
     }

@@ -8,11 +8,13 @@
 //! So a suspicion gets all of its transmissions, and then goes with the ping of each period.
 
 pub(crate) mod broadcast_queue;
+pub(crate) mod burst;
 pub(crate) mod direct;
 pub(crate) mod gossip_round;
 pub(crate) mod piggyback;
 
 use broadcast_queue::BroadcastQueue;
+use burst::Burst;
 
 use super::context::Context;
 use super::detection::stream_fallback::StreamFallback;
@@ -25,6 +27,7 @@ use super::output::Profile;
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Dissemination {
     pub(crate) queue: BroadcastQueue,
+    pub(crate) burst: Burst,
     /// The updates of the message that is being filled. A buffer, so that messages do not allocate.
     pub(crate) rumors: Vec<Rumor>,
     /// The latest death that was queued in this period, if this node follows the probe schedule.

@@ -112,7 +112,7 @@ fn nack_confirms_only_in_time_from_relay() {
 #[test]
 fn late_ack_keeps_queued_update() {
     let mut lone = Lone::settled(30, Options::default());
-    lone.nacks(1..=29);
+    lone.nacks(1..=30);
     lone.silence(6);
     let (_, seq) = lone.run_to_ping_of(6);
     lone.run_until(|lone| !lone.requests_for(6).is_empty());

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::support::lone::{Lone, accusation, alive, claim};
-use crate::support::{Cluster, addr, id};
+use crate::support::{Cluster, addr, gossiping_all, id};
 use swim_core::{AdvancedGossipConfig, EventKind, GossipMessage, Mechanisms, MemberState, Options};
 
 /// Returns options without periodic anti-entropy.
@@ -156,7 +156,7 @@ fn queue_keeps_bound_when_update_is_requeued() {
 /// Returns the milliseconds until an update goes out in a gossip round, when the round before
 /// carried `waiting` other updates.
 fn wait_for_a_round(waiting: usize) -> u64 {
-    let options = Options { gossip_interval: 2_000, ..Options::default() };
+    let options = Options { gossip_interval: 2_000, ..gossiping_all() };
     let mut lone = Lone::settled(9, options);
     (1..=9).for_each(|node| lone.silence(node));
     lone.gossip(1, (20..20 + waiting).map(alive).collect());
@@ -182,7 +182,7 @@ fn short_queue_sends_fresh_update_early() {
 #[test]
 fn long_queue_fills_several_datagrams_per_round() {
     let updates_received = |waiting: usize| {
-        let mut lone = Lone::knowing(3, Options::default());
+        let mut lone = Lone::knowing(3, gossiping_all());
         lone.gossip(1, (10..10 + waiting).map(alive).collect());
         lone.run(0.1);
         let mut by_target = BTreeMap::new();

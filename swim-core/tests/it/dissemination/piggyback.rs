@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use crate::support::id;
 use crate::support::lone::{Lone, accusation, alive};
+use crate::support::{gossiping_all, id};
 use swim_core::{GossipMessage, Mechanisms, MemberState, MemberUpdate, Options, wire_size};
 
 /// Returns an update with so much metadata that two such updates, but not three, fit in a datagram.
@@ -225,7 +225,7 @@ fn new_accuser_does_not_reset_transmissions() {
 
 #[test]
 fn round_splits_long_queue_among_recipients() {
-    let mut lone = Lone::settled(20, Options::default());
+    let mut lone = Lone::settled(20, gossiping_all());
     lone.gossip(1, (30..90).map(alive).collect());
     lone.run_until(|lone| !lone.sent.is_empty());
     let at = lone.sent[0].0;

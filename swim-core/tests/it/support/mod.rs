@@ -43,6 +43,12 @@ pub(crate) fn unchecked() -> Options {
     with(Mechanisms { verify: false, ..Mechanisms::all() })
 }
 
+/// Returns options with which a node gossips every new member, for tests that fill the queue with
+/// them. Like 0.5.0, such a node still compares views periodically.
+pub(crate) fn gossiping_all() -> Options {
+    with(Mechanisms { checks: false, ..Mechanisms::all() })
+}
+
 /// Returns a configuration with this many cases. Failed cases run first: their seeds are kept in a
 /// file beside the test.
 pub(crate) fn cases(cases: u32) -> ProptestConfig {
@@ -85,7 +91,8 @@ pub(crate) struct Cluster {
     packets: BTreeMap<u64, Packet>,
     sequence: u64,
     rng: Pcg32,
-    options: Options,
+    /// Options of the next node to start.
+    pub(crate) options: Options,
     pub(crate) loss: f64,
     pub(crate) duplication: f64,
     pub(crate) latency: (u64, u64),

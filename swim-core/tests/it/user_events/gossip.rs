@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::support::events::{announced, event, receive_events, sent_events, stamp};
 use crate::support::lone::{Lone, alive, claim};
 use crate::support::unchecked;
-use crate::support::{addr, id};
+use crate::support::{addr, gossiping_all, id};
 use swim_core::{EventError, GossipMessage, MemberState, Notice, Options, UserNotice, wire_size};
 
 /// Creates a node that gossips twenty events, either its own or those of another member.
@@ -98,7 +98,7 @@ fn each_sent_message_is_counted_once() {
 
 /// Returns the number of updates that the first member receives in one gossip round.
 fn updates_in_round(events: u64) -> usize {
-    let mut lone = Lone::settled(3, Options::default());
+    let mut lone = Lone::settled(3, gossiping_all());
     lone.gossip(1, (10..70).map(alive).collect());
     receive_events(&mut lone, 2, (1..=events).map(|number| event(number, 0)).collect());
     lone.run(0.25);
