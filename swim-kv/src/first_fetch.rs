@@ -18,7 +18,7 @@ use swim_node::extension::{Context, Revision};
 use swim_node::swim_core::{EventKind, MemberId, MemberState};
 
 use crate::fetch::Fetcher;
-use crate::frame::{Frame, Heads, Page};
+use crate::frame::{Frame, Heads, Page, Scope};
 use crate::hash::hash_name;
 use crate::repair::partner;
 use crate::replica::Stamp;
@@ -264,7 +264,7 @@ impl FirstFetch {
 
     fn ask(&self, cx: &mut Context<'_>, peer: &MemberId) {
         let question = match self.after.is_empty() || cx.revision(peer) == Revision::First {
-            true => Frame::Buckets(Vec::new()),
+            true => Frame::Buckets(Scope::All, Vec::new()),
             false => Frame::NextPage(&self.after),
         };
         send(cx, peer, &question.encode());

@@ -1,13 +1,14 @@
 //! The frames on the wire. The first byte is the kind, and lists last until the end of the frame.
 //!
 //! ```text
-//! 0 Check     hash (8)
+//! 0 Check     hash (8) ‖ [the part of its lower half that settled copies make]
 //! 1 Buckets   hash (4) of each bucket; none asks for all heads
 //! 2 Heads     flags (1) ‖ length ‖ one byte for each bucket, 1 if its heads are wanted ‖ items
 //! 3 Fetch     flags (1) ‖ for each member: name ‖ history (8) ‖ version
 //! 4 Items     items
 //! 5 NextPage  name after which the heads are wanted
 //! 6 Page      that name ‖ last name, or an empty one in the last page ‖ the fields of Heads
+//! 7 Buckets   hash (4) of each bucket, without the settled copies
 //!
 //! item        flags (1) ‖ history (8) ‖ version ‖ [name ‖ incarnation (8) ‖ size]
 //!             ‖ [range end (4)] ‖ [version - base ‖ count ‖ changes ‖ length ‖ signature]
@@ -20,6 +21,9 @@
 //! zones in the range, which includes those that were meant.
 //!
 //! Only members with links get the kinds 5 and 6, which 0.3.0 does not know.
+//!
+//! Releases before 0.6.0 ignore the second field of a check, and never send it. The kind 7 only
+//! answers a check with that field, so they get the hashes of all copies.
 //!
 //! Numbers without a size are varints. Protobuf would add a tenth to a small change, which every
 //! member sends once.
@@ -102,10 +106,44 @@ pub(crate) struct Heads<'a> {
     pub(crate) items: Vec<Item<'a>>,
 }
 
+/// The copies that a comparison covers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Scope {
+    All,
+    /// All but those that have [settled](crate::settling).
+    Unsettled,
+}
+
+/// The hashes with which a comparison starts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Check {
+    /// The sum of the hashes of all versions.
+    pub(crate) hash: u64,
+    /// That of the settled ones, in 32 bits. `None` if the sender compares all copies.
+    pub(crate) settled: Option<u32>,
+}
+
+impl Check {
+    /// Returns the copies that two members have to compare, or `None` if these are equal.
+    pub(crate) fn difference(self, other: Self) -> Option<Scope> {
+        if self.hash == other.hash {
+            return None;
+        }
+        match (self.unsettled(), other.unsettled()) {
+            (Some(ours), Some(theirs)) => (ours != theirs).then_some(Scope::Unsettled),
+            _ => Some(Scope::All),
+        }
+    }
+
+    fn unsettled(self) -> Option<u32> {
+        Some((self.hash as u32).wrapping_sub(self.settled?))
+    }
+}
+
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Frame<'a> {
-    Check(u64),
-    Buckets(Vec<u32>),
+    Check(Check),
+    Buckets(Scope, Vec<u32>),
     Heads(Heads<'a>),
     NextPage(&'a str),
     Fetch {
@@ -121,12 +159,15 @@ impl<'a> Frame<'a> {
     pub(crate) fn encode(&self) -> Vec<u8> {
         let mut out = Vec::new();
         match self {
-            Self::Check(hash) => {
+            Self::Check(Check { hash, settled }) => {
                 out.put_u8(0);
                 out.put_u64(*hash);
+                if let Some(settled) = *settled {
+                    encode_varint(settled.into(), &mut out);
+                }
             }
-            Self::Buckets(hashes) => {
-                out.put_u8(1);
+            Self::Buckets(scope, hashes) => {
+                out.put_u8(if *scope == Scope::All { 1 } else { 7 });
                 hashes.iter().for_each(|hash| out.put_u32(*hash));
             }
             Self::NextPage(after) => {
@@ -168,8 +209,15 @@ impl<'a> Frame<'a> {
     pub(crate) fn decode(bytes: &'a [u8]) -> Option<Self> {
         let mut from = Reader(bytes);
         Some(match from.byte()? {
-            0 => Self::Check(from.word()?),
-            1 if bytes.len() <= 1 + 4 * MAX_BUCKETS => Self::Buckets(from.list(Reader::point)?),
+            0 => {
+                let hash = from.word()?;
+                let settled = from.number().and_then(|number| number.try_into().ok());
+                Self::Check(Check { hash, settled })
+            }
+            kind @ (1 | 7) if bytes.len() <= 1 + 4 * MAX_BUCKETS => {
+                let scope = if kind == 1 { Scope::All } else { Scope::Unsettled };
+                Self::Buckets(scope, from.list(Reader::point)?)
+            }
             kind @ (2 | 6) => {
                 let (after, last) = if kind == 6 { (from.text()?, from.text()?) } else { ("", "") };
                 let page = Page { after, last: (!last.is_empty()).then_some(last) };
@@ -351,8 +399,9 @@ mod tests {
         assert_eq!(Frame::NextPage("a").encode(), b"\x05\x01a");
         for frame in [
             by_zones,
-            Frame::Check(7),
-            Frame::Buckets(vec![1, 2]),
+            Frame::Check(Check { hash: 7, settled: None }),
+            Frame::Buckets(Scope::All, vec![1, 2]),
+            Frame::Buckets(Scope::Unsettled, vec![1, 2]),
             Frame::Heads(Heads {
                 is_synced: true,
                 wanted: &[0, 1],
@@ -367,6 +416,15 @@ mod tests {
             assert_eq!(Frame::decode(&bytes[..bytes.len() - 1]), None);
             assert_eq!(Frame::decode(&bytes), Some(frame));
         }
+    }
+
+    #[test]
+    fn settled_hash_follows_the_former_check() {
+        let check = Frame::Check(Check { hash: 7, settled: Some(300) });
+        let bytes = b"\0\0\0\0\0\0\0\0\x07\xac\x02";
+        assert_eq!(check.encode(), bytes);
+        assert_eq!(Frame::decode(bytes), Some(check));
+        assert_eq!(Frame::Buckets(Scope::Unsettled, vec![1]).encode(), b"\x07\0\0\0\x01");
     }
 
     #[test]

@@ -48,8 +48,9 @@
 //! | `missing` | A copy is stale if such a version does not arrive. |
 //! | `first_fetch` | A new member fetches the data of the cluster, and is then synced. |
 //! | `repair` | Members compare a hash of all versions, and find what the tree has lost. |
+//! | `settling` | Comparisons leave out the copies of members that departed a while ago. |
 //! | `handover` | A node that leaves waits until a few members have its last version. |
-//! | `expiry` | The owner removes a key when its TTL ends. |
+//! | `owner` | The owner writes and publishes its keys, and removes a key when its TTL ends. |
 //! | `store` | Decides whether a version replaces the copy, and enforces the limits. |
 //!
 //! [`Extension`]: swim_node::Extension
@@ -59,7 +60,7 @@
 mod answers;
 mod broadcast;
 mod copies;
-mod expiry;
+mod deadlines;
 mod fetch;
 mod first_fetch;
 mod floors;
@@ -76,6 +77,7 @@ mod replicator;
 mod send;
 #[cfg(feature = "serde")]
 mod serialize;
+mod settling;
 mod signature;
 mod snapshot;
 mod stats;

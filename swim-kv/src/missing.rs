@@ -84,6 +84,11 @@ impl Missing {
         live.map(|(_, version)| version.since)
     }
 
+    /// Returns true if the last version of a departed member does not arrive.
+    pub(crate) fn is_last_version_overdue(&self, cx: &Context<'_>) -> bool {
+        self.versions.iter().any(|(member, it)| it.deadline.is_none() && has_departed(cx, member))
+    }
+
     pub(crate) fn next_timeout(&self) -> Option<Instant> {
         self.next_check.filter(|_| !self.versions.is_empty())
     }

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use swim_node::extension::Context;
 
 use crate::broadcast::{Broadcast, Duty};
-use crate::expiry::Expiry;
+use crate::deadlines::Deadlines;
 use crate::limits::WriteError;
 use crate::replica::Stamp;
 use crate::signature;
@@ -46,7 +46,9 @@ pub(crate) struct Owner {
     next_announcement: Option<Instant>,
     signed: Option<(Stamp, Instant)>,
     last_override: Option<Instant>,
-    expiry: Expiry,
+    /// The ends of the TTLs of existing keys. Other members receive an ordinary removal, so they
+    /// need neither a common clock nor a release that has TTLs.
+    expiry: Deadlines,
 }
 
 impl Owner {

@@ -6,6 +6,8 @@
 //! Heads    the versions in the buckets that differ, and then those of the other side that differ
 //! ```
 //!
+//! The hashes leave out the copies that have [settled](crate::settling), if both members do that.
+//!
 //! A node sends three checks after a change. An idle one adds a check to a probe about every ten
 //! seconds, which costs two bytes a second at any size. A node without any data sends none.
 //!
@@ -18,7 +20,7 @@ use std::time::{Duration, Instant};
 use swim_node::extension::{Context, Revision};
 use swim_node::swim_core::MemberId;
 
-use crate::frame::{Frame, Heads, Item, MAX_BUCKETS, Page};
+use crate::frame::{Check, Frame, Heads, Item, MAX_BUCKETS, Page, Scope};
 use crate::hash::hash_name;
 use crate::send::send;
 use crate::store::Store;
@@ -41,7 +43,9 @@ const IDLE_JITTER: Duration = Duration::from_secs(4);
 const FAR_CHECK_EVERY: u64 = 6;
 /// Time for the answer to a join to arrive, before the new member is greeted.
 const GREETING_DELAY: Duration = Duration::from_millis(20);
-const MAX_GREETINGS: usize = 64;
+/// Number of members that are greeted in that time. Each then fetches all data from this node.
+const GREETINGS_AT_ONCE: usize = 64;
+const MAX_GREETINGS: usize = 1_024;
 const MEMBERS_PER_BUCKET: usize = 4;
 /// Maximum heads in a frame, which then has 600 kB at most. Later comparisons bring the others.
 const MAX_HEADS: usize = 2_048;
@@ -126,13 +130,13 @@ impl Repair {
     /// Returns the check for a datagram that goes out anyway.
     pub(crate) fn fill(
         &mut self,
-        store: &Store,
+        check: Check,
         tree: &Tree,
         to: &MemberId,
         room: usize,
     ) -> Option<Vec<u8>> {
         let is_due = self.is_fill_due && (self.may_fill_far || !tree.is_in_other_zone(to));
-        let frame = is_due.then(|| Frame::Check(store.hash()).encode());
+        let frame = is_due.then(|| Frame::Check(check).encode());
         frame.filter(|frame| frame.len() <= room).inspect(|_| self.is_fill_due = false)
     }
 
@@ -140,14 +144,16 @@ impl Repair {
         [self.next_check, self.next_idle_check, self.next_greeting].into_iter().flatten().min()
     }
 
-    pub(crate) fn run(&mut self, cx: &mut Context<'_>, store: &Store, tree: &Tree) {
+    pub(crate) fn run(&mut self, cx: &mut Context<'_>, store: &Store, tree: &Tree, scope: Scope) {
         let now = cx.now();
         let is_due = |time: &mut Option<Instant>| time.take_if(|due| *due <= now).is_some();
         let mut checked = Vec::new();
         if is_due(&mut self.next_greeting) {
+            let due = self.greetings.drain(..self.greetings.len().min(GREETINGS_AT_ONCE));
             // A greeting is worth no connection. A node that has just joined would open one to
             // many of the members that join with it.
-            checked.extend(self.greetings.drain(..).filter(|it| !cx.prefers_stream(it)));
+            checked.extend(due.filter(|member| !cx.prefers_stream(member)));
+            self.next_greeting = (!self.greetings.is_empty()).then(|| now + GREETING_DELAY);
         }
         if is_due(&mut self.next_check) {
             self.checks_left -= 1;
@@ -170,7 +176,7 @@ impl Repair {
             self.may_fill_far = turn.is_multiple_of(FAR_CHECK_EVERY);
         }
         for peer in checked {
-            send(cx, &peer, &Frame::Check(store.hash()).encode());
+            send(cx, &peer, &Frame::Check(store.table().check(scope)).encode());
         }
     }
 
@@ -184,10 +190,17 @@ impl Repair {
     }
 
     /// Starts a comparison with a peer whose data differs.
-    pub(crate) fn compare(&mut self, cx: &mut Context<'_>, store: &Store, peer: &MemberId) {
+    pub(crate) fn compare(
+        &mut self,
+        cx: &mut Context<'_>,
+        store: &Store,
+        peer: &MemberId,
+        scope: Scope,
+    ) {
         let buckets = (store.table().len() / MEMBERS_PER_BUCKET).clamp(1, MAX_BUCKETS);
         if self.take_visits(visits(store, buckets), cx.now()) {
-            send(cx, peer, &Frame::Buckets(store.table().bucket_hashes(buckets)).encode());
+            let hashes = store.table().bucket_hashes(scope, buckets);
+            send(cx, peer, &Frame::Buckets(scope, hashes).encode());
         }
     }
 
@@ -225,12 +238,13 @@ impl Repair {
         store: &Store,
         is_synced: bool,
         from: &MemberId,
+        scope: Scope,
         theirs: &[u32],
     ) {
         if !self.take_visits(visits(store, theirs.len()), cx.now()) {
             return;
         }
-        let ours = store.table().bucket_hashes(theirs.len());
+        let ours = store.table().bucket_hashes(scope, theirs.len());
         let mut wanted = Vec::from_iter(ours.iter().zip(theirs).map(|(a, b)| u8::from(a != b)));
         if !wanted.contains(&1) {
             return;

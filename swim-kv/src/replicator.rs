@@ -1,7 +1,8 @@
 //! [`Replicator`]: passes the inputs of the extension to its mechanisms.
 
+mod receive;
+
 use std::fmt;
-use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::BytesMut;
@@ -10,45 +11,26 @@ use swim_node::extension::{Context, Extension, ExtensionId};
 use swim_node::swim_core::{EventKind, MemberId, MemberState, Reason};
 
 use crate::answers::Answers;
-use crate::broadcast::{Broadcast, Duty};
+use crate::broadcast::Broadcast;
 use crate::copies::Copies;
 use crate::fetch::Fetcher;
 use crate::first_fetch::FirstFetch;
-use crate::frame::{Body, Frame, Item};
 use crate::handover::Handover;
 use crate::last_heads::LastHeads;
 use crate::limits::{Limits, WriteError};
 use crate::missing::Missing;
 use crate::owner::Owner;
 use crate::repair::Repair;
-use crate::replica::Stamp;
+use crate::settling::Settling;
 use crate::signature::Checks;
-use crate::snapshot::{Batch, Snapshot};
+use crate::snapshot::Batch;
 use crate::stats::Stats;
-use crate::store::{Age, Store, has_departed};
-use crate::tree::{Reach, zone};
+use crate::store::{Store, has_departed};
+use crate::tree::zone;
 
 const ID: ExtensionId = ExtensionId::new("swim.kv.v1");
 
 type Listener = Box<dyn FnMut(&Copies) + Send>;
-
-/// The reason why a peer has sent items.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Origin {
-    /// The tree with the depth of its branch, or the answer to a fetch.
-    Items(Option<u8>),
-    /// These are all heads of the peer, or a page of them.
-    FirstFetch,
-    Repair,
-}
-
-/// The version of a member's data that an item announces or contains.
-struct Version {
-    member: Arc<str>,
-    stamp: Stamp,
-    /// An estimate of the bytes of the whole map.
-    size: usize,
-}
 
 /// The extension that holds this node's keys and the copies of all others.
 #[derive(Default)]
@@ -61,6 +43,7 @@ pub struct Replicator {
     missing: Missing,
     answers: Answers,
     repair: Repair,
+    settling: Settling,
     checks: Checks,
     handover: Handover,
     last_heads: LastHeads,
@@ -152,6 +135,7 @@ impl Replicator {
             missing,
             answers,
             repair,
+            settling,
             handover,
             ..
         } = self;
@@ -178,7 +162,8 @@ impl Replicator {
         handover.run_race(cx, store, answers);
         answers.run(cx, store, |peer| handover.has_lost_race(peer));
         answers.cancel_slow(cx, store, fetcher.last_duration);
-        repair.run(cx, store, &broadcast.tree);
+        settling.run(store, cx.now());
+        repair.run(cx, store, &broadcast.tree, settling.scope());
         handover.run(cx, store, &broadcast.tree);
         is_news |= first_fetch.run(cx, &broadcast.tree, fetcher);
         is_news |= std::mem::take(&mut store.has_new_freshness);
@@ -190,6 +175,7 @@ impl Replicator {
             missing.next_timeout(),
             answers.next_timeout(),
             repair.next_timeout(),
+            settling.next_timeout(),
             first_fetch.next_timeout(),
             handover.next_timeout(),
             self.last_heads.next_timeout(),
@@ -207,166 +193,6 @@ impl Replicator {
             listener(&self.store.copies);
         }
     }
-
-    /// Starts a comparison with a peer whose data may differ.
-    fn compare(&mut self, cx: &mut Context<'_>, peer: &MemberId) {
-        if self.first_fetch.has_pages() {
-            return;
-        }
-        if self.first_fetch.is_asking() {
-            self.first_fetch.ask_sender(cx, &self.broadcast.tree, peer);
-        } else {
-            self.repair.compare(cx, &self.store, peer);
-        }
-    }
-
-    /// Handles the items of a frame.
-    fn handle_items(
-        &mut self,
-        cx: &mut Context<'_>,
-        from: &MemberId,
-        origin: Origin,
-        items: &[Item<'_>],
-    ) {
-        let mut has_unknown = false;
-        for item in items {
-            match self.identify(item) {
-                Some(version) => self.handle_item(cx, from, origin, &version, item),
-                None => has_unknown = true,
-            }
-        }
-        // Each change in the cluster would make a new member ask for all heads once more.
-        if has_unknown && !self.first_fetch.is_asking() {
-            self.compare(cx, from);
-        }
-    }
-
-    /// Returns the version of an item, or `None` if its history is unknown.
-    fn identify(&self, item: &Item<'_>) -> Option<Version> {
-        let Item { history, version, .. } = *item;
-        let (member, incarnation, size) = match item.header {
-            Some(header) => (header.member.into(), header.incarnation, header.size),
-            None => {
-                let member = self.store.owner_of(history)?;
-                let replica = self.store.get(member)?;
-                (Arc::clone(member), replica.stamp.incarnation, replica.snapshot.size())
-            }
-        };
-        Some(Version { member, stamp: Stamp { incarnation, version, history }, size })
-    }
-
-    fn handle_item(
-        &mut self,
-        cx: &mut Context<'_>,
-        from: &MemberId,
-        origin: Origin,
-        version: &Version,
-        item: &Item<'_>,
-    ) {
-        let Version { stamp, size, .. } = *version;
-        let member = &*version.member;
-        if let Some(end) = item.range_end {
-            let base = item.body.as_ref().map(|body| body.base);
-            let reach = match origin {
-                Origin::Items(Some(depth)) => Reach::Zones { depth, end },
-                _ => Reach::Ring(end),
-            };
-            self.broadcast.add(member, Duty { stamp, base, reach }, cx.now());
-        }
-        if member == cx.name().as_str() {
-            if self.store.get(member).is_some_and(|own| own.stamp == stamp) {
-                self.handover.add_holder(cx, &self.store, from);
-            }
-            return self.owner.handle_own_stamp(cx, &mut self.store, stamp);
-        }
-        let age = self.store.age(cx, member, stamp);
-        let is_done = match (age, &item.body) {
-            (Age::Old, _) => true,
-            (Age::Early, _) => false,
-            (Age::New, Some(body)) => self.apply(cx, from, member, stamp, body),
-            (Age::New, None) => self.store.find_room(cx, member, size).is_err(),
-        };
-        if is_done {
-            return self.first_fetch.settle(member, stamp);
-        }
-        if item.range_end.is_some() {
-            self.fetcher.handle_tree_head(cx, member, from, stamp);
-        }
-        self.fetcher.want(member, from, stamp, size, age, cx.now());
-        match origin {
-            // A member that has died before this node's join stays unknown.
-            Origin::FirstFetch if cx.member(member).is_some() => {
-                self.first_fetch.expect(member, stamp);
-            }
-            Origin::Items(_) if item.range_end.is_none() && item.body.is_none() => {
-                self.fetcher.handle_decline(member, from, cx.now());
-            }
-            Origin::Repair if age == Age::New => {
-                self.repair.handle_missed_version(cx);
-                self.pass_into_zone(cx, from, member, stamp);
-            }
-            _ => {}
-        }
-    }
-
-    /// Lets a version enter this node's zone, if the delegate has found it in another one.
-    fn pass_into_zone(&mut self, cx: &Context<'_>, from: &MemberId, member: &str, stamp: Stamp) {
-        let tree = &self.broadcast.tree;
-        if self.first_fetch.is_done() && tree.is_delegate() && tree.is_in_other_zone(from) {
-            let copy = self.store.get(member).filter(|it| it.stamp.history == stamp.history);
-            let base = Some(copy.map_or(0, |it| it.stamp.version));
-            self.broadcast.add(member, Duty { stamp, base, reach: tree.whole_zone() }, cx.now());
-        }
-    }
-
-    /// Applies a new version. Returns false if it must be fetched.
-    fn apply(
-        &mut self,
-        cx: &Context<'_>,
-        from: &MemberId,
-        member: &str,
-        stamp: Stamp,
-        body: &Body<'_>,
-    ) -> bool {
-        let replica = self.store.get(member).filter(|it| it.can_apply(stamp, body.base));
-        let (before, changes) = match replica {
-            _ if body.base == 0 => (&Snapshot::default(), None),
-            Some(replica) => (&replica.snapshot, Some(&body.changes[..])),
-            None => return false,
-        };
-        let snapshot = before.apply(&body.changes, stamp.version);
-        if cx.needs_signatures(from) {
-            match self.checks.verify(cx, from, member, stamp, &snapshot, body.signature) {
-                Some(true) => {}
-                Some(false) => {
-                    self.store.stats.frames_refused += 1;
-                    // The certificate in it may have expired. The owner signs anew.
-                    self.fetcher.retry(member, from.as_str() == member, cx.now());
-                    let is_live = cx.member(member).is_some_and(|it| it.state.is_live());
-                    if from.as_str() == member || !is_live {
-                        // No better signature will come, and one member must not block the others.
-                        self.first_fetch.settle(member, stamp);
-                    }
-                    return false;
-                }
-                None => return false,
-            }
-        }
-        let Ok(dropped) = self.store.find_room(cx, member, snapshot.size()) else {
-            self.fetcher.give_up(member);
-            self.missing.remove(&mut self.store, member);
-            return true;
-        };
-        self.store.make_room(dropped);
-        self.store.put(member, stamp, snapshot, changes);
-        // The last version of a member can arrive after its leave.
-        self.store.follow_member(cx, member);
-        self.store.set_signature(member, body.signature);
-        self.store.stats.versions_received += 1;
-        self.missing.remove(&mut self.store, member);
-        self.fetcher.handle_progress(member, stamp, cx.now());
-        true
-    }
 }
 
 impl Extension for Replicator {
@@ -375,49 +201,7 @@ impl Extension for Replicator {
     }
 
     fn on_frame(&mut self, cx: &mut Context<'_>, from: &MemberId, frame: &[u8]) {
-        self.handover.record_contact(from);
-        let is_synced = self.first_fetch.is_done();
-        match Frame::decode(frame) {
-            Some(Frame::Check(hash)) => {
-                if hash == self.store.hash() {
-                    // The owner has no other version, whatever was announced.
-                    self.missing.remove(&mut self.store, from.as_str());
-                    self.handover.add_holder(cx, &self.store, from);
-                }
-                if hash != self.store.hash() || self.first_fetch.is_asking() {
-                    self.compare(cx, from);
-                }
-            }
-            Some(Frame::NextPage(after)) => {
-                self.repair.send_page(cx, &self.store, is_synced, from, after);
-            }
-            Some(Frame::Buckets(hashes)) => {
-                if hashes.is_empty() {
-                    self.repair.send_page(cx, &self.store, is_synced, from, "");
-                } else if !self.first_fetch.has_pages() {
-                    self.repair.handle_buckets(cx, &self.store, is_synced, from, &hashes);
-                }
-            }
-            Some(Frame::Heads(heads)) => {
-                self.handover.handle_heads(cx, from, &heads);
-                if self.handover.can_answer(&heads) {
-                    self.repair.handle_heads(cx, &self.store, from, &heads);
-                }
-                let origin = if heads.is_all { Origin::FirstFetch } else { Origin::Repair };
-                self.handle_items(cx, from, origin, &heads.items);
-                if heads.is_all {
-                    self.first_fetch.handle_answer(cx, from, &heads);
-                }
-            }
-            Some(Frame::Fetch { need, requests }) => {
-                self.owner.sign(cx, &mut self.store);
-                self.answers.handle_fetch(cx, &self.store, from, need, requests);
-            }
-            Some(Frame::Items(depth, items)) => {
-                self.handle_items(cx, from, Origin::Items(depth), &items);
-            }
-            None => self.store.stats.frames_refused += 1,
-        }
+        self.handle_frame(cx, from, frame);
         self.finish(cx);
     }
 
@@ -430,6 +214,12 @@ impl Extension for Replicator {
         tree.set_own(cx.name().as_str(), zone(cx, cx.name().as_str()));
         if member == cx.name().as_str() {
             self.owner.follow_incarnation(cx, &mut self.store);
+            if event.kind == EventKind::Refuted {
+                self.settling.handle_outage(now);
+                if !self.store.is_empty() {
+                    self.repair.handle_change(now);
+                }
+            }
             return self.finish(cx);
         }
         let is_peer = cx.peers().binary_search_by(|peer| peer.as_str().cmp(member)).is_ok();
@@ -443,6 +233,7 @@ impl Extension for Replicator {
             self.store.end_over_limit(member);
         }
         self.store.follow_member(cx, member);
+        self.settling.follow_member(cx, &mut self.store, member);
         self.fetcher.follow_member(cx, &self.store, member);
         self.missing.follow_member(cx, &mut self.store, member);
         self.first_fetch.follow_owner(cx, &self.store, member);
@@ -478,7 +269,8 @@ impl Extension for Replicator {
 
     fn fill(&mut self, to: &MemberId, room: usize, out: &mut BytesMut) {
         let heads = self.last_heads.fill(&self.store, &self.fetcher, room);
-        let frame = heads.or_else(|| self.repair.fill(&self.store, &self.broadcast.tree, to, room));
+        let check = self.store.table().check(self.settling.scope());
+        let frame = heads.or_else(|| self.repair.fill(check, &self.broadcast.tree, to, room));
         out.extend_from_slice(&frame.unwrap_or_default());
     }
 

@@ -44,8 +44,6 @@ pub(crate) struct Store {
     floors: Floors,
     /// Live members whose copy is old or missing because of a limit, with the size of their data.
     over_limit: BTreeMap<Arc<str>, usize>,
-    /// The sum of the hashes of all versions.
-    hash: u64,
     pub(crate) copies: Copies,
     pub(crate) has_changed: bool,
     pub(crate) has_new_freshness: bool,
@@ -81,10 +79,6 @@ impl Store {
 
     pub(crate) fn owner_of(&self, history: u64) -> Option<&Arc<str>> {
         self.by_history.get(&history)
-    }
-
-    pub(crate) fn hash(&self) -> u64 {
-        self.hash
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -223,10 +217,9 @@ impl Store {
                 Some(changes) if has_copy => replica.advance(snapshot.clone(), changes),
                 _ => *replica = Replica::new(stamp, snapshot.clone()),
             }
-            debug_assert_eq!(replica.stamp, stamp, "`subtract` needs the hash of this stamp");
+            debug_assert_eq!(replica.stamp, stamp, "the changes lead to this stamp");
         });
         self.end_over_limit(member);
-        self.hash = self.hash.wrapping_add(stamp.hash());
         self.stats.bytes += snapshot.size();
         self.stats.keys += snapshot.len();
         self.by_history.insert(stamp.history, Arc::clone(&name));
@@ -260,19 +253,20 @@ impl Store {
         }
     }
 
+    pub(crate) fn set_settled(&mut self, member: &str, is_settled: bool) {
+        self.replicas.set_settled(member, is_settled);
+    }
+
     /// Removes a copy from the sums and indices. Returns false if there is none.
     fn subtract(&mut self, member: &str) -> bool {
         let Some(Row { replica, .. }) = self.replicas.get(member) else {
             return false;
         };
-        self.hash = self.hash.wrapping_sub(replica.stamp.hash());
         self.stats.bytes -= replica.snapshot.size();
         self.stats.keys -= replica.snapshot.len();
         self.by_history.remove(&replica.stamp.history);
         self.set_ranked(member, false);
-        debug_assert!(
-            self.replicas.len() > 1 || (self.hash, self.stats.bytes, self.stats.keys) == (0, 0, 0)
-        );
+        debug_assert!(self.replicas.len() > 1 || (self.stats.bytes, self.stats.keys) == (0, 0));
         true
     }
 

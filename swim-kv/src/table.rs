@@ -5,23 +5,27 @@
 
 use std::sync::Arc;
 
-use crate::frame::MAX_BUCKETS;
+use crate::frame::{Check, MAX_BUCKETS, Scope};
 use crate::hash::hash_name;
 use crate::replica::Replica;
 use swim_node::internal::{Position, SharedList};
 
-/// The hash of a name, after its bucket among [`MAX_BUCKETS`].
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Place(u8, u32);
+/// The hash of a name.
+#[derive(Debug, Clone, Copy)]
+struct Place(u32);
 
 impl Place {
     fn of(member: &str) -> Self {
-        let hash = (hash_name(member) >> 32) as u32;
-        Self((hash as usize % MAX_BUCKETS) as u8, hash)
+        Self((hash_name(member) >> 32) as u32)
+    }
+
+    /// Returns the key by which rows are sorted, so that those of a bucket lie together.
+    fn order(self) -> (usize, u32) {
+        (self.bucket(MAX_BUCKETS), self.0)
     }
 
     fn bucket(self, buckets: usize) -> usize {
-        self.1 as usize % buckets
+        self.0 as usize % buckets
     }
 }
 
@@ -34,19 +38,55 @@ pub(crate) struct Row {
     place: Place,
     pub(crate) member: Arc<str>,
     pub(crate) replica: Replica,
+    is_settled: bool,
+}
+
+impl Row {
+    /// Returns the part of this copy in the sums of a scope. An empty copy has the hash zero.
+    fn hash(&self, scope: Scope) -> u64 {
+        if self.is_settled && scope == Scope::Unsettled { 0 } else { self.replica.stamp.hash() }
+    }
+}
+
+/// The sums of the hashes of the versions in one scope.
+#[derive(Debug)]
+struct Sums {
+    scope: Scope,
+    total: u64,
+    buckets: [u32; MAX_BUCKETS],
+}
+
+impl Sums {
+    fn new(scope: Scope) -> Self {
+        Self { scope, total: 0, buckets: [0; MAX_BUCKETS] }
+    }
+
+    fn add(&mut self, row: &Row) {
+        self.shift(row.place, row.hash(self.scope));
+    }
+
+    fn subtract(&mut self, row: &Row) {
+        self.shift(row.place, row.hash(self.scope).wrapping_neg());
+    }
+
+    fn shift(&mut self, place: Place, hash: u64) {
+        self.total = self.total.wrapping_add(hash);
+        add(&mut self.buckets, place, hash);
+    }
 }
 
 #[derive(Debug)]
 pub(crate) struct Table {
     /// Sorted by place and member.
     rows: SharedList<Row>,
-    /// The sum of the hashes of the versions in each bucket.
-    sums: [u32; MAX_BUCKETS],
+    all: Sums,
+    unsettled: Sums,
 }
 
 impl Default for Table {
     fn default() -> Self {
-        Self { rows: SharedList::default(), sums: [0; MAX_BUCKETS] }
+        let (all, unsettled) = (Sums::new(Scope::All), Sums::new(Scope::Unsettled));
+        Self { rows: SharedList::default(), all, unsettled }
     }
 }
 
@@ -65,46 +105,62 @@ impl Table {
 
     /// Changes a copy, which is empty at first. Returns the shared name of its owner.
     pub(crate) fn change(&mut self, member: &str, change: impl FnOnce(&mut Replica)) -> Arc<str> {
-        let apply = |row: &mut Row| {
-            // The stamp of an empty copy has the hash zero.
-            let before = row.replica.stamp.hash();
-            change(&mut row.replica);
-            (row.place, row.replica.stamp.hash().wrapping_sub(before), Arc::clone(&row.member))
-        };
-        let (place, difference, name) = match self.search(member) {
-            Ok(at) => apply(self.rows.get_mut(at)),
-            Err(at) => {
-                let (place, replica) = (Place::of(member), Replica::default());
-                let mut row = Row { place, member: member.into(), replica };
-                let applied = apply(&mut row);
-                self.rows.insert(at, row);
-                applied
-            }
-        };
-        add(&mut self.sums, place, difference);
-        name
+        let at = self.search(member).unwrap_or_else(|at| self.insert_empty(at, member));
+        self.change_row(at, |row| change(&mut row.replica))
+    }
+
+    fn insert_empty(&mut self, at: Position, member: &str) -> Position {
+        let (place, replica) = (Place::of(member), Replica::default());
+        self.rows.insert(at, Row { place, member: member.into(), replica, is_settled: false });
+        // An insertion can split a part of the list, which moves the row.
+        self.search(member).expect("it was just inserted")
+    }
+
+    /// Takes a copy out of [`Scope::Unsettled`], or puts it back.
+    pub(crate) fn set_settled(&mut self, member: &str, is_settled: bool) {
+        if let Ok(at) = self.search(member) {
+            self.change_row(at, |row| row.is_settled = is_settled);
+        }
+    }
+
+    fn change_row(&mut self, at: Position, change: impl FnOnce(&mut Row)) -> Arc<str> {
+        let row = self.rows.get_mut(at);
+        self.all.subtract(row);
+        self.unsettled.subtract(row);
+        change(row);
+        self.all.add(row);
+        self.unsettled.add(row);
+        Arc::clone(&row.member)
     }
 
     pub(crate) fn remove(&mut self, member: &str) -> Option<Row> {
         let row = self.rows.remove(self.search(member).ok()?);
-        add(&mut self.sums, row.place, row.replica.stamp.hash().wrapping_neg());
+        self.all.subtract(&row);
+        self.unsettled.subtract(&row);
         Some(row)
     }
 
+    /// Returns the check of a node that compares this scope.
+    pub(crate) fn check(&self, scope: Scope) -> Check {
+        let settled = self.all.total.wrapping_sub(self.unsettled.total) as u32;
+        Check { hash: self.all.total, settled: (scope == Scope::Unsettled).then_some(settled) }
+    }
+
     /// Returns the hash of each bucket. O(n) unless there are [`MAX_BUCKETS`].
-    pub(crate) fn bucket_hashes(&self, buckets: usize) -> Vec<u32> {
+    pub(crate) fn bucket_hashes(&self, scope: Scope, buckets: usize) -> Vec<u32> {
         if buckets == MAX_BUCKETS {
-            return self.sums.to_vec();
+            let sums = if scope == Scope::All { &self.all } else { &self.unsettled };
+            return sums.buckets.to_vec();
         }
         let mut sums = vec![0; buckets];
-        self.rows.iter().for_each(|row| add(&mut sums, row.place, row.replica.stamp.hash()));
+        self.rows.iter().for_each(|row| add(&mut sums, row.place, row.hash(scope)));
         sums
     }
 
     /// Returns the rows in the marked buckets, beginning in the `first` of [`MAX_BUCKETS`] parts of
     /// the table. O(n) unless there are as many marks.
     pub(crate) fn marked(&self, marks: &[u8], first: usize) -> impl Iterator<Item = &Row> {
-        let start = |part| self.rows.partition_point(|row| usize::from(row.place.0) < part);
+        let start = |part| self.rows.partition_point(|row| row.place.bucket(MAX_BUCKETS) < part);
         let parts = (first..MAX_BUCKETS).chain(0..first);
         let ranges: Vec<_> = match marks.len() {
             MAX_BUCKETS => parts.filter(|part| marks[*part] != 0).map(|it| (it, it + 1)).collect(),
@@ -116,8 +172,8 @@ impl Table {
     }
 
     fn search(&self, member: &str) -> Result<Position, Position> {
-        let place = Place::of(member);
-        self.rows.search(|row| (row.place, &*row.member).cmp(&(place, member)))
+        let order = Place::of(member).order();
+        self.rows.search(|row| (row.place.order(), &*row.member).cmp(&(order, member)))
     }
 }
 
@@ -135,15 +191,25 @@ mod tests {
         let mut table = Table::default();
         for step in 1..3_000 {
             table.change(&(step % 700).to_string(), |replica| replica.stamp.version = step);
+            table.set_settled(&(step * 3 % 700).to_string(), step % 3 == 0);
             table.remove(&(step * 7 % 1_900).to_string());
         }
-        for buckets in [1, 50, MAX_BUCKETS, MAX_BUCKETS + 1] {
-            for (number, hash) in table.bucket_hashes(buckets).into_iter().enumerate() {
-                let marks = Vec::from_iter((0..buckets).map(|it| u8::from(it == number)));
-                let hashes = table.marked(&marks, 77).map(|row| row.replica.stamp.hash() as u32);
-                assert_eq!(hashes.fold(0, u32::wrapping_add), hash);
+        for scope in [Scope::All, Scope::Unsettled] {
+            for buckets in [1, 50, MAX_BUCKETS, MAX_BUCKETS + 1] {
+                for (number, hash) in table.bucket_hashes(scope, buckets).into_iter().enumerate() {
+                    let marks = Vec::from_iter((0..buckets).map(|it| u8::from(it == number)));
+                    let hashes = table.marked(&marks, 77).map(|row| row.hash(scope) as u32);
+                    assert_eq!(hashes.fold(0, u32::wrapping_add), hash);
+                }
+                assert_eq!(table.marked(&vec![1; buckets], 77).count(), table.len());
             }
-            assert_eq!(table.marked(&vec![1; buckets], 77).count(), table.len());
         }
+        let sum = |scope| table.iter().map(|row| row.hash(scope)).fold(0, u64::wrapping_add);
+        let settled = sum(Scope::All).wrapping_sub(sum(Scope::Unsettled)) as u32;
+        assert_eq!(
+            table.check(Scope::Unsettled),
+            Check { hash: sum(Scope::All), settled: Some(settled) }
+        );
+        assert_ne!(settled, 0);
     }
 }

@@ -2,6 +2,8 @@
 
 mod calls;
 mod delivery;
+mod departed;
+mod joins;
 mod large;
 mod members;
 mod model;

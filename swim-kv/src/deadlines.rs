@@ -1,21 +1,17 @@
-//! The times at which this node removes its keys that have a TTL.
-//!
-//! Only the owner knows these times. The other members receive an ordinary removal, so they need
-//! neither a common clock nor a release that has TTLs.
+//! A table with at most one deadline for each key.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Instant;
 
-/// At most one deadline for each existing key, so the size limits bound this table too.
 #[derive(Debug, Default)]
-pub(crate) struct Expiry {
+pub(crate) struct Deadlines {
     by_key: BTreeMap<Arc<str>, Instant>,
     by_time: BTreeSet<(Instant, Arc<str>)>,
 }
 
-impl Expiry {
-    /// Replaces the deadline of a key. With `None`, the key stays.
+impl Deadlines {
+    /// Replaces the deadline of a key. `None` removes it.
     pub(crate) fn set(&mut self, key: &str, deadline: Option<Instant>) {
         if let Some((key, old)) = self.by_key.remove_entry(key) {
             self.by_time.remove(&(old, key));
