@@ -92,9 +92,8 @@ impl ServiceEvents {
             let Some(InfoChange { instance, is_gone, old_status, .. }) = change else { return };
             let is_dead = || {
                 let members = node.members();
-                let name = &instance.member;
-                let member = members.get(name).or_else(|| members.get_failed(name));
-                member.is_some_and(|it| it.state == MemberState::Dead)
+                let member = members.views().get_any(&instance.member);
+                member.is_some_and(|it| it.state() == MemberState::Dead)
             };
             let (status, reason) = match old_status {
                 _ if is_gone && is_dead() => ("critical", Some("its member is dead".to_owned())),

@@ -71,10 +71,10 @@ impl Target {
 
     /// Returns the targets of the live members, whose HTTP APIs have this port.
     pub fn of_members(members: &Members, port: u16) -> Vec<Self> {
-        let target = |member: &swim_cluster::MemberInfo| {
-            let address = SocketAddr::new(member.address.ip(), port);
-            Self::new(address, &[("member", &member.name)], &member.metadata)
+        let target = |member: &swim_cluster::MemberView| {
+            let address = SocketAddr::new(member.address().ip(), port);
+            Self::new(address, &[("member", member.name())], &member.to_info().metadata)
         };
-        members.live().map(target).collect()
+        members.views().live().map(target).collect()
     }
 }

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
-use swim_cluster::MemberInfo;
+use swim_cluster::MemberView;
 use swim_cluster::kv::Snapshot;
 
 use crate::instance::InstanceInfo;
@@ -165,7 +165,7 @@ pub(crate) fn decode(
 }
 
 /// Returns the instance with this ID in the keys of a member.
-pub fn find_instance(member: &MemberInfo, keys: &Snapshot, id: &str) -> Option<InstanceInfo> {
+pub fn find_instance(member: &MemberView, keys: &Snapshot, id: &str) -> Option<InstanceInfo> {
     let key = key(id);
-    decode(&member.name, member.address.ip(), &key, keys.get(&key)?)
+    decode(member.name(), member.address().ip(), &key, keys.get(&key)?)
 }

@@ -39,8 +39,8 @@ use swim_kv::Replicator;
 pub use swim_kv::{
     Batch, Change, Copies, Limits, MAX_KEY, MAX_VALUE, Snapshot, Stats, Update, WriteError,
 };
+use swim_node::Stopped;
 use swim_node::extension::Context;
-use swim_node::{MemberInfo, Stopped};
 use tokio::sync::watch;
 
 use crate::diagnostics::Metric;
@@ -191,7 +191,7 @@ impl Kv {
     /// Returns each live member that has this key, with its value. Sorted by name.
     pub fn find(&self, key: &str) -> Vec<(String, Vec<u8>)> {
         let (copies, members) = (self.all(), self.node.members());
-        let is_live = |name| members.get(name).is_some_and(|it: &MemberInfo| it.state.is_live());
+        let is_live = |name| members.views().get(name).is_some_and(|it| it.state().is_live());
         let values = copies.iter().filter_map(|(name, snapshot)| Some((name, snapshot.get(key)?)));
         let values = values.filter(|(name, _)| is_live(name));
         values.map(|(name, value)| (name.to_owned(), value.to_vec())).collect()

@@ -7,7 +7,7 @@
 //! |---|---|
 //! | [`NodeBuilder`] | set the name, the address and the seeds, and start the node |
 //! | [`Node`] | use the cluster, and leave it |
-//! | [`Members`], [`MemberInfo`] | read the member list |
+//! | [`Members`], [`MemberInfo`], [`MemberView`] | read the member list |
 //! | [`EventStream`] | follow joins, failures and leaves |
 //!
 //! This program needs the crates `swim-cluster` and `tokio`:
@@ -170,7 +170,9 @@ pub use queries::received::{QueryItem, QueryStream, ReceivedQuery};
 pub use queries::{Answers, Pattern, Query, Reply};
 pub use requests::Request;
 pub use swim_core::{Decline, EventKind, MemberState, Options, Reason, coordination};
-pub use swim_node::{Extension, MemberInfo, Members, RequestError, extension};
+pub use swim_node::{
+    Extension, MemberInfo, MemberView, MemberViews, Members, RequestError, extension,
+};
 pub use swim_transport::{NetTransport, Transport};
 pub use swim_wire::{Codec, ProtobufCodec};
 /// Used by the program `swim`, which reads other files and requests by the same rules.

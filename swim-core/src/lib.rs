@@ -120,7 +120,7 @@
 //! | handle events and queries | [`UserEvent`], [`UserQuery`], [`Decline`] |
 //! | place keys, or name a leader | [`coordination`] |
 //! | export metrics | [`Stats`], [`ConvergenceStats`] |
-//! | avoid allocations | [`MessageRef`], [`ActionRef`] |
+//! | avoid allocations | [`MessageRef`], [`ActionRef`], [`MemberRecord`], [`Metadata`] |
 //! | write a codec | the fields of [`GossipMessage`], and [`wire_size`] |
 //! | simulate thousands of members | [`Engine`], and the types in its methods |
 //!
@@ -147,7 +147,9 @@ mod kind;
 mod member;
 mod message;
 mod message_ref;
+mod metadata;
 mod protocol;
+mod record;
 mod rng;
 mod stats;
 mod time;
@@ -172,10 +174,12 @@ pub use message::{
     UnreachedReason,
 };
 pub use message_ref::{MessageRef, MetadataRef, NextEntry, UpdateRef, Updates};
+pub use metadata::Metadata;
 pub use protocol::{
     ActionRef, Builder, Clock, EventKind, GossipAction, GossipProtocol, MemberEvent,
     MemberEventRef, ProbeReport, ProbeReportRef, SystemClock,
 };
+pub use record::MemberRecord;
 pub use stats::{ConvergenceStats, Stats};
 pub use time::Time;
 pub use user_event::{Decline, UserEvent, UserNotice, UserQuery};

@@ -10,6 +10,7 @@ use crate::coordinate::Coordinate;
 use crate::event_envelope::{Notice, Recent, Stamp};
 use crate::member::{Incarnation, Member, MemberId, MemberState};
 use crate::message::{Accusation, Digest, GossipMessage, MemberUpdate, Reachability, Signature};
+use crate::metadata::Metadata;
 use crate::user_event::{Decline, UserNotice};
 
 /// A [`GossipMessage`] that borrows its content. The variants and fields have the same meaning.
@@ -347,13 +348,10 @@ impl UpdateRef<'_> {
     }
 }
 
-/// Number of entries of a map up to which comparing all keys is faster than hashing one.
-const FEW_ENTRIES: usize = 8;
-
 /// Takes the next entry off encoded metadata, which was checked before. Returns `None` at the end.
 pub type NextEntry = for<'a> fn(&mut &'a [u8]) -> Option<(&'a str, &'a str)>;
 
-/// Borrowed metadata: a map, or entries that are still encoded.
+/// Borrowed metadata: a map, a stored [`Metadata`], or entries that are still encoded.
 #[derive(Debug, Clone, Copy)]
 pub struct MetadataRef<'a>(Entries<'a>);
 
@@ -361,12 +359,19 @@ pub struct MetadataRef<'a>(Entries<'a>);
 enum Entries<'a> {
     Map(&'a HashMap<String, String>),
     One(&'a str, &'a str),
+    Stored(&'a Metadata),
     Encoded(&'a [u8], NextEntry),
 }
 
 impl<'a> From<&'a HashMap<String, String>> for MetadataRef<'a> {
     fn from(metadata: &'a HashMap<String, String>) -> Self {
         Self(Entries::Map(metadata))
+    }
+}
+
+impl<'a> From<&'a Metadata> for MetadataRef<'a> {
+    fn from(metadata: &'a Metadata) -> Self {
+        Self(Entries::Stored(metadata))
     }
 }
 
@@ -383,15 +388,19 @@ impl<'a> MetadataRef<'a> {
 
     /// Returns the entries in any order. If a key is repeated, the last value counts.
     pub fn iter(self) -> impl Iterator<Item = (&'a str, &'a str)> {
-        let (mut map, mut one, mut encoded) = (None, None, None);
+        let (mut map, mut one, mut stored, mut encoded) = (None, None, None, None);
         match self.0 {
             Entries::Map(metadata) => map = Some(metadata.iter()),
             Entries::One(key, value) => one = Some((key, value)),
+            Entries::Stored(metadata) => stored = Some(metadata.iter()),
             Entries::Encoded(entries, next) => encoded = Some((entries, next)),
         }
         std::iter::from_fn(move || {
             if let Some((entries, next)) = &mut encoded {
                 return next(entries);
+            }
+            if let Some(stored) = &mut stored {
+                return stored.next();
             }
             let entry = map.as_mut()?.next();
             entry.map(|(key, value)| (key.as_str(), value.as_str()))
@@ -405,6 +414,7 @@ impl<'a> MetadataRef<'a> {
         match self.0 {
             Entries::Map(metadata) => metadata.is_empty(),
             Entries::One(..) => false,
+            Entries::Stored(metadata) => metadata.is_empty(),
             Entries::Encoded(mut entries, next) => {
                 entries.is_empty() || next(&mut entries).is_none()
             }
@@ -415,6 +425,7 @@ impl<'a> MetadataRef<'a> {
     pub fn get(self, key: &str) -> Option<&'a str> {
         match self.0 {
             Entries::Map(metadata) => metadata.get(key).map(String::as_str),
+            Entries::Stored(metadata) => metadata.get(key),
             _ => self.iter().filter(|(name, _)| *name == key).last().map(|(_, value)| value),
         }
     }
@@ -427,27 +438,43 @@ impl<'a> MetadataRef<'a> {
         }
     }
 
-    /// Returns true if the entries are those of `metadata`. This is exact for entries without
-    /// repeated keys that are sorted by key, and otherwise may return false for equal ones.
-    pub(crate) fn is_surely(self, metadata: &HashMap<String, String>) -> bool {
+    /// Returns the entries as a codec has passed them to [`encoded`](Self::encoded), if it has
+    /// passed this `next` too. That codec can then write them as they are. Their keys are sorted, and
+    /// they are no longer than [`metadata_len`](crate::metadata_len).
+    ///
+    /// `None` means only that the codec has to encode the entries itself.
+    #[inline]
+    pub fn as_received(self, next: NextEntry) -> Option<&'a [u8]> {
+        let Entries::Stored(stored) = self.0 else { return None };
+        let (bytes, reader) = stored.encoded()?;
+        std::ptr::fn_addr_eq(reader, next).then_some(bytes)
+    }
+
+    #[inline]
+    pub(crate) fn as_encoded(self) -> Option<(&'a [u8], NextEntry)> {
         match self.0 {
-            Entries::Map(own) => return own == metadata,
-            Entries::Encoded([], _) => return metadata.is_empty(),
-            _ => {}
+            Entries::Encoded(bytes, next) => Some((bytes, next)),
+            _ => None,
         }
-        let (mut count, mut last_key) = (0, None);
-        for (key, value) in self.iter() {
-            let is_sorted = last_key < Some(key);
-            let is_held = if metadata.len() <= FEW_ENTRIES {
-                metadata.iter().any(|held| held.0 == key && held.1 == value)
-            } else {
-                metadata.get(key).is_some_and(|held| held == value)
-            };
-            if !is_sorted || !is_held {
-                return false;
+    }
+
+    /// Returns true if the entries are those of `stored`. This is exact for a map, and for entries
+    /// without repeated keys that are sorted by key. Otherwise it may return false for equal ones.
+    #[inline]
+    pub(crate) fn is_surely(self, stored: &Metadata) -> bool {
+        match self.0 {
+            Entries::Encoded([], _) => stored.is_empty(),
+            Entries::Encoded(bytes, next) => {
+                MetadataRef::from(stored).as_received(next) == Some(bytes)
+                    || self.has_entries_of(stored)
             }
-            (count, last_key) = (count + 1, Some(key));
+            _ => self.has_entries_of(stored),
         }
-        count == metadata.len()
+    }
+
+    fn has_entries_of(self, stored: &Metadata) -> bool {
+        let Entries::Map(map) = self.0 else { return self.iter().eq(stored.iter()) };
+        let is_in_map = |(key, value)| self.get(key) == Some(value);
+        map.len() == stored.len() && stored.iter().all(is_in_map)
     }
 }

@@ -93,7 +93,12 @@ pub const fn text(len: usize) -> usize {
 /// assert_eq!(swim_core::metadata_len(&metadata), 2 + (2 + 4) + (2 + 2));
 /// ```
 pub fn metadata_len(metadata: &HashMap<String, String>) -> usize {
-    metadata.iter().map(|(key, value)| text(text(key.len()) + text(value.len()))).sum()
+    metadata.iter().map(|(key, value)| pair(key, value)).sum()
+}
+
+/// Returns the maximum bytes of one entry of metadata, with its header.
+pub(crate) fn pair(key: &str, value: &str) -> usize {
+    text(text(key.len()) + text(value.len()))
 }
 
 /// Returns the maximum bytes of a user event in a datagram: its header, its ID, the IDs of its

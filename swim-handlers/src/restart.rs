@@ -154,10 +154,7 @@ impl KnownMembers {
 }
 
 async fn state_of(node: &Node, name: &str) -> Result<MemberState, Stopped> {
-    let listed = || {
-        let members = node.members();
-        members.get(name).or_else(|| members.get_failed(name)).map(|it| it.state)
-    };
+    let listed = || node.members().views().get_any(name).map(|it| it.state());
     if listed().is_none() && node.missing(name).await?.is_some() {
         return Ok(MemberState::Dead);
     }

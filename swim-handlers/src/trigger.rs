@@ -105,7 +105,8 @@ impl Trigger {
         if event.kind == EventKind::Left && event.name == members.local().name {
             return None;
         }
-        let metadata = members.get(&event.name).map(|it| it.metadata.clone()).unwrap_or_default();
+        let member = members.views().get(&event.name);
+        let metadata = member.map(|it| it.to_info().metadata).unwrap_or_default();
         let body = event.into();
         Some(Self::Member(Box::new(MemberChange { kind, address, metadata, body })))
     }

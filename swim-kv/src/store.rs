@@ -51,7 +51,7 @@ pub(crate) struct Store {
 }
 
 pub(crate) fn has_departed(cx: &Context<'_>, member: &str) -> bool {
-    member != cx.name().as_str() && cx.member(member).is_none_or(|it| !it.state.is_live())
+    member != cx.name().as_str() && cx.record(member).is_none_or(|it| !it.state.is_live())
 }
 
 fn ranked(departed: &BTreeSet<Arc<str>>, Row { member, replica, .. }: &Row) -> (Rank, Arc<str>) {
@@ -103,7 +103,7 @@ impl Store {
         if is_known {
             return Age::Old;
         }
-        match cx.member(member) {
+        match cx.record(member) {
             Some(owner) if has_restarted(stamp.incarnation, owner.incarnation) => Age::Old,
             Some(owner) if stamp.incarnation <= owner.incarnation => Age::New,
             _ => Age::Early,
@@ -274,7 +274,7 @@ impl Store {
     /// the member is live.
     pub(crate) fn follow_member(&mut self, cx: &Context<'_>, member: &str) {
         let incarnation = self.get(member).map(|replica| replica.stamp.incarnation);
-        let is_current = cx.member(member).is_some_and(|owner| {
+        let is_current = cx.record(member).is_some_and(|owner| {
             incarnation.is_none_or(|before| !has_restarted(before, owner.incarnation))
         });
         if !is_current {

@@ -58,7 +58,7 @@ fn point(name: &str) -> u32 {
 }
 
 pub(crate) fn zone(cx: &Context<'_>, member: &str) -> Zone {
-    point(cx.member(member).and_then(|it| it.metadata.get("zone")).map_or("", String::as_str))
+    point(cx.record(member).and_then(|it| it.metadata.get("zone")).unwrap_or_default())
 }
 
 /// Returns the end of the range that begins at this point and goes around the ring.

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use swim_core::{GossipAction, GossipProtocol, Kind, Member, MessageRef, Seq, Time};
+use swim_core::{GossipAction, GossipProtocol, Kind, MemberRecord, MessageRef, Seq, Time};
 
 use crate::access::Allowed;
 use crate::clock::NodeClock;
@@ -76,7 +76,7 @@ pub(crate) fn has_name(transport: &dyn TransportInfo, names: &[String], name: &s
 
 impl Env {
     pub(crate) fn own_name(&self) -> &str {
-        self.protocol.local_member().id.as_str()
+        self.protocol.local_record().id.as_str()
     }
 
     /// Returns the message by which the receiver of a stream knows this node behind any proxy.
@@ -87,7 +87,7 @@ impl Env {
 
     /// The ticket is for one run of the receiver. Another process may have its address between two.
     pub(crate) fn ticket_number(&self, to: SocketAddr) -> u64 {
-        let run = self.protocol.member_at(&to).map(|it| (&it.id, it.incarnation >> u32::BITS));
+        let run = self.protocol.record_at(&to).map(|it| (&it.id, it.incarnation >> u32::BITS));
         Seq::Cookie(self.tickets.hash((to, run))).write()
     }
 
@@ -101,7 +101,7 @@ impl Env {
 
     /// Returns the address of a member, if it is live.
     pub(crate) fn live_address(&self, name: &str) -> Option<SocketAddr> {
-        let member = self.protocol.member_named(name)?;
+        let member = self.protocol.record(name)?;
         member.state.is_live().then_some(member.address)
     }
 
@@ -112,15 +112,19 @@ impl Env {
     pub(crate) fn is_validated(&self, address: &SocketAddr) -> bool {
         match self.transport.authenticated_names(*address) {
             Some(names) if !names.is_empty() => self.proved_member_at(&names, address).is_some(),
-            _ => self.protocol.member_at(address).is_some_and(|member| member.state.is_live()),
+            _ => self.protocol.record_at(address).is_some_and(|member| member.state.is_live()),
         }
     }
 
     /// Returns the live member at an address whose peer has proved these names.
-    pub(crate) fn proved_member_at(&self, names: &[String], at: &SocketAddr) -> Option<&Member> {
-        let named = names.iter().filter_map(|name| self.protocol.member_named(name));
+    pub(crate) fn proved_member_at(
+        &self,
+        names: &[String],
+        at: &SocketAddr,
+    ) -> Option<&MemberRecord> {
+        let named = names.iter().filter_map(|name| self.protocol.record(name));
         // A proved name can be a pattern.
-        let matching = self.protocol.member_at(at).into_iter();
+        let matching = self.protocol.record_at(at).into_iter();
         let matching = matching.filter(|it| has_name(&*self.transport, names, it.id.as_str()));
         named.chain(matching).find(|member| member.state.is_live() && member.address == *at)
     }

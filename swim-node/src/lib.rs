@@ -93,7 +93,9 @@ pub use transport::{
     Answer, FailureKind, OutboundStream, StreamFailure, StreamId, Transmit, TransportInfo,
 };
 pub use view::member_info::MemberInfo;
+pub use view::member_view::MemberView;
 pub use view::members::Members;
+pub use view::members::views::MemberViews;
 /// Used by `swim-cluster`, which judges addresses and calls code of users in the same way.
 #[doc(hidden)]
 pub use {

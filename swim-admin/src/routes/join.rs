@@ -150,8 +150,8 @@ fn is_loopback(address: SocketAddr) -> bool {
 /// Returns the addresses of the live members, except for loopback addresses.
 fn outside_loopback(node: &Node) -> Vec<SocketAddr> {
     let members = node.members();
-    let live = members.iter().filter(|member| member.state.is_live());
-    live.map(|member| member.address).filter(|address| !is_loopback(*address)).collect()
+    let addresses = members.views().live().map(|member| member.address());
+    addresses.filter(|address| !is_loopback(*address)).collect()
 }
 
 /// The system selects a destination on this host as its own source. Nothing is sent.

@@ -194,7 +194,7 @@ pub(crate) async fn value(
             && member != admin.node.name()
             // A node without keys and values never fetches any.
             && admin.node.kv().stats().await.is_ok();
-        return Err(match view.members.get(&member) {
+        return Err(match view.members.views().get(&member) {
             _ if is_unknown => {
                 ApiError::busy(format!("this agent has not fetched the keys of {member:?} yet"))
             }

@@ -11,7 +11,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use swim_cluster::diagnostics::Contact;
-use swim_cluster::{MemberInfo, MemberState, Members};
+use swim_cluster::{MemberState, MemberView, Members};
 use swim_util::json::JsonText;
 
 use crate::Shared;
@@ -174,7 +174,7 @@ pub(crate) async fn members(
     }
     let (now, local) = (SystemTime::now(), admin.node.name().to_owned());
     let bodies = names.into_iter().zip(contacts).filter_map(move |(name, contact)| {
-        let member = members.get(&name).or_else(|| members.get_failed(&name))?;
+        let member = members.views().get_any(&name)?;
         Some(member_body(member, *contact.filter(|_| name != local).unwrap_or_default(), now))
     });
     let awaited =
@@ -202,7 +202,7 @@ pub(crate) async fn member(
     let members = admin.node.members();
     let history = admin.node.history(name.as_str()).await?;
     let missing = admin.node.missing(name.as_str()).await?;
-    let member = match members.get(&name).or_else(|| members.get_failed(&name)) {
+    let member = match members.views().get_any(&name) {
         Some(member) => {
             let is_own = name == members.local().name;
             let contact =
@@ -235,21 +235,23 @@ pub(crate) async fn member(
 
 fn matching_names(members: &Members, query: &[(String, String)]) -> Result<Vec<String>, ApiError> {
     let filter = MemberFilter::parse(query)?;
+    let members = members.views();
     let matching = members.iter().chain(members.failed()).filter(|member| filter.matches(member));
-    let mut names: Vec<String> = matching.map(|member| member.name.clone()).collect();
+    let mut names: Vec<String> = matching.map(|member| member.name().to_owned()).collect();
     names.sort();
     Ok(names)
 }
 
-fn member_body(member: &MemberInfo, contact: Contact, now: SystemTime) -> MemberBody {
+fn member_body(member: &MemberView, contact: Contact, now: SystemTime) -> MemberBody {
+    let member = member.to_info();
     MemberBody {
-        name: member.name.clone(),
+        age_ms: millis(member.age()),
+        name: member.name,
         address: member.address.to_string(),
         state: member.state.to_string(),
         incarnation: member.incarnation.to_string(),
-        metadata: member.metadata.clone(),
+        metadata: member.metadata,
         last_update: rfc3339(member.last_update),
-        age_ms: millis(member.age()),
         unreachable_since: contact.unreachable_since.map(rfc3339),
         contact: contact_body(contact, member.state, now),
     }
@@ -304,11 +306,11 @@ impl MemberFilter {
         Ok(filter)
     }
 
-    fn matches(&self, member: &MemberInfo) -> bool {
-        (self.states.is_empty() || self.states.contains(&member.state))
-            && self.names.iter().all(|regex| regex.is_match(&member.name))
+    fn matches(&self, member: &MemberView) -> bool {
+        (self.states.is_empty() || self.states.contains(&member.state()))
+            && self.names.iter().all(|regex| regex.is_match(member.name()))
             && self.metadata.iter().all(|(key, regex)| {
-                member.metadata.get(key).is_some_and(|value| regex.is_match(value))
+                member.metadata_value(key).is_some_and(|value| regex.is_match(value))
             })
     }
 }

@@ -161,10 +161,9 @@ pub(crate) async fn query(
     let (arrived, timeout) = (time::Instant::now(), query.timeout);
     let answers = admin.node.query(query).await?;
     let members = admin.node.members();
-    let (expected, absent) = answers
-        .expected()
-        .map(str::to_owned)
-        .partition(|name: &String| members.get(name).is_some_and(|member| member.state.is_live()));
+    let (expected, absent) = answers.expected().map(str::to_owned).partition(|name: &String| {
+        members.views().get(name).is_some_and(|it| it.state().is_live())
+    });
     let reader = AnswerReader {
         answers,
         absent,

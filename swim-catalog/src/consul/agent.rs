@@ -7,7 +7,7 @@ use axum::http::{HeaderMap, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use serde_json::{Value, json};
 use swim_cluster::internal::{Knowledge, Right};
-use swim_cluster::{MemberInfo, MemberState};
+use swim_cluster::{MemberState, MemberView};
 use swim_util::json::JsonText;
 
 use super::api::{self, Answer, Api};
@@ -55,7 +55,7 @@ pub(super) async fn describe(State(api): State<Api>, uri: Uri) -> Answer {
         // Nomad needs these only for the mesh, but logs a warning for each that is missing.
         "DebugConfig": {"ConnectEnabled": false, "GRPCPort": -1, "DNSPort": -1, "DNSAddrs": []},
         "Stats": {},
-        "Member": member(members.local(), node.cluster()),
+        "Member": member(members.views().local(), node.cluster()),
         "Meta": members.local().metadata,
     })))
 }
@@ -63,25 +63,26 @@ pub(super) async fn describe(State(api): State<Api>, uri: Uri) -> Answer {
 pub(super) async fn members(State(api): State<Api>, uri: Uri) -> Answer {
     let (parameters, node) = (api.parameters(&uri, &["filter"])?, api.catalog.node());
     let (members, datacenter) = (node.members(), node.cluster().to_owned());
-    let names: Vec<_> = members.iter().chain(members.failed()).map(|it| it.name.clone()).collect();
-    let rows = names.into_iter().filter_map(move |name| {
-        Some(member(members.get(&name).or_else(|| members.get_failed(&name))?, &datacenter))
-    });
+    let all = members.views().iter().chain(members.views().failed());
+    let names: Vec<_> = all.map(|it| it.name().to_owned()).collect();
+    let rows = names
+        .into_iter()
+        .filter_map(move |name| Some(member(members.views().get_any(&name)?, &datacenter)));
     Ok(api::json(bodies::list(parameters.filter.apply(rows)?)))
 }
 
-fn member(it: &MemberInfo, datacenter: &str) -> Value {
+fn member(it: &MemberView, datacenter: &str) -> Value {
     // The numbers of Serf, which has no state for a suspect.
-    let status = match it.state {
+    let status = match it.state() {
         MemberState::Alive | MemberState::Suspect => 1,
         MemberState::Left => 3,
         MemberState::Dead => 4,
     };
     json!({
-        "Name": it.name, "Addr": it.address.ip().to_canonical(), "Port": it.address.port(),
+        "Name": it.name(), "Addr": it.address().ip().to_canonical(), "Port": it.address().port(),
         "Status": status,
         "Tags": {
-            "role": "node", "dc": datacenter, "id": bodies::node_id(&it.name),
+            "role": "node", "dc": datacenter, "id": bodies::node_id(it.name()),
             // Nomad reads the version here too.
             "build": format!("{API_VERSION}:swim"), "segment": "", "vsn": "0",
         },

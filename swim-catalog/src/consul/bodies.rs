@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use serde::{Serialize, Serializer};
 use serde_json::{Value, json};
-use swim_cluster::{MemberInfo, MemberState, Members};
+use swim_cluster::{MemberState, MemberView, Members};
 use swim_util::json::JsonText;
 
 use crate::instance::InstanceInfo;
@@ -159,29 +159,29 @@ pub(super) struct View {
 
 impl View {
     /// Returns a member that is live or dead.
-    pub(super) fn member(&self, name: &str) -> Option<&MemberInfo> {
-        let member = self.members.get(name).or_else(|| self.members.get_failed(name));
-        member.filter(|it| it.state != MemberState::Left)
+    pub(super) fn member(&self, name: &str) -> Option<&MemberView> {
+        self.members.views().get_any(name).filter(|it| it.state() != MemberState::Left)
     }
 
     /// Returns the sorted names of the live and dead members that the client has selected.
     pub(super) fn member_names(&self) -> Vec<String> {
-        let names = self.members.iter().chain(self.members.failed()).map(|it| &it.name);
-        let is_shown = |name: &&String| self.member(name).is_some() && self.selects(name);
-        let mut names: Vec<String> = names.filter(is_shown).cloned().collect();
+        let members = self.members.views();
+        let names = members.iter().chain(members.failed()).map(MemberView::name);
+        let is_shown = |name: &&str| self.member(name).is_some() && self.selects(name);
+        let mut names: Vec<String> = names.filter(is_shown).map(str::to_owned).collect();
         names.sort();
         names
     }
 
     /// Finds a member by its name in any case, or by its ID.
-    pub(super) fn find_member(&self, name: &str) -> Option<&MemberInfo> {
+    pub(super) fn find_member(&self, name: &str) -> Option<&MemberView> {
         let is_meant = |it: &String| it.eq_ignore_ascii_case(name) || node_id(it) == name;
         self.member(name).or_else(|| self.member(&self.member_names().into_iter().find(is_meant)?))
     }
 
     /// Returns true if the member has the metadata that the client requires.
     pub(super) fn selects(&self, member: &str) -> bool {
-        let value = |key: &String| self.member(member)?.metadata.get(key);
+        let value = |key: &String| self.member(member)?.metadata_value(key);
         self.required_metadata.iter().all(|(key, required)| value(key) == Some(required))
     }
 
@@ -189,9 +189,8 @@ impl View {
         if self.keeps_spelling { instance.name() } else { &instance.service }
     }
 
-    fn metadata(&self, member: &str) -> &BTreeMap<String, String> {
-        static NONE: BTreeMap<String, String> = BTreeMap::new();
-        self.member(member).map_or(&NONE, |it| &it.metadata)
+    fn metadata(&self, member: &str) -> BTreeMap<&str, &str> {
+        self.member(member).into_iter().flat_map(MemberView::metadata).collect()
     }
 
     pub(super) fn node(&self, member: &str, address: IpAddr) -> impl Serialize {

@@ -26,7 +26,7 @@ pub(super) async fn nodes(State(api): State<Api>, uri: Uri) -> Answer {
             names.sort_by_key(|name| name != api.catalog.node().name());
         }
         let row =
-            move |name: String| Some(json!(view.node(&name, view.member(&name)?.address.ip())));
+            move |name: String| Some(json!(view.node(&name, view.member(&name)?.address().ip())));
         Ok(bodies::list(parameters.filter.apply(names.into_iter().filter_map(row))?))
     };
     api.answer(&parameters, Topic::Members, |_| (), body).await
@@ -56,7 +56,7 @@ async fn answer_node(
     let body = |all: Listings, view: View| {
         let Some(member) = view.find_member(name) else { return Ok(bodies::text(if_unknown)) };
         let (node, name) =
-            (json!(view.node(&member.name, member.address.ip())), member.name.clone());
+            (json!(view.node(member.name(), member.address().ip())), member.name().to_owned());
         let rows = all
             .filter(move |it| it.member() == name)
             .map(move |it| json!(view.service(&it.info())));

@@ -34,7 +34,7 @@ pub(super) async fn checks(State(api): State<Api>, Path(name): Path<String>, uri
 pub(super) async fn node(State(api): State<Api>, Path(name): Path<String>, uri: Uri) -> Answer {
     let parameters = api.parameters(&uri, &["filter"])?;
     let body = |all, view: View| {
-        let members = Vec::from_iter(view.find_member(&name).map(|it| it.name.clone()));
+        let members = Vec::from_iter(view.find_member(&name).map(|it| it.name().to_owned()));
         Ok(bodies::list(parameters.filter.apply(checks_of(&api, members, all, view, |_| true))?))
     };
     api.answer(&parameters, Topic::Member(name.clone()), Index::all, body).await
@@ -65,7 +65,7 @@ fn checks_of<F: Fn(&str) -> bool + Copy>(
 ) -> impl Iterator<Item = Value> + use<F> {
     let (reasons, member_view) = (hosts_in_maintenance(api, &all), view.clone());
     let of_members = members.clone().into_iter().flat_map(move |name| {
-        let is_live = member_view.member(&name).is_some_and(|it| it.state.is_live());
+        let is_live = member_view.member(&name).is_some_and(|it| it.state().is_live());
         let maintenance = reasons.get(&name).map(|why| bodies::host_maintenance(&name, why).json());
         [bodies::member_check(&name, is_live).json()].into_iter().chain(maintenance)
     });

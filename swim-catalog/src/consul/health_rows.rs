@@ -88,7 +88,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn full_table_keeps_its_rows_for_a_while() {
-        let host = Arc::new(Host::new("a".into(), &MemberInfo::for_tests("a")));
+        let host = Arc::new(Host::new("a".into(), &MemberInfo::for_tests("a").into()));
         let value = r#"{"name":"web","port":80,"status":"passing","weight":1}"#;
         let keys = Snapshot::from_iter([(format!("{KEY_PREFIX}web"), value)]);
         let listing = keys.entries(KEY_PREFIX).find_map(|it| Listing::read(&host, &it)).unwrap();

@@ -31,8 +31,8 @@ pub(crate) struct Dead {
 impl Dead {
     /// Follows the state of a member.
     pub(crate) fn follow_member(&mut self, name: &str, members: &Members, copies: &Copies) {
-        let member = members.get(name).or_else(|| members.get_failed(name));
-        match (member.filter(|it| it.state == MemberState::Dead), self.hosts.contains_key(name)) {
+        let member = members.views().get_any(name);
+        match (member.filter(|it| it.state() == MemberState::Dead), self.hosts.contains_key(name)) {
             (Some(member), false) => {
                 let host = Arc::new(Host::new(name.into(), member));
                 self.hosts.insert(name.to_owned(), (host, Snapshot::default()));
@@ -79,7 +79,7 @@ impl Dead {
     pub(super) fn restore(&mut self, keys: Vec<StoredKey>, members: &Members) {
         for key in keys {
             let is_outdated =
-                members.get(&key.member).is_some_and(|it| it.state != MemberState::Dead)
+                members.views().get(&key.member).is_some_and(|it| it.state() != MemberState::Dead)
                     || self.hosts.get(&key.member).is_some_and(|(_, keys)| !keys.is_empty());
             if is_outdated {
                 self.file.iter().for_each(BackgroundFile::mark_outdated);

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use swim_cluster::internal::{Knowledge, KvView};
 use swim_cluster::kv::{Copies, Snapshot};
-use swim_cluster::{MemberInfo, Members, Node};
+use swim_cluster::{MemberView, Members, Node};
 use swim_kv::internal::{SharedList, pairs};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
@@ -94,24 +94,24 @@ fn follow_knowledge(index: &mut Index, view: &KvView) {
 }
 
 fn is_live(members: &Members, host: &Host) -> bool {
-    members.get(&host.name).is_some_and(|it| it.state.is_live())
+    members.views().get(&host.name).is_some_and(|it| it.state().is_live())
 }
 
 fn has_restarted_in_place(member: &str, before: &Members, now: &Members) -> bool {
-    before.get(member).zip(now.get(member)).is_some_and(|(old, new)| {
-        new.has_restarted_since(old.incarnation) && old.address == new.address
+    before.views().get(member).zip(now.views().get(member)).is_some_and(|(old, new)| {
+        new.has_restarted_since(old.incarnation()) && old.address() == new.address()
     })
 }
 
 /// Returns the names of the members that differ between two sorted lists.
 fn differing<'a>(
-    old: impl Iterator<Item = &'a MemberInfo>,
-    new: impl Iterator<Item = &'a MemberInfo>,
+    old: impl Iterator<Item = &'a MemberView>,
+    new: impl Iterator<Item = &'a MemberView>,
 ) -> impl Iterator<Item = &'a str> {
-    let changed = pairs(old, new, |a, b| a.name.cmp(&b.name)).filter(|(old, new)| {
+    let changed = pairs(old, new, |a, b| a.name().cmp(b.name())).filter(|(old, new)| {
         old.zip(*new).is_none_or(|(old, new)| !std::ptr::eq(old, new) && old != new)
     });
-    changed.filter_map(|(old, new)| Some(old.or(new)?.name.as_str()))
+    changed.filter_map(|(old, new)| Some(old.or(new)?.name()))
 }
 
 /// Returns the members that may have changed. O(n) in all members only if the events are unknown.
@@ -122,11 +122,11 @@ fn changed_members<'a>(
 ) -> BTreeSet<&'a str> {
     let mut names: BTreeSet<&str> = match with_events {
         Some(names) => names.iter().map(String::as_str).collect(),
-        None => differing(old.iter(), new.iter()).collect(),
+        None => differing(old.views().iter(), new.views().iter()).collect(),
     };
     // These can change without an event.
     names.insert(&new.local().name);
-    names.extend(differing(old.failed(), new.failed()));
+    names.extend(differing(old.views().failed(), new.views().failed()));
     let impaired = old.impaired().chain(new.impaired());
     names.extend(impaired.filter(|name| old.impairment(name) != new.impairment(name)));
     names
@@ -151,7 +151,12 @@ impl Shown {
         let last = self.view.replace(view.clone());
         let with_events = last.as_ref().and_then(|last| view.members_with_events(last));
         let mut changed = match &last {
-            None => members.iter().chain(members.failed()).map(|it| it.name.as_str()).collect(),
+            None => members
+                .views()
+                .iter()
+                .chain(members.views().failed())
+                .map(MemberView::name)
+                .collect(),
             Some(last) if last.members_version == view.members_version => BTreeSet::new(),
             Some(last) => changed_members(&last.members, members, with_events.as_deref()),
         };
@@ -222,13 +227,16 @@ impl Shown {
     fn follow_choice(&self, index: &mut Index, member: &str, before: &Members) {
         let (policy, now) = (index.policy, &index.members);
         if member == now.local().name
-            && policy.zone(Some(before.local())) != policy.zone(Some(now.local()))
+            && policy.zone(Some(before.views().local())) != policy.zone(Some(now.views().local()))
         {
             return index.note_new_choices();
         }
         // Clients of Consul get the metadata of its member with each instance.
-        let has_new_metadata =
-            before.get(member).zip(now.get(member)).is_some_and(|(a, b)| a.metadata != b.metadata);
+        let has_new_metadata = before
+            .views()
+            .get(member)
+            .zip(now.views().get(member))
+            .is_some_and(|(a, b)| !a.metadata().eq(b.metadata()));
         if has_new_metadata || policy.impairment(before, member) != policy.impairment(now, member) {
             for listing in self.listings_of(member) {
                 index.note_new_choice(listing.service());
@@ -251,7 +259,7 @@ impl Shown {
         }
         self.restarts.remove(member);
         let new = keys.and_then(|(name, keys)| {
-            let live = index.members.get(member).filter(|it| it.state.is_live())?;
+            let live = index.members.views().get(member).filter(|it| it.state().is_live())?;
             let host = Host::new(Arc::clone(name), live);
             match &old {
                 Some((same, _)) if **same == host => Some((Arc::clone(same), keys.clone())),

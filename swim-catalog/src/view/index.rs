@@ -8,7 +8,7 @@ use std::net::IpAddr;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use swim_cluster::internal::Knowledge;
-use swim_cluster::{MemberInfo, MemberState, Members};
+use swim_cluster::{MemberState, MemberView, Members};
 use swim_kv::internal::{Position, SharedList};
 
 use crate::member_names::MemberNames;
@@ -53,16 +53,13 @@ pub(crate) struct Index {
 }
 
 /// Returns the fields of a member that clients get. A suspicion changes none of them.
-fn outline(member: &MemberInfo) -> impl PartialEq {
-    (member.address, member.state.is_live(), &member.metadata)
+fn outline(member: &MemberView) -> impl PartialEq {
+    (member.address(), member.state().is_live(), Vec::from_iter(member.metadata()))
 }
 
 /// Returns a member that is live or dead.
-fn listed<'a>(members: &'a Members, name: &str) -> Option<&'a MemberInfo> {
-    members
-        .get(name)
-        .or_else(|| members.get_failed(name))
-        .filter(|it| it.state != MemberState::Left)
+fn listed<'a>(members: &'a Members, name: &str) -> Option<&'a MemberView> {
+    members.views().get_any(name).filter(|it| it.state() != MemberState::Left)
 }
 
 /// Returns the time in tenths of a millisecond, so that the version rises with each restart too.
@@ -77,7 +74,7 @@ impl Index {
     pub(crate) fn new(members: Members) -> Self {
         let version = first_version(SystemTime::now());
         let mut names = MemberNames::default();
-        members.live().for_each(|member| names.set_live(&member.name, true));
+        members.views().live().for_each(|member| names.set_live(member.name(), true));
         Self {
             list: SharedList::default(),
             reserve: SharedList::default(),
@@ -107,7 +104,7 @@ impl Index {
             self.version += 1;
             self.members_version = self.version;
         }
-        let [was_live, is_live] = [old, new].map(|it| it.is_some_and(|it| it.state.is_live()));
+        let [was_live, is_live] = [old, new].map(|it| it.is_some_and(|it| it.state().is_live()));
         if was_live != is_live {
             self.names.set_live(name, is_live);
         }
@@ -134,9 +131,9 @@ impl Index {
 
     /// Returns the address of a live member, by its name in lower case.
     pub(crate) fn address_of(&self, name: &str) -> Option<IpAddr> {
-        let exact = self.members.get(name).filter(|it| it.state.is_live());
-        let member = exact.or_else(|| self.members.get(self.names.spelling(name)?))?;
-        Some(member.address.ip().to_canonical())
+        let exact = self.members.views().get(name).filter(|it| it.state().is_live());
+        let member = exact.or_else(|| self.members.views().get(self.names.spelling(name)?))?;
+        Some(member.address().ip().to_canonical())
     }
 
     /// Returns the version at which the answer for a service has last changed.

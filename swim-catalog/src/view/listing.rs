@@ -9,7 +9,7 @@ use std::net::IpAddr;
 use std::num::NonZeroU16;
 use std::sync::Arc;
 
-use swim_cluster::MemberInfo;
+use swim_cluster::MemberView;
 use swim_kv::internal::{Entry, Position, SharedList};
 
 use crate::instance::{Instance, InstanceInfo};
@@ -31,12 +31,13 @@ impl Host {
     /// The key of the zone in a member's metadata.
     pub(crate) const ZONE: &str = "zone";
 
-    pub(crate) fn new(name: Arc<str>, member: &MemberInfo) -> Self {
-        Self { name, address: member.address.ip().to_canonical(), zone: Self::zone_of(member) }
+    pub(crate) fn new(name: Arc<str>, member: &MemberView) -> Self {
+        Self { name, address: member.address().ip().to_canonical(), zone: Self::zone_of(member) }
     }
 
-    pub(crate) fn zone_of(member: &MemberInfo) -> u32 {
-        BuildHasherDefault::<DefaultHasher>::new().hash_one(member.metadata.get(Self::ZONE)) as u32
+    pub(crate) fn zone_of(member: &MemberView) -> u32 {
+        BuildHasherDefault::<DefaultHasher>::new().hash_one(member.metadata_value(Self::ZONE))
+            as u32
     }
 }
 

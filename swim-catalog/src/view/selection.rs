@@ -8,7 +8,7 @@ use std::collections::HashSet;
 use std::net::IpAddr;
 
 use swim_cluster::diagnostics::Impairment;
-use swim_cluster::{MemberInfo, Members};
+use swim_cluster::{MemberView, Members};
 
 use crate::status::Status;
 use crate::view::listing::{Host, Listing, Listings};
@@ -35,8 +35,8 @@ impl Policy {
     pub const ZONE: &str = Host::ZONE;
 
     /// Returns the zone of a member, if the choice depends on it.
-    pub(crate) fn zone(self, member: Option<&MemberInfo>) -> Option<&str> {
-        member.filter(|_| self.prefer_zone)?.metadata.get(Self::ZONE).map(String::as_str)
+    pub(crate) fn zone(self, member: Option<&MemberView>) -> Option<&str> {
+        member.filter(|_| self.prefer_zone)?.metadata_value(Self::ZONE)
     }
 
     /// Returns the impairment of a member, if the choice depends on it.
@@ -173,10 +173,10 @@ impl Candidates {
     /// Keeps only the instances of the own zone, if it has two thirds of an even share. Members
     /// without a zone count as one further zone.
     fn prefer_zone(&self, found: &mut Vec<&Listing>) {
-        if self.policy.zone(Some(self.members.local())).is_none() {
+        if self.policy.zone(Some(self.members.views().local())).is_none() {
             return;
         }
-        let own = Host::zone_of(self.members.local());
+        let own = Host::zone_of(self.members.views().local());
         let (mut near, mut other_zones) = (Vec::new(), Vec::new());
         for listing in &*found {
             match listing.host.zone {

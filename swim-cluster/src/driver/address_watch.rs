@@ -157,8 +157,8 @@ impl AddressWatch {
     /// Returns addresses of some other members, or else those of the seeds. Names may not resolve
     /// while the host has no address.
     async fn peers(&self, members: &Members) -> Result<Vec<SocketAddr>, Shortage> {
-        let others = members.iter().filter(|member| member.name != members.local().name);
-        let peers: Vec<_> = others.map(|member| member.address).take(ROUTED_MEMBERS).collect();
+        let others = members.views().iter().filter(|member| member.name() != members.local().name);
+        let peers: Vec<_> = others.map(|member| member.address()).take(ROUTED_MEMBERS).collect();
         if peers.is_empty() { self.seed_addresses().await } else { Ok(peers) }
     }
 

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use swim_core::MemberState;
 use swim_kv::{Copies, Replicator};
-use swim_node::{MemberInfo, Members, NodeCore};
+use swim_node::{MemberView, Members, NodeCore};
 
 /// Time after which a node goes on with the keys that it has. The members that had the others may
 /// be gone for good.
@@ -99,16 +99,16 @@ impl Startup {
     /// Returns true if a live member may have keys, although no peer has sent any. That happens
     /// when several members restart: peers lose their copies, and owners their keys.
     fn expects_keys(&self, members: &Members, copies: &Copies) -> bool {
-        let own = members.local();
-        let others = || members.live().filter(|it| it.name != own.name);
-        let start = |member: &MemberInfo| member.incarnation >> u32::BITS;
-        let is_restarting = |it: &MemberInfo| {
-            it.state == MemberState::Suspect || start(it) + JOINT_START >= start(own)
+        let own = members.views().local();
+        let others = || members.views().live().filter(|it| it.name() != own.name());
+        let start = |member: &MemberView| member.incarnation() >> u32::BITS;
+        let is_restarting = |it: &MemberView| {
+            it.state() == MemberState::Suspect || start(it) + JOINT_START >= start(own)
         };
         let is_unsettled =
-            |it: &MemberInfo| it.state == MemberState::Suspect || it.age() < PUBLISH_TIME;
+            |it: &MemberView| it.state() == MemberState::Suspect || it.age() < PUBLISH_TIME;
         (self.phase == Knowledge::Awaiting || others().any(is_restarting))
-            && others().any(|it| copies.of(&it.name).is_none() && is_unsettled(it))
+            && others().any(|it| copies.of(it.name()).is_none() && is_unsettled(it))
     }
 
     pub(super) fn knowledge(&self, core: &NodeCore) -> Knowledge {

@@ -35,7 +35,7 @@ impl KvView {
     pub fn stale_members(&self) -> impl Iterator<Item = &str> {
         self.copies
             .stale()
-            .filter(|name| self.members.get(name).is_some_and(|it| it.state.is_live()))
+            .filter(|name| self.members.views().get(name).is_some_and(|it| it.state().is_live()))
     }
 
     /// Returns the members of the events since an older view in their order, or `None` if these

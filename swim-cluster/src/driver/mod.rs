@@ -269,8 +269,8 @@ impl Driver {
                 return Vec::new();
             }
             let members = snapshots.borrow().clone();
-            let others = members.live().filter(|it| it.name != members.local().name);
-            others.filter(|it| it.address.ip() == ip).map(|it| it.name.clone()).collect()
+            let others = members.views().live().filter(|it| it.name() != members.local().name);
+            others.filter(|it| it.address().ip() == ip).map(|it| it.name().to_owned()).collect()
         }));
         let accept =
             streams::server::accept(transport, Arc::clone(exchange), self.core.stream_queue());

@@ -229,7 +229,8 @@ fn compare(
     metadata: &HashMap<String, String>,
 ) -> Result<bool, Decline> {
     let compiled = patterns.compile(&query.metadata);
-    let is_match = compiled.and_then(|all| all.match_all(|key| metadata.get(key)));
+    let is_match =
+        compiled.and_then(|all| all.match_all(|key| metadata.get(key).map(String::as_str)));
     is_match.map_err(|error| {
         tracing::debug!("a query was declined: {error}");
         Decline::Failed

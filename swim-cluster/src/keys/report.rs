@@ -179,12 +179,12 @@ impl Node {
         for (name, why) in self.call(|core, _| core.absent()).await? {
             silent.entry(name).or_insert_with(|| why.to_owned());
         }
-        for member in self.members().iter().filter(|member| member.state != MemberState::Left) {
-            let why = match member.state {
+        for member in self.members().views().iter().filter(|it| it.state() != MemberState::Left) {
+            let why = match member.state() {
                 MemberState::Alive => "no answer".to_owned(),
                 state => state.to_string(),
             };
-            silent.entry(member.name.clone()).or_insert(why);
+            silent.entry(member.name().to_owned()).or_insert(why);
         }
         silent.retain(|name, _| !members.contains_key(name));
         let left = self.call(|core, _| core.recently_left().map(str::to_owned).collect()).await?;

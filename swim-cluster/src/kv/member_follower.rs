@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use swim_core::{Incarnation, MemberState};
 use swim_kv::Snapshot;
-use swim_node::MemberInfo;
+use swim_node::MemberView;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -54,7 +54,7 @@ pub(super) struct Follower {
     first_keys_timeout: Duration,
     /// The view of the last comparison.
     compared: Option<KvView>,
-    reported: BTreeMap<String, (MemberInfo, Snapshot)>,
+    reported: BTreeMap<String, (MemberView, Snapshot)>,
     arrivals: BTreeMap<String, Arrival>,
     departures: BTreeMap<String, Departure>,
     found: Vec<MemberChange>,
@@ -112,7 +112,7 @@ impl Follower {
         let overdue = self.arrivals.iter().filter(|(_, arrival)| arrival.deadline <= now);
         names.extend(overdue.map(|(name, _)| name.clone()));
         for name in names {
-            match view.members.get(&name).filter(|it| it.state.is_live()) {
+            match view.members.views().get(&name).filter(|it| it.state().is_live()) {
                 Some(member) => self.compare_live(member, &view),
                 None => self.compare_departed(&name, &view),
             }
@@ -137,50 +137,50 @@ impl Follower {
 
     /// Returns the reported members first, so that a departure precedes the join of its successor.
     fn all_members(&self, view: &KvView) -> Vec<String> {
-        let live = view.members.live().map(|member| &member.name);
-        self.reported.keys().chain(live).cloned().collect()
+        let live = view.members.views().live().map(|member| member.name().to_owned());
+        self.reported.keys().cloned().chain(live).collect()
     }
 
-    fn compare_live(&mut self, member: &MemberInfo, view: &KvView) {
-        let name = &member.name;
+    fn compare_live(&mut self, member: &MemberView, view: &KvView) {
+        let name = member.name();
         // A departure precedes the join of its successor.
         self.report_departures(|Departure { item, .. }| {
-            item.member.name == *name || item.member.address == member.address
+            item.member.name == name || item.member.address == member.address()
         });
         let keys = view.copies.of(name).cloned().unwrap_or_default();
         if let Some(arrival) = self.take_arrival(member)
             && keys.prefix(&self.prefix).next().is_none()
         {
-            self.arrivals.insert(name.clone(), arrival);
+            self.arrivals.insert(name.to_owned(), arrival);
             return;
         }
-        let before = self.reported.insert(name.clone(), (member.clone(), keys.clone()));
+        let before = self.reported.insert(name.to_owned(), (member.clone(), keys.clone()));
         let (former, former_keys) = before.unzip();
         let former_keys = former_keys.unwrap_or_default();
         let changes = keys.changes_since(&former_keys, &self.prefix);
         let kind = match former {
             None => MemberChangeKind::Joined,
-            Some(former) if member.has_restarted_since(former.incarnation) => {
+            Some(former) if member.has_restarted_since(former.incarnation()) => {
                 MemberChangeKind::Restarted
             }
             Some(former) => {
                 let is_same =
-                    former.address == member.address && former.metadata == member.metadata;
+                    former.address() == member.address() && former.metadata().eq(member.metadata());
                 if is_same && changes.is_empty() && keys.is_stale() == former_keys.is_stale() {
                     return;
                 }
                 MemberChangeKind::Changed
             }
         };
-        self.found.push(MemberChange { kind, member: member.clone(), keys, changes });
+        self.found.push(MemberChange { kind, member: member.to_info(), keys, changes });
     }
 
     /// Takes or begins the wait for the first keys of a process. Returns `None` if that process is
     /// reported already, or its time is over.
-    fn take_arrival(&mut self, member: &MemberInfo) -> Option<Arrival> {
-        let waiting = self.arrivals.remove(&member.name);
-        let reported = self.reported.get(&member.name);
-        if reported.is_some_and(|(former, _)| !member.has_restarted_since(former.incarnation)) {
+    fn take_arrival(&mut self, member: &MemberView) -> Option<Arrival> {
+        let waiting = self.arrivals.remove(member.name());
+        let reported = self.reported.get(member.name());
+        if reported.is_some_and(|(former, _)| !member.has_restarted_since(former.incarnation())) {
             return None;
         }
         let now = Instant::now();
@@ -188,19 +188,22 @@ impl Follower {
         if let Some(waiting) = waiting.filter(|it| !member.has_restarted_since(it.incarnation)) {
             deadline = deadline.min(waiting.deadline);
         }
-        (now < deadline).then_some(Arrival { incarnation: member.incarnation, deadline })
+        (now < deadline).then_some(Arrival { incarnation: member.incarnation(), deadline })
     }
 
     fn compare_departed(&mut self, name: &str, view: &KvView) {
         self.arrivals.remove(name);
         let Some((former, former_keys)) = self.reported.get(name) else { return };
-        let listed =
-            view.members.get(name).filter(|it| !it.has_restarted_since(former.incarnation));
+        let listed = view
+            .members
+            .views()
+            .get(name)
+            .filter(|it| !it.has_restarted_since(former.incarnation()));
         let waiting = self.departures.remove(name);
         let last_keys = waiting.as_ref().map_or(former_keys, |it| &it.item.keys);
         let keys = listed.and(view.copies.of(name)).unwrap_or(last_keys).clone();
         let changes = keys.changes_since(former_keys, &self.prefix);
-        let member = listed.unwrap_or(former).clone();
+        let member = listed.unwrap_or(former).to_info();
 
         let now = Instant::now();
         let deadline = now + LAST_WRITE_TIMEOUT.saturating_sub(member.age());

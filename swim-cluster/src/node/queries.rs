@@ -95,11 +95,11 @@ impl Node {
         }
         let find = move || {
             let mut expected = BTreeSet::new();
-            for member in members.live() {
-                if (nodes.is_empty() || nodes.contains(&member.name))
-                    && patterns.match_all(|key| member.metadata.get(key))?
+            for member in members.views().live() {
+                if (nodes.is_empty() || nodes.contains(member.name()))
+                    && patterns.match_all(|key| member.metadata_value(key))?
                 {
-                    expected.insert(member.name.clone());
+                    expected.insert(member.name().to_owned());
                 }
             }
             Ok(expected)

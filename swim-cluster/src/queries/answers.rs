@@ -125,7 +125,7 @@ impl Answers {
         let (declined, gone) = (BTreeMap::new(), BTreeMap::new());
         let (by_ack, unread) = (query.is_ping(), true);
         let known = members.borrow().clone();
-        let incarnation = |name: &String| known.get(name).map(|member| member.incarnation);
+        let incarnation = |name: &String| known.views().get(name).map(|it| it.incarnation());
         let missing = expected.iter().map(|name| (name.clone(), incarnation(name))).collect();
         let mut answers = Self {
             replies,
@@ -216,15 +216,15 @@ impl Answers {
         self.members.mark_unchanged();
         let members = self.members.borrow().clone();
         for (name, incarnation) in &mut self.missing {
-            let state = match members.get(name) {
-                Some(member) if member.state.is_live() => {
-                    let before = incarnation.replace(member.incarnation);
-                    if before.is_none_or(|before| !has_restarted(before, member.incarnation)) {
+            let state = match members.views().get(name) {
+                Some(member) if member.state().is_live() => {
+                    let before = incarnation.replace(member.incarnation());
+                    if before.is_none_or(|before| !has_restarted(before, member.incarnation())) {
                         continue;
                     }
                     MemberState::Dead
                 }
-                Some(member) => member.state,
+                Some(member) => member.state(),
                 None => MemberState::Dead,
             };
             return Some(Reply::Gone { from: name.clone(), state });

@@ -93,7 +93,7 @@ impl CompiledPatterns {
     /// A pattern panics.
     pub(crate) fn match_all<'a>(
         &self,
-        value: impl Fn(&str) -> Option<&'a String>,
+        value: impl Fn(&str) -> Option<&'a str>,
     ) -> Result<bool, BroadcastError> {
         for CompiledPattern { key, text, pattern } in &self.0 {
             let (Some(pattern), Some(value)) = (pattern, value(key)) else { return Ok(false) };

@@ -39,10 +39,9 @@
 //! use swim_core::coordination::{Ring, RingMember, Side};
 //!
 //! fn ring_and_side(node: &GossipProtocol) -> (Ring, Side) {
-//!     let members = node.all_members();
-//!     let live = members.iter().filter(|member| member.state.is_live());
-//!     let ring = live.map(|it| RingMember::from_metadata(it.id.as_str(), |key| it.metadata.get(key)));
-//!     (Ring::new(ring), Side::new(members.iter().map(|member| member.state)))
+//!     let live = node.records().filter(|member| member.state.is_live());
+//!     let ring = live.map(|it| RingMember::from_values(it.id.as_str(), |key| it.metadata.get(key)));
+//!     (Ring::new(ring), Side::new(node.records().map(|member| member.state)))
 //! }
 //! ```
 

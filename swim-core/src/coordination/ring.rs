@@ -29,8 +29,14 @@ impl RingMember {
         name: impl Into<String>,
         get: impl Fn(&str) -> Option<&'a String>,
     ) -> Self {
+        Self::from_values(name, |key| get(key).map(String::as_str))
+    }
+
+    /// Like [`from_metadata`](Self::from_metadata), for [`Metadata`](crate::Metadata) and other
+    /// sources that have no `String`s.
+    pub fn from_values<'a>(name: impl Into<String>, get: impl Fn(&str) -> Option<&'a str>) -> Self {
         let weight = get("weight").and_then(|weight| weight.parse().ok());
-        let zone = get("zone").cloned();
+        let zone = get("zone").map(str::to_owned);
         Self { name: name.into(), weight: weight.unwrap_or(1), zone }
     }
 }

@@ -2,7 +2,7 @@
 
 use super::GossipProtocol;
 use crate::engine::MemberIdx;
-use crate::member::Member;
+use crate::record::MemberRecord;
 
 /// A record that may have changed, also without an event.
 #[derive(Debug, Clone, Copy)]
@@ -10,8 +10,6 @@ use crate::member::Member;
 pub struct ChangedRecord {
     /// Its place in the table. Another member can get it after the record is reaped.
     pub index: MemberIdx,
-    /// Whether its address or metadata may be new.
-    pub has_new_profile: bool,
     /// Whether the member has stepped back.
     pub has_new_term: bool,
 }
@@ -45,7 +43,7 @@ impl GossipProtocol {
 
     /// Returns the member with an index; `None` if it is unknown or pruned.
     #[inline]
-    pub fn member_by_index(&self, index: MemberIdx) -> Option<&Member> {
+    pub fn member_by_index(&self, index: MemberIdx) -> Option<&MemberRecord> {
         self.shown(index)
     }
 }

@@ -10,16 +10,20 @@ use std::net::SocketAddr;
 
 use hashbrown::HashTable;
 
+use super::metadata_pool::MetadataPool;
 use super::profile::Card;
 use super::table_hasher::TableHasher;
 use crate::engine::MemberIdx;
-use crate::member::Member;
+use crate::message_ref::MetadataRef;
+use crate::metadata::Metadata;
+use crate::record::MemberRecord;
 
-/// Indices by name and by address.
+/// Indices by name and by address, and stored metadata by its content.
 #[derive(Debug, Default)]
 pub(super) struct Directory {
     by_name: HashTable<u32>,
     by_address: HashTable<u32>,
+    metadata: MetadataPool,
     hasher: TableHasher,
     /// The lowest index is reused first, which keeps tables dense.
     vacant: BinaryHeap<Reverse<u32>>,
@@ -38,7 +42,7 @@ impl<'a> Newcomers<'a> {
     }
 }
 
-fn card(cards: &[Card], at: u32) -> Option<&Member> {
+fn card(cards: &[Card], at: u32) -> Option<&MemberRecord> {
     cards.get(at as usize).and_then(Card::member)
 }
 
@@ -102,6 +106,11 @@ impl Directory {
             known.or(newcomers.name(at)).map_or(0, |name| hasher.name(name))
         });
         MemberIdx(at)
+    }
+
+    /// Returns the stored form of received metadata.
+    pub(super) fn share(&mut self, metadata: MetadataRef<'_>) -> Metadata {
+        self.metadata.share(&self.hasher, metadata)
     }
 
     /// Returns the live member at an address, or else any member there.

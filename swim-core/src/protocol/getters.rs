@@ -8,16 +8,49 @@ use super::GossipProtocol;
 use crate::coordinate::{Coordinate, RoundTripEstimate};
 use crate::engine::{MemberIdx, ProbeAnswer};
 use crate::member::{Incarnation, Member, MemberId, MemberState};
+use crate::record::MemberRecord;
 use crate::stats::{ConvergenceStats, Stats};
 use crate::time::Time;
 
-/// This node's view of the cluster.
+/// The stored records. Reading them allocates nothing.
+impl GossipProtocol {
+    /// Returns the record of this node.
+    #[inline]
+    pub fn local_record(&self) -> &MemberRecord {
+        // This node's profile is there from the start and is never removed.
+        self.engine.profiles()[self.me.0 as usize].member().expect("this node has a card")
+    }
+
+    /// Returns the record of a member; `None` if it is unknown or pruned.
+    pub fn record(&self, name: &str) -> Option<&MemberRecord> {
+        self.shown(self.directory.find(self.engine.profiles(), name)?)
+    }
+
+    /// Returns the record of a member, even if it was pruned and only its tombstone is left.
+    pub fn held_record(&self, name: &str) -> Option<&MemberRecord> {
+        let cards = self.engine.profiles();
+        cards.get(self.directory.find(cards, name)?.0 as usize)?.member()
+    }
+
+    /// Returns the record of the member at an address. A live member takes precedence.
+    pub fn record_at(&self, address: &SocketAddr) -> Option<&MemberRecord> {
+        let shown = |at| self.shown(at).is_some();
+        self.shown(self.directory.at_of(self.engine.profiles(), address, shown)?)
+    }
+
+    /// Returns all records, including those of dead and departed members until they are reaped.
+    pub fn records(&self) -> impl Iterator<Item = &MemberRecord> {
+        (0..self.engine.profiles().len()).filter_map(|at| self.shown(MemberIdx(at as u32)))
+    }
+}
+
+/// This node's view of the cluster. The first call that returns a [`Member`] or its map of metadata
+/// copies the [record](Self::record), and the protocol keeps that copy.
 impl GossipProtocol {
     /// Returns this node as a member.
     #[inline]
     pub fn local_member(&self) -> &Member {
-        // This node's profile is there from the start and is never removed.
-        self.engine.profiles()[self.me.0 as usize].member().expect("this node has a card")
+        self.local_record().member()
     }
 
     /// Returns a member; `None` if it is unknown or pruned.
@@ -34,7 +67,7 @@ impl GossipProtocol {
 
     /// Returns a member by its name; `None` if it is unknown or pruned.
     pub fn member_named(&self, name: &str) -> Option<&Member> {
-        self.shown(self.directory.find(self.engine.profiles(), name)?)
+        self.record(name).map(MemberRecord::member)
     }
 
     /// Returns a member, even if it was pruned and only its tombstone is left.
@@ -44,8 +77,7 @@ impl GossipProtocol {
 
     /// Returns a member by its name, even if it was pruned and only its tombstone is left.
     pub fn held_named(&self, name: &str) -> Option<&Member> {
-        let cards = self.engine.profiles();
-        cards.get(self.directory.find(cards, name)?.0 as usize)?.member()
+        self.held_record(name).map(MemberRecord::member)
     }
 
     /// Returns the size of the member table, this node and pruned members included. Memory use
@@ -62,8 +94,7 @@ impl GossipProtocol {
 
     /// Returns the member at an address. A live member takes precedence.
     pub fn member_at(&self, address: &SocketAddr) -> Option<&Member> {
-        let shown = |at| self.shown(at).is_some();
-        self.shown(self.directory.at_of(self.engine.profiles(), address, shown)?)
+        self.record_at(address).map(MemberRecord::member)
     }
 
     /// Returns the other live members in the order of a hash of their names, from the one after
@@ -72,7 +103,7 @@ impl GossipProtocol {
     ///
     /// The order is that of the probe schedule, and is empty without
     /// [`Builder::unix_time`](crate::Builder::unix_time).
-    pub fn successors_by_hash(&self) -> impl Iterator<Item = &Member> {
+    pub fn successors_by_hash(&self) -> impl Iterator<Item = &MemberRecord> {
         self.engine.successors_by_hash().filter_map(|member| self.shown(member))
     }
 
@@ -83,21 +114,18 @@ impl GossipProtocol {
 
     /// Returns the members that are `Alive`, including this node unless it has left. O(n).
     pub fn alive_members(&self) -> Vec<&Member> {
-        self.members().filter(|member| member.state == MemberState::Alive).collect()
+        let alive = self.records().filter(|record| record.state == MemberState::Alive);
+        alive.map(MemberRecord::member).collect()
     }
 
     /// Returns all members, including dead and departed ones until they are reaped. O(n).
     pub fn all_members(&self) -> Vec<&Member> {
-        self.members().collect()
-    }
-
-    fn members(&self) -> impl Iterator<Item = &Member> {
-        (0..self.engine.profiles().len()).filter_map(|at| self.shown(MemberIdx(at as u32)))
+        self.records().map(MemberRecord::member).collect()
     }
 
     /// Returns a member unless it was pruned.
     #[inline]
-    pub(super) fn shown(&self, at: MemberIdx) -> Option<&Member> {
+    pub(super) fn shown(&self, at: MemberIdx) -> Option<&MemberRecord> {
         let member = self.engine.profiles().get(at.0 as usize)?.member()?;
         let pruned = member.state == MemberState::Left && self.engine.is_pruned(at);
         (!pruned).then_some(member)
@@ -115,7 +143,7 @@ impl GossipProtocol {
 
     /// Returns true if a member is `Alive`.
     pub fn is_alive(&self, id: &MemberId) -> bool {
-        self.member(id).is_some_and(|member| member.state == MemberState::Alive)
+        self.record(&id.0).is_some_and(|member| member.state == MemberState::Alive)
     }
 
     /// Returns the metadata of a member.

@@ -1,6 +1,5 @@
 //! Incoming messages: replaces the names in them by the engine's indices.
 
-use std::collections::{BTreeSet, HashMap};
 use std::iter;
 use std::net::SocketAddr;
 use std::time::Instant;
@@ -9,19 +8,15 @@ use super::directory::{Directory, Newcomers};
 use super::force_leave;
 use super::profile::Card;
 use crate::engine::{Accusers, DigestRef, MemberIdx, Removal, Response, Rumor, Update};
-use crate::member::{Incarnation, Member, MemberId};
+use crate::member::Incarnation;
 use crate::message::{Accusation, Digest};
 use crate::message_ref::{UpdateRef, Updates};
+use crate::record::MemberRecord;
 use crate::user_event::Decline;
 
 /// A longer list of updates frees its memory, as after the view of a large cluster. Datagrams have
 /// shorter ones.
 pub(super) const KEPT_UPDATES: usize = 128;
-
-/// An update with only an address needs a copy of the known metadata, which may be thousands of
-/// times its size. A message may cause one such copy per member, and this many more. The rest of it
-/// is ignored. A correct peer lists each member once.
-const MAX_REPEATED_COPIES: usize = 8;
 
 /// Translates the updates of one message and appends them to `translated`. New names get an index.
 ///
@@ -43,11 +38,7 @@ pub(super) fn translate<'a>(
     }
     // After a changed profile, `cards` may differ from what the engine compares later updates with.
     let mut has_changes = false;
-    let (mut copied_members, mut repeated_copies) = (BTreeSet::new(), 0);
     updates.for_each(|update| {
-        if repeated_copies >= MAX_REPEATED_COPIES {
-            return;
-        }
         let at = directory.intern(cards, newcomers, update.id);
         let held = cards.get(at.0 as usize).and_then(Card::member);
         let mut rumor = Rumor {
@@ -69,21 +60,17 @@ pub(super) fn translate<'a>(
         };
         let is_new = has_changes || held.is_none_or(|held| !is_profile(held, update));
         let is_copied = rumor.with_profile && is_new;
-        if is_copied && let Some(held) = held {
-            has_changes = true;
-            let copies_metadata = update.metadata.is_none() && !held.metadata.is_empty();
-            repeated_copies += usize::from(copies_metadata && !copied_members.insert(at));
-        }
+        has_changes |= is_copied && held.is_some();
         // Unlike `push`, this builds the large value in place.
         translated.extend(iter::once_with(|| Update {
             rumor,
-            profile: if is_copied { card(held, now, update) } else { None },
+            profile: if is_copied { card(directory, held, now, update) } else { None },
         }));
     });
 }
 
 /// Returns true if an update surely has the known profile of its member.
-fn is_profile(held: &Member, update: &UpdateRef<'_>) -> bool {
+fn is_profile(held: &MemberRecord, update: &UpdateRef<'_>) -> bool {
     update.address.is_none_or(|address| address == held.address)
         && update.metadata.is_none_or(|metadata| metadata.is_surely(&held.metadata))
 }
@@ -91,21 +78,18 @@ fn is_profile(held: &Member, update: &UpdateRef<'_>) -> bool {
 /// Copies the profile in an update, completed by the one in this node's table. `None` if the
 /// address of its member remains unknown.
 #[inline(always)]
-fn card(held: Option<&Member>, now: Instant, update: &UpdateRef<'_>) -> Option<Card> {
+fn card(
+    directory: &mut Directory,
+    held: Option<&MemberRecord>,
+    now: Instant,
+    update: &UpdateRef<'_>,
+) -> Option<Card> {
     let address = update.address.as_ref().or(held.map(|member| &member.address))?;
-    let metadata = match (update.metadata, held) {
-        (Some(metadata), _) if !metadata.is_empty() => metadata.to_map(),
-        (None, Some(held)) => held.metadata.clone(),
-        _ => HashMap::new(),
+    let metadata = match update.metadata {
+        Some(metadata) => directory.share(metadata),
+        None => held.map(|held| held.metadata.clone()).unwrap_or_default(),
     };
-    Some(Card(Some(Member {
-        id: MemberId::from(update.id),
-        address: *address,
-        state: update.state,
-        incarnation: update.incarnation,
-        metadata,
-        last_update: now,
-    })))
+    Some(Card(Some(MemberRecord::new(update, *address, metadata, now))))
 }
 
 pub(super) fn digest(digest: &Digest) -> DigestRef<'_> {

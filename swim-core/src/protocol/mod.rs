@@ -11,6 +11,7 @@ mod dispatch;
 mod force_leave;
 mod getters;
 mod incoming;
+mod metadata_pool;
 mod outgoing;
 mod pending_replies;
 mod profile;
@@ -139,14 +140,14 @@ impl GossipProtocol {
         let mut directory = Directory::default();
         let me = directory.intern(&[], &mut Newcomers::default(), &id.0);
         let incarnation = first_incarnation(config.boot_epoch, config.boot_nanos);
-        let card = Card(Some(Member {
+        let card = Card::own(&Member {
             id,
             address,
             state: MemberState::Alive,
             incarnation,
             metadata,
             last_update: origin,
-        }));
+        });
         let name = card.identity(me);
         let seed = clock::seed_of_member(configured_seed, name);
         let engine = Engine::new(config, me, card, seed);
@@ -325,14 +326,14 @@ impl GossipProtocol {
         if len > limit {
             return Err(MetadataError::TooLarge { len, limit });
         }
-        let card = Card(Some(member));
+        let card = Card::own(&member);
         Ok(self.drive(|engine, now, out| engine.update_profile(now, card, out)))
     }
 
     /// Changes the address at which other members reach this node, and sends it to at most `fanout`
     /// members immediately.
     pub fn set_address(&mut self, address: SocketAddr) -> Vec<GossipAction> {
-        let card = Card(Some(Member { address, ..self.local_member().clone() }));
+        let card = Card::own(&Member { address, ..self.local_member().clone() });
         self.drive(|engine, now, out| engine.update_profile(now, card, out))
     }
 
@@ -343,7 +344,7 @@ impl GossipProtocol {
         let mut member = self.local_member().clone();
         let term = member.metadata.entry(Member::TERM.to_owned()).or_default();
         *term = term.parse::<u16>().unwrap_or(0).wrapping_add(1).to_string();
-        self.drive(|engine, now, out| engine.gossip_profile(now, Card(Some(member)), out))
+        self.drive(|engine, now, out| engine.gossip_profile(now, Card::own(&member), out))
     }
 
     /// Reports a name conflict that the caller has found: a node at `other` uses a member's name.

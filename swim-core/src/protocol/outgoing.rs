@@ -18,6 +18,7 @@ use crate::event_envelope::{Notice, Said, Stamp};
 use crate::member::{Member, MemberId, MemberState};
 use crate::message::{Accusation, Digest};
 use crate::message_ref::{MessageRef, UpdateList, UpdateRef, Updates};
+use crate::record::MemberRecord;
 use crate::time::Time;
 use crate::user_event::UserNotice;
 
@@ -275,9 +276,7 @@ impl Output<Card> for Outbox<'_> {
     fn changed(&mut self, cards: &mut [Card], change: Change, replaced: Option<Card>) {
         let at = change.member.0 as usize;
         if let (Some(member), Some(state)) = (cards[at].0.as_mut(), change.new) {
-            member.state = state;
-            member.incarnation = change.incarnation;
-            member.last_update = self.instant;
+            member.set(state, change.incarnation, self.instant);
         }
         let was_live = change.old.is_some_and(|state| state.is_live());
         self.has_new_member |= !was_live && change.new.is_some_and(|state| state.is_live());
@@ -286,7 +285,7 @@ impl Output<Card> for Outbox<'_> {
         if let (Some(before), Some(now)) = (before, cards[at].member()) {
             has_new_term = before.metadata.get(Member::TERM) != now.metadata.get(Member::TERM);
             has_new_metadata = match has_new_term {
-                true => has_own_pair(before, now) || has_own_pair(now, before),
+                true => !without_term(before).eq(without_term(now)),
                 false => before.metadata != now.metadata,
             };
             updated = !has_new_term || has_new_metadata || before.address != now.address;
@@ -296,7 +295,7 @@ impl Output<Card> for Outbox<'_> {
         let other = from.or(claimed.as_ref());
         let has_new_profile = change.old.is_none() || replaced.is_some();
         if let Some(changes) = self.changes {
-            changes.push(ChangedRecord { index: change.member, has_new_profile, has_new_term });
+            changes.push(ChangedRecord { index: change.member, has_new_term });
         }
         if has_new_profile {
             self.directory.moved(cards, change.member, from);
@@ -338,10 +337,9 @@ impl Output<Card> for Outbox<'_> {
     }
 }
 
-/// Returns true if `one` has a pair of metadata that `other` lacks, apart from its term.
-fn has_own_pair(one: &Member, other: &Member) -> bool {
-    let mut pairs = one.metadata.iter().filter(|(key, _)| *key != Member::TERM);
-    pairs.any(|(key, value)| other.metadata.get(key) != Some(value))
+/// Returns the metadata of a member, apart from its term.
+fn without_term(member: &MemberRecord) -> impl Iterator<Item = (&str, &str)> {
+    member.metadata.iter().filter(|(key, _)| *key != Member::TERM)
 }
 
 /// Returns a separate event for a new address or new metadata that came together with another
@@ -374,7 +372,8 @@ impl UpdateList for NamedUpdates<'_> {
         let bare = |id| UpdateRef { id, state, incarnation, address: None, metadata: None };
         let Some(member) = self.cards[rumor.member.0 as usize].member() else { return bare("") };
         if rumor.with_profile && rumor.removal == Removal::No {
-            return UpdateRef { state, incarnation, ..UpdateRef::from(member) };
+            let (address, metadata) = (Some(member.address), Some((&member.metadata).into()));
+            return UpdateRef { address, metadata, ..bare(&member.id.0) };
         }
         let address = self.is_view.then_some(member.address);
         let metadata = force_leave::mark(self.cards, rumor);

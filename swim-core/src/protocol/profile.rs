@@ -2,24 +2,29 @@
 //! hashes of them that are the same on every node.
 
 use std::cmp::Ordering;
-use std::collections::HashMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use crate::engine::{MemberIdx, Profile};
-use crate::hash::mix;
+use crate::hash::{FNV_BASIS, fnv, mix};
 use crate::member::Member;
+use crate::record::MemberRecord;
 use crate::user_event::UserNotice;
 use crate::wire_size;
 
 /// The profile of a member, or an index that is not in use.
 #[derive(Debug, Default)]
-pub(super) struct Card(pub(super) Option<Member>);
+pub(super) struct Card(pub(super) Option<MemberRecord>);
 
 /// The address of an index that is not in use.
 pub(super) const NOWHERE: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 0);
 
 impl Card {
-    pub(super) fn member(&self) -> Option<&Member> {
+    /// Returns the profile of this node.
+    pub(super) fn own(member: &Member) -> Self {
+        Self(Some(MemberRecord::from_member(member)))
+    }
+
+    pub(super) fn member(&self) -> Option<&MemberRecord> {
         self.0.as_ref()
     }
 }
@@ -49,12 +54,12 @@ impl Profile for Card {
     }
 
     fn identity(&self, _of: MemberIdx) -> u64 {
-        self.0.as_ref().map_or(0, |member| mix(fnv(FNV_BASIS, member.id.0.as_bytes())))
+        self.0.as_ref().map_or(0, MemberRecord::identity)
     }
 
     fn content(&self) -> u64 {
         let Some(member) = &self.0 else { return 0 };
-        mix(hash_address(&member.address)).wrapping_add(hash_metadata(&member.metadata))
+        mix(hash_address(&member.address)).wrapping_add(member.metadata.hash())
     }
 
     fn wire_len(&self, with_profile: bool) -> usize {
@@ -63,40 +68,34 @@ impl Profile for Card {
         if !with_profile {
             return name;
         }
-        name + wire_size::address(&member.address) + wire_size::metadata(&member.metadata)
+        name + wire_size::address(&member.address) + member.metadata.wire_len()
     }
 
     fn is_degraded(&self) -> bool {
-        self.member().is_some_and(|member| member.metadata.contains_key(Member::DEGRADED))
+        self.member().is_some_and(MemberRecord::is_degraded)
     }
 
     fn marked(&self, degraded: bool) -> Option<Self> {
-        let mut member = self.0.clone()?;
+        let mut member = self.member()?.member().clone();
         if degraded {
             member.metadata.insert(Member::DEGRADED.into(), "1".into());
         } else {
             member.metadata.remove(Member::DEGRADED);
         }
-        Some(Self(Some(member)))
+        Some(Self::own(&member))
     }
 
     fn outranks(&self, other: &Self) -> bool {
         let (Some(a), Some(b)) = (&self.0, &other.0) else { return self.0.is_some() };
-        let metadata = || sorted(&a.metadata).cmp(&sorted(&b.metadata));
+        let metadata = || a.metadata.iter().cmp(b.metadata.iter());
         place(a).cmp(&place(b)).then_with(metadata) == Ordering::Greater
     }
 }
 
 /// Returns the address as it is sent. The scope of an IPv6 address means something only on its
 /// host.
-fn place(member: &Member) -> (IpAddr, u16) {
+fn place(member: &MemberRecord) -> (IpAddr, u16) {
     (member.address.ip(), member.address.port())
-}
-
-fn sorted(metadata: &HashMap<String, String>) -> Vec<(&String, &String)> {
-    let mut pairs: Vec<_> = metadata.iter().collect();
-    pairs.sort_unstable();
-    pairs
 }
 
 fn hash_address(address: &SocketAddr) -> u64 {
@@ -105,21 +104,4 @@ fn hash_address(address: &SocketAddr) -> u64 {
         IpAddr::V6(ip) => fnv(FNV_BASIS, &ip.octets()),
     };
     fnv(hash, &address.port().to_be_bytes())
-}
-
-/// Sums the hashes of the pairs, because the order of a map is random.
-fn hash_metadata(metadata: &HashMap<String, String>) -> u64 {
-    let pair = |(key, value): (&String, &String)| {
-        let key = fnv(FNV_BASIS, key.as_bytes());
-        mix(fnv(fnv(key, &[0xff]), value.as_bytes()))
-    };
-    metadata.iter().map(pair).fold(0, u64::wrapping_add)
-}
-
-const FNV_BASIS: u64 = 0xcbf2_9ce4_8422_2325;
-const FNV_PRIME: u64 = 0x0100_0000_01b3;
-
-/// FNV-1a. It is the same on every node and in every release; the standard library's hasher is not.
-fn fnv(basis: u64, bytes: &[u8]) -> u64 {
-    bytes.iter().fold(basis, |hash, byte| (hash ^ u64::from(*byte)).wrapping_mul(FNV_PRIME))
 }

@@ -29,8 +29,13 @@ impl TableHasher {
     /// Returns the hash of a member's name.
     #[inline]
     pub fn name(&self, name: &str) -> u64 {
+        self.bytes(name.as_bytes())
+    }
+
+    #[inline]
+    pub(super) fn bytes(&self, bytes: &[u8]) -> u64 {
         let mut hasher = FoldHasher::with_seed(self.seed, &self.keys);
-        hasher.write(name.as_bytes());
+        hasher.write(bytes);
         hasher.finish()
     }
 

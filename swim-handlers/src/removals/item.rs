@@ -47,7 +47,7 @@ impl Item {
             return false;
         }
         let Some(keys) = copies.of(member) else { return true };
-        match (service, members.get(member).filter(|it| it.state.is_live())) {
+        match (service, members.views().get(member).filter(|it| it.state().is_live())) {
             (None, _) => keys.get(id).is_none(),
             #[cfg(feature = "catalog")]
             (Some(service), Some(member)) => {

@@ -155,7 +155,7 @@ impl Replicator {
         self.fetcher.want(member, from, stamp, size, age, cx.now());
         match origin {
             // A member that has died before this node's join stays unknown.
-            Origin::FirstFetch if cx.member(member).is_some() => {
+            Origin::FirstFetch if cx.record(member).is_some() => {
                 self.first_fetch.expect(member, stamp);
             }
             Origin::Items(_) if item.range_end.is_none() && item.body.is_none() => {
@@ -202,7 +202,7 @@ impl Replicator {
                     self.store.stats.frames_refused += 1;
                     // The certificate in it may have expired. The owner signs anew.
                     self.fetcher.retry(member, from.as_str() == member, cx.now());
-                    let is_live = cx.member(member).is_some_and(|it| it.state.is_live());
+                    let is_live = cx.record(member).is_some_and(|it| it.state.is_live());
                     if from.as_str() == member || !is_live {
                         // No better signature will come, and one member must not block the others.
                         self.first_fetch.settle(member, stamp);

@@ -33,14 +33,14 @@ pub(crate) fn between(
     other: &MemberId,
 ) -> Result<RoundTrip, RoundTripError> {
     for id in [one, other] {
-        if protocol.member(id).is_none() {
+        if protocol.record(id.as_str()).is_none() {
             return Err(RoundTripError::Unknown { name: id.0.clone() });
         }
     }
     if one == other {
         return Err(RoundTripError::Itself { name: one.0.clone() });
     }
-    let me = &protocol.local_member().id;
+    let me = &protocol.local_record().id;
     let measured = match (one == me, other == me) {
         (true, _) => protocol.round_trip(other),
         (_, true) => protocol.round_trip(one),

@@ -3,7 +3,7 @@
 //! So a member's extensions are known as soon as the member is, at no cost while the cluster is
 //! idle. Older agents pass the key on like any other.
 
-use swim_core::{Member, Options};
+use swim_core::{Member, MemberRecord, Options};
 use swim_wire::{Codec, ExtensionFrame};
 
 use crate::extension::{Extension, ExtensionId, INQUIRY, LINKS, REVISION};
@@ -95,8 +95,8 @@ fn list(
 }
 
 /// Returns true if a member has announced this extension.
-pub(crate) fn has(member: &Member, id: ExtensionId) -> bool {
-    let list = member.metadata.get(Member::EXTENSIONS).map_or("", String::as_str);
+pub(crate) fn has(member: &MemberRecord, id: ExtensionId) -> bool {
+    let list = member.metadata.get(Member::EXTENSIONS).unwrap_or_default();
     let numbers = list.as_bytes().split(|byte| *byte == b',');
     numbers.take(4 * MAX_EXTENSIONS).any(|digits| is_hexadecimal_of(digits, id.number))
 }

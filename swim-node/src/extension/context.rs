@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use swim_core::{Member, MemberId, Time};
+use swim_core::{Member, MemberId, MemberRecord, Time};
 use swim_wire::{Codec, ExtensionFrame};
 
 use crate::env::Env;
@@ -116,7 +116,7 @@ impl Context<'_> {
 
     /// Returns the name of this node.
     pub fn name(&self) -> &MemberId {
-        &self.env.protocol.local_member().id
+        &self.env.protocol.local_record().id
     }
 
     /// Returns all members, with or without the extension.
@@ -125,8 +125,13 @@ impl Context<'_> {
     }
 
     /// Returns the protocol's record of one of the [`members`](Self::members). O(1).
+    pub fn record(&self, name: &str) -> Option<&MemberRecord> {
+        self.env.protocol.record(name)
+    }
+
+    /// Returns a copy of the [`record`](Self::record), which the node keeps from the first call on.
     pub fn member(&self, name: &str) -> Option<&Member> {
-        self.env.protocol.member_named(name)
+        self.record(name).map(MemberRecord::member)
     }
 
     /// Returns true if this node has restarted in the last ten seconds, and has not yet found all
@@ -172,8 +177,9 @@ impl Context<'_> {
     /// where most members lack the extension.
     pub(crate) fn sample_peer(&mut self) -> Option<MemberId> {
         let first = self.members.sample(self.slot.random.word());
-        let sample = [first].into_iter().chain(self.members.live_after(&first.name)).take(SAMPLE);
-        sample.map(|it| MemberId::from(it.name.as_str())).find(|it| self.is_peer(it))
+        let sample =
+            [first].into_iter().chain(self.members.views().live_after(&first.name)).take(SAMPLE);
+        sample.map(|it| MemberId::from(it.name())).find(|it| self.is_peer(it))
     }
 
     /// Returns 64 random bits, which equal seeds repeat. They are no secret.
@@ -375,7 +381,7 @@ impl Context<'_> {
     /// Returns true if the transport proves this member's name. Data that it passes on then needs
     /// the signature of its author.
     pub fn needs_signatures(&self, from: &MemberId) -> bool {
-        let member = self.env.protocol.member(from);
+        let member = self.env.protocol.record(from.as_str());
         member.is_none_or(|it| self.env.transport.authenticated_names(it.address).is_some())
     }
 

@@ -66,7 +66,7 @@ pub(crate) struct Path<'a> {
 
 impl Path<'_> {
     fn has_announced(&self, id: ExtensionId) -> bool {
-        self.env.protocol.member(self.peer).is_some_and(|peer| announcement::has(peer, id))
+        self.env.protocol.record(self.peer.as_str()).is_some_and(|peer| announcement::has(peer, id))
     }
 
     pub(super) fn has_link(&self) -> bool {
@@ -76,7 +76,7 @@ impl Path<'_> {
     /// Both members come to the same result. Release 0.4.0 announces no revision, and uses the
     /// second one on links.
     pub(super) fn revision(&self) -> Revision {
-        let is_own = || announcement::has(self.env.protocol.local_member(), REVISION);
+        let is_own = || announcement::has(self.env.protocol.local_record(), REVISION);
         let is_second = self.has_link() || self.has_announced(REVISION) && is_own();
         if is_second { Revision::Second } else { Revision::First }
     }
@@ -98,8 +98,8 @@ impl Path<'_> {
 
     pub(super) fn is_degraded(&self) -> bool {
         let protocol = &self.env.protocol;
-        protocol.local_member().is_degraded()
-            || protocol.member(self.peer).is_some_and(|it| it.is_degraded())
+        protocol.local_record().is_degraded()
+            || protocol.record(self.peer.as_str()).is_some_and(|it| it.is_degraded())
     }
 
     pub(super) fn datagrams(&self) -> Datagrams {

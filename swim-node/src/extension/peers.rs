@@ -16,7 +16,7 @@ pub(super) struct Peers {
 }
 
 fn is_peer(env: &Env, id: ExtensionId, name: &str) -> bool {
-    let member = env.protocol.member_named(name);
+    let member = env.protocol.record(name);
     name != env.own_name()
         && member.is_some_and(|it| it.state.is_live() && announcement::has(it, id))
 }
@@ -33,7 +33,7 @@ impl Peers {
     /// Returns all peers, sorted by name.
     pub(super) fn sorted(&self, env: &Env, members: &Members) -> &[MemberId] {
         self.sorted.get_or_init(|| {
-            let names = members.iter().map(|member| member.name.as_str());
+            let names = members.views().iter().map(|member| member.name());
             let peers = names.filter(|name| is_peer(env, self.id, name));
             let mut peers = Vec::from_iter(peers.map(MemberId::from));
             peers.shrink_to_fit();

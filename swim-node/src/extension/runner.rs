@@ -217,7 +217,7 @@ impl Extensions {
                     continue;
                 }
             }
-            let Some(member) = env.protocol.member_at(&to) else { return };
+            let Some(member) = env.protocol.record_at(&to) else { return };
             let limit = payload_room(&*self.codec, slot.id, room);
             if limit == 0 || !slot.peers.contains(env, member.id.as_str()) {
                 continue;

@@ -6,7 +6,7 @@ use std::collections::{BTreeSet, HashSet};
 use std::net::SocketAddr;
 use std::time::Instant;
 
-use swim_core::{Digest, MemberId, MessageRef, UpdateRef};
+use swim_core::{Digest, MemberId, MemberRecord, MessageRef, UpdateRef};
 use swim_wire::Messages;
 
 use crate::access::{Admit, AdmitMerge, Merge};
@@ -110,7 +110,7 @@ impl Admission {
     pub(crate) fn is_forbidden(&self, env: &Env, name: &str, address: &SocketAddr) -> bool {
         let is_full =
             env.protocol.held_count() >= self.max_members && env.protocol.reapable_count() == 0;
-        !env.allowed.has(address) || is_full && env.protocol.held_named(name).is_none()
+        !env.allowed.has(address) || is_full && env.protocol.held_record(name).is_none()
     }
 
     /// Returns true if this node rejected the sender of the current packet, which wants to join.
@@ -217,7 +217,7 @@ impl Admission {
             update.id == name.as_str() && !env.protocol.accepts_incarnation(update.incarnation)
         };
         let Some(update) = all_updates(messages).find(is_distant) else { return };
-        if env.protocol.held(&name).is_some() {
+        if env.protocol.held_record(name.as_str()).is_some() {
             return;
         }
         if self.log.take_line((LogKind::Clock, &name), env.now) {
@@ -241,7 +241,7 @@ impl Admission {
         let Some(requester) = self.sync_requester.take() else { return };
         let is_member = !requester.is_rejected
             && (has_pending
-                || env.protocol.held(&requester.name).is_some()
+                || env.protocol.held_record(requester.name.as_str()).is_some()
                 || all_updates(messages).any(|update| update.id == requester.name.as_str()));
         let before = messages.len();
         messages.retain(|message| {
@@ -262,16 +262,18 @@ impl Admission {
         update: &UpdateRef<'_>,
         has_place: bool,
     ) -> UpdateDecision {
-        if update.id == env.protocol.local_member().id.as_str() {
+        if update.id == env.protocol.local_record().id.as_str() {
             // The protocol has to see all updates about this node, to refute them.
             return UpdateDecision::Keep;
         }
         if update.address.is_some_and(|address| !env.allowed.has(&address)) {
             return UpdateDecision::Reject(Rejection::Outside);
         }
-        let known = env.protocol.held_named(update.id);
+        let known = env.protocol.held_record(update.id);
         match known {
-            Some(member) if !has_changes(member, update) => return UpdateDecision::Keep,
+            Some(member) if self.admit.is_none() || !has_changes(member, update) => {
+                return UpdateDecision::Keep;
+            }
             // The list of failed members may have the member, although the protocol has not.
             None if is_forced_leave(update) => return UpdateDecision::Keep,
             None if !update.state.is_live() || update.address.is_none() => {
@@ -284,6 +286,7 @@ impl Admission {
             _ => {}
         }
         if let Some(admit) = &mut self.admit {
+            let known = known.map(MemberRecord::member);
             let metadata = metadata(update, known);
             if let Some(newcomer) = newcomer(update, known, &metadata, from)
                 && let Err(why) = call_program(|| admit(&newcomer))
@@ -297,7 +300,7 @@ impl Admission {
     /// Asks the embedding program about all new members in a packet. Accepts all of them or none.
     fn decide_merge(&mut self, env: &mut Env, from: SocketAddr, messages: &mut Messages<'_>) {
         let Some(admit_merge) = &mut self.admit_merge else { return };
-        let is_new = |update: &UpdateRef<'_>| env.protocol.held_named(update.id).is_none();
+        let is_new = |update: &UpdateRef<'_>| env.protocol.held_record(update.id).is_none();
         let updates: Vec<_> =
             all_updates(messages).filter(is_new).map(|it| (it, metadata(&it, None))).collect();
         let newcomers =
@@ -307,7 +310,7 @@ impl Admission {
         let Err(why) = call_program(|| admit_merge(&merge)) else { return };
         let reason = Rejection::Veto(why);
         messages.retain_updates(|update| {
-            if env.protocol.held_named(update.id).is_some() {
+            if env.protocol.held_record(update.id).is_some() {
                 return true;
             }
             self.handle_rejection(env, update.id, update.address, &reason);
@@ -327,7 +330,7 @@ impl Admission {
             let is_new = |it: &UpdateRef<'_>| {
                 it.state.is_live()
                     && it.address.is_some()
-                    && env.protocol.held_named(it.id).is_none()
+                    && env.protocol.held_record(it.id).is_none()
             };
             let new: BTreeSet<_> = all_updates(messages).filter(is_new).map(|it| it.id).collect();
             if new.len() <= free || env.protocol.reapable_count() == 0 {

@@ -4,14 +4,14 @@ use std::borrow::Cow;
 use std::collections::{HashMap, HashSet};
 use std::net::SocketAddr;
 
-use swim_core::{Member, MetadataRef, UpdateRef};
+use swim_core::{Member, MemberRecord, Metadata, MetadataRef, UpdateRef};
 
 use crate::access::{Held, Newcomer};
 use crate::guard::rules::is_forced_leave;
 use crate::panics::catch;
 
 /// Returns true if an update changes a member's address or metadata.
-pub(super) fn has_changes(member: &Member, update: &UpdateRef<'_>) -> bool {
+pub(super) fn has_changes(member: &MemberRecord, update: &UpdateRef<'_>) -> bool {
     if update.incarnation < member.incarnation || is_forced_leave(update) {
         return false;
     }
@@ -20,15 +20,15 @@ pub(super) fn has_changes(member: &Member, update: &UpdateRef<'_>) -> bool {
 }
 
 /// Returns true if metadata is equal to that of a member, except for reserved keys.
-fn is_same(metadata: MetadataRef<'_>, known: &HashMap<String, String>) -> bool {
+fn is_same(metadata: MetadataRef<'_>, known: &Metadata) -> bool {
     let of_user = |key: &str| !Member::is_reserved(key);
     let entries = || metadata.iter().filter(|(key, _)| of_user(key));
-    if entries().any(|(key, value)| known.get(key).is_none_or(|known| known != value)) {
+    if entries().any(|(key, value)| known.get(key) != Some(value)) {
         return false;
     }
     // A peer can send a key twice.
     let keys: HashSet<&str> = entries().map(|(key, _)| key).collect();
-    known.keys().filter(|key| of_user(key)).count() == keys.len()
+    known.iter().filter(|(key, _)| of_user(key)).count() == keys.len()
 }
 
 /// Returns the metadata that a member has after an update.
@@ -101,7 +101,8 @@ mod tests {
         let (mut copies, mut messages) = (Vec::new(), Messages::default());
         codec.decode_ref(&whole, &mut copies, &mut messages).unwrap();
         let update = all_updates(&messages).next().unwrap();
-        let is_same_as = |keys| is_same(update.metadata.unwrap(), &entries(keys));
+        let is_same_as =
+            |keys| is_same(update.metadata.unwrap(), &MetadataRef::from(&entries(keys)).into());
         assert!(is_same_as(&["role"]));
         assert!(!is_same_as(&["role", "restricted"]));
     }

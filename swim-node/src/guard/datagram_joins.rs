@@ -51,7 +51,7 @@ impl DatagramJoins {
             if let GossipAction::Event(event) = action
                 && (event.kind == EventKind::Joined || event.reason == Reason::Restarted)
                 // An earlier run under another name may still be listed at that address.
-                && (event.address == packet.from || env.protocol.member_at(&packet.from).is_none())
+                && (event.address == packet.from || env.protocol.record_at(&packet.from).is_none())
             {
                 self.runs.retain(|run| run.name != event.member);
                 if self.runs.len() == MAX_RUNS {

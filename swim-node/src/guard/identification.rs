@@ -100,7 +100,7 @@ impl Identification<'_> {
 
     /// Returns true if this member is or was at this address.
     fn was_member_at(&self, name: &str, address: SocketAddr) -> bool {
-        self.env.protocol.held_named(name).is_some_and(|member| member.address == address)
+        self.env.protocol.held_record(name).is_some_and(|member| member.address == address)
             || self.env.unlisted.expected_address(name) == Some(address)
             || self.joiner.rejoin.has(name, &address)
     }
@@ -212,7 +212,7 @@ impl Identification<'_> {
     /// The answer goes to the address at which this node knows the member. An agent of another
     /// cluster may have the same name, but it has another address.
     pub(crate) fn answer_membership_question(&mut self, seq: u64, name: &str) {
-        let known = self.env.protocol.held_named(name).map(|member| member.address);
+        let known = self.env.protocol.held_record(name).map(|member| member.address);
         match known.or(self.env.unlisted.expected_address(name)) {
             Some(address) if name != self.env.own_name() => {
                 self.outbox.send(address, MessageRef::Ack { seq, from: name });

@@ -33,7 +33,7 @@ mod unreached_members;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use swim_core::{GossipMessage, Kind, Member, MemberId, MessageRef};
+use swim_core::{GossipMessage, Kind, MemberId, MemberRecord, MessageRef};
 use swim_wire::Messages;
 
 use crate::access::RateLimits;
@@ -325,7 +325,7 @@ impl Guard {
         }
     }
 
-    fn is_from_host_of(&self, packet: &Packet, member: &Member) -> bool {
+    fn is_from_host_of(&self, packet: &Packet, member: &MemberRecord) -> bool {
         let host = packet.source.ip();
         member.address.ip() == host || self.sources.has_host(&member.id, host)
     }
@@ -339,12 +339,12 @@ impl Guard {
     ) -> Option<&'e MemberId> {
         let names = env.transport.authenticated_names(packet.source);
         let member = match (packet.via, &names) {
-            (Via::Request, _) => env.protocol.member_named(name)?,
+            (Via::Request, _) => env.protocol.record(name)?,
             (Via::Datagram, _) if !packet.origin.is_validated() => return None,
             (Via::Datagram, Some(names)) if !names.is_empty() => {
                 env.proved_member_at(names, &packet.from)?
             }
-            (Via::Datagram, _) => env.protocol.member_at(&packet.from)?,
+            (Via::Datagram, _) => env.protocol.record_at(&packet.from)?,
             _ => return None,
         };
         let is_sender = match &names {
@@ -452,7 +452,7 @@ impl Guard {
 pub(crate) fn acks_unknown_member(env: &Env, messages: &Messages<'_>) -> bool {
     messages.iter().any(|message| match Kind::read(message) {
         Kind::Plain(MessageRef::Ack { from, .. } | MessageRef::LocatedAck { from, .. }) => {
-            env.protocol.held_named(from).is_none()
+            env.protocol.held_record(from).is_none()
         }
         _ => false,
     })

@@ -180,8 +180,7 @@ impl Namesakes {
         update: &UpdateRef<'_>,
         role: Role,
     ) -> Presence {
-        let (Some(newcomer), Some(known)) = (update.address, env.protocol.member_named(update.id))
-        else {
+        let (Some(newcomer), Some(known)) = (update.address, env.protocol.record(update.id)) else {
             return Presence::Absent;
         };
         let is_same_run = update.incarnation > known.incarnation

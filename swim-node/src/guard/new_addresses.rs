@@ -118,7 +118,7 @@ impl NewAddresses {
                 env.counters.claims_refused_unproven += 1;
                 return false;
             }
-            if is_unknown && env.protocol.held_named(update.id).is_none() {
+            if is_unknown && env.protocol.held_record(update.id).is_none() {
                 from_unknown.push(update.to_update());
                 return false;
             }
@@ -217,8 +217,8 @@ fn new_address(protocol: &GossipProtocol, update: &UpdateRef<'_>) -> Option<Sock
     if !update.state.is_live() {
         return None;
     }
-    let Some(known) = protocol.member_named(update.id) else { return Some(address) };
-    if known.address == address || update.id == protocol.local_member().id.as_str() {
+    let Some(known) = protocol.record(update.id) else { return Some(address) };
+    if known.address == address || update.id == protocol.local_record().id.as_str() {
         return None;
     }
     let is_applied = match update.incarnation.cmp(&known.incarnation) {
@@ -235,8 +235,8 @@ fn new_address(protocol: &GossipProtocol, update: &UpdateRef<'_>) -> Option<Sock
 fn restore_last_address(protocol: &GossipProtocol, update: &mut UpdateRef<'_>) {
     if update.address.is_some()
         && !update.state.is_live()
-        && update.id != protocol.local_member().id.as_str()
-        && let Some(known) = protocol.member_named(update.id)
+        && update.id != protocol.local_record().id.as_str()
+        && let Some(known) = protocol.record(update.id)
     {
         update.address = Some(known.address);
     }

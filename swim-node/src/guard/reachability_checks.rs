@@ -53,7 +53,7 @@ impl ReachabilityCheck<'_> {
         address: SocketAddr,
         incarnation: Incarnation,
     ) -> Option<UnreachedReason> {
-        if *node == self.env.protocol.local_member().id {
+        if *node == self.env.protocol.local_record().id {
             Some(UnreachedReason::NameConflict)
         } else if !self.env.allowed.has(&address) {
             Some(UnreachedReason::AddressNotAllowed)
@@ -81,7 +81,7 @@ impl ReachabilityCheck<'_> {
         // This host reaches its own loopback addresses, but other members do not.
         let is_loopback = |address: SocketAddr| address.ip().to_canonical().is_loopback();
         let is_local =
-            is_loopback(address) && !is_loopback(self.env.protocol.local_member().address);
+            is_loopback(address) && !is_loopback(self.env.protocol.local_record().address);
         let result = if is_host_address(&address) && !is_local {
             ping_result(self.challenges, node, address, source, now)
         } else {
@@ -136,7 +136,7 @@ pub(super) fn advance(
         let ping = cookie::ping_to(node, cookie);
         outbox.send(address, ping);
         // The first ping was not answered, so a stream is tried too, but to no third party.
-        let member = env.protocol.member(node);
+        let member = env.protocol.record(node.as_str());
         let is_known = member.is_some_and(|it| it.address == address);
         if number == 2 && (is_known || check.is_to_asking_host) {
             outbox.ask_by_stream(address, &[ping], Purpose::Validate);

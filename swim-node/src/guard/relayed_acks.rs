@@ -73,9 +73,11 @@ impl RelayedAcks {
             // Only the first relay passes it on, so it cannot circulate.
             let is_from_author = match env.transport.authenticated_names(source) {
                 Some(names) => has_name(&*env.transport, &names, author.as_str()),
-                None => env.protocol.member(author).is_some_and(|it| it.address == address),
+                None => {
+                    env.protocol.record(author.as_str()).is_some_and(|it| it.address == address)
+                }
             };
-            if is_from_author && let Some(receiver) = env.protocol.member(receiver) {
+            if is_from_author && let Some(receiver) = env.protocol.record(receiver.as_str()) {
                 send_signature(outbox, receiver.address, received);
             }
         } else if is_request {

@@ -28,7 +28,7 @@ impl SenderNames {
         messages: &mut Messages<'_>,
     ) {
         let Some(names) = env.transport.authenticated_names(source) else { return };
-        let own_name = env.protocol.local_member().id.as_str();
+        let own_name = env.protocol.local_record().id.as_str();
         messages.retain(|message| {
             let (Name::Sender(name) | Name::Author(name)) = rule(message).name else { return true };
             // The sender's name in the ping of a challenge stands for no member.

@@ -94,7 +94,7 @@ impl PacketCheck<'_> {
         // Answers come first, because events without quota can be fetched later.
         messages.retain(|message| {
             if let MessageRef::QueryAnswer { from, to, .. } = message {
-                let own_name = self.env.protocol.local_member().id.as_str();
+                let own_name = self.env.protocol.local_record().id.as_str();
                 let is_direct = has_name(&*self.env.transport, &names, from) && to == own_name;
                 return is_direct || self.check_answer(message, &mut received);
             }
@@ -119,7 +119,7 @@ impl PacketCheck<'_> {
         leaves: Vec<Signature>,
     ) {
         let is_member = self.env.hosts.has_member(self.source.ip());
-        let own_name = self.env.protocol.local_member().id.clone();
+        let own_name = self.env.protocol.local_record().id.clone();
         messages.retain(|message| {
             if !matches!(message, MessageRef::QueryAnswer { .. }) {
                 return true;
@@ -190,7 +190,7 @@ impl PacketCheck<'_> {
         for Signature { subject, signature } in leaves {
             let Signed::Leave { member, incarnation } = &subject else { continue };
             // The update may have arrived before the signature.
-            let may_pass_on = self.env.protocol.member(member).is_some();
+            let may_pass_on = self.env.protocol.record(member.as_str()).is_some();
             let is_new = may_pass_on && !self.outbox.signatures.has(&subject);
             if is_new && self.take_check() {
                 let leave = Statement::Leave { member: member.as_str(), incarnation: *incarnation };
@@ -207,13 +207,13 @@ impl PacketCheck<'_> {
     fn check_leave(&mut self, names: &[String], update: &UpdateRef<'_>) -> bool {
         let UpdateRef { id, incarnation, .. } = *update;
         let now = self.env.now;
-        let is_gone = self.env.protocol.member_named(id).is_none_or(|member| match member.state {
+        let is_gone = self.env.protocol.record(id).is_none_or(|member| match member.state {
             MemberState::Alive | MemberState::Suspect => false,
             MemberState::Dead => now.duration_since(member.last_update) >= REFUTATION_TIME,
             MemberState::Left => true,
         });
         let is_accepted = is_gone
-            || id == self.env.protocol.local_member().id.as_str()
+            || id == self.env.protocol.local_record().id.as_str()
             || has_name(&*self.env.transport, names, id)
             || self.outbox.signatures.has(&Signed::Leave { member: id.into(), incarnation });
         if !is_accepted {

@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use swim_core::{Incarnation, Kind, Member, MemberId, Seq, has_restarted};
+use swim_core::{Incarnation, Kind, MemberId, MemberRecord, Seq, has_restarted};
 use swim_wire::Messages;
 
 use crate::env::Env;
@@ -42,12 +42,12 @@ struct Sender {
 }
 
 impl Sender {
-    fn new(member: &Member, now: Instant) -> Self {
-        let Member { address, incarnation, .. } = *member;
+    fn new(member: &MemberRecord, now: Instant) -> Self {
+        let MemberRecord { address, incarnation, .. } = *member;
         Self { address, incarnation, digest: None, next_question: now, cookie: None }
     }
 
-    fn is_run_of(&self, member: &Member) -> bool {
+    fn is_run_of(&self, member: &MemberRecord) -> bool {
         self.address == member.address && !has_restarted(self.incarnation, member.incarnation)
     }
 }
@@ -72,9 +72,12 @@ fn digest(ticket: u64) -> u64 {
 }
 
 /// Returns the ticket in a stream, and the live member that it names.
-pub(super) fn ticket_in<'e>(env: &'e Env, messages: &Messages<'_>) -> Option<(u64, &'e Member)> {
+pub(super) fn ticket_in<'e>(
+    env: &'e Env,
+    messages: &Messages<'_>,
+) -> Option<(u64, &'e MemberRecord)> {
     let (ticket, name) = numbers(messages).next()?;
-    let member = env.protocol.member_named(name)?;
+    let member = env.protocol.record(name)?;
     (member.state.is_live() && name != env.own_name()).then_some((ticket, member))
 }
 
@@ -91,13 +94,13 @@ impl StreamSenders {
         Self { senders: BTreeMap::new(), cookies }
     }
 
-    pub(super) fn is_valid(&self, member: &Member, ticket: u64) -> bool {
+    pub(super) fn is_valid(&self, member: &MemberRecord, ticket: u64) -> bool {
         let sender = self.senders.get(&member.id);
         sender.is_some_and(|it| it.is_run_of(member) && it.digest == Some(digest(ticket)))
     }
 
     /// Asks a member for the digest of its ticket.
-    pub(super) fn ask(&mut self, env: &Env, outbox: &mut Outbox, member: &Member) {
+    pub(super) fn ask(&mut self, env: &Env, outbox: &mut Outbox, member: &MemberRecord) {
         if self.senders.len() > 2 * env.protocol.held_count() + SLACK {
             self.senders.retain(|name, _| env.is_live(name.as_str()));
         }

@@ -372,7 +372,7 @@ impl Joiner {
     /// Returns whether a packet is this node's own join request, which a load balancer or NAT has
     /// sent back. An answer would complete the join although no other node is there.
     pub(crate) fn note_own_request(&mut self, env: &Env, messages: &Messages<'_>) -> bool {
-        let own = env.protocol.local_member();
+        let own = env.protocol.local_record();
         let own_name = own.id.as_str();
         let is_request = |message: MessageRef<'_>| match message {
             MessageRef::SyncRequest { from } => from == own_name,
@@ -390,9 +390,9 @@ impl Joiner {
     /// Joins through the first member that came to this single-node cluster. The member may belong
     /// to an old cluster, whose past events would look new to this node without a join.
     pub(crate) fn handle_first_member(&mut self, env: &mut Env) {
-        let own_address = env.protocol.local_member().address;
-        let members = env.protocol.all_members();
-        let first = members.iter().find(|it| it.state.is_live() && it.address != own_address);
+        let own_address = env.protocol.local_record().address;
+        let first =
+            env.protocol.records().find(|it| it.state.is_live() && it.address != own_address);
         if let Some(address) = first.map(|member| member.address)
             && !self.has_answer
         {
@@ -403,7 +403,7 @@ impl Joiner {
     /// Joins through one member, so that it learns the new address of this node by stream. Its
     /// firewall or its rate limits may drop the datagrams of an unknown address.
     pub(crate) fn handle_new_address(&mut self, env: &mut Env) {
-        let address = env.protocol.local_member().address;
+        let address = env.protocol.local_record().address;
         self.seeds.own_address.advertised = address;
         self.calls.own_address.advertised = address;
         self.reachability.handle_open_port();
@@ -463,7 +463,7 @@ impl Joiner {
 
 /// Returns whether a live member is known at `address`, on any interface.
 pub(crate) fn has_live_member(protocol: &GossipProtocol, address: &SocketAddr) -> bool {
-    protocol.member_at(&without_scope(*address)).is_some_and(|member| member.state.is_live())
+    protocol.record_at(&without_scope(*address)).is_some_and(|member| member.state.is_live())
 }
 
 #[cfg(test)]

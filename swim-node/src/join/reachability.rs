@@ -111,7 +111,7 @@ impl ReachabilityQuestion {
         self.port.record_refutation();
         if self.port.needs_question()
             && self.next_question.is_none()
-            && let Some(member) = other_member(env, env.protocol.local_member().address)
+            && let Some(member) = other_member(env, env.protocol.local_record().address)
         {
             (self.member, self.seed) = (Some(member), Some(member));
             self.next_question = Some(env.now);
@@ -264,7 +264,7 @@ impl ReachabilityQuestion {
         answer: Reachability,
     ) -> Option<String> {
         let now = env.now;
-        let advertise_addr = env.protocol.local_member().address;
+        let advertise_addr = env.protocol.local_record().address;
         if self.is_settled && !self.port.needs_question() {
             return None;
         }
@@ -317,14 +317,14 @@ impl ReachabilityQuestion {
 
 /// Returns the address of a random live member other than this node and the one at `except`. O(n).
 pub(super) fn other_member(env: &mut Env, except: SocketAddr) -> Option<SocketAddr> {
-    let own_address = env.protocol.local_member().address;
-    let mut members = env.protocol.all_members();
+    let own_address = env.protocol.local_record().address;
+    let mut members = Vec::from_iter(env.protocol.records());
     members.retain(|it| it.state.is_live() && ![own_address, except].contains(&it.address));
     env.random.choose(&members).map(|member| member.address)
 }
 
 fn question(protocol: &GossipProtocol) -> MessageRef<'_> {
-    let local = protocol.local_member();
+    let local = protocol.local_record();
     MessageRef::Reachability {
         node: local.id.as_str(),
         address: local.address,

@@ -77,7 +77,7 @@ impl Referrer {
             return None;
         }
         let receiver = self.choose(address, env.protocol.cluster_size() as u64, env.now)?;
-        let member = env.protocol.member_at(&receiver.address)?;
+        let member = env.protocol.record_at(&receiver.address)?;
         member.state.is_live().then(|| MessageRef::Reachability {
             node: member.id.as_str(),
             address: member.address,

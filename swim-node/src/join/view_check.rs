@@ -37,7 +37,7 @@ fn members<'a>(messages: &'a Messages<'_>) -> impl Iterator<Item = UpdateRef<'a>
 
 /// Returns whether this node is a single-node cluster, and a packet has its first members.
 pub(crate) fn has_first_members(env: &Env, messages: &Messages<'_>) -> bool {
-    let own = env.protocol.local_member();
+    let own = env.protocol.local_record();
     let is_other = |member: UpdateRef<'_>| {
         let is_own = member.id == own.id.as_str() && member.address == Some(own.address);
         member.state.is_live() && !is_own
@@ -47,7 +47,7 @@ pub(crate) fn has_first_members(env: &Env, messages: &Messages<'_>) -> bool {
 
 /// Returns whether a packet has a live member with another name than this node.
 fn has_other_member(env: &Env, messages: &Messages<'_>) -> bool {
-    let own = env.protocol.local_member().id.as_str();
+    let own = env.protocol.local_record().id.as_str();
     members(messages).any(|member| member.state.is_live() && member.id != own)
 }
 
@@ -57,7 +57,7 @@ pub(crate) fn name_conflict(
     from: SocketAddr,
     messages: &Messages<'_>,
 ) -> Option<NoAnswer> {
-    let own = env.protocol.local_member();
+    let own = env.protocol.local_record();
     let conflict = Reachability::Unreached(UnreachedReason::NameConflict);
     messages.iter().find_map(|message| match message {
         MessageRef::Reachability { node, answer: Some(answer), .. }

@@ -86,7 +86,7 @@ impl NodeCore {
             view.outliers.record_answer(member.as_str(), answer, env.now);
         }
         if let Some(GossipAction::QueryAck { id, from: member }) = actions.first()
-            && env.protocol.member_at(from).is_some_and(|sender| sender.id != *member)
+            && env.protocol.record_at(from).is_some_and(|sender| sender.id != *member)
         {
             env.events.push_back(Event::RelayedAck(*id, member.0.clone()));
         }
@@ -147,7 +147,8 @@ impl NodeCore {
             GossipAction::Event(event) => self.handle_member_event(event),
             GossipAction::ProbeFailed(report) => {
                 self.renewal.after_failed_probe(env, &report);
-                let address = env.protocol.member(&report.member).map(|member| member.address);
+                let address =
+                    env.protocol.record(report.member.as_str()).map(|member| member.address);
                 let stream = address.and_then(|at| guard.contacts.of(&at, env.now).stream);
                 view.record_failed_probe(env, report, stream);
             }

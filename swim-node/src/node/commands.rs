@@ -123,7 +123,7 @@ impl NodeCore {
 
     fn remove_member(&mut self, id: &MemberId, prune: bool) -> Result<MemberState, RemovalError> {
         let Self { env, outbox, .. } = self;
-        let state = env.protocol.member(id).map(|member| member.state);
+        let state = env.protocol.record(id.as_str()).map(|member| member.state);
         if state.is_none() && removal::force_leave(env, outbox, id.as_str(), prune) {
             return Ok(MemberState::Dead);
         }

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use bytes::BytesMut;
 use swim_core::{
-    GossipMessage, Member, MemberId, MemberState, MemberUpdate, Reason, has_restarted,
+    GossipMessage, MemberId, MemberRecord, MemberState, MemberUpdate, Reason, has_restarted,
 };
 use swim_wire::{ExtensionFrame, Messages};
 
@@ -61,7 +61,7 @@ impl NodeCore {
     /// Writes the first packet of a link. Returns false if it must not be sent.
     fn write_opening(&mut self, to: &MemberId, out: &mut BytesMut) -> bool {
         let (env, codec) = (&mut self.env, self.outbox.codec());
-        let Some(member) = env.protocol.member(to) else { return false };
+        let Some(member) = env.protocol.record(to.as_str()) else { return false };
         let own = env.protocol.local_member();
         out.clear();
         codec.start(out);
@@ -193,8 +193,9 @@ pub(super) fn follow_members(env: &mut Env, first: usize) {
     for event in env.events.iter().skip(first) {
         let Event::Member(event) = event else { continue };
         let name = MemberId::from(event.name.as_str());
-        let is_same_run = |it: &&Member| it.state.is_live() && event.reason != Reason::Restarted;
-        let member = env.protocol.member(&name).filter(is_same_run);
+        let is_same_run =
+            |it: &&MemberRecord| it.state.is_live() && event.reason != Reason::Restarted;
+        let member = env.protocol.record(name.as_str()).filter(is_same_run);
         if member.is_none() {
             env.experiences.remove(&name);
         }

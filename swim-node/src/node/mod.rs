@@ -288,7 +288,7 @@ impl NodeCore {
 
     /// Removes the contacts with addresses that no member has, when there are many.
     fn tidy_contacts(&mut self) {
-        let is_member = |address: &SocketAddr| self.env.protocol.member_at(address).is_some();
+        let is_member = |address: &SocketAddr| self.env.protocol.record_at(address).is_some();
         self.guard.contacts.tidy(self.view.members().len(), is_member);
     }
 }

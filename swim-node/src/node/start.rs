@@ -71,20 +71,20 @@ impl NodeCore {
         if let Some(stored) = &config.stored {
             env.unlisted.restore(stored, &env.allowed, env.protocol.tolerated_pause());
         }
-        env.links.is_enabled = announcement::has(env.protocol.local_member(), LINKS);
+        env.links.is_enabled = announcement::has(env.protocol.local_record(), LINKS);
         let mut outbox = config.outbox(Arc::clone(&codec), clock);
         let watcher = config.uses_crash_evidence().then(Watcher::default);
         outbox.streams.has_watch_port = watcher.is_some() && config.transport.has_watch_port();
         config
             .optional_extensions
-            .retain(|it| announcement::has(env.protocol.local_member(), it.id()));
+            .retain(|it| announcement::has(env.protocol.local_record(), it.id()));
         config.extensions.append(&mut config.optional_extensions);
-        if announcement::has(env.protocol.local_member(), requests::ID) {
+        if announcement::has(env.protocol.local_record(), requests::ID) {
             config.extensions.push(Box::new(Requests::new(
-                secret.derive("requests").hash(env.protocol.local_member().incarnation),
+                secret.derive("requests").hash(env.protocol.local_record().incarnation),
             )));
         }
-        if announcement::has(env.protocol.local_member(), INQUIRY) {
+        if announcement::has(env.protocol.local_record(), INQUIRY) {
             config.extensions.push(Box::new(Inquiry::default()));
         }
         let mut node = Self {

@@ -37,7 +37,7 @@ impl NodeCore {
     /// node without seeds is ready at once. A leave ends that.
     pub fn is_ready(&self) -> bool {
         self.joiner.is_ready(&self.env, self.env.now)
-            && self.protocol().local_member().state != MemberState::Left
+            && self.protocol().local_record().state != MemberState::Left
     }
 
     /// Returns whether a join is under way that may bring this node its first members. A query
@@ -86,7 +86,7 @@ impl NodeCore {
 
     /// Returns when datagrams and streams last reached a member. It is empty for an unknown one.
     pub fn contact(&mut self, now: Instant, id: &MemberId) -> Contact {
-        let member = self.env.protocol.member(id);
+        let member = self.env.protocol.record(id.as_str());
         let contact = member.map(|member| self.guard.contacts.of(&member.address, now));
         Contact {
             round_trip: self.env.protocol.round_trip(id),

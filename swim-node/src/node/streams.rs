@@ -138,7 +138,7 @@ impl NodeCore {
         let is_tried = !failure.as_ref().is_some_and(StreamFailure::is_shortage);
         if let Some(StreamFailure { reason, .. }) = &failure {
             env.counters.streams_failed += u64::from(is_tried);
-            let is_member = env.protocol.member_at(&stream.to).is_some_and(|it| it.state.is_live());
+            let is_member = env.protocol.record_at(&stream.to).is_some_and(|it| it.state.is_live());
             env.counters.streams_failed_no_member += u64::from(is_tried && !is_member);
             log!(DEBUG, to = %stream.to, failure = %reason.why, "a stream failed");
         }

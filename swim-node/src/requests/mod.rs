@@ -56,7 +56,7 @@ impl Requests {
         if timeout > MAX_TIMEOUT {
             return Err(RequestError::InvalidTimeout);
         }
-        let known = cx.members().get(member).or_else(|| cx.members().get_failed(member));
+        let known = cx.members().views().get_any(member);
         let state = known.ok_or(RequestError::UnknownMember)?.state;
         if !state.is_live() {
             return Err(RequestError::Gone(state));

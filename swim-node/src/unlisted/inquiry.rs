@@ -16,7 +16,7 @@ use swim_core::{MemberId, MemberState};
 use super::Absence;
 use crate::event::MemberEvent;
 use crate::extension::{Context, Extension, ExtensionId, INQUIRY, Need};
-use crate::view::member_info::MemberInfo;
+use crate::view::member_view::MemberView;
 
 const QUESTION: u8 = 0;
 const ANSWER: u8 = 1;
@@ -65,7 +65,7 @@ fn is_news(own: Absence, reported: Absence) -> bool {
 fn report<'a>(cx: &Context<'_>, asked: Item<'a>) -> Option<Item<'a>> {
     let unlisted = cx.unlisted();
     let item = |absence, since| Some(Item { absence, age: cx.now() - since, ..asked });
-    if let Some(member) = cx.member(asked.name).filter(|it| it.state != MemberState::Left) {
+    if let Some(member) = cx.record(asked.name).filter(|it| it.state != MemberState::Left) {
         return item(Absence::Failed, member.last_update).filter(|_| !member.state.is_live());
     }
     let Some(entry) = unlisted.table.get(asked.name) else {
@@ -127,7 +127,7 @@ impl Inquiry {
         let is_complete = entries.all(|(name, entry)| {
             let len = frame.len();
             // The death is no measure: after an outage, this node's verdict follows the removal.
-            let returned = cx.unlisted().failed.get(name).and_then(MemberInfo::last_return);
+            let returned = cx.unlisted().failed.get(name).and_then(MemberView::last_return);
             let age = cx.now() - returned.unwrap_or(entry.since);
             push_item(&mut frame, Item { name, absence: entry.absence, age });
             if frame.len() > room && len > 1 {

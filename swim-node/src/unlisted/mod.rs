@@ -26,7 +26,7 @@ use crate::access::Allowed;
 use crate::clock::NodeClock;
 use crate::diagnostics::status::Missing;
 use crate::stored::{Change, Place, Standing, Stored};
-use crate::view::member_info::MemberInfo;
+use crate::view::member_view::MemberView;
 use crate::view::members::failed::FailedList;
 pub(crate) use table::Absence;
 use table::{Entry, Table};
@@ -90,7 +90,7 @@ impl Unlisted {
                 }
                 Standing::Live => (Absence::Awaited, self.started),
                 Standing::Dead => {
-                    self.add_failed(MemberInfo::dead(name, place, &self.clock));
+                    self.add_failed(MemberView::dead(name, place, &self.clock));
                     continue;
                 }
                 Standing::Left => (Absence::Left, place.changed(&self.clock).0),
@@ -112,7 +112,7 @@ impl Unlisted {
         }
     }
 
-    fn add_failed(&mut self, member: MemberInfo) {
+    fn add_failed(&mut self, member: MemberView) {
         let (name, now) = (member.name.clone(), self.clock.now());
         let (address, since) = (member.address, member.changed_at().unwrap_or(now));
         if now - since >= self.failed_retention {
@@ -127,7 +127,7 @@ impl Unlisted {
     pub(crate) fn handle_event<'m>(
         &mut self,
         event: &ProtocolEvent,
-        last: impl FnOnce() -> Option<&'m MemberInfo>,
+        last: impl FnOnce() -> Option<&'m MemberView>,
     ) {
         let (name, address) = (event.member.as_str(), event.address);
         if event.reason.is_removal() {
@@ -163,7 +163,7 @@ impl Unlisted {
         self.unstored.push(Change::Member { name: name.to_owned(), place });
         match place.standing {
             Standing::Live => self.put(name, Entry { address, absence, since: self.started }),
-            Standing::Dead => self.add_failed(MemberInfo::dead(name, &place, &self.clock)),
+            Standing::Dead => self.add_failed(MemberView::dead(name, &place, &self.clock)),
             _ => {
                 let since = self.clock.now().checked_sub(age).unwrap_or(self.started);
                 self.put(name, Entry { address, absence, since });
@@ -343,7 +343,7 @@ mod tests {
         let mut unlisted = restored(Standing::Dead, [10, 23 * 3_600, 25 * 3_600]);
         assert_eq!(unlisted.failed.len(), 2);
         unlisted.expire(unlisted.started + HOUR);
-        assert!(unlisted.failed.iter().map(|it| it.name.as_str()).eq(["n10"]));
+        assert!(unlisted.failed.iter().map(|it| it.name()).eq(["n10"]));
         assert_eq!(unlisted.reasons().len(), 3);
     }
 

@@ -17,7 +17,7 @@ pub(crate) fn force_leave(env: &mut Env, outbox: &mut Outbox, name: &str, prune:
     // Other members ignore an update whose incarnation is too low. That of a member from before
     // this node's restart is unknown, and its next start has a higher one than this node.
     let incarnation = match env.unlisted.failed.get(name).map(|it| it.incarnation) {
-        None | Some(0) => env.protocol.local_member().incarnation,
+        None | Some(0) => env.protocol.local_record().incarnation,
         Some(known) => known,
     };
     if !env.unlisted.resolve(name, Absence::Removed, Duration::ZERO) {
@@ -32,7 +32,7 @@ pub(crate) fn force_leave(env: &mut Env, outbox: &mut Outbox, name: &str, prune:
         metadata: Some(HashMap::from([(mark.to_owned(), env.own_name().to_owned())])),
     };
     let message = GossipMessage::Gossip { updates: vec![update] };
-    for to in env.protocol.all_members() {
+    for to in env.protocol.records() {
         if to.state.is_live() && to.id.as_str() != env.own_name() {
             outbox.send(to.address, (&message).into());
         }

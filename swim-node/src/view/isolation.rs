@@ -8,7 +8,7 @@ use swim_core::{MemberState, Time};
 
 use crate::diagnostics::status::{Isolation, Standstill};
 use crate::env::Env;
-use crate::view::member_info::MemberInfo;
+use crate::view::member_view::MemberView;
 
 /// Configured probe intervals without a message that are normal in a small cluster.
 const QUIET_INTERVALS: u32 = 3;
@@ -116,7 +116,7 @@ impl IsolationMonitor {
 
     /// Returns since when this node receives nothing from another member, if the node is isolated
     /// and the member was live when that began.
-    pub(super) fn unreachable_since(&self, member: &MemberInfo) -> Option<SystemTime> {
+    pub(super) fn unreachable_since(&self, member: &MemberView) -> Option<SystemTime> {
         let (began, since) = self.since?;
         let is_concerned = match member.state {
             MemberState::Alive | MemberState::Suspect => true,

@@ -1,16 +1,15 @@
-//! One member of a snapshot.
+//! One member of a snapshot, as a value that owns its data.
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, SystemTime};
 
-use swim_core::{Incarnation, Member, MemberState, has_restarted};
+use swim_core::{Incarnation, MemberState, has_restarted};
 
-use crate::clock::NodeClock;
-use crate::stored::Place;
 use crate::view::presence::Presence;
 
-/// One member as this node saw it when the snapshot was taken.
+/// One member as this node saw it when the snapshot was taken. It is a copy of the stored
+/// [`MemberView`](crate::MemberView), with a map of its own for the metadata.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[non_exhaustive]
@@ -32,17 +31,6 @@ pub struct MemberInfo {
     /// The first incarnation that this node has seen of the member's present process.
     #[cfg_attr(feature = "serde", serde(skip))]
     pub(super) first_incarnation: Incarnation,
-}
-
-/// Returns the metadata of a member, without its term and the list of its extensions.
-pub(crate) fn shown_metadata(member: &Member) -> impl Iterator<Item = (&String, &String)> {
-    member.metadata.iter().filter(|(key, _)| *key != Member::EXTENSIONS && *key != Member::TERM)
-}
-
-fn copy_metadata(member: &Member) -> BTreeMap<String, String> {
-    let mut metadata = BTreeMap::new();
-    metadata.extend(shown_metadata(member).map(|(key, value)| (key.clone(), value.clone())));
-    metadata
 }
 
 impl MemberInfo {
@@ -78,73 +66,6 @@ impl MemberInfo {
         has_restarted(incarnation, self.first_incarnation)
     }
 
-    /// Converts a record that has just changed, at the system time `time`.
-    pub(crate) fn new(member: &Member, clock: &NodeClock, time: SystemTime) -> Self {
-        Self {
-            name: member.id.0.clone(),
-            address: member.address,
-            state: member.state,
-            incarnation: member.incarnation,
-            first_incarnation: member.incarnation,
-            metadata: copy_metadata(member),
-            last_update: time,
-            presence: Presence::new(clock.moment(member.last_update)),
-        }
-    }
-
-    /// Converts a stored member that is dead.
-    pub(crate) fn dead(name: &str, place: &Place, clock: &NodeClock) -> Self {
-        let (changed, died) = place.changed(clock);
-        Self {
-            name: name.to_owned(),
-            address: place.address,
-            state: MemberState::Dead,
-            incarnation: 0,
-            first_incarnation: 0,
-            metadata: BTreeMap::new(),
-            last_update: died,
-            presence: Presence::new(clock.moment(changed)),
-        }
-    }
-
-    /// Follows a change of the record at the system time `time`, apart from its metadata.
-    pub(super) fn follow(&mut self, member: &Member, time: SystemTime) {
-        let has_restarted = has_restarted(self.incarnation, member.incarnation);
-        self.presence.record_change(member.last_update, [self.state, member.state], has_restarted);
-        if has_restarted {
-            self.first_incarnation = member.incarnation;
-        }
-        self.address = member.address;
-        self.state = member.state;
-        self.incarnation = member.incarnation;
-        self.last_update = time;
-    }
-
-    pub(super) fn follow_metadata(&mut self, member: &Member) {
-        self.metadata = copy_metadata(member);
-    }
-
-    /// Counts the member as live only from now on.
-    pub(super) fn interrupt(&mut self, now: Instant) {
-        self.presence.record_change(now, [self.state; 2], true);
-    }
-
-    /// Returns the time of the last change to the record on the monotonic clock.
-    pub(crate) fn changed_at(&self) -> Option<Instant> {
-        self.presence.observed().map(|it| it.changed.at)
-    }
-
-    /// Returns when the member last became Alive again.
-    pub(super) fn recovered(&self) -> Option<Instant> {
-        self.presence.observed()?.recovered
-    }
-
-    /// Returns when a dead member had last joined, restarted or refuted, if this node has seen that.
-    pub(crate) fn last_return(&self) -> Option<Instant> {
-        let [joined, _] = self.presence.observed()?.former.last()?;
-        self.recovered().max(Some(*joined))
-    }
-
     /// Returns the time since the last change to the record. Adjustments of the system clock have
     /// no effect on it.
     pub fn age(&self) -> Duration {
@@ -156,16 +77,14 @@ impl MemberInfo {
     /// member announces a death that only other members have seen, and that counts too. For this
     /// node itself, it is the time since it started, or since it was cut off until a verdict.
     pub fn live_for(&self) -> Duration {
-        if !self.state.is_live() {
-            return Duration::ZERO;
-        }
-        self.presence.live_for()
+        self.presence.live_for(self.state)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::clock::NodeClock;
 
     #[test]
     fn age_ignores_system_clock_changes() {

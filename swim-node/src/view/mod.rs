@@ -5,6 +5,7 @@ mod isolation;
 mod lease;
 mod log;
 pub(crate) mod member_info;
+pub(crate) mod member_view;
 pub(crate) mod members;
 mod outliers;
 mod own_death;
@@ -32,7 +33,7 @@ use crate::stored::Change;
 use history::History;
 use isolation::{IsolationMonitor, Turn};
 use log::MemberLog;
-use member_info::{MemberInfo, shown_metadata};
+use member_view::MemberView;
 use members::Members;
 use outliers::Outliers;
 use own_death::OwnDeath;
@@ -62,7 +63,7 @@ impl View {
     pub(crate) fn new(config: &Config, env: &mut Env) -> Self {
         env.protocol.track_changes();
         let local =
-            MemberInfo::new(env.protocol.local_member(), &env.clock, env.clock.system_time());
+            MemberView::new(env.protocol.local_record(), &env.clock, env.clock.system_time());
         let mut members = Members::single_node(local);
         let own_death = OwnDeath::new(env, Duration::from_millis(config.options.dead_retention));
         members.set_lease(own_death.lease());
@@ -127,7 +128,7 @@ impl View {
     pub(crate) fn record_silent_host(&mut self, env: &Env, address: &SocketAddr) {
         // Other transports need a running process to accept a connection.
         if env.transport.reports_crashes()
-            && let Some(member) = env.protocol.member_at(address)
+            && let Some(member) = env.protocol.record_at(address)
             && member.state == MemberState::Suspect
         {
             self.outliers.record_silent_host(member.id.as_str());
@@ -171,8 +172,10 @@ impl View {
 
     /// Returns since when this isolated node receives nothing from a member.
     pub(crate) fn unreachable_since(&self, name: &str) -> Option<SystemTime> {
-        let member = self.members.get(name).or_else(|| self.members.get_failed(name))?;
-        self.isolation.unreachable_since(member).filter(|_| name != self.members.local().name)
+        let member = self.members.views().get_any(name)?;
+        self.isolation
+            .unreachable_since(member)
+            .filter(|_| name != self.members.views().local().name())
     }
 
     /// Announces that this node steps back, if that is due.
@@ -190,7 +193,7 @@ impl View {
         from: SocketAddr,
         message: MessageRef<'_>,
     ) -> bool {
-        let own = env.protocol.local_member();
+        let own = env.protocol.local_record();
         // This node may have refuted a suspicion meanwhile, so a lower incarnation counts too.
         let is_own_death = |update: UpdateRef<'_>| {
             update.id == own.id.as_str()
@@ -200,7 +203,8 @@ impl View {
         if !updates(message).any(is_own_death) {
             return false;
         }
-        let sender = env.protocol.member_at(&from).and_then(|it| self.members.get(it.id.as_str()));
+        let sender =
+            env.protocol.record_at(&from).and_then(|it| self.members.views().get(it.id.as_str()));
         if self.members.is_isolated() || self.own_death.is_credible(sender, env.now) {
             self.own_death.record_death();
         }
@@ -242,7 +246,7 @@ impl View {
         let is_own = event.member.as_str() == env.own_name();
         self.log.log_event(&event, is_own, &mut env.counters, env.now);
         if !is_own {
-            env.unlisted.handle_event(&event, || self.members.get(event.member.as_str()));
+            env.unlisted.handle_event(&event, || self.members.views().get(event.member.as_str()));
             self.own_death.handle_event(&event, env.now);
             self.outliers.handle_event(&event, self.members.is_isolated(), env.now);
         }
@@ -288,7 +292,7 @@ impl View {
         }
         self.changes.shrink_to(KEPT_CHANGES);
         // A node that has left is not live itself.
-        let own_state = env.protocol.local_member().state;
+        let own_state = env.protocol.local_record().state;
         env.is_single_node = self.members.live_count() <= usize::from(own_state.is_live());
         if changed {
             self.announce(env);
@@ -315,20 +319,9 @@ impl View {
         event: &MemberEvent,
     ) -> BTreeMap<String, Option<String>> {
         let last = listed(&self.members, protocol, &event.name);
-        let current = protocol.member_named(&event.name);
+        let current = protocol.record(&event.name);
         let (Some(last), Some(current)) = (last, current) else { return BTreeMap::new() };
-        let mut changes = BTreeMap::new();
-        for key in last.metadata.keys() {
-            if !current.metadata.contains_key(key) {
-                changes.insert(key.clone(), None);
-            }
-        }
-        for (key, value) in shown_metadata(current) {
-            if last.metadata.get(key) != Some(value) {
-                changes.insert(key.clone(), Some(value.clone()));
-            }
-        }
-        changes
+        last.metadata_changes(current)
     }
 
     #[cfg(feature = "model")]
@@ -342,6 +335,6 @@ fn listed<'a>(
     members: &'a Members,
     protocol: &GossipProtocol,
     name: &str,
-) -> Option<&'a MemberInfo> {
-    members.at(protocol.index_of(name)?).filter(|member| member.name == name)
+) -> Option<&'a MemberView> {
+    members.at(protocol.index_of(name)?).filter(|member| member.name() == name)
 }

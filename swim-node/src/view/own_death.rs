@@ -12,7 +12,7 @@ use swim_core::{EventKind, MemberEvent, MemberState, Reason};
 
 use crate::env::Env;
 use crate::view::lease::Lease;
-use crate::view::member_info::MemberInfo;
+use crate::view::member_view::MemberView;
 use crate::view::members::Members;
 
 /// Probe intervals after a long outage in which the report of this node's death would arrive.
@@ -134,8 +134,8 @@ impl OwnDeath {
 
     /// Returns true if a report of this node's death shows the view of the majority. `sender` is
     /// `None` if the packet does not show it.
-    pub(super) fn is_credible(&self, sender: Option<&MemberInfo>, now: Instant) -> bool {
-        let stayed_in_contact = |it: &MemberInfo| {
+    pub(super) fn is_credible(&self, sender: Option<&MemberView>, now: Instant) -> bool {
+        let stayed_in_contact = |it: &MemberView| {
             it.state == MemberState::Alive && !self.is_recent(it.recovered(), now)
         };
         self.was_cut_off(now) || sender.is_some_and(stayed_in_contact)

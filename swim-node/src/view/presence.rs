@@ -80,9 +80,10 @@ impl Presence {
         self.observed().map_or(Duration::ZERO, |it| it.changed.age())
     }
 
-    /// Returns for how long a live member has been live.
-    pub(super) fn live_for(&self) -> Duration {
+    /// Returns for how long a member in this state has been live.
+    pub(super) fn live_for(&self, state: MemberState) -> Duration {
         match self {
+            _ if !state.is_live() => Duration::ZERO,
             Self::Observed(it) => it.changed.time_since(it.live_since),
             Self::Fixed(live_for) => *live_for,
         }

@@ -11,7 +11,7 @@ use swim_core::{MemberIdx, MemberState};
 
 use crate::env::Env;
 use crate::stored::Standing;
-use crate::view::member_info::MemberInfo;
+use crate::view::member_view::MemberView;
 use crate::view::members::{LOCAL, Members};
 
 /// Applies a change at the system time `time`. Returns false if the snapshot is as it was.
@@ -25,13 +25,7 @@ pub(super) fn apply(
     let Some(member) = env.protocol.member_by_index(at) else { return remove(members, env, at) };
     let before = members.change(at, member.id.as_str(), |listed| {
         let before = (listed.address, listed.state);
-        listed.follow(member, time);
-        if record.has_new_profile {
-            listed.follow_metadata(member);
-        }
-        if record.has_new_term {
-            listed.interrupt(member.last_update);
-        }
+        listed.follow(member, record.has_new_term, time);
         before
     });
     if before.is_none() {
@@ -39,7 +33,7 @@ pub(super) fn apply(
         if let Some(former) = members.index_of(member.id.as_str()) {
             remove(members, env, former);
         }
-        members.insert(at, MemberInfo::new(member, &env.clock, time));
+        members.insert(at, MemberView::new(member, &env.clock, time));
     }
 
     let after = (member.address, member.state);

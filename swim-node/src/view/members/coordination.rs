@@ -9,6 +9,7 @@ use swim_core::coordination::{self, Ring, RingMember, Side};
 use super::Members;
 use crate::view::lease::Lease;
 use crate::view::member_info::MemberInfo;
+use crate::view::member_view::MemberView;
 
 /// Time for which a successor waits after the death before it, if several members have died. The
 /// verdicts of a partition come within a gossip round or two, and may end its quorum.
@@ -25,9 +26,9 @@ impl Members {
     /// can rely on.
     pub fn ring(&self) -> Ring {
         let member =
-            |it: &MemberInfo| RingMember::from_metadata(&it.name, |key| it.metadata.get(key));
-        let is_reached = |it: &&MemberInfo| !self.is_isolated || it.name == *self.local;
-        Ring::new(self.live().filter(is_reached).map(member))
+            |it: &MemberView| RingMember::from_values(it.name(), |key| it.metadata_value(key));
+        let is_reached = |it: &&MemberView| !self.is_isolated || it.name == self.local;
+        Ring::new(self.views().live().filter(is_reached).map(member))
     }
 
     /// Returns the live member with the lowest name among those that this node has seen live for
@@ -61,7 +62,7 @@ impl Members {
     /// [`coordination`].
     pub fn is_leader(&self, stable_for: Duration, expected: usize) -> bool {
         self.lease.as_ref().is_none_or(Lease::is_valid)
-            && self.leader(stable_for).is_some_and(|leader| leader.name == *self.local)
+            && coordination::leader(self.live_times(), stable_for) == Some(&self.local)
             && self.side_with(self.fewest_live(stable_for)).has_quorum(expected)
             && (!self.is_successor(stable_for)
                 || self.side_with(self.count(MemberState::Alive)).has_quorum(expected))
@@ -70,14 +71,14 @@ impl Members {
 
     /// Returns true if this node has just become the successor, among several deaths.
     fn awaits_verdicts(&self, stable_for: Duration) -> bool {
-        let has_died = |it: &&MemberInfo| it.state == MemberState::Dead && it.age() < stable_for;
-        self.is_successor(VERDICTS_TIME) && self.iter().filter(has_died).count() > 1
+        let has_died = |it: &&MemberView| it.state == MemberState::Dead && it.age() < stable_for;
+        self.is_successor(VERDICTS_TIME) && self.views().iter().filter(has_died).count() > 1
     }
 
     /// Returns true if a member before this node has died within this time. This node may be on a
     /// side that was cut off, where the other deaths follow soon. So suspects do not count then.
     fn is_successor(&self, within: Duration) -> bool {
-        let mut earlier = self.iter().take_while(|member| *member.name < *self.local);
+        let mut earlier = self.views().iter().take_while(|member| *member.name < *self.local);
         earlier.any(|member| member.state == MemberState::Dead && member.age() < within)
     }
 
@@ -86,7 +87,7 @@ impl Members {
         let now = self.lease.as_ref().map(Lease::now);
         // Each change of the count, by its age.
         let mut changes = Vec::new();
-        for member in self {
+        for member in self.views().iter() {
             let live = member.state.is_live();
             let Some((observed, now)) = member.presence.observed().zip(now) else {
                 changes.extend(live.then(|| (member.live_for(), 1)));
@@ -142,7 +143,7 @@ impl Members {
 
     /// Returns the name of each live member, and how long this node has seen it live.
     fn live_times(&self) -> impl Iterator<Item = (&str, Duration)> {
-        let observed = self.local().live_for();
-        self.live().map(move |member| (member.name.as_str(), member.live_for().min(observed)))
+        let observed = self.views().local().live_for();
+        self.views().live().map(move |member| (member.name(), member.live_for().min(observed)))
     }
 }

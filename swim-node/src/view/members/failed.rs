@@ -6,11 +6,11 @@
 use std::sync::Arc;
 
 use crate::shared_list::{Position, SharedList};
-use crate::view::member_info::MemberInfo;
+use crate::view::member_view::MemberView;
 
 /// Sorted by name. A clone is O(1).
 #[derive(Clone, Default)]
-pub(crate) struct FailedList(SharedList<Arc<MemberInfo>>);
+pub(crate) struct FailedList(SharedList<Arc<MemberView>>);
 
 impl FailedList {
     pub(crate) fn len(&self) -> usize {
@@ -21,15 +21,15 @@ impl FailedList {
         self.0.is_empty()
     }
 
-    pub(crate) fn iter(&self) -> impl Iterator<Item = &MemberInfo> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &MemberView> {
         self.0.iter().map(Arc::as_ref)
     }
 
-    pub(crate) fn get(&self, name: &str) -> Option<&MemberInfo> {
+    pub(crate) fn get(&self, name: &str) -> Option<&MemberView> {
         self.0.get(self.find(name).ok()?).map(Arc::as_ref)
     }
 
-    pub(crate) fn put(&mut self, member: MemberInfo) {
+    pub(crate) fn put(&mut self, member: MemberView) {
         match self.find(&member.name) {
             Ok(at) => *self.0.get_mut(at) = Arc::new(member),
             Err(at) => self.0.insert(at, Arc::new(member)),
@@ -42,6 +42,6 @@ impl FailedList {
     }
 
     fn find(&self, name: &str) -> Result<Position, Position> {
-        self.0.search(|member| member.name.as_str().cmp(name))
+        self.0.search(|member| member.name().cmp(name))
     }
 }

@@ -6,6 +6,7 @@ mod records;
 #[cfg(feature = "serde")]
 mod serialization;
 mod shared_array;
+pub(crate) mod views;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -17,8 +18,10 @@ use swim_core::{MemberIdx, MemberState};
 use crate::diagnostics::impairment::Impairment;
 use crate::view::lease::Lease;
 use crate::view::member_info::MemberInfo;
+use crate::view::member_view::MemberView;
 use failed::FailedList;
 use records::Records;
+use views::MemberViews;
 
 /// The index of the local member.
 pub(super) const LOCAL: MemberIdx = MemberIdx(0);
@@ -30,6 +33,10 @@ pub(super) const LOCAL: MemberIdx = MemberIdx(0);
 /// Snapshots share unchanged data. Taking or cloning a snapshot is O(1). Each changed member adds
 /// O(log n) to the next snapshot. A new or reaped one also copies a pointer for every hundred
 /// members. Holding a snapshot never blocks the node.
+///
+/// A [`MemberInfo`] is made when a caller first gets it, and stays until the member changes. With
+/// metadata, it takes more memory than all else that a node has of that member. In a large cluster,
+/// read [`views`](Self::views) instead.
 ///
 /// # Divide work
 ///
@@ -68,7 +75,7 @@ pub struct Members {
     /// Whether this node has stopped.
     has_stopped: bool,
     /// This node's own record, if a filter has removed it.
-    filtered_local: Option<Arc<MemberInfo>>,
+    filtered_local: Option<Arc<MemberView>>,
     /// `None` if the snapshot belongs to no running node.
     lease: Option<Lease>,
 }
@@ -83,12 +90,12 @@ fn index(state: MemberState) -> usize {
 
 impl Members {
     /// Creates a single-node cluster.
-    pub(crate) fn single_node(local: MemberInfo) -> Self {
+    pub(crate) fn single_node(local: MemberView) -> Self {
         let mut members = Self {
             records: Records::new(),
             failed: FailedList::default(),
             awaits_members: false,
-            local: local.name.as_str().into(),
+            local: Arc::clone(&local.name),
             counts: [0; STATES.len()],
             is_isolated: false,
             impairments: None,
@@ -107,14 +114,15 @@ impl Members {
     /// use swim_node::{MemberInfo, Members};
     ///
     /// let returned = MemberInfo::for_tests("a").with_live_for(Duration::from_secs(2));
-    /// let members = Members::for_tests([MemberInfo::for_tests("b"), returned,
-    /// MemberInfo::for_tests("c")]); assert!(members.is_leader(Duration::from_secs(10), 3));
+    /// let [b, c] = ["b", "c"].map(MemberInfo::for_tests);
+    /// let members = Members::for_tests([b, returned, c]);
+    /// assert!(members.is_leader(Duration::from_secs(10), 3));
     /// ```
     ///
     /// # Panics
     /// There is no member.
     pub fn for_tests(members: impl IntoIterator<Item = MemberInfo>) -> Self {
-        let mut members = members.into_iter();
+        let mut members = members.into_iter().map(MemberView::from);
         let mut snapshot = Self::single_node(members.next().expect("the local member"));
         members.for_each(|member| snapshot.put(member));
         snapshot
@@ -132,13 +140,13 @@ impl Members {
     #[must_use]
     pub fn filter(&self, mut keep: impl FnMut(&MemberInfo) -> bool) -> Self {
         let mut kept = self.clone();
-        for (at, member) in self.records.sorted().filter(|(_, it)| !keep(it)) {
+        for (at, member) in self.records.sorted().filter(|(_, it)| !keep(it.info())) {
             kept.remove(at);
-            if member.name == *self.local {
+            if member.name == self.local {
                 kept.filtered_local = Some(Arc::new(member.clone()));
             }
         }
-        for member in self.failed().filter(|member| !keep(member)) {
+        for member in self.failed.iter().filter(|member| !keep(member.info())) {
             kept.failed.remove(&member.name);
         }
         kept
@@ -177,24 +185,31 @@ impl Members {
         self.impairments.is_some()
     }
 
+    /// Returns the members as they are stored. Unlike the methods that return a [`MemberInfo`], this
+    /// copies nothing.
+    ///
+    /// ```
+    /// # fn example(members: swim_node::Members) {
+    /// for member in members.views().live().filter(|it| it.has_metadata("role", "db")) {
+    ///     println!("{} is in the zone {:?}", member.name(), member.metadata_value("zone"));
+    /// }
+    /// # }
+    /// ```
+    pub fn views(&self) -> MemberViews<'_> {
+        MemberViews(self)
+    }
+
     /// Returns the members that are in the cluster now, this node included: alive and suspected
     /// ones, sorted by name. O(n log n) altogether.
     pub fn live(&self) -> impl Iterator<Item = &MemberInfo> {
-        self.iter().filter(|member| member.state.is_live())
-    }
-
-    /// Returns the live members from the one after this name around to the one before it.
-    pub(crate) fn live_after<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a MemberInfo> {
-        let later = self.records.sorted_after(name);
-        let earlier = self.iter().take_while(move |member| member.name != name);
-        later.chain(earlier).filter(|member| member.state.is_live())
+        self.views().live().map(MemberView::info)
     }
 
     /// Returns any member, by a random number. Those that follow reaped ones are more likely.
-    pub(crate) fn sample(&self, random: u64) -> &MemberInfo {
+    pub(crate) fn sample(&self, random: u64) -> &MemberView {
         let end = self.records.next_index().0;
         let first = (random % u64::from(end.max(1))) as u32;
-        (first..end).find_map(|at| self.at(MemberIdx(at))).unwrap_or_else(|| self.local())
+        (first..end).find_map(|at| self.at(MemberIdx(at))).unwrap_or_else(|| self.views().local())
     }
 
     /// Returns the number of members in [`live`](Self::live). O(1).
@@ -205,12 +220,12 @@ impl Members {
     /// Returns all members, dead ones and those that left included, sorted by name. O(n log n)
     /// altogether.
     pub fn iter(&self) -> impl Iterator<Item = &MemberInfo> {
-        self.records.sorted().map(|(_, member)| member)
+        self.views().iter().map(MemberView::info)
     }
 
     /// Returns the member of that name. O(log n).
     pub fn get(&self, name: &str) -> Option<&MemberInfo> {
-        self.at(self.index_of(name)?)
+        self.views().get(name).map(MemberView::info)
     }
 
     /// Returns the members that died and were reaped, sorted by name. They are no longer in the
@@ -219,12 +234,12 @@ impl Members {
     /// the [retention](crate::Config::failed_retention). The list holds the
     /// latest 1,024.
     pub fn failed(&self) -> impl Iterator<Item = &MemberInfo> {
-        self.failed.iter()
+        self.views().failed().map(MemberView::info)
     }
 
     /// Returns the member of that name from [`failed`](Self::failed). O(log n).
     pub fn get_failed(&self, name: &str) -> Option<&MemberInfo> {
-        self.failed.get(name)
+        self.views().get_failed(name).map(MemberView::info)
     }
 
     /// Returns the number of members in [`failed`](Self::failed). O(1).
@@ -251,9 +266,7 @@ impl Members {
 
     /// Returns this node's own record, also after a [`filter`](Self::filter). O(log n).
     pub fn local(&self) -> &MemberInfo {
-        // Added by `single_node`, and removed only by a filter.
-        let local = self.filtered_local.as_deref().or_else(|| self.at(LOCAL));
-        local.expect("an agent is a member of its own cluster")
+        self.views().local().info()
     }
 
     pub(super) fn set_isolated(&mut self, is_isolated: bool) {
@@ -291,19 +304,19 @@ impl Members {
     }
 
     /// Returns the member with this index in the protocol.
-    pub(super) fn at(&self, at: MemberIdx) -> Option<&MemberInfo> {
+    pub(super) fn at(&self, at: MemberIdx) -> Option<&MemberView> {
         self.records.get(at)
     }
 
     /// Adds or replaces a member of a snapshot that follows no protocol.
-    fn put(&mut self, member: MemberInfo) {
+    fn put(&mut self, member: MemberView) {
         let at = self.index_of(&member.name).unwrap_or(self.records.next_index());
         self.remove(at);
         self.insert(at, member);
     }
 
     /// Adds a member. No other one may have its index or its name.
-    pub(super) fn insert(&mut self, at: MemberIdx, member: MemberInfo) {
+    pub(super) fn insert(&mut self, at: MemberIdx, member: MemberView) {
         self.counts[index(member.state)] += 1;
         self.records.insert(at, member);
         debug_assert_eq!(self.counts.iter().sum::<usize>(), self.len());
@@ -315,9 +328,9 @@ impl Members {
         &mut self,
         at: MemberIdx,
         name: &str,
-        change: impl FnOnce(&mut MemberInfo) -> R,
+        change: impl FnOnce(&mut MemberView) -> R,
     ) -> Option<R> {
-        let member = self.records.get_mut(at).filter(|member| member.name == name)?;
+        let member = self.records.get_mut(at).filter(|member| member.name() == name)?;
         self.counts[index(member.state)] -= 1;
         let result = change(member);
         self.counts[index(member.state)] += 1;
@@ -351,8 +364,8 @@ impl<'a> IntoIterator for &'a Members {
 mod tests {
     use super::*;
 
-    fn member(name: &str, state: MemberState) -> MemberInfo {
-        MemberInfo { state, ..MemberInfo::for_tests(name) }
+    fn member(name: &str, state: MemberState) -> MemberView {
+        MemberInfo { state, ..MemberInfo::for_tests(name) }.into()
     }
 
     #[test]

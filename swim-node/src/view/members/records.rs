@@ -10,12 +10,12 @@ use swim_core::MemberIdx;
 
 use super::shared_array::SharedArray;
 use crate::shared_list::{Position, SharedList};
-use crate::view::member_info::MemberInfo;
+use crate::view::member_view::MemberView;
 
 /// Members by index and by name.
 #[derive(Clone)]
 pub(super) struct Records {
-    by_index: SharedArray<MemberInfo>,
+    by_index: SharedArray<MemberView>,
     next_index: u32,
     /// Sorted by the names in their records, so that each name is stored once.
     indices: SharedList<MemberIdx>,
@@ -57,7 +57,7 @@ impl Records {
     }
 
     fn name(&self, index: MemberIdx) -> &str {
-        self.get(index).map_or("", |member| &member.name)
+        self.get(index).map_or("", MemberView::name)
     }
 
     /// Returns an index that no record has had.
@@ -65,28 +65,28 @@ impl Records {
         MemberIdx(self.next_index)
     }
 
-    pub(super) fn get(&self, index: MemberIdx) -> Option<&MemberInfo> {
+    pub(super) fn get(&self, index: MemberIdx) -> Option<&MemberView> {
         self.by_index.get(index.0)
     }
 
     /// Returns a record to change. Its name must stay.
-    pub(super) fn get_mut(&mut self, index: MemberIdx) -> Option<&mut MemberInfo> {
+    pub(super) fn get_mut(&mut self, index: MemberIdx) -> Option<&mut MemberView> {
         self.by_index.get_mut(index.0)
     }
 
     /// Returns all records, sorted by name.
-    pub(super) fn sorted(&self) -> impl Iterator<Item = (MemberIdx, &MemberInfo)> {
+    pub(super) fn sorted(&self) -> impl Iterator<Item = (MemberIdx, &MemberView)> {
         self.indices.iter().filter_map(|&index| Some((index, self.get(index)?)))
     }
 
     /// Returns the records after a name, sorted by name.
-    pub(super) fn sorted_after(&self, name: &str) -> impl Iterator<Item = &MemberInfo> {
+    pub(super) fn sorted_after(&self, name: &str) -> impl Iterator<Item = &MemberView> {
         let start = self.indices.partition_point(|&index| self.name(index) <= name);
         self.indices.range(start, self.indices.end()).filter_map(|&index| self.get(index))
     }
 
     /// Adds a record. No other one may have its index or its name.
-    pub(super) fn insert(&mut self, index: MemberIdx, member: MemberInfo) {
+    pub(super) fn insert(&mut self, index: MemberIdx, member: MemberView) {
         debug_assert!(self.get(index).is_none() && self.index_of(&member.name).is_none());
         let place = self.indices.partition_point(|&other| *self.name(other) < *member.name);
         self.indices.insert(place, index);

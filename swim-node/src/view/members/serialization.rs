@@ -26,9 +26,9 @@ impl<'de> Deserialize<'de> for Members {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let data = Data::<MemberInfo>::deserialize(deserializer)?;
         let has_local = data.members.iter().any(|member| member.name == data.local.name);
-        let mut members = Self::single_node(data.local).filter(|_| has_local);
-        data.members.into_iter().for_each(|member| members.put(member));
-        data.failed.into_iter().for_each(|member| members.failed.put(member));
+        let mut members = Self::single_node(data.local.into()).filter(|_| has_local);
+        data.members.into_iter().for_each(|member| members.put(member.into()));
+        data.failed.into_iter().for_each(|member| members.failed.put(member.into()));
         members.is_isolated = data.is_isolated;
         Ok(members)
     }

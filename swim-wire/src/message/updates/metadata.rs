@@ -1,5 +1,6 @@
 //! `Metadata`: the metadata of one member.
 
+use bytes::BufMut as _;
 use swim_core::MetadataRef;
 
 use crate::error::DecodeError;
@@ -12,7 +13,12 @@ use crate::tally::Tally;
 pub(crate) const EMPTY: MetadataRef<'static> = MetadataRef::encoded(&[], next_checked);
 
 /// The result is never above [`swim_core::metadata_len`].
+#[inline]
 pub(crate) fn len(metadata: MetadataRef<'_>) -> usize {
+    metadata.as_received(next_checked).map_or_else(|| entries_len(metadata), <[u8]>::len)
+}
+
+fn entries_len(metadata: MetadataRef<'_>) -> usize {
     metadata.iter().map(|(key, value)| delimited_len(ENTRIES, entry_len(key, value))).sum()
 }
 
@@ -22,7 +28,15 @@ fn entry_len(key: &str, value: &str) -> usize {
 
 /// Writes the entries sorted by key, so that equal metadata has equal bytes. Repeated keys keep
 /// their order, because the last value counts.
+#[inline]
 pub(crate) fn put(metadata: MetadataRef<'_>, packet: &mut Out<'_>) {
+    match metadata.as_received(next_checked) {
+        Some(bytes) => packet.put_slice(bytes),
+        None => put_entries(metadata, packet),
+    }
+}
+
+fn put_entries(metadata: MetadataRef<'_>, packet: &mut Out<'_>) {
     let put_entry = |(key, value): (&str, &str)| {
         put_header(ENTRIES, entry_len(key, value), packet);
         put_bytes(field::KEY, key.as_bytes(), packet);
@@ -43,11 +57,11 @@ pub(crate) fn decode<'p>(
     tally: &mut Tally<'_>,
 ) -> Result<MetadataRef<'p>, DecodeError> {
     let mut rest = body;
-    while let Some((key, value, after)) = short_entry(rest)
-        && key.is_ascii()
-        && value.is_ascii()
-    {
-        rest = after;
+    // The headers of short entries are ASCII too, so one check covers all their keys and values.
+    if body.is_ascii() {
+        while let Some((_, _, after)) = short_entry(rest) {
+            rest = after;
+        }
     }
     let mut fields = Fields::of("metadata", rest);
     while next(&mut fields, &mut tally.decoded.skipped_fields)?.is_some() {}

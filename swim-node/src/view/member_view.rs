@@ -1,0 +1,235 @@
+//! One member of a snapshot, as it is stored. Its [`MemberInfo`] is made only for a caller who asks.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::net::SocketAddr;
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant, SystemTime};
+
+use swim_core::{Incarnation, Member, MemberRecord, MemberState, Metadata, has_restarted};
+
+use crate::clock::NodeClock;
+use crate::stored::Place;
+use crate::view::member_info::MemberInfo;
+use crate::view::presence::Presence;
+
+/// One member as this node saw it when the snapshot was taken; from
+/// [`Members::views`](crate::Members::views).
+///
+/// It has the content of a [`MemberInfo`], but shares its name and metadata with the node. So
+/// reading it allocates nothing.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct MemberView {
+    pub(crate) name: Arc<str>,
+    pub(crate) address: SocketAddr,
+    pub(crate) state: MemberState,
+    pub(crate) incarnation: Incarnation,
+    /// With the keys that users do not see.
+    metadata: Metadata,
+    last_update: SystemTime,
+    pub(super) presence: Presence,
+    /// The first incarnation that this node has seen of the member's present process.
+    first_incarnation: Incarnation,
+    info: KeptInfo,
+}
+
+/// The copy that a caller has asked for. It is no part of a member's value, and a clone has none.
+#[derive(Default)]
+struct KeptInfo(OnceLock<Box<MemberInfo>>);
+
+impl Clone for KeptInfo {
+    fn clone(&self) -> Self {
+        Self::default()
+    }
+}
+
+impl PartialEq for KeptInfo {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
+}
+
+impl Eq for KeptInfo {}
+
+impl fmt::Debug for KeptInfo {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("..")
+    }
+}
+
+/// Returns false for the term of a member and for the list of its extensions.
+fn is_shown(key: &str) -> bool {
+    key != Member::EXTENSIONS && key != Member::TERM
+}
+
+impl MemberView {
+    /// Returns the name of the member.
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
+    /// Returns the address for datagrams and streams.
+    pub fn address(&self) -> SocketAddr {
+        self.address
+    }
+
+    /// Returns the state of the member.
+    pub fn state(&self) -> MemberState {
+        self.state
+    }
+
+    /// Returns the incarnation that the state refers to.
+    pub fn incarnation(&self) -> Incarnation {
+        self.incarnation
+    }
+
+    /// Returns the keys of the metadata with their values, sorted by key.
+    pub fn metadata(&self) -> impl Iterator<Item = (&str, &str)> + Clone {
+        self.metadata.iter().filter(|(key, _)| is_shown(key))
+    }
+
+    /// Returns the value of one key of the metadata. O(log n).
+    pub fn metadata_value(&self, key: &str) -> Option<&str> {
+        self.metadata.get(key).filter(|_| is_shown(key))
+    }
+
+    /// Returns true if the member has this value under this key of its metadata.
+    pub fn has_metadata(&self, key: &str, value: &str) -> bool {
+        self.metadata_value(key) == Some(value)
+    }
+
+    /// Returns the time of the last change to this node's record of the member, by the system clock.
+    pub fn last_update(&self) -> SystemTime {
+        self.last_update
+    }
+
+    /// See [`MemberInfo::has_restarted_since`].
+    pub fn has_restarted_since(&self, incarnation: Incarnation) -> bool {
+        has_restarted(incarnation, self.first_incarnation)
+    }
+
+    /// See [`MemberInfo::age`].
+    pub fn age(&self) -> Duration {
+        self.presence.age()
+    }
+
+    /// See [`MemberInfo::live_for`].
+    pub fn live_for(&self) -> Duration {
+        self.presence.live_for(self.state)
+    }
+
+    /// Copies the member.
+    pub fn to_info(&self) -> MemberInfo {
+        MemberInfo {
+            name: self.name().to_owned(),
+            address: self.address,
+            state: self.state,
+            incarnation: self.incarnation,
+            metadata: self.metadata().map(|(key, value)| (key.into(), value.into())).collect(),
+            last_update: self.last_update,
+            presence: self.presence.clone(),
+            first_incarnation: self.first_incarnation,
+        }
+    }
+
+    /// Returns a copy that stays until the member changes.
+    pub(crate) fn info(&self) -> &MemberInfo {
+        self.info.0.get_or_init(|| Box::new(self.to_info()))
+    }
+
+    /// Converts a record that has just changed, at the system time `time`.
+    pub(crate) fn new(member: &MemberRecord, clock: &NodeClock, time: SystemTime) -> Self {
+        Self {
+            name: member.id.as_str().into(),
+            address: member.address,
+            state: member.state,
+            incarnation: member.incarnation,
+            first_incarnation: member.incarnation,
+            metadata: member.metadata.clone(),
+            last_update: time,
+            presence: Presence::new(clock.moment(member.last_update)),
+            info: KeptInfo::default(),
+        }
+    }
+
+    /// Converts a stored member that is dead.
+    pub(crate) fn dead(name: &str, place: &Place, clock: &NodeClock) -> Self {
+        let (changed, died) = place.changed(clock);
+        Self {
+            name: name.into(),
+            address: place.address,
+            state: MemberState::Dead,
+            incarnation: 0,
+            first_incarnation: 0,
+            metadata: Metadata::default(),
+            last_update: died,
+            presence: Presence::new(clock.moment(changed)),
+            info: KeptInfo::default(),
+        }
+    }
+
+    /// Follows a change of the record at the system time `time`. A member with a new term counts as
+    /// live only from now on.
+    pub(super) fn follow(&mut self, member: &MemberRecord, has_new_term: bool, time: SystemTime) {
+        let has_restarted = has_restarted(self.incarnation, member.incarnation);
+        self.presence.record_change(member.last_update, [self.state, member.state], has_restarted);
+        if has_new_term {
+            self.presence.record_change(member.last_update, [member.state; 2], true);
+        }
+        if has_restarted {
+            self.first_incarnation = member.incarnation;
+        }
+        if self.metadata != member.metadata {
+            self.metadata = member.metadata.clone();
+        }
+        self.address = member.address;
+        self.state = member.state;
+        self.incarnation = member.incarnation;
+        self.last_update = time;
+        self.info = KeptInfo::default();
+    }
+
+    /// Returns the keys whose values differ in a later record, with `None` for removed keys.
+    pub(super) fn metadata_changes(
+        &self,
+        later: &MemberRecord,
+    ) -> BTreeMap<String, Option<String>> {
+        let removed = self.metadata.iter().filter(|(key, _)| later.metadata.get(key).is_none());
+        let set = later.metadata.iter().filter(|(key, it)| self.metadata.get(key) != Some(it));
+        let changes = removed.map(|(key, _)| (key, None)).chain(set.map(|(k, v)| (k, Some(v))));
+        let shown = changes.filter(|(key, _)| is_shown(key));
+        shown.map(|(key, value)| (key.to_owned(), value.map(str::to_owned))).collect()
+    }
+
+    /// Returns the time of the last change to the record on the monotonic clock.
+    pub(crate) fn changed_at(&self) -> Option<Instant> {
+        self.presence.observed().map(|it| it.changed.at)
+    }
+
+    /// Returns when the member last became Alive again.
+    pub(super) fn recovered(&self) -> Option<Instant> {
+        self.presence.observed()?.recovered
+    }
+
+    /// Returns when a dead member had last joined, restarted or refuted, if this node has seen that.
+    pub(crate) fn last_return(&self) -> Option<Instant> {
+        let [joined, _] = self.presence.observed()?.former.last()?;
+        self.recovered().max(Some(*joined))
+    }
+}
+
+impl From<MemberInfo> for MemberView {
+    fn from(info: MemberInfo) -> Self {
+        Self {
+            name: info.name.as_str().into(),
+            address: info.address,
+            state: info.state,
+            incarnation: info.incarnation,
+            first_incarnation: info.first_incarnation,
+            metadata: info.metadata.iter().map(|(key, value)| (&**key, &**value)).collect(),
+            last_update: info.last_update,
+            presence: info.presence.clone(),
+            info: KeptInfo(Box::new(info).into()),
+        }
+    }
+}
