@@ -286,7 +286,7 @@ impl<N: Node> Harness<N> {
     }
 }
 
-impl<const IS_AGENT: bool> Harness<Member<IS_AGENT>> {
+impl<const IS_AGENT: bool, const IS_TAGGED: bool> Harness<Member<IS_AGENT, IS_TAGGED>> {
     /// Handles pings that each give one member new metadata, up to the event and the snapshot. This
     /// is no [`Operation`], because members of foca have no metadata.
     pub fn change_members(&mut self, times: u64) -> Duration {

@@ -4,7 +4,7 @@
 use std::time::{Duration, Instant};
 
 use swim_benches::loopback::Loopback;
-use swim_benches::member::{Agent, Swim};
+use swim_benches::member::{Agent, Swim, TaggedAgent};
 use swim_benches::{Harness, Node, Operation, Stopwatch, packets};
 
 use crate::foca::Foca;
@@ -22,8 +22,8 @@ pub(crate) struct Effort {
 pub(crate) struct Row {
     pub(crate) name: &'static str,
     pub(crate) members: usize,
-    /// The figures of `NodeCore`, the agent, foca and al8n, as far as they were measured. They are
-    /// microseconds, unless the name has another unit.
+    /// The figures of `NodeCore`, the agent without and with metadata, foca and al8n, as far as they
+    /// were measured. They are microseconds, unless the name has another unit.
     pub(crate) figures: Vec<f64>,
 }
 
@@ -55,37 +55,54 @@ fn of_size(each: Duration, n: usize) -> Vec<Row> {
     };
     // Each row gets new nodes of `swim`, because their virtual time and their metadata would carry
     // over. The others take too long to fill.
-    let ours = || (Harness::<Swim>::new(n), Harness::<Agent>::new(n));
+    let ours =
+        || (Harness::<Swim>::new(n), Harness::<Agent>::new(n), Harness::<TaggedAgent>::new(n));
     let (mut foca, mut al8n) = (Harness::<Foca>::new(n), Harness::<Memberlist>::new(n));
 
-    let (mut swim, mut agent) = ours();
-    let counts =
-        [wake_ups(&mut swim), wake_ups(&mut agent), wake_ups(&mut foca), wake_ups(&mut al8n)];
+    let (mut swim, mut agent, mut tagged) = ours();
+    let counts = [
+        wake_ups(&mut swim),
+        wake_ups(&mut agent),
+        wake_ups(&mut tagged),
+        wake_ups(&mut foca),
+        wake_ups(&mut al8n),
+    ];
     put("wake-ups in an idle second", &counts);
-    let pings = [swim.fresh_ping(), agent.fresh_ping(), foca.fresh_ping(), al8n.fresh_ping()];
+    let pings = [
+        swim.fresh_ping(),
+        agent.fresh_ping(),
+        tagged.fresh_ping(),
+        foca.fresh_ping(),
+        al8n.fresh_ping(),
+    ];
     put("bytes of a ping with 8 updates", &pings.map(|(_, ping)| ping.len() as f64));
-    let changes: [Run<'_>; 2] =
-        [&mut |times| swim.change_members(times), &mut |times| agent.change_members(times)];
+    let changes: [Run<'_>; 3] = [
+        &mut |times| swim.change_members(times),
+        &mut |times| agent.change_members(times),
+        &mut |times| tagged.change_members(times),
+    ];
     put("ping + 1 member with new metadata", &medians(each, changes));
 
     let first_rounds = [
         first_round::<Swim>(n),
         first_round::<Agent>(n),
+        first_round::<TaggedAgent>(n),
         median_time(each, |times| foca.run(Operation::IdleSecond, times)),
     ];
     put("idle second of a new node", &first_rounds);
 
     for operation in OPERATIONS {
-        (swim, agent) = ours();
-        let runs: [Run<'_>; 4] = [
+        (swim, agent, tagged) = ours();
+        let runs: [Run<'_>; 5] = [
             &mut |times| swim.run(operation, times),
             &mut |times| agent.run(operation, times),
+            &mut |times| tagged.run(operation, times),
             &mut |times| foca.run(operation, times),
             &mut |times| al8n.run(operation, times),
         ];
         put(operation.name(), &medians(each, runs));
     }
-    drop((swim, agent, foca, al8n));
+    drop((swim, agent, tagged, foca, al8n));
     put("learn a view, per member", &learning(each, n, true));
     put("learn a view and gossip it, per member", &learning(each, n, false));
     rows
@@ -158,9 +175,9 @@ fn learn<N: Node>(n: usize, joins: bool) -> f64 {
 
 /// Returns the medians of [`learn`]. Unlike in [`medians`], a run may take many seconds, and then
 /// misses its further turns.
-fn learning(each: Duration, n: usize, joins: bool) -> [f64; 3] {
-    let runs = [learn::<Swim>, learn::<Agent>, learn::<Foca>];
-    let mut results = [const { (Duration::ZERO, Vec::new()) }; 3];
+fn learning(each: Duration, n: usize, joins: bool) -> [f64; 4] {
+    let runs = [learn::<Swim>, learn::<Agent>, learn::<TaggedAgent>, learn::<Foca>];
+    let mut results = [const { (Duration::ZERO, Vec::new()) }; 4];
     for turn in 1..=TURNS {
         for (run, (spent, took)) in runs.iter().zip(&mut results) {
             while *spent < each * turn / TURNS {

@@ -34,19 +34,19 @@ struct Case {
 }
 
 /// Returns the rows of the table of figures for a whole member.
-fn whole_member<const IS_AGENT: bool>(n: usize) -> Vec<Case> {
+fn whole_member<const IS_AGENT: bool, const IS_TAGGED: bool>(n: usize) -> Vec<Case> {
     let case = |name, divisor, run| Case {
-        name: format!("{}/{name}_{n}", Member::<IS_AGENT>::NAME),
+        name: format!("{}/{name}_{n}", Member::<IS_AGENT, IS_TAGGED>::NAME),
         divisor,
         run,
     };
-    let harness = move || Harness::<Member<IS_AGENT>>::new(n);
+    let harness = move || Harness::<Member<IS_AGENT, IS_TAGGED>>::new(n);
     let mut cases = Vec::new();
     for (name, operation) in OPERATIONS {
         cases.push(case(name, ROUNDS, Box::new(move || _ = harness().run(operation, ROUNDS))));
     }
     cases.push(case("change", ROUNDS, Box::new(move || _ = harness().change_members(ROUNDS))));
-    let learn = move || _ = Harness::<Member<IS_AGENT>>::learned(n, true);
+    let learn = move || _ = Harness::<Member<IS_AGENT, IS_TAGGED>>::learned(n, true);
     cases.push(case("learn", n as u64, Box::new(learn)));
     cases
 }
@@ -61,8 +61,9 @@ fn layer(name: &str, prepare: fn() -> HotOperation) -> Case {
 }
 
 fn cases() -> Vec<Case> {
-    let mut cases: Vec<Case> = SIZES.into_iter().flat_map(whole_member::<false>).collect();
-    cases.extend(SIZES.into_iter().flat_map(whole_member::<true>));
+    let mut cases: Vec<Case> = SIZES.into_iter().flat_map(whole_member::<false, false>).collect();
+    cases.extend(SIZES.into_iter().flat_map(whole_member::<true, false>));
+    cases.extend(whole_member::<true, true>(SIZES[0]));
     cases.extend([
         layer("engine/ping", || hot::ping(10_000)),
         layer("engine/ping_known", || hot::ping_known(10_000)),

@@ -31,10 +31,11 @@ pub(super) struct Driver {
 }
 
 impl Driver {
-    pub(super) fn new(is_agent: bool) -> Self {
+    pub(super) fn new(is_agent: bool, metadata: &[(&str, &str)]) -> Self {
         let started = UNIX_EPOCH + Duration::from_secs(boot_epoch(0).into());
         let mut config = Config::new(name(0), address(0), started);
         config.secret = Some([7; 16]);
+        config.metadata.extend(metadata.iter().map(|&(key, value)| (key.into(), value.into())));
         if is_agent {
             (config.requests, config.links) = (true, true);
             config.optional_extensions.push(Box::new(Replicator::new(Limits::default())));

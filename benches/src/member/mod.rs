@@ -26,10 +26,21 @@ pub type Swim = Member<false>;
 /// `NodeCore` as `swim-cluster` and the program run it. All members announce keys, requests and
 /// links in their metadata, and the driver keeps each snapshot of the members until the next one.
 pub type Agent = Member<true>;
+/// An [`Agent`] among members that all have [`PAIRS`] as their metadata.
+pub type TaggedAgent = Member<true, true>;
+
+/// Metadata as operators set it.
+pub const PAIRS: [(&str, &str); 5] = [
+    ("build", "1.42.0"),
+    ("env", "production"),
+    ("rack", "r17"),
+    ("role", "web"),
+    ("zone", "eu-central-1"),
+];
 
 /// One member of `swim`.
 #[derive(Debug)]
-pub struct Member<const IS_AGENT: bool> {
+pub struct Member<const IS_AGENT: bool, const IS_TAGGED: bool = false> {
     driver: Driver,
     /// The stream of the join request, until it is answered.
     join: Option<StreamId>,
@@ -41,7 +52,11 @@ pub struct Member<const IS_AGENT: bool> {
     encoded: BytesMut,
 }
 
-impl<const IS_AGENT: bool> Member<IS_AGENT> {
+impl<const IS_AGENT: bool, const IS_TAGGED: bool> Member<IS_AGENT, IS_TAGGED> {
+    fn driver() -> Driver {
+        Driver::new(IS_AGENT, if IS_TAGGED { &PAIRS } else { &[] })
+    }
+
     /// Returns the node.
     pub fn core(&self) -> &NodeCore {
         &self.driver.core
@@ -69,13 +84,17 @@ fn is_ping((sent, packet): &(Transmit, Vec<u8>)) -> bool {
     sent.stream.is_none() && packets::decode(packet).iter().any(is_ping)
 }
 
-impl<const IS_AGENT: bool> Node for Member<IS_AGENT> {
-    const NAME: &'static str = if IS_AGENT { "agent" } else { "NodeCore" };
+impl<const IS_AGENT: bool, const IS_TAGGED: bool> Node for Member<IS_AGENT, IS_TAGGED> {
+    const NAME: &'static str = match (IS_AGENT, IS_TAGGED) {
+        (false, _) => "NodeCore",
+        (true, false) => "agent",
+        (true, true) => "tagged_agent",
+    };
     const VERSIONS: u32 = u32::MAX;
     type Decoded = Vec<GossipMessage>;
 
     fn view(n: usize) -> Vec<u8> {
-        let own = Driver::new(IS_AGENT).core.protocol().local_member().clone();
+        let own = Self::driver().core.protocol().local_member().clone();
         let mut view = protocol::view(1..=n);
         if let GossipMessage::Sync { members } = &mut view {
             members.iter_mut().for_each(|member| member.metadata.clone_from(&own.metadata));
@@ -91,7 +110,7 @@ impl<const IS_AGENT: bool> Node for Member<IS_AGENT> {
     }
 
     fn newcomer(_: usize, joins: bool) -> Self {
-        let mut driver = Driver::new(IS_AGENT);
+        let mut driver = Self::driver();
         driver.input(|core, now| core.join(now, vec![Lookup::new("seed", Ok(vec![address(1)]))]));
         let join = driver.take_requests().iter().find_map(|(sent, _)| Some(sent.stream?.id));
         let (codec, encoded) = (packets::codec(), BytesMut::new());
