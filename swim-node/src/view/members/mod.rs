@@ -31,8 +31,7 @@ pub(super) const LOCAL: MemberIdx = MemberIdx(0);
 /// [`failed`](Self::failed) lists dead members for longer.
 ///
 /// Snapshots share unchanged data. Taking or cloning a snapshot is O(1). Each changed member adds
-/// O(log n) to the next snapshot. A new or reaped one also copies a pointer for every hundred
-/// members. Holding a snapshot never blocks the node.
+/// O(log n) to the next snapshot. Holding a snapshot never blocks the node.
 ///
 /// A [`MemberInfo`] is made when a caller first gets it, and stays until the member changes. With
 /// metadata, it takes more memory than all else that a node has of that member. In a large cluster,
