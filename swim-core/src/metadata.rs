@@ -2,8 +2,10 @@
 //!
 //! The member table, each snapshot and all members with equal metadata point to the same value.
 
+use std::cmp::Ordering;
 use std::collections::{BTreeMap, HashMap};
 use std::fmt;
+use std::ops::Range;
 use std::sync::{Arc, Weak};
 
 use crate::hash::{FNV_BASIS, fnv, mix};
@@ -35,11 +37,13 @@ struct Pairs {
 }
 
 impl Pairs {
-    fn key(&self, index: usize) -> &str {
+    #[inline]
+    fn key(&self, index: usize) -> Range<usize> {
         let start = index.checked_sub(1).map_or(0, |former| self.ends[former][1]);
-        &self.text[start..self.ends[index][0]]
+        start..self.ends[index][0]
     }
 
+    #[inline]
     fn value(&self, index: usize) -> &str {
         let [start, end] = self.ends[index];
         &self.text[start..end]
@@ -53,18 +57,22 @@ impl Metadata {
         let (mut low, mut high) = (0, pairs.ends.len());
         while low < high {
             let middle = low.midpoint(high);
-            match pairs.key(middle).cmp(key) {
-                std::cmp::Ordering::Less => low = middle + 1,
-                std::cmp::Ordering::Greater => high = middle,
-                std::cmp::Ordering::Equal => return Some(pairs.value(middle)),
+            match pairs.text.as_bytes()[pairs.key(middle)].cmp(key.as_bytes()) {
+                Ordering::Less => low = middle + 1,
+                Ordering::Greater => high = middle,
+                Ordering::Equal => return Some(pairs.value(middle)),
             }
         }
         None
     }
 
     /// Returns the keys with their values, sorted by key.
-    pub fn iter(&self) -> impl ExactSizeIterator<Item = (&str, &str)> + Clone {
-        (0..self.len()).map(|index| self.pair(index).unwrap_or_default())
+    pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> + Clone {
+        let (text, ends) = self.0.as_deref().map_or(("", &[][..]), |it| (&it.text, &it.ends));
+        let mut start = 0;
+        ends.iter().map(move |&[middle, end]| {
+            (&text[std::mem::replace(&mut start, end)..middle], &text[middle..end])
+        })
     }
 
     /// Returns the number of keys.
@@ -82,12 +90,6 @@ impl Metadata {
     /// Copies the pairs to a map.
     pub fn to_map(&self) -> HashMap<String, String> {
         self.iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
-    }
-
-    /// Returns a pair by its position.
-    pub(crate) fn pair(&self, index: usize) -> Option<(&str, &str)> {
-        let pairs = self.0.as_deref().filter(|pairs| index < pairs.ends.len())?;
-        Some((pairs.key(index), pairs.value(index)))
     }
 
     /// Returns a hash that is the same on every node and in every release.

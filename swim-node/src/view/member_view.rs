@@ -194,11 +194,24 @@ impl MemberView {
         &self,
         later: &MemberRecord,
     ) -> BTreeMap<String, Option<String>> {
-        let removed = self.metadata.iter().filter(|(key, _)| later.metadata.get(key).is_none());
-        let set = later.metadata.iter().filter(|(key, it)| self.metadata.get(key) != Some(it));
-        let changes = removed.map(|(key, _)| (key, None)).chain(set.map(|(k, v)| (k, Some(v))));
-        let shown = changes.filter(|(key, _)| is_shown(key));
-        shown.map(|(key, value)| (key.to_owned(), value.map(str::to_owned))).collect()
+        let mut changes = BTreeMap::new();
+        let mut old = self.metadata.iter().peekable();
+        let mut note = |key: &str, value: Option<&str>| {
+            if is_shown(key) {
+                changes.insert(key.to_owned(), value.map(str::to_owned));
+            }
+        };
+        // Both are sorted by key.
+        for (key, value) in later.metadata.iter() {
+            while let Some((removed, _)) = old.next_if(|(other, _)| *other < key) {
+                note(removed, None);
+            }
+            if old.next_if(|(other, _)| *other == key) != Some((key, value)) {
+                note(key, Some(value));
+            }
+        }
+        old.for_each(|(removed, _)| note(removed, None));
+        changes
     }
 
     /// Returns the time of the last change to the record on the monotonic clock.

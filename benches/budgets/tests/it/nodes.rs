@@ -16,6 +16,7 @@ use crate::services::kept;
 const MAX_NODE: i64 = 72 << 10;
 /// In so small a cluster, this includes the stored event of each join, and buffers that still grow.
 const MAX_MEMBER: i64 = 2_800;
+const MAX_FURTHER_MEMBER: i64 = 600;
 
 /// Returns the heap of each node of an idle cluster whose members have a zone.
 fn heap_per_node(size: u32) -> i64 {
@@ -36,7 +37,7 @@ fn heap_per_node(size: u32) -> i64 {
         }
         // The links of the join close meanwhile.
         sleep(Duration::from_secs(60)).await;
-        assert!(nodes.iter().all(|node| node.members().live().count() == size as usize));
+        assert!(nodes.iter().all(|node| node.members().live_count() == size as usize));
     };
     kept(measure(|| runtime.block_on(start))) / i64::from(size)
 }
@@ -50,41 +51,40 @@ fn node_and_members_stay_within_their_heap() {
     assert!(node <= MAX_NODE && member <= MAX_MEMBER, "{node} and {member} bytes");
 }
 
-/// Returns the heap of a `NodeCore` with keys and requests among members with a zone, and the heap
-/// of one `Member` and one `MemberInfo` for each of them.
-fn heap_and_its_public_part(size: usize) -> [i64; 2] {
+/// Returns the heap of a `NodeCore` with keys and requests among members with a zone. Then returns
+/// how much it grows when a program reads each `MemberInfo`.
+fn heap_and_its_copies(size: usize) -> [i64; 2] {
     let mut messages = packets::decode(&Agent::view(size));
     let GossipMessage::Sync { members } = &mut messages[0] else { panic!("a view comes first") };
     for member in &mut members[..size] {
         member.metadata.insert("zone".to_owned(), "eu-central-1".to_owned());
     }
     let (view, mut agent) = (packets::encode(&messages), Agent::newcomer(size, true));
-    let all = measure(|| {
+    let stored = measure(|| {
         agent.learn(&view);
         // The first fetch of keys ends meanwhile.
         for _ in 0..10 {
             agent.start_probe();
             agent.answer_requests();
         }
+        let members = agent.core().members();
+        let in_zone = members.views().iter().filter(|it| it.has_metadata("zone", "eu-central-1"));
+        assert_eq!(in_zone.count(), size);
+        assert_eq!(members.ring().members().len(), size + 1);
+        assert!(members.leader(Duration::ZERO).is_some());
+    });
+    let copies = measure(|| {
         let members = agent.core().members().iter();
         assert_eq!(members.filter(|it| it.has_metadata("zone", "eu-central-1")).count(), size);
     });
-    let mut copies = Vec::new();
-    let public = measure(|| {
-        copies.reserve_exact(size + 1);
-        for listed in agent.core().members() {
-            let member = agent.core().protocol().member_named(&listed.name).unwrap();
-            copies.push((member.clone(), listed.clone()));
-        }
-    });
-    [kept(all), kept(public)]
+    [kept(stored), kept(copies)]
 }
 
 #[test]
-fn public_types_are_most_of_a_member() {
-    let (small, large) = (heap_and_its_public_part(2_000), heap_and_its_public_part(10_000));
-    let [all, public] = [0, 1].map(|part| (large[part] - small[part]) / 8_000);
-    println!("a further member takes {all} bytes, and its public types {public}");
+fn member_has_no_copies_until_they_are_read() {
+    let (small, large) = (heap_and_its_copies(2_000), heap_and_its_copies(10_000));
+    let [stored, copies] = [0, 1].map(|part| (large[part] - small[part]) / 8_000);
+    println!("a further member takes {stored} bytes, and {} with its MemberInfo", stored + copies);
     // Sizes differ between platforms. `.ci/figures` compares the exact ones.
-    assert!(all <= public + public / 4, "{all} and {public} bytes");
+    assert!(stored <= MAX_FURTHER_MEMBER && stored < copies, "{stored} and {copies} bytes");
 }
