@@ -9,7 +9,7 @@ use swim_sim::node::Node as _;
 use swim_sim::nodes::swim::{Setup, SwimNode};
 use swim_sim::scenarios::{
     Agreement, Anomalies, AntiEntropy, Boot, Churn, Cluster, Difference, Dissemination, Events,
-    Fault, Join, Load, Machines, Partition, Rapid, Rolling,
+    Fault, Join, Load, Machines, MassJoin, Partition, Rapid, Rolling,
 };
 use swim_sim::world::{Cpu, World};
 
@@ -99,6 +99,18 @@ fn slow_seed_shares_a_mass_join() {
     let boot = run(&Boot { nodes: 300, network: network(), within, seed_cpu, limit }, 1);
     // A list for each node would take 300² / 2 records of 20 bytes.
     assert!(boot.all.is_some() && boot.seed_bytes < 600_000.0, "{boot:?}");
+}
+
+#[test]
+fn mass_join_delivers_each_record_about_once() {
+    let (nodes, limit) = (150, secs(10));
+    let agents = Contender::named("swim", nodes).expect("a contender").with_extensions();
+    let join = agents.run(&MassJoin { nodes, network: network(), limit }, 1);
+    assert!(join.all.is_some_and(|seconds| seconds < 1.5), "{join:?}");
+    assert!(join.synced.is_some_and(|seconds| seconds < 0.5), "{join:?}");
+    // Each node sends 76 kB if it gossips every record.
+    assert!(join.traffic.bytes() < 50_000 * u64::from(nodes), "{join:?}");
+    assert!(join.traffic.streams < 16 * u64::from(nodes), "{join:?}");
 }
 
 #[test]
