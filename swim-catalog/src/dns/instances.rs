@@ -76,21 +76,23 @@ impl Records<'_> {
         family: Family,
     ) -> bool {
         let addresses = found.iter().flat_map(Resolved::addresses);
-        let mut ranked = self.ranked(addresses.filter(|ip| Family::of(**ip) == family), |ip| *ip);
+        let addresses = addresses.filter(|ip| Family::of(**ip) == family);
         let size = QUESTION.len() + RECORD + if family == Family::V4 { 4 } else { 16 };
-        let (count, most) = (ranked.len(), reply.room() / size);
+        let most = reply.room() / size;
+        let mut ranked = self.ranked(addresses, |ip| *ip, most + 1);
+        let is_complete = ranked.len() <= most;
         ranked.truncate(most);
         ranked.shuffle(self.random);
         for ip in ranked {
             reply.add_address(Section::Answer, &QUESTION, *ip);
         }
-        count <= most
+        is_complete
     }
 
     /// Adds a CNAME record for one of the host names, which a resolver may know better than we do.
     /// Returns false if it does not fit.
     pub(super) fn add_alias(&self, reply: &mut Reply, found: &[Resolved<'_>]) -> bool {
-        let ranked = self.ranked(found.iter().filter_map(Resolved::host_name), |name| *name);
+        let ranked = self.ranked(found.iter().filter_map(Resolved::host_name), |name| *name, 1);
         let add = |name| reply.add(Section::Answer, &QUESTION, RecordType::CNAME, &encode(&[name]));
         ranked.first().copied().is_none_or(add)
     }
@@ -103,8 +105,13 @@ impl Records<'_> {
         found: &[Resolved<'_>],
         domain: &Domain,
     ) -> bool {
-        let ranked =
-            self.ranked(found.iter(), |it| (it.listing.ip, it.host_name(), it.listing.port));
+        // No record is so short, so at least one of these does not fit.
+        let too_many = reply.room() / (QUESTION.len() + RECORD + SRV_NUMBERS) + 1;
+        let ranked = self.ranked(
+            found.iter(),
+            |it| (it.listing.ip, it.host_name(), it.listing.port),
+            too_many,
+        );
         let (mut targets, mut room) = (Vec::with_capacity(ranked.len()), reply.room());
         for instance in &ranked {
             let name = instance.target(domain);
@@ -129,18 +136,42 @@ impl Records<'_> {
         targets.len() == ranked.len()
     }
 
-    /// Returns one item for each key, in the client's order.
-    fn ranked<T, K: Hash>(&self, items: impl Iterator<Item = T>, key: impl Fn(&T) -> K) -> Vec<T> {
+    /// Returns one item for each key in the client's order, but only the first `most`.
+    fn ranked<T, K: Hash>(
+        &self,
+        items: impl Iterator<Item = T>,
+        key: impl Fn(&T) -> K,
+        most: usize,
+    ) -> Vec<T> {
         let with_rank = |item| {
             let mut hasher = self.client.clone();
             key(&item).hash(&mut hasher);
             (hasher.finish(), item)
         };
-        let mut ranked: Vec<_> = items.map(with_rank).collect();
-        ranked.sort_unstable_by_key(|(rank, _)| *rank);
-        ranked.dedup_by_key(|(rank, _)| *rank);
-        ranked.into_iter().map(|(_, item)| item).collect()
+        lowest(items.map(with_rank), most)
     }
+}
+
+/// Returns one item for each of the `most` lowest ranks, in order. An answer has room for few of the
+/// instances of a large service, so this does not sort them all.
+fn lowest<T>(items: impl Iterator<Item = (u64, T)>, most: usize) -> Vec<T> {
+    let keep_lowest = |kept: &mut Vec<(u64, T)>| {
+        kept.sort_by_key(|(rank, _)| *rank);
+        kept.dedup_by_key(|(rank, _)| *rank);
+        kept.truncate(most);
+    };
+    let (mut kept, mut highest) = (Vec::new(), u64::MAX);
+    items.for_each(|(rank, item)| {
+        if rank <= highest {
+            kept.push((rank, item));
+        }
+        if kept.len() > 2 * most {
+            keep_lowest(&mut kept);
+            highest = kept.last().filter(|_| kept.len() == most).map_or(highest, |last| last.0);
+        }
+    });
+    keep_lowest(&mut kept);
+    kept.into_iter().map(|(_, item)| item).collect()
 }
 
 fn add_additional_addresses(reply: &mut Reply, targets: &[Target<'_>]) {
@@ -156,6 +187,24 @@ fn add_additional_addresses(reply: &mut Reply, targets: &[Target<'_>]) {
             if !reply.add_address(Section::Additional, name, *ip) {
                 return;
             }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn lowest_ranks_equal_those_of_a_sort() {
+        for (count, distinct, most) in
+            [(0, 1, 3), (5, 9, 8), (999, 7, 8), (999, 401, 1), (999, 401, 30)]
+        {
+            let ranks = (0..count).map(|number| number * 7_919 % distinct);
+            let sorted = Vec::from_iter(BTreeSet::from_iter(ranks.clone()).into_iter().take(most));
+            assert_eq!(lowest(ranks.map(|rank| (rank, rank)), most), sorted);
         }
     }
 }
