@@ -439,8 +439,11 @@ impl<'a> MetadataRef<'a> {
     }
 
     /// Returns the entries as a codec has passed them to [`encoded`](Self::encoded), if it has
-    /// passed this `next` too. That codec can then write them as they are. Their keys are sorted, and
-    /// they are no longer than [`metadata_len`](crate::metadata_len).
+    /// passed this `next` too. Their keys are sorted, and they are no longer than
+    /// [`metadata_len`](crate::metadata_len).
+    ///
+    /// A peer has chosen these bytes. A codec that sends them on should pass this `next` only with
+    /// bytes that it would write itself.
     ///
     /// `None` means only that the codec has to encode the entries itself.
     #[inline]

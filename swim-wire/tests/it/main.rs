@@ -17,3 +17,4 @@ mod round_trip;
 #[cfg(feature = "seal")]
 mod seal;
 mod sizes;
+mod stored_metadata;

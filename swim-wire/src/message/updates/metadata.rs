@@ -1,4 +1,7 @@
 //! `Metadata`: the metadata of one member.
+//!
+//! Received bytes are sent on as they are only if [`put`] would write the same. Otherwise a peer
+//! could make this node send unknown fields, or bytes that a stricter decoder rejects.
 
 use bytes::BufMut as _;
 use swim_core::MetadataRef;
@@ -15,7 +18,7 @@ pub(crate) const EMPTY: MetadataRef<'static> = MetadataRef::encoded(&[], next_ch
 /// The result is never above [`swim_core::metadata_len`].
 #[inline]
 pub(crate) fn len(metadata: MetadataRef<'_>) -> usize {
-    metadata.as_received(next_checked).map_or_else(|| entries_len(metadata), <[u8]>::len)
+    metadata.as_received(next_short).map_or_else(|| entries_len(metadata), <[u8]>::len)
 }
 
 fn entries_len(metadata: MetadataRef<'_>) -> usize {
@@ -30,7 +33,7 @@ fn entry_len(key: &str, value: &str) -> usize {
 /// their order, because the last value counts.
 #[inline]
 pub(crate) fn put(metadata: MetadataRef<'_>, packet: &mut Out<'_>) {
-    match metadata.as_received(next_checked) {
+    match metadata.as_received(next_short) {
         Some(bytes) => packet.put_slice(bytes),
         None => put_entries(metadata, packet),
     }
@@ -62,16 +65,26 @@ pub(crate) fn decode<'p>(
         while let Some((_, _, after)) = short_entry(rest) {
             rest = after;
         }
+        if rest.is_empty() {
+            return Ok(MetadataRef::encoded(body, next_short));
+        }
     }
     let mut fields = Fields::of("metadata", rest);
     while next(&mut fields, &mut tally.decoded.skipped_fields)?.is_some() {}
     Ok(MetadataRef::encoded(body, next_checked))
 }
 
+/// Reads metadata that has only short entries.
+fn next_short<'p>(rest: &mut &'p [u8]) -> Option<(&'p str, &'p str)> {
+    let (key, value, after) = short_entry(rest)?;
+    *rest = after;
+    str::from_utf8(key).ok().zip(str::from_utf8(value).ok())
+}
+
+/// Reads any metadata that [`decode`] has accepted.
 fn next_checked<'p>(rest: &mut &'p [u8]) -> Option<(&'p str, &'p str)> {
-    if let Some((key, value, after)) = short_entry(rest) {
-        *rest = after;
-        return str::from_utf8(key).ok().zip(str::from_utf8(value).ok());
+    if let Some(entry) = next_short(rest) {
+        return Some(entry);
     }
     let mut fields = Fields::of("metadata", rest);
     let entry = next(&mut fields, &mut 0).ok().flatten();
@@ -84,7 +97,7 @@ fn next_checked<'p>(rest: &mut &'p [u8]) -> Option<(&'p str, &'p str)> {
 #[inline]
 fn short_entry(bytes: &[u8]) -> Option<(&[u8], &[u8], &[u8])> {
     fn short_field(number: u32, bytes: &[u8]) -> Option<(&[u8], &[u8])> {
-        let [tag, len @ ..0x80, rest @ ..] = bytes else { return None };
+        let [tag, len @ 1..0x80, rest @ ..] = bytes else { return None };
         let is_delimited_field = u32::from(*tag) == number << 3 | 2;
         rest.split_at_checked(usize::from(*len)).filter(|_| is_delimited_field)
     }
