@@ -1,5 +1,6 @@
 //! Incoming messages: replaces the names in them by the engine's indices.
 
+use std::collections::BTreeSet;
 use std::iter;
 use std::net::SocketAddr;
 use std::time::Instant;
@@ -17,6 +18,12 @@ use crate::user_event::Decline;
 /// A longer list of updates frees its memory, as after the view of a large cluster. Datagrams have
 /// shorter ones.
 pub(super) const KEPT_UPDATES: usize = 128;
+
+/// An update with only an address gets the known metadata, which may be thousands of times its
+/// size. The engine may have to compare all of it with metadata from earlier in the message. So a
+/// message may cause one such copy per member, and this many more. The rest of it is ignored. A
+/// correct peer lists each member once.
+const MAX_REPEATED_COPIES: usize = 8;
 
 /// Translates the updates of one message and appends them to `translated`. New names get an index.
 ///
@@ -38,7 +45,11 @@ pub(super) fn translate<'a>(
     }
     // After a changed profile, `cards` may differ from what the engine compares later updates with.
     let mut has_changes = false;
+    let (mut copied_members, mut repeated_copies) = (BTreeSet::new(), 0);
     updates.for_each(|update| {
+        if repeated_copies >= MAX_REPEATED_COPIES {
+            return;
+        }
         let at = directory.intern(cards, newcomers, update.id);
         let held = cards.get(at.0 as usize).and_then(Card::member);
         let mut rumor = Rumor {
@@ -60,7 +71,11 @@ pub(super) fn translate<'a>(
         };
         let is_new = has_changes || held.is_none_or(|held| !is_profile(held, update));
         let is_copied = rumor.with_profile && is_new;
-        has_changes |= is_copied && held.is_some();
+        if is_copied && let Some(held) = held {
+            has_changes = true;
+            let copies_metadata = update.metadata.is_none() && !held.metadata.is_empty();
+            repeated_copies += usize::from(copies_metadata && !copied_members.insert(at));
+        }
         // Unlike `push`, this builds the large value in place.
         translated.extend(iter::once_with(|| Update {
             rumor,

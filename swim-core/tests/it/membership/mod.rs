@@ -9,5 +9,6 @@ mod leave;
 mod merge;
 mod merge_properties;
 mod name_conflict;
+mod records;
 mod reserved_keys;
 mod restart;
