@@ -1,6 +1,7 @@
 //! The stored metadata of a member: an immutable value that is parsed and hashed once.
 //!
-//! The member table, each snapshot and all members with equal metadata point to the same value.
+//! The member table and each snapshot point to the same value. So do members whose metadata arrives
+//! in the same bytes.
 
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, HashMap};
@@ -19,7 +20,7 @@ use crate::wire_size;
 /// assert_eq!(metadata.get("zone"), Some("north"));
 /// assert!(metadata.iter().eq([("role", "db"), ("zone", "north")]));
 /// ```
-#[derive(Clone, Default)]
+#[derive(Default)]
 pub struct Metadata(Option<Arc<Pairs>>);
 
 /// At least one pair.
@@ -159,6 +160,21 @@ impl From<MetadataRef<'_>> for Metadata {
             Self::from_sorted(&pairs, metadata.as_encoded())
         } else {
             Self::from_iter(pairs)
+        }
+    }
+}
+
+impl Clone for Metadata {
+    #[inline]
+    fn clone(&self) -> Self {
+        Self(self.0.clone())
+    }
+
+    /// Writes to no reference count if both are the same value already.
+    #[inline]
+    fn clone_from(&mut self, source: &Self) {
+        if self.0.as_ref().map(Arc::as_ptr) != source.0.as_ref().map(Arc::as_ptr) {
+            *self = source.clone();
         }
     }
 }

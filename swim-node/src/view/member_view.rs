@@ -1,4 +1,4 @@
-//! One member of a snapshot, as it is stored. Its [`MemberInfo`] is made only for a caller who asks.
+//! One member of a snapshot, as it is stored. Its [`MemberInfo`] is made on demand.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -68,6 +68,11 @@ impl MemberView {
         &self.name
     }
 
+    /// Returns the name without a copy, for a table of your own that has many members.
+    pub fn shared_name(&self) -> Arc<str> {
+        Arc::clone(&self.name)
+    }
+
     /// Returns the address for datagrams and streams.
     pub fn address(&self) -> SocketAddr {
         self.address
@@ -98,7 +103,7 @@ impl MemberView {
         self.metadata_value(key) == Some(value)
     }
 
-    /// Returns the time of the last change to this node's record of the member, by the system clock.
+    /// Returns when this node's record of the member last changed, by the system clock.
     pub fn last_update(&self) -> SystemTime {
         self.last_update
     }
@@ -179,9 +184,7 @@ impl MemberView {
         if has_restarted {
             self.first_incarnation = member.incarnation;
         }
-        if self.metadata != member.metadata {
-            self.metadata = member.metadata.clone();
-        }
+        self.metadata.clone_from(&member.metadata);
         self.address = member.address;
         self.state = member.state;
         self.incarnation = member.incarnation;
@@ -221,16 +224,17 @@ impl MemberView {
 
     /// Returns when the member last became Alive again.
     pub(super) fn recovered(&self) -> Option<Instant> {
-        self.presence.observed()?.recovered
+        self.presence.observed()?.recovered()
     }
 
     /// Returns when a dead member had last joined, restarted or refuted, if this node has seen that.
     pub(crate) fn last_return(&self) -> Option<Instant> {
-        let [joined, _] = self.presence.observed()?.former.last()?;
+        let [joined, _] = self.presence.observed()?.former().last()?;
         self.recovered().max(Some(*joined))
     }
 }
 
+/// Makes a view for the unit tests of your code, from [`MemberInfo::for_tests`].
 impl From<MemberInfo> for MemberView {
     fn from(info: MemberInfo) -> Self {
         Self {

@@ -30,20 +30,31 @@ pub(super) struct Observed {
     pub(super) changed: Moment,
     /// Since when the member has been live without interruption.
     pub(super) live_since: Instant,
-    /// The start and the end of each earlier time in which it was live, the latest last.
-    pub(super) former: Vec<[Instant; 2]>,
-    /// When it last became Alive again, after a suspicion or a death.
-    pub(super) recovered: Option<Instant>,
+    /// Most members have none.
+    interruptions: Option<Box<Interruptions>>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+struct Interruptions {
+    former: Vec<[Instant; 2]>,
+    recovered: Option<Instant>,
+}
+
+impl Observed {
+    /// Returns the start and the end of each earlier time in which it was live, the latest last.
+    pub(super) fn former(&self) -> &[[Instant; 2]] {
+        self.interruptions.as_ref().map_or(&[], |it| &it.former)
+    }
+
+    /// Returns when it last became Alive again, after a suspicion or a death.
+    pub(super) fn recovered(&self) -> Option<Instant> {
+        self.interruptions.as_ref()?.recovered
+    }
 }
 
 impl Presence {
     pub(super) fn new(changed: Moment) -> Self {
-        Self::Observed(Observed {
-            live_since: changed.at,
-            changed,
-            former: Vec::new(),
-            recovered: None,
-        })
+        Self::Observed(Observed { live_since: changed.at, changed, interruptions: None })
     }
 
     pub(super) fn observed(&self) -> Option<&Observed> {
@@ -63,14 +74,15 @@ impl Presence {
         let Self::Observed(this) = self else { return };
         this.changed.at = now;
         if old != MemberState::Alive && new == MemberState::Alive {
-            this.recovered = Some(now);
+            this.interruptions.get_or_insert_default().recovered = Some(now);
         }
         if old.is_live() && new.is_live() && !has_restarted {
             return;
         }
         if old.is_live() {
-            this.former.drain(..this.former.len().saturating_sub(MAX_FORMER - 1));
-            this.former.push([this.live_since, now]);
+            let former = &mut this.interruptions.get_or_insert_default().former;
+            former.drain(..former.len().saturating_sub(MAX_FORMER - 1));
+            former.push([this.live_since, now]);
         }
         this.live_since = now;
     }

@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 
 use rand::{Rng as _, SeedableRng as _};
 use rand_pcg::Pcg64;
-use swim_node::swim_core::{GossipMessage, Member, MemberState, MemberUpdate};
-use swim_node::{Event, MemberInfo, Members, NodeCore};
+use swim_node::swim_core::{EventKind, GossipMessage, Member, MemberState, MemberUpdate};
+use swim_node::{Event, MemberInfo, MemberView, Members, NodeCore};
 
 use crate::support::{Cluster, SECOND, addr, config, packet};
 
@@ -15,6 +15,19 @@ type Record = (String, SocketAddr, MemberState, u64, BTreeMap<String, String>);
 fn listed(members: &Members) -> Vec<Record> {
     let record = |it: MemberInfo| (it.name, it.address, it.state, it.incarnation, it.metadata);
     members.iter().cloned().map(record).collect()
+}
+
+fn assert_views_equal_infos(members: &Members) {
+    let (views, copy) = (members.views(), MemberView::to_info);
+    assert!(views.iter().map(copy).eq(members.iter().cloned()));
+    assert!(views.live().map(copy).eq(members.live().cloned()));
+    assert!(views.failed().map(copy).eq(members.failed().cloned()));
+    assert_eq!(views.local().to_info(), *members.local());
+    for info in members {
+        let view = views.get_any(&info.name).unwrap();
+        assert_eq!(view.metadata_value("role"), info.metadata.get("role").map(String::as_str));
+        assert_eq!((view.age(), view.live_for()), (info.age(), info.live_for()));
+    }
 }
 
 fn in_protocol(node: &NodeCore) -> Vec<Record> {
@@ -60,6 +73,8 @@ fn snapshots_follow_random_updates_and_stay_unchanged() {
             node.handle_request(cluster.now, addr(1), &mut gossip);
             assert_eq!(listed(node.members()), in_protocol(node), "seed {seed}, step {step}");
             assert_eq!(listed(&snapshot), before, "seed {seed}, step {step}");
+            assert_views_equal_infos(node.members());
+            assert_views_equal_infos(&node.members().filter(|it| it.has_metadata("role", "1")));
             if in_protocol(node) != before {
                 let mut events = std::iter::from_fn(|| node.poll_event());
                 assert!(events.any(|event| matches!(event, Event::MembersChanged)));
@@ -69,4 +84,38 @@ fn snapshots_follow_random_updates_and_stay_unchanged() {
         }
         assert!(changes > 100, "seed {seed}: only {changes} packets were accepted");
     }
+}
+
+#[test]
+fn update_event_has_the_changed_visible_keys() {
+    let mut cluster = Cluster::new([config(0), config(1)]);
+    let (now, node) = (cluster.now, &mut cluster.nodes[0]);
+    let mut incarnation = node.members().get("n1").unwrap().incarnation;
+    let mut changes_to = |pairs: &[(&str, &str)]| {
+        incarnation += 1;
+        let update = MemberUpdate {
+            id: "n1".into(),
+            state: MemberState::Alive,
+            incarnation,
+            address: Some(addr(1)),
+            metadata: Some(pairs.iter().map(|&(key, value)| (key.into(), value.into())).collect()),
+        };
+        let mut gossip = packet(&[GossipMessage::Gossip { updates: vec![update] }]);
+        node.handle_request(now, addr(1), &mut gossip);
+        let view = node.members().views().get("n1").unwrap();
+        assert!(view.metadata().all(|(key, _)| !Member::is_reserved(key)));
+        assert_eq!(view.metadata_value(Member::TERM), None);
+        let changes = std::iter::from_fn(|| node.poll_event()).filter_map(|event| match event {
+            Event::Member(event) if event.kind == EventKind::Updated => Some(event.changed),
+            _ => None,
+        });
+        let text = |(key, value): (String, Option<String>)| match value {
+            Some(value) => format!("{key}={value}"),
+            None => format!("-{key}"),
+        };
+        Vec::from_iter(changes.flatten().map(text)).join(" ")
+    };
+    assert_eq!(changes_to(&[("a", "1"), ("c", "1"), ("d", "1"), ("z", "")]), "a=1 c=1 d=1 z=");
+    assert_eq!(changes_to(&[("b", "1"), ("c", "1"), ("d", "2")]), "-a b=1 d=2 -z");
+    assert_eq!(changes_to(&[(Member::TERM, "1"), (Member::EXTENSIONS, "ff")]), "-b -c -d");
 }

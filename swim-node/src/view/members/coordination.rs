@@ -95,7 +95,7 @@ impl Members {
             };
             let age = |at| now.saturating_duration_since(at);
             changes.extend(live.then(|| (age(observed.live_since), 1)));
-            for &[start, end] in &observed.former {
+            for &[start, end] in observed.former() {
                 changes.extend([(age(start), 1), (age(end), -1)]);
             }
         }
