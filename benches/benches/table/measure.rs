@@ -22,8 +22,8 @@ pub(crate) struct Effort {
 pub(crate) struct Row {
     pub(crate) name: &'static str,
     pub(crate) members: usize,
-    /// The figures of `NodeCore`, the agent without and with metadata, foca and al8n, as far as they
-    /// were measured. They are microseconds, unless the name has another unit.
+    /// The figures of `NodeCore`, the agent without and with metadata, foca and al8n, as far as
+    /// they were measured. They are microseconds, unless the name has another unit.
     pub(crate) figures: Vec<f64>,
 }
 

@@ -36,17 +36,23 @@ pub(super) struct Records<'a> {
 /// An instance with the addresses that it has for one client.
 pub(super) struct Resolved<'a> {
     pub(super) listing: &'a Listing,
-    /// Its host name if it has one, and the known addresses of that.
-    pub(super) host: Option<(String, Rc<[IpAddr]>)>,
+    /// Few instances have one, and a large service has thousands of these.
+    pub(super) host: Option<Box<HostName>>,
+}
+
+/// The host name of an instance, and the known addresses of that.
+pub(super) struct HostName {
+    pub(super) name: String,
+    pub(super) addresses: Rc<[IpAddr]>,
 }
 
 impl Resolved<'_> {
     pub(super) fn addresses(&self) -> &[IpAddr] {
-        self.host.as_ref().map_or(self.listing.ip.as_slice(), |(_, addresses)| addresses)
+        self.host.as_ref().map_or(self.listing.ip.as_slice(), |host| &host.addresses)
     }
 
     fn host_name(&self) -> Option<&str> {
-        self.host.as_ref().map(|(name, _)| name.as_str())
+        self.host.as_ref().map(|host| host.name.as_str())
     }
 
     /// Returns the name that leads to its addresses.
@@ -152,8 +158,8 @@ impl Records<'_> {
     }
 }
 
-/// Returns one item for each of the `most` lowest ranks, in order. An answer has room for few of the
-/// instances of a large service, so this does not sort them all.
+/// Returns one item for each of the `most` lowest ranks, in order. An answer has room for few of
+/// the instances of a large service, so this does not sort them all.
 fn lowest<T>(items: impl Iterator<Item = (u64, T)>, most: usize) -> Vec<T> {
     let keep_lowest = |kept: &mut Vec<(u64, T)>| {
         kept.sort_by_key(|(rank, _)| *rank);

@@ -10,7 +10,7 @@ use std::rc::Rc;
 use hickory_proto::rr::Name;
 
 use super::hosts::{Awaited, Hosts};
-use super::instances::Resolved;
+use super::instances::{HostName, Resolved};
 use super::names::{Domain, Subject};
 use crate::catalog::Catalog;
 use crate::view::listing::Listing;
@@ -77,7 +77,7 @@ impl Resolver<'_> {
         } else {
             self.addresses(&name, subject)
         };
-        Resolved { listing, host: Some((name, addresses)) }
+        Resolved { listing, host: Some(Box::new(HostName { name, addresses })) }
     }
 
     fn usable(&self, addresses: Vec<IpAddr>) -> Rc<[IpAddr]> {

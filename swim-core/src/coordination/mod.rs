@@ -40,7 +40,8 @@
 //!
 //! fn ring_and_side(node: &GossipProtocol) -> (Ring, Side) {
 //!     let live = node.records().filter(|member| member.state.is_live());
-//!     let ring = live.map(|it| RingMember::from_values(it.id.as_str(), |key| it.metadata.get(key)));
+//!     let ring =
+//!         live.map(|it| RingMember::from_values(it.id.as_str(), |key| it.metadata.get(key)));
 //!     (Ring::new(ring), Side::new(node.records().map(|member| member.state)))
 //! }
 //! ```

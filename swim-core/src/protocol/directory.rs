@@ -1,7 +1,7 @@
 //! The directory: finds the index of a member by its name or address.
 //!
 //! The hash tables store only indices and compare with the profile, so a name is stored once. Their
-//! hash keys are random, so that chosen names cannot collide. No code iterates over the tables, so
+//! hash keys are random, so that chosen names cannot collide. No result depends on their order, so
 //! a seed still replays a run.
 
 use std::cmp::Reverse;

@@ -35,7 +35,8 @@ pub(super) const LOCAL: MemberIdx = MemberIdx(0);
 ///
 /// A [`MemberInfo`] is made when a caller first gets it, and stays until the member changes. With
 /// metadata, it takes more memory than all else that a node has of that member. In a large cluster,
-/// read [`views`](Self::views) instead.
+/// read [`views`](Self::views) instead. [`filter`](Self::filter), `Debug` and serialization make
+/// the `MemberInfo` of every member.
 ///
 /// # Divide work
 ///
@@ -184,8 +185,8 @@ impl Members {
         self.impairments.is_some()
     }
 
-    /// Returns the members as they are stored. Unlike the methods that return a [`MemberInfo`], this
-    /// copies nothing.
+    /// Returns the members as they are stored. Unlike the methods that return a [`MemberInfo`],
+    /// this copies nothing.
     ///
     /// ```
     /// # fn example(members: swim_node::Members) {
