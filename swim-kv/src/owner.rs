@@ -76,7 +76,7 @@ impl Owner {
             self.expiry.set(key, None);
         }
         self.set_deadlines(batch, &after, cx.now());
-        store.put(&name, stamp, after, Some(&changes));
+        store.put(cx, &name, stamp, after, Some(&changes));
         self.publish_soon(cx.now());
         Ok(stamp.version)
     }
@@ -103,7 +103,7 @@ impl Owner {
         let changes: Vec<_> = keys.iter().map(|key| (&**key, None)).collect();
         let stamp = Stamp { version: own.stamp.version + 1, ..own.stamp };
         let after = own.snapshot.apply(&changes, stamp.version);
-        store.put(name, stamp, after, Some(&changes));
+        store.put(cx, name, stamp, after, Some(&changes));
         self.publish_soon(cx.now());
     }
 
@@ -165,7 +165,7 @@ impl Owner {
     fn restart_history(&mut self, cx: &mut Context<'_>, store: &mut Store, above: u64) {
         let (name, stamp) = (cx.name().0.clone(), new_history(cx, above + 1));
         let snapshot = store.get(&name).map(|own| own.snapshot.clone()).unwrap_or_default();
-        store.put(&name, stamp, snapshot.with_version(stamp.version), None);
+        store.put(cx, &name, stamp, snapshot.with_version(stamp.version), None);
         self.publish_soon(cx.now());
     }
 

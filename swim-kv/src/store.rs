@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use swim_node::MemberView;
 use swim_node::extension::Context;
 use swim_node::swim_core::has_restarted;
 
@@ -206,12 +207,17 @@ impl Store {
     /// Stores a version. `changes` lead to it from the present copy; `None` starts a new log.
     pub(crate) fn put(
         &mut self,
+        cx: &Context<'_>,
         member: &str,
         stamp: Stamp,
         snapshot: Snapshot,
         changes: Option<&[ChangeRef<'_>]>,
     ) {
         let has_copy = self.subtract(member);
+        if !has_copy {
+            let listed = cx.members().views().get(member);
+            self.replicas.add(listed.map_or_else(|| member.into(), MemberView::shared_name));
+        }
         let name = self.replicas.change(member, |replica| {
             match changes {
                 Some(changes) if has_copy => replica.advance(snapshot.clone(), changes),
@@ -219,6 +225,7 @@ impl Store {
             }
             debug_assert_eq!(replica.stamp, stamp, "the changes lead to this stamp");
         });
+        let name = name.expect("the member has a row");
         self.end_over_limit(member);
         self.stats.bytes += snapshot.size();
         self.stats.keys += snapshot.len();

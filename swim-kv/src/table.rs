@@ -103,17 +103,22 @@ impl Table {
         self.rows.iter()
     }
 
-    /// Changes a copy, which is empty at first. Returns the shared name of its owner.
-    pub(crate) fn change(&mut self, member: &str, change: impl FnOnce(&mut Replica)) -> Arc<str> {
-        let at = self.search(member).unwrap_or_else(|at| self.insert_empty(at, member));
-        self.change_row(at, |row| change(&mut row.replica))
+    /// Changes a copy, if there is one. Returns the shared name of its owner.
+    pub(crate) fn change(
+        &mut self,
+        member: &str,
+        change: impl FnOnce(&mut Replica),
+    ) -> Option<Arc<str>> {
+        let at = self.search(member).ok()?;
+        Some(self.change_row(at, |row| change(&mut row.replica)))
     }
 
-    fn insert_empty(&mut self, at: Position, member: &str) -> Position {
-        let (place, replica) = (Place::of(member), Replica::default());
-        self.rows.insert(at, Row { place, member: member.into(), replica, is_settled: false });
-        // An insertion can split a part of the list, which moves the row.
-        self.search(member).expect("it was just inserted")
+    /// Adds an empty copy, unless the member has one.
+    pub(crate) fn add(&mut self, member: Arc<str>) {
+        if let Err(at) = self.search(&member) {
+            let (place, replica) = (Place::of(&member), Replica::default());
+            self.rows.insert(at, Row { place, member, replica, is_settled: false });
+        }
     }
 
     /// Takes a copy out of [`Scope::Unsettled`], or puts it back.
@@ -190,6 +195,7 @@ mod tests {
     fn buckets_follow_every_change() {
         let mut table = Table::default();
         for step in 1..3_000 {
+            table.add((step % 700).to_string().into());
             table.change(&(step % 700).to_string(), |replica| replica.stamp.version = step);
             table.set_settled(&(step * 3 % 700).to_string(), step % 3 == 0);
             table.remove(&(step * 7 % 1_900).to_string());

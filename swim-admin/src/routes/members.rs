@@ -1,6 +1,7 @@
 //! `GET /v1/members`: lists the members.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use axum::extract::rejection::PathRejection;
@@ -163,7 +164,8 @@ pub(crate) async fn members(
     let names = off_thread(move || matching_names(&listed, &query)).await??;
     let mut contacts = Vec::with_capacity(names.len());
     for some in names.chunks(CONTACTS_PER_CALL) {
-        let found = match admin.node.contacts(some.to_vec()).await {
+        let found = match admin.node.contacts(some.iter().map(ToString::to_string).collect()).await
+        {
             // The last handlers of an agent that has left get its last view.
             Err(_) if !members.local().state.is_live() => vec![Contact::default(); some.len()],
             found => found?,
@@ -175,7 +177,7 @@ pub(crate) async fn members(
     let (now, local) = (SystemTime::now(), admin.node.name().to_owned());
     let bodies = names.into_iter().zip(contacts).filter_map(move |(name, contact)| {
         let member = members.views().get_any(&name)?;
-        Some(member_body(member, *contact.filter(|_| name != local).unwrap_or_default(), now))
+        Some(member_body(member, *contact.filter(|_| *name != *local).unwrap_or_default(), now))
     });
     let awaited =
         (!awaited.is_empty()).then(|| ("awaited_members", json_list(awaited.into_iter())));
@@ -233,12 +235,15 @@ pub(crate) async fn member(
     chunked_json(JsonText::object(fields.await?.into_iter())).await
 }
 
-fn matching_names(members: &Members, query: &[(String, String)]) -> Result<Vec<String>, ApiError> {
+fn matching_names(
+    members: &Members,
+    query: &[(String, String)],
+) -> Result<Vec<Arc<str>>, ApiError> {
     let filter = MemberFilter::parse(query)?;
     let members = members.views();
     let matching = members.iter().chain(members.failed()).filter(|member| filter.matches(member));
-    let mut names: Vec<String> = matching.map(|member| member.name().to_owned()).collect();
-    names.sort();
+    let mut names = Vec::from_iter(matching.map(MemberView::shared_name));
+    names.sort_unstable();
     Ok(names)
 }
 

@@ -64,7 +64,7 @@ pub(super) async fn members(State(api): State<Api>, uri: Uri) -> Answer {
     let (parameters, node) = (api.parameters(&uri, &["filter"])?, api.catalog.node());
     let (members, datacenter) = (node.members(), node.cluster().to_owned());
     let all = members.views().iter().chain(members.views().failed());
-    let names: Vec<_> = all.map(|it| it.name().to_owned()).collect();
+    let names: Vec<_> = all.map(MemberView::shared_name).collect();
     let rows = names
         .into_iter()
         .filter_map(move |name| Some(member(members.views().get_any(&name)?, &datacenter)));

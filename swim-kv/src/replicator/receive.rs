@@ -218,7 +218,7 @@ impl Replicator {
             return true;
         };
         self.store.make_room(dropped);
-        self.store.put(member, stamp, snapshot, changes);
+        self.store.put(cx, member, stamp, snapshot, changes);
         // The last version of a member can arrive after its leave.
         self.store.follow_member(cx, member);
         self.settling.follow_member(cx, &mut self.store, member);
