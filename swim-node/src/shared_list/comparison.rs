@@ -32,18 +32,22 @@ impl Comparison {
         Some((before, after))
     }
 
-    /// Skips the next chunk if both versions share it, and with it the rest of a shared group.
-    /// Returns false otherwise.
+    /// Skips the rest of a shared group, or a shared chunk. Returns false if there is neither.
     fn skip_shared_part<T: Clone>(&mut self, old: &SharedList<T>, new: &SharedList<T>) -> bool {
         let Self { old: from, new: to } = *self;
-        if from.item > 0 || to.item > 0 || !is_same(old.chunk(from), new.chunk(to)) {
+        if from.item > 0 || to.item > 0 {
             return false;
         }
-        *self = if is_same(old.groups.get(from.group), new.groups.get(to.group)) {
-            Self { old: Position::start_of(from.group + 1), new: Position::start_of(to.group + 1) }
+        // This reads no shared group, because that would miss the processor's cache.
+        if from.chunk == to.chunk && is_same(old.groups.get(from.group), new.groups.get(to.group)) {
+            self.old = Position::start_of(from.group + 1);
+            self.new = Position::start_of(to.group + 1);
+        } else if is_same(old.chunk(from), new.chunk(to)) {
+            self.old = old.after_chunk(from);
+            self.new = new.after_chunk(to);
         } else {
-            Self { old: old.after_chunk(from), new: new.after_chunk(to) }
-        };
+            return false;
+        }
         true
     }
 }
