@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use swim_node::swim_core::{Clock, GossipAction, GossipMessage, GossipProtocol, Options};
 use swim_node::swim_wire::{Packer, ProtobufCodec};
-use swim_node::{Config, Event};
+use swim_node::{Config, Event, NodeCore};
 
 use crate::support::{Cluster, SECOND, addr, config, messages, packet};
 
@@ -252,6 +252,19 @@ fn anti_entropy_brings_the_other_members() {
         let bare = Bare { loses_views, accepts_streams: true, ..Bare::join(&mut cluster, HOST, 1) };
         assert_catches_up(bare, &mut cluster);
     }
+}
+
+/// An agent whose TCP port is blocked gets the same packets.
+#[test]
+fn burst_of_joins_reaches_core_without_streams() {
+    let mut cluster = Cluster::new((0..3).map(config));
+    let mut bare = joined(&mut cluster, HOST, 1);
+    bare.run(&mut cluster, 10 * SECOND);
+    for number in 3..53 {
+        cluster.nodes.push(NodeCore::new(with_metadata(number, 100), cluster.now).unwrap());
+    }
+    bare.run(&mut cluster, 5 * SECOND);
+    assert_eq!(bare.core.cluster_size(), cluster.nodes.len() + 1);
 }
 
 #[test]

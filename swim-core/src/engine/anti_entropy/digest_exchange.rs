@@ -179,7 +179,7 @@ impl<P: Profile> Engine<P> {
         out: &mut O,
     ) {
         if !updates.is_empty() || !wanted.is_empty() {
-            self.prober(out).answer_comparison(source, Message::Delta { updates, wanted });
+            self.prober(out).answer_comparison(source, updates, wanted);
         }
     }
 

@@ -19,7 +19,7 @@ use crate::engine::anti_entropy::view_hash::buckets_for;
 use crate::engine::context::Context;
 use crate::engine::dissemination::piggyback::Room;
 use crate::engine::membership::table::Probed;
-use crate::engine::message::{Dest, DigestRef, MemberIdx, Message, Outgoing, Source};
+use crate::engine::message::{Dest, DigestRef, MemberIdx, Message, Rumor, Source};
 use crate::engine::output::{Output, Profile};
 use crate::time::Time;
 
@@ -251,13 +251,25 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
     }
 
     /// Answers in a comparison of views, by stream if the comparison began by stream.
-    pub(crate) fn answer_comparison(&mut self, source: &Source<P::Address>, message: Outgoing<'_>) {
+    ///
+    /// Otherwise the first records of a long answer get a datagram of their own. Gossip does not
+    /// carry a burst of joins, so a member that no stream reaches would never learn of it.
+    pub(crate) fn answer_comparison(
+        &mut self,
+        source: &Source<P::Address>,
+        updates: &[Rumor],
+        wanted: &[u32],
+    ) {
         let back = Dest::Address(source.address);
         if self.detection.stream_fallback.take_stream(source.address) {
-            self.cx.send_by_stream(back, message, self.out);
-        } else {
-            self.cx.transmit(back, message, self.out);
+            return self.cx.send_by_stream(back, Message::Delta { updates, wanted }, self.out);
         }
+        let (first, rest) = updates.split_at(self.gossiper().count_fitting(updates));
+        if first.is_empty() || rest.is_empty() {
+            return self.cx.transmit(back, Message::Delta { updates, wanted }, self.out);
+        }
+        self.cx.transmit(back, Message::Delta { updates: first, wanted: &[] }, self.out);
+        self.cx.transmit(back, Message::Delta { updates: rest, wanted }, self.out);
     }
 }
 

@@ -216,6 +216,17 @@ impl<P: Profile, O: Output<P>> Gossiper<'_, P, O> {
             <= Room::new(&self.cx.config, 0, true, false).bytes
     }
 
+    /// Returns how many of the first updates fit into a datagram of their own.
+    pub(crate) fn count_fitting(&self, rumors: &[Rumor]) -> usize {
+        let room = Room::new(&self.cx.config, wire_size::GOSSIP, true, false);
+        let mut len = 0;
+        let overflows = |rumor| {
+            len += self.rumor_len(rumor);
+            len > room.bytes
+        };
+        rumors.iter().position(overflows).unwrap_or(rumors.len())
+    }
+
     /// Adds an update to the buffer. Returns false if there is no room for it.
     #[inline(always)]
     pub(crate) fn put(&mut self, rumor: &Rumor, room: &mut Room) -> bool {

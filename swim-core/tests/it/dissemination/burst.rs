@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use swim_core::{Digest, GossipMessage, MemberState, MemberUpdate, Options};
+use swim_core::{Digest, EventKind, GossipMessage, MemberState, MemberUpdate, Options};
 
 use crate::support::lone::{Lone, alive, claim};
 use crate::support::{Cluster, gossiping_all};
@@ -107,5 +107,48 @@ fn burst_reaches_members_that_gossip_everything() {
         let options = |node| if is_older(node) { gossiping_all() } else { Options::default() };
         let seconds = join_idle_cluster(0.0, options);
         assert!(seconds < 2.0, "{seconds} s in mixture {index}");
+    }
+}
+
+/// Returns 20 idle nodes, and the 40 nodes that are about to join them.
+fn before_burst(seed: u64) -> (Cluster, Range<usize>) {
+    let mut cluster = Cluster::converged(seed, 20, Options::default());
+    cluster.run(10.0);
+    (cluster, 20..60)
+}
+
+fn join_all(cluster: &mut Cluster, nodes: Range<usize>) {
+    for node in nodes {
+        cluster.start(node);
+        cluster.join(node, 0);
+    }
+}
+
+#[test]
+fn burst_spreads_where_udp_is_blocked() {
+    let blocks: [fn(usize, usize) -> bool; 2] = [|_, _| true, |from, to| from == 7 || to == 7];
+    for (index, is_blocked) in blocks.into_iter().enumerate() {
+        let (mut cluster, nodes) = before_burst(1);
+        cluster.block_datagrams(is_blocked);
+        cluster.run(10.0);
+        join_all(&mut cluster, nodes);
+        let knows_all = |cluster: &Cluster| (0..60).all(|it| cluster.node(it).cluster_size() == 60);
+        let seconds = cluster.run_until(60, knows_all);
+        assert!(seconds < 10.0, "{seconds} s with block {index}");
+    }
+}
+
+#[test]
+fn member_that_leaves_within_a_burst_never_dies() {
+    for (seed, stay) in [(1, 0.01), (2, 0.1), (3, 0.3), (4, 0.5)] {
+        let (mut cluster, nodes) = before_burst(seed);
+        join_all(&mut cluster, nodes);
+        cluster.run(stay);
+        (50..60).for_each(|node| cluster.act(node, |protocol| protocol.leave()));
+        cluster.run(1.0);
+        (50..60).for_each(|node| cluster.crash(node));
+        let seconds = cluster.run_until(60, |cluster| cluster.agree(50));
+        assert!(seconds < 2.0, "{seconds} s after a stay of {stay} s");
+        assert!((50..60).all(|node| cluster.events_about(node, EventKind::Died).is_empty()));
     }
 }
