@@ -1,6 +1,7 @@
 //! Seeds, joins, and the addresses and names of newcomers.
 
 mod balancers;
+mod bursts;
 mod clones;
 mod dns;
 mod joined;
