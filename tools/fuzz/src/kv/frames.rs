@@ -11,6 +11,7 @@ const HEADS: u8 = 2;
 const ITEMS: u8 = 4;
 const NEXT_PAGE: u8 = 5;
 const PAGE: u8 = 6;
+const UNSETTLED_BUCKETS: u8 = 7;
 /// The members, and names before, between and after them.
 const NAMES: [&str; 8] = ["", "n0", "n1", "n2", "n3", "a", "n1é", "z"];
 
@@ -81,7 +82,7 @@ pub(super) fn forge(cx: &Context<'_>, received: &[Vec<u8>], source: &mut Source<
             }
             (0..source.below(4)).for_each(|_| put_item(&mut frame, cx, source));
         }
-        0..PAGE => frame.put_slice(text(source)),
+        0..PAGE | UNSETTLED_BUCKETS => frame.put_slice(text(source)),
         _ => frame = source.pick(received.len()).map_or(frame, |at| received[at][..].into()),
     }
     damage(&mut frame, source);
