@@ -111,8 +111,9 @@ impl<'c> Packer<'c> {
     /// still has [`Packet::by_stream`], and the driver drops it.
     ///
     /// Use this on all members or on none. Members with streams, such as the nodes of
-    /// `swim-cluster`, send long lists only by stream. Among them, a member without streams joins,
-    /// but may learn only as many members as fit into one datagram, or none if that is lost.
+    /// `swim-cluster`, send only the first part of a long list by datagram. Among them, a member
+    /// without streams learns the others slowly. It may never list all of over 250 members, or of
+    /// members before 0.6.0.
     #[must_use]
     pub fn without_streams(mut self) -> Self {
         self.has_streams = false;
