@@ -186,9 +186,16 @@ def joins() -> Entries:
     run = sim("join --nodes 1000 --seeds 10 --against swim", is_slow=True)
     yield Passage("| time until all know it |", [run.cell("all know it")])
 
-    run = sim("boot --nodes 1000 --seeds 1", is_slow=True)
-    cells = [run.cell(column, all_join="within 1 s") for column in ("all know all", "sent")]
-    yield Passage("all know all; bytes sent by each |", cells)
+    columns = {"seconds": "all know all", "kB": "sent", "streams": "streams"}
+    run = sim("mass-join --nodes 1000", is_slow=True)
+    yield Passage("bytes and streams of each |", [run.cell(it) for it in columns.values()])
+    run = sim("mass-join --nodes 250")
+    cells = {name: run.cell(column) for name, column in columns.items()}
+    yield Budget("each agent in a mass join", "among 250", cells)
+
+    test = Command("cargo test --test it -- --nocapture soon_after_a_deployment")
+    ratios = [test.printed(f"{it}: # times") for it in ("idle", "with writes")]
+    yield Passage("with a write each second |", ratios)
 
     run = sim("partition --nodes 1000 --seeds 1", is_slow=True)
     yield Passage("| time until all agree again |", [run.cell("one view")])
@@ -261,7 +268,7 @@ def heap() -> Entries:
     member = run.printed("and each member #").divided_by(1000)
     yield Passage("| each member of a small cluster, with a zone |", [member])
     yield Passage("from 2,000 to 10,000 |", [run.printed("a further member takes #")])
-    yield Passage("`Member` and `MemberInfo` |", [run.printed("its public types #")])
+    yield Passage("reads each `MemberInfo` |", [run.printed("and # with its MemberInfo")])
 
     def multiples(kinds: str) -> dict[str, Figure]:
         places = {"kept": r"\[#,", "arriving": ", #,", "answering": r", #\]"}

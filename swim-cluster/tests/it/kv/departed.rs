@@ -77,7 +77,9 @@ async fn traffic_is_normal_soon_after_a_deployment() {
     sleep(300 * SECOND).await;
     assert_eq!(nodes[0].kv().all().iter().count(), 20);
     let normal = traffic(&network, &nodes[1]).await;
-    for (bytes, normal) in after_deployment.into_iter().zip(normal) {
+    for (at, phase) in ["idle", "with writes"].into_iter().enumerate() {
+        let (bytes, normal) = (after_deployment[at], normal[at]);
+        println!("{phase}: {:.2} times the normal traffic", bytes as f64 / normal as f64);
         assert!(bytes <= normal + normal / 10, "{bytes} in place of {normal}");
     }
 }
