@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use swim_node::extension::{Context, Need, Transfer};
 use swim_node::swim_core::MemberId;
 
-use crate::fetch::{DATAGRAM_BYTES, is_peer};
+use crate::fetch::DATAGRAM_BYTES;
 use crate::frame::{Frame, Item, Request};
 use crate::replica::Stamp;
 use crate::send::{Datagrams, send};
@@ -140,7 +140,7 @@ impl Answers {
         let cancelled = || self.cancelled.iter().filter(|(to, _)| to == peer);
         cx.has_link(peer)
             && answered.iter().all(|(member, has)| {
-                is_peer(cx, &MemberId::from(&**member))
+                cx.is_peer(member)
                     && cancelled().all(|(_, earlier)| earlier.get(member) != Some(has))
             })
     }
@@ -169,7 +169,7 @@ impl Answers {
         }
         let mut served = Vec::new();
         for mut waiting in std::mem::take(&mut self.waiting) {
-            if now - waiting.since >= ANSWER_WAIT || !is_peer(cx, &waiting.peer) {
+            if now - waiting.since >= ANSWER_WAIT || !cx.is_peer(waiting.peer.as_str()) {
                 continue;
             }
             if must_wait(&waiting.peer) || !cx.has_free_stream(&waiting.peer) {

@@ -72,7 +72,7 @@ impl Want {
     /// Returns the member to ask now, or `None` while the answer seems to arrive.
     fn next_source(&mut self, cx: &Context<'_>, owner: &str, tree: &Tree) -> Option<MemberId> {
         let asked = self.asked.as_ref().filter(|_| self.is_long());
-        let asked = asked.filter(|(member, _)| is_peer(cx, member) && cx.has_link(member));
+        let asked = asked.filter(|(member, _)| cx.is_peer(member.as_str()) && cx.has_link(member));
         let is_arriving = asked.is_some_and(|(member, _)| cx.is_receiving_from(member));
         let was_arriving = std::mem::replace(&mut self.is_arriving, is_arriving);
         match asked {
@@ -90,8 +90,8 @@ impl Want {
         // One lost datagram is no reason to fetch from another zone.
         let is_farther = tree.is_in_other_zone(&owner) && !tree.is_in_other_zone(&self.source);
         let is_owners_turn = self.tries % 2 == 1 && (self.tries > 1 || !is_farther);
-        let asks_owner = is_owners_turn || was_arriving || !is_peer(cx, &self.source);
-        Some(if asks_owner && is_peer(cx, &owner) { owner } else { self.source.clone() })
+        let asks_owner = is_owners_turn || was_arriving || !cx.is_peer(self.source.as_str());
+        Some(if asks_owner && cx.is_peer(owner.as_str()) { owner } else { self.source.clone() })
     }
 }
 
@@ -102,10 +102,6 @@ pub(crate) struct Fetcher {
     /// The time that the last fetch of a long map has taken.
     pub(crate) last_duration: Duration,
     next: Option<Instant>,
-}
-
-pub(crate) fn is_peer(cx: &Context<'_>, member: &MemberId) -> bool {
-    cx.peers().binary_search(member).is_ok()
 }
 
 impl Fetcher {

@@ -115,11 +115,11 @@ impl FirstFetch {
 
     /// Handles the change of another member.
     pub(crate) fn handle_member(&mut self, cx: &Context<'_>, event: &MemberEvent) {
-        if self.is_done() && !cx.peers().is_empty() {
+        if self.is_done() && cx.peer_count() > 0 {
             return;
         }
         let (member, hash) = (MemberId::from(event.name.as_str()), hash_name(&event.name));
-        if cx.peers().binary_search(&member).is_ok() {
+        if cx.is_peer(&event.name) {
             self.peers.insert(hash);
         }
         if !self.is_synced() {
@@ -135,7 +135,7 @@ impl FirstFetch {
                 self.peers.remove(&hash);
             }
         }
-        if cx.peers().is_empty() {
+        if cx.peer_count() == 0 {
             if self.dead.is_empty() {
                 *self = Self::default();
             }
@@ -181,7 +181,7 @@ impl FirstFetch {
         self.silent.remove(from);
         let has_sample = asks >= QUICK_ASKS && self.silent.is_empty() || asks >= MAX_SAMPLE_ASKS;
         // New members that are cut off together must not confirm each other.
-        let has_majority = self.dead.len() <= cx.peers().len();
+        let has_majority = self.dead.len() <= cx.peer_count();
         if heads.is_synced || has_sample && has_majority {
             self.step = Step::Fetching;
         }
@@ -189,7 +189,7 @@ impl FirstFetch {
 
     /// Returns the synced peer that has announced a further page, as long as it is live.
     fn source_of_pages(&self, cx: &Context<'_>) -> Option<&MemberId> {
-        self.source.as_ref().filter(|it| self.has_pages() && cx.peers().binary_search(it).is_ok())
+        self.source.as_ref().filter(|it| self.has_pages() && cx.is_peer(it.as_str()))
     }
 
     /// Stops waiting for the version of an owner that has restarted. In a large cluster, some owner
@@ -274,7 +274,7 @@ impl FirstFetch {
 /// Returns the peers that the sample has beside the partners of the first questions. With QUIC, each
 /// may cost a connection, so a large cluster adds only members of other zones.
 fn further_sample(cx: &Context<'_>, tree: &Tree) -> Vec<MemberId> {
-    if cx.peers().len() <= FEW_PEERS {
+    if cx.peer_count() <= FEW_PEERS {
         return cx.peers().to_vec();
     }
     let children = tree.children(Reach::All).into_iter().map(|(member, _)| member);

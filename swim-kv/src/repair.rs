@@ -158,7 +158,7 @@ impl Repair {
         if is_due(&mut self.next_check) {
             self.checks_left -= 1;
             self.missed = 0;
-            let interval = CHECK_INTERVAL * (1 + cx.peers().len() / MEMBERS_PER_INTERVAL) as u32;
+            let interval = CHECK_INTERVAL * (1 + cx.peer_count() / MEMBERS_PER_INTERVAL) as u32;
             self.next_check = (self.checks_left > 0).then(|| now + interval);
             checked.extend(partner(cx, tree));
             checked.extend(far_partners(cx, tree));

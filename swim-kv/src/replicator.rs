@@ -222,7 +222,7 @@ impl Extension for Replicator {
             }
             return self.finish(cx);
         }
-        let is_peer = cx.peers().binary_search_by(|peer| peer.as_str().cmp(member)).is_ok();
+        let is_peer = cx.is_peer(member);
         let alive = cx.record(member).filter(|it| is_peer && it.state == MemberState::Alive);
         tree.set_peer(member, alive.map(|_| zone(cx, member)));
         let has_restarted = event.reason == Reason::Restarted;

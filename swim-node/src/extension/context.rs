@@ -149,13 +149,20 @@ impl Context<'_> {
         &mut self.env.unlisted
     }
 
-    /// Returns the other live members that run this extension, sorted by name.
+    /// Returns the other live members that run this extension, sorted by name. From the first call
+    /// on, the node keeps a copy of each name, and a join or a departure costs O(n).
     pub fn peers(&self) -> &[MemberId] {
         self.slot.peers.sorted(self.env, self.members)
     }
 
-    pub(crate) fn is_peer(&self, member: &MemberId) -> bool {
-        self.slot.peers.contains(self.env, member.as_str())
+    /// Returns true if a member is one of the [`peers`](Self::peers), without their list. O(1).
+    pub fn is_peer(&self, member: &str) -> bool {
+        self.slot.peers.contains(self.env, member)
+    }
+
+    /// Returns the number of [`peers`](Self::peers), without their list. O(1) after the first call.
+    pub fn peer_count(&self) -> usize {
+        self.slot.peers.count(self.env, self.members)
     }
 
     /// Returns true if this node leaves, and no longer waits for its handlers of requests and
@@ -179,7 +186,7 @@ impl Context<'_> {
         let first = self.members.sample(self.slot.random.word());
         let sample =
             [first].into_iter().chain(self.members.views().live_after(&first.name)).take(SAMPLE);
-        sample.map(|it| MemberId::from(it.name())).find(|it| self.is_peer(it))
+        sample.map(|it| it.name()).find(|it| self.is_peer(it)).map(MemberId::from)
     }
 
     /// Returns 64 random bits, which equal seeds repeat. They are no secret.
@@ -205,7 +212,7 @@ impl Context<'_> {
 
     /// Returns the experience with a member, if it is a peer.
     pub(crate) fn experience(&mut self, peer: &MemberId) -> Option<&mut Experience> {
-        if !self.env.experiences.contains_key(peer) && self.is_peer(peer) {
+        if !self.env.experiences.contains_key(peer) && self.is_peer(peer.as_str()) {
             self.env.experiences.insert(peer.clone(), Experience::default());
         }
         self.env.experiences.get_mut(peer)
@@ -367,7 +374,7 @@ impl Context<'_> {
         if len > limit {
             return Err(SendError::TooLarge { len, limit });
         }
-        if !self.is_peer(to) {
+        if !self.is_peer(to.as_str()) {
             return Err(SendError::NoPeer);
         }
         self.env.live_address(to.as_str()).ok_or(SendError::NoPeer)

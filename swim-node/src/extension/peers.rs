@@ -2,23 +2,40 @@
 
 use std::sync::OnceLock;
 
+use hashbrown::HashTable;
 use swim_core::MemberId;
+use swim_core::internal::TableHasher;
 
 use crate::env::Env;
 use crate::extension::{ExtensionId, announcement};
 use crate::shared_list::make_room;
+use crate::view::member_view::MemberView;
 use crate::view::members::Members;
 
-/// The peers of one extension. Their list copies each name, so it exists only once it was read.
+/// The peers of one extension. Each form exists only once it was read.
 pub(super) struct Peers {
     id: ExtensionId,
+    /// It copies each name, and each change moves half of it.
     sorted: OnceLock<Vec<MemberId>>,
+    counted: OnceLock<Box<Tally>>,
 }
 
-fn is_peer(env: &Env, id: ExtensionId, name: &str) -> bool {
-    let member = env.protocol.record(name);
-    name != env.own_name()
-        && member.is_some_and(|it| it.state.is_live() && announcement::has(it, id))
+/// Counts names by their hashes, which have 64 bits and a random key.
+#[derive(Default)]
+struct Tally {
+    hashes: HashTable<u64>,
+    hasher: TableHasher,
+}
+
+impl Tally {
+    fn set(&mut self, name: &str, is_counted: bool) {
+        let hash = self.hasher.name(name);
+        match (self.hashes.find_entry(hash, |other| *other == hash), is_counted) {
+            (Err(absent), true) => drop(absent.into_table().insert_unique(hash, hash, |it| *it)),
+            (Ok(entry), false) => drop(entry.remove()),
+            _ => {}
+        }
+    }
 }
 
 fn find(sorted: &[MemberId], name: &str) -> Result<usize, usize> {
@@ -27,31 +44,48 @@ fn find(sorted: &[MemberId], name: &str) -> Result<usize, usize> {
 
 impl Peers {
     pub(super) fn new(id: ExtensionId) -> Self {
-        Self { id, sorted: OnceLock::new() }
+        Self { id, sorted: OnceLock::new(), counted: OnceLock::new() }
+    }
+
+    pub(super) fn contains(&self, env: &Env, name: &str) -> bool {
+        let member = env.protocol.record(name);
+        name != env.own_name()
+            && member.is_some_and(|it| it.state.is_live() && announcement::has(it, self.id))
+    }
+
+    fn names<'a>(&self, env: &Env, members: &'a Members) -> impl Iterator<Item = &'a str> {
+        members.views().iter().map(MemberView::name).filter(|name| self.contains(env, name))
     }
 
     /// Returns all peers, sorted by name.
     pub(super) fn sorted(&self, env: &Env, members: &Members) -> &[MemberId] {
         self.sorted.get_or_init(|| {
-            let names = members.views().iter().map(|member| member.name());
-            let peers = names.filter(|name| is_peer(env, self.id, name));
-            let mut peers = Vec::from_iter(peers.map(MemberId::from));
+            let mut peers = Vec::from_iter(self.names(env, members).map(MemberId::from));
             peers.shrink_to_fit();
             peers
         })
     }
 
-    pub(super) fn contains(&self, env: &Env, name: &str) -> bool {
-        match self.sorted.get() {
-            Some(sorted) => find(sorted, name).is_ok(),
-            None => is_peer(env, self.id, name),
-        }
+    pub(super) fn count(&self, env: &Env, members: &Members) -> usize {
+        let count_all = || {
+            let mut tally = Box::<Tally>::default();
+            self.names(env, members).for_each(|name| tally.set(name, true));
+            tally
+        };
+        self.counted.get_or_init(count_all).hashes.len()
     }
 
     /// Adds or removes a member that has changed.
     pub(super) fn follow(&mut self, env: &Env, name: &str) {
+        if self.sorted.get().is_none() && self.counted.get().is_none() {
+            return;
+        }
+        let is_peer = self.contains(env, name);
+        if let Some(tally) = self.counted.get_mut() {
+            tally.set(name, is_peer);
+        }
         let Some(sorted) = self.sorted.get_mut() else { return };
-        match (find(sorted, name), is_peer(env, self.id, name)) {
+        match (find(sorted, name), is_peer) {
             (Err(at), true) => {
                 make_room(sorted);
                 sorted.insert(at, name.into());

@@ -48,7 +48,7 @@ impl Delivery {
                 if !is_silent {
                     send(cx, member, Body::Leaving);
                 }
-                cx.is_peer(member) && (!is_silent || cx.is_sending_to(member))
+                cx.is_peer(member.as_str()) && (!is_silent || cx.is_sending_to(member))
             });
             self.next_round = (!self.is_done()).then(|| now + ASK_INTERVAL);
         }

@@ -63,7 +63,7 @@ impl Requests {
         }
         let to = MemberId::from(member);
         let is_local = to == *cx.name();
-        if !is_local && !cx.is_peer(&to) {
+        if !is_local && !cx.is_peer(to.as_str()) {
             return Err(RequestError::Unsupported);
         }
         if is_local && cx.is_leaving() {

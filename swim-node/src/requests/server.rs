@@ -139,7 +139,7 @@ impl Server {
 
     /// Returns true if a live member waits for a handler.
     pub(super) fn has_running(&self, cx: &Context<'_>) -> bool {
-        self.running.keys().any(|(member, _)| cx.is_peer(member))
+        self.running.keys().any(|(member, _)| cx.is_peer(member.as_str()))
     }
 
     /// Starts to ask the members whether they have their results, because this node leaves.

@@ -77,12 +77,26 @@ fn received(cluster: &mut Cluster, number: usize) -> Vec<(String, usize)> {
 }
 
 #[test]
+fn count_of_peers_follows_a_leave() {
+    let mut cluster = Cluster::new([0, 1, 2].map(|number| with_probe(number, Habit::Quiet)));
+    let count = |_: &mut Probe, cx: &mut Context<'_>| (cx.peer_count(), cx.is_peer("n2"));
+    assert_eq!(cluster.nodes[0].with_extension(cluster.now, count), Some((2, true)));
+    cluster.nodes[2].leave(cluster.now);
+    cluster.run(SECOND);
+    assert_eq!(cluster.nodes[0].with_extension(cluster.now, count), Some((1, false)));
+}
+
+#[test]
 fn frames_go_only_to_members_with_the_extension() {
     let mut cluster =
         Cluster::new([config(0), with_probe(1, Habit::Quiet), with_probe(2, Habit::Quiet)]);
     let send = |_: &mut Probe, cx: &mut Context<'_>| {
         let (peer, limit) = ("n2".into(), cx.max_datagram_frame());
         assert_eq!(cx.peers(), ["n2".into()]);
+        assert_eq!(
+            (cx.peer_count(), ["n1", "n2", "n3"].map(|it| cx.is_peer(it))),
+            (1, [false, true, false])
+        );
         assert_eq!(cx.send(&"n0".into(), b"x"), Err(SendError::NoPeer));
         assert_eq!(
             cx.send(&peer, &vec![0; limit + 1]),
