@@ -116,7 +116,7 @@ fn located_protocol(n: usize) -> GossipProtocol {
             let GossipAction::Send { to, message: GossipMessage::Ping { seq, .. } } = action else {
                 continue;
             };
-            let from = protocol.member_at(&to).expect("a member").id.clone();
+            let from = protocol.record_at(&to).expect("a member").id.clone();
             let coordinate = a_coordinate();
             protocol.handle_message(to, GossipMessage::LocatedAck { seq, from, coordinate });
             located += 1;
@@ -159,7 +159,7 @@ fn suspicions_and_refutations_do_not_grow_the_heap() {
     let mut churn = Churn::new();
     churn.live(1_000);
     let before = *churn.protocol.stats();
-    let info = measure(|| churn.live(10_000));
+    let info = measure(|| churn.live(11_000));
     let stats = churn.protocol.stats();
     let [suspicions, deaths] = [stats.suspicions - before.suspicions, stats.deaths - before.deaths];
     println!("{suspicions} suspicions, {deaths} deaths: {info:?}");
