@@ -89,7 +89,7 @@ impl Experiment for MassJoin {
 fn is_synced<N: Node>(world: &mut World<N, Pairs>, member: MemberIdx) -> bool {
     let mut is_synced = false;
     world.call(member, |node, now, io| {
-        is_synced = node.live_count() > 1 && node.poll_synced(now, io)
+        is_synced = node.live_count() > 1 && node.poll_synced(now, io);
     });
     is_synced
 }
