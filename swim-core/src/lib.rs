@@ -173,8 +173,8 @@ pub use message::{
     Accusation, Digest, GossipMessage, MemberUpdate, Reachability, Signature, Signed,
     UnreachedReason,
 };
-pub use message_ref::{MessageRef, MetadataRef, NextEntry, UpdateRef, Updates};
-pub use metadata::Metadata;
+pub use message_ref::{MessageRef, MetadataRef, UpdateRef, Updates};
+pub use metadata::{Metadata, NextEntry};
 pub use protocol::{
     ActionRef, Builder, Clock, EventKind, GossipAction, GossipProtocol, MemberEvent,
     MemberEventRef, ProbeReport, ProbeReportRef, SystemClock,

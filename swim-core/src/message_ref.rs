@@ -10,7 +10,7 @@ use crate::coordinate::Coordinate;
 use crate::event_envelope::{Notice, Recent, Stamp};
 use crate::member::{Incarnation, Member, MemberId, MemberState};
 use crate::message::{Accusation, Digest, GossipMessage, MemberUpdate, Reachability, Signature};
-use crate::metadata::Metadata;
+use crate::metadata::{Metadata, NextEntry};
 use crate::user_event::{Decline, UserNotice};
 
 /// A [`GossipMessage`] that borrows its content. The variants and fields have the same meaning.
@@ -348,9 +348,6 @@ impl UpdateRef<'_> {
     }
 }
 
-/// Takes the next entry off encoded metadata, which was checked before. Returns `None` at the end.
-pub type NextEntry = for<'a> fn(&mut &'a [u8]) -> Option<(&'a str, &'a str)>;
-
 /// Borrowed metadata: a map, a stored [`Metadata`], or entries that are still encoded.
 #[derive(Debug, Clone, Copy)]
 pub struct MetadataRef<'a>(Entries<'a>);
@@ -372,6 +369,17 @@ impl<'a> From<&'a HashMap<String, String>> for MetadataRef<'a> {
 impl<'a> From<&'a Metadata> for MetadataRef<'a> {
     fn from(metadata: &'a Metadata) -> Self {
         Self(Entries::Stored(metadata))
+    }
+}
+
+impl From<MetadataRef<'_>> for Metadata {
+    fn from(metadata: MetadataRef<'_>) -> Self {
+        let pairs = Vec::from_iter(metadata.iter());
+        if pairs.is_sorted_by(|one, next| one.0 < next.0) {
+            Self::from_sorted(&pairs, metadata.as_encoded())
+        } else {
+            Self::from_iter(pairs)
+        }
     }
 }
 

@@ -10,8 +10,10 @@ use std::ops::Range;
 use std::sync::{Arc, Weak};
 
 use crate::hash::{FNV_BASIS, fnv, mix};
-use crate::message_ref::{MetadataRef, NextEntry};
 use crate::wire_size;
+
+/// Takes the next entry off encoded metadata, which was checked before. Returns `None` at the end.
+pub type NextEntry = for<'a> fn(&mut &'a [u8]) -> Option<(&'a str, &'a str)>;
 
 /// The metadata of a member, sorted by key. It is immutable, and a clone shares its memory.
 ///
@@ -115,7 +117,7 @@ impl Metadata {
     }
 
     /// Stores pairs that are sorted by key, each key once.
-    fn from_sorted(pairs: &[(&str, &str)], encoded: Option<(&[u8], NextEntry)>) -> Self {
+    pub(crate) fn from_sorted(pairs: &[(&str, &str)], encoded: Option<(&[u8], NextEntry)>) -> Self {
         if pairs.is_empty() {
             return Self(None);
         }
@@ -150,17 +152,6 @@ impl<'a> FromIterator<(&'a str, &'a str)> for Metadata {
         let mut sorted = BTreeMap::new();
         sorted.extend(pairs);
         Self::from_sorted(&Vec::from_iter(sorted), None)
-    }
-}
-
-impl From<MetadataRef<'_>> for Metadata {
-    fn from(metadata: MetadataRef<'_>) -> Self {
-        let pairs = Vec::from_iter(metadata.iter());
-        if pairs.is_sorted_by(|one, next| one.0 < next.0) {
-            Self::from_sorted(&pairs, metadata.as_encoded())
-        } else {
-            Self::from_iter(pairs)
-        }
     }
 }
 
@@ -211,6 +202,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::message_ref::MetadataRef;
 
     /// Reads entries of two bytes.
     fn next<'a>(rest: &mut &'a [u8]) -> Option<(&'a str, &'a str)> {
