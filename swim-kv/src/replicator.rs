@@ -53,7 +53,7 @@ pub struct Replicator {
 /// Returns true if a member may have joined through this node, after its start or a restart.
 ///
 /// A request to join comes by stream, and so names no sender. The records of a comparison of views
-/// can come by stream too, but only their reason tells them apart.
+/// can come by stream too, and differ only in the reason of their event.
 fn may_be_join_request(event: &MemberEvent) -> bool {
     let is_new = event.kind == EventKind::Joined || event.reason == Reason::Restarted;
     let is_from_other = event.by.as_ref().is_some_and(|by| *by != event.name);
