@@ -1,12 +1,12 @@
-//! Scenarios `crash` and `mass-crash`: time until the first member and all members detect it.
+//! Scenario `crash`: time until the first member and all members detect it.
 
 use std::time::Duration;
 
 use swim_core::MemberIdx;
 
-use super::trial::{Trial, mean, or_never, pooled, run_all, total};
+use super::trial::{Trial, mean, pooled, run_all, total};
 use super::{Defaults, Flag, Scenario, Settings};
-use crate::contender::{Contender, Experiment};
+use crate::contender::Experiment;
 use crate::network::Network;
 use crate::node::Node;
 use crate::oracle::Oracle;
@@ -26,16 +26,6 @@ pub(super) static CRASH: Scenario = Scenario {
     quick: Defaults { nodes: &[32], seeds: 4, against: &[], seconds: 60 },
     flags: &[Flag::Nodes, Flag::Against, Flag::Loss, Flag::Length, Flag::Profile],
     run: crash,
-};
-
-pub(super) static MASS_CRASH: Scenario = Scenario {
-    name: "mass-crash",
-    about: "10 % and 30 % of the members crash at once: time until all are detected everywhere",
-    min_nodes: 10,
-    defaults: Defaults { nodes: &[100, 1_000], seeds: 5, against: &["memberlist"], seconds: 120 },
-    quick: Defaults { nodes: &[40], seeds: 2, against: &[], seconds: 60 },
-    flags: &[Flag::Nodes, Flag::Against, Flag::Loss, Flag::Length, Flag::Profile],
-    run: mass_crash,
 };
 
 /// Crash in an idle cluster.
@@ -121,14 +111,12 @@ fn is_gone<N: Node>(world: &World<N, Oracle>, gone: &[MemberIdx]) -> bool {
     })
 }
 
-fn trial(settings: &Settings, nodes: u32, contender: Contender, crashed: usize) -> Trial<Crash> {
-    let (network, limit) = (settings.network(), settings.length);
-    Trial::new(nodes, contender, Crash { nodes, network, crashed, limit })
-}
-
 fn crash(settings: &Settings) -> Report {
-    let trials: Vec<_> =
-        settings.clusters().map(|(n, contender)| trial(settings, n, contender, 1)).collect();
+    let mut trials = Vec::new();
+    for (nodes, contender) in settings.clusters() {
+        let (network, limit) = (settings.network(), settings.length);
+        trials.push(Trial::new(nodes, contender, Crash { nodes, network, crashed: 1, limit }));
+    }
     let columns = [
         ("nodes", ""),
         ("contender", ""),
@@ -160,42 +148,4 @@ fn crash(settings: &Settings) -> Report {
 /// Returns the time of the only crashed member.
 fn only(times: &[f64]) -> f64 {
     times.first().copied().unwrap_or(f64::INFINITY)
-}
-
-fn mass_crash(settings: &Settings) -> Report {
-    let shares = [10_u32, 30];
-    let with_share = |share: u32| {
-        let crashed = move |n: u32| (n * share).div_ceil(100) as usize;
-        settings.clusters().map(move |(n, contender)| trial(settings, n, contender, crashed(n)))
-    };
-    let trials: Vec<_> = shares.into_iter().flat_map(with_share).collect();
-    let columns = [
-        ("nodes", ""),
-        ("crashed", ""),
-        ("contender", ""),
-        ("first death, median", "s"),
-        ("known to all, median", "s"),
-        ("known to all, 99 %", "s"),
-        ("nobody holds any live", "s"),
-        ("false deaths", ""),
-        ("sent meanwhile", "B/s/node"),
-    ];
-    let mut table = Table::new("Many crash at once", columns);
-    for (trial, runs) in trials.iter().zip(run_all(settings, "mass-crash", &trials)) {
-        let everywhere = pooled(&runs, |it| &it.everywhere);
-        table.row([
-            Cell::count(trial.nodes.into()),
-            Cell::count(trial.experiment.crashed as u64),
-            trial.contender.name.clone().into(),
-            Cell::number(pooled(&runs, |it| &it.first).median(), 2),
-            Cell::number(everywhere.median(), 2),
-            Cell::number(everywhere.percentile(99.0), 2),
-            mean(&runs, 2, |it| or_never(it.all_gone)),
-            total(&runs, |it| it.false_deaths),
-            mean(&runs, 0, |it| it.bytes),
-        ]);
-    }
-    settings.note_conditions(&mut table);
-    table.note(format!("Each run ends after {} s at the latest.", settings.length.as_secs_f64()));
-    Report::new("mass-crash", vec![table])
 }

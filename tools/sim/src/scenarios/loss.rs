@@ -1,5 +1,5 @@
-//! Scenarios `steady`, `loss` and `bursts`: traffic and false positives of an idle cluster, with
-//! more and more packet loss.
+//! Scenarios `steady` and `loss`: traffic and false positives of an idle cluster, with more and
+//! more packet loss.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use swim_core::MemberIdx;
 use super::trial::{Trial, mean, run_all, total};
 use super::{Defaults, Flag, Scenario, Settings};
 use crate::contender::Experiment;
-use crate::network::{Bursts, Network, Streams};
+use crate::network::{Network, Streams};
 use crate::node::Node;
 use crate::oracle::Oracle;
 use crate::report::{Cell, Report, Table};
@@ -42,21 +42,6 @@ pub(super) static LOSS: Scenario = Scenario {
     quick: Defaults { nodes: &[16], seeds: 2, against: &[], seconds: 20 },
     flags: &[Flag::Nodes, Flag::Against, Flag::Loss, Flag::Length, Flag::Profile],
     run: loss,
-};
-
-pub(super) static BURSTS: Scenario = Scenario {
-    name: "bursts",
-    about: "packet loss in bursts at each receiver (Gilbert-Elliott): false positives and traffic",
-    min_nodes: 2,
-    defaults: Defaults {
-        nodes: &[100],
-        seeds: 5,
-        against: &["memberlist", "foca-5s"],
-        seconds: 600,
-    },
-    quick: Defaults { nodes: &[16], seeds: 2, against: &[], seconds: 20 },
-    flags: &[Flag::Nodes, Flag::Against, Flag::Length, Flag::Profile],
-    run: bursts,
 };
 
 /// Idle cluster in a network.
@@ -181,82 +166,35 @@ fn loss(settings: &Settings) -> Report {
     let networks: Vec<_> = losses.iter().map(network).collect();
     let trials = trials(settings, &networks);
     let outcomes = run_all(settings, "loss", &trials);
-    let columns =
-        ["loss", "nodes", "contender"].map(|it| (it, if it == "loss" { "%" } else { "" }));
-    let mut table = blame_table("Uniform loss", columns);
+    let columns = [
+        ("loss", "%"),
+        ("nodes", ""),
+        ("contender", ""),
+        ("live declared dead", ""),
+        ("suspicions", ""),
+        ("datagrams", "1/s/node"),
+        ("sent", "B/s/node"),
+    ];
+    let mut table = Table::new("Uniform loss", columns);
     for (trial, runs) in trials.iter().zip(&outcomes) {
-        let start = [
+        table.row([
             Cell::number(100.0 * trial.experiment.network.loss, 0),
             Cell::count(trial.nodes.into()),
             trial.contender.name.clone().into(),
-        ];
-        table.row(start.into_iter().chain(blame(trial, runs)));
+            mean(runs, 1, |it| it.false_deaths as f64),
+            trial.suspicions(mean(runs, 0, |it| it.suspicions as f64)),
+            mean(runs, 2, |it| it.datagrams()),
+            mean(runs, 0, |it| it.bytes()),
+        ]);
     }
-    blame_notes(&mut table, settings);
+    note_conditions(&mut table, settings);
     table.note(
         "Datagrams are lost independently, a stream with its first packet: harsher than TCP.",
     );
     Report::new("loss", vec![table])
 }
 
-/// Mean lengths of bad phases in ms. They take a tenth of the time and lose nine of ten packets.
-const BAD_PHASES: [u64; 4] = [100, 500, 2_000, 8_000];
-
-fn bursts(settings: &Settings) -> Report {
-    let bursts = |millis: &u64| Bursts {
-        good: Duration::from_millis(9 * millis),
-        bad: Duration::from_millis(*millis),
-        loss_good: 0.0,
-        loss_bad: 0.9,
-    };
-    let networks = BAD_PHASES.iter().map(bursts).map(|bursts| {
-        let mut network = settings.network();
-        network.bursts = Some(bursts);
-        network
-    });
-    let networks = networks.collect::<Vec<_>>();
-    let trials = trials(settings, &networks);
-    let columns = [("bad phase", "s"), ("nodes", ""), ("contender", "")];
-    let mut table = blame_table("Bursts of loss", columns);
-    for (trial, runs) in trials.iter().zip(run_all(settings, "bursts", &trials)) {
-        let bad =
-            trial.experiment.network.bursts.map_or(f64::NAN, |bursts| bursts.bad.as_secs_f64());
-        let start = [
-            Cell::number(bad, 1),
-            Cell::count(trial.nodes.into()),
-            trial.contender.name.clone().into(),
-        ];
-        table.row(start.into_iter().chain(blame(trial, &runs)));
-    }
-    blame_notes(&mut table, settings);
-    table.note(
-        "Each receiver is in a bad phase for a tenth of the time, of exponential length with this \
-         mean, and loses 90 % of all packets then.",
-    );
-    Report::new("bursts", vec![table])
-}
-
-fn blame_table(title: &str, first: [(&'static str, &'static str); 3]) -> Table {
-    let figures = [
-        ("live declared dead", ""),
-        ("suspicions", ""),
-        ("datagrams", "1/s/node"),
-        ("sent", "B/s/node"),
-    ];
-    Table::new(title, first.into_iter().chain(figures))
-}
-
-/// Returns the last columns of a [`blame_table`].
-fn blame(trial: &Trial<Loss>, runs: &[LossOutcome]) -> [Cell; 4] {
-    [
-        mean(runs, 1, |it| it.false_deaths as f64),
-        trial.suspicions(mean(runs, 0, |it| it.suspicions as f64)),
-        mean(runs, 2, |it| it.datagrams()),
-        mean(runs, 0, |it| it.bytes()),
-    ]
-}
-
-fn blame_notes(table: &mut Table, settings: &Settings) {
+fn note_conditions(table: &mut Table, settings: &Settings) {
     table.note(format!(
         "{}; {} s after 20 s of warm-up; profile {}. Each observer that suspects or declares dead \
          counts; all members are up. Bytes include headers.",
