@@ -1,0 +1,190 @@
+//! Adds, replaces and removes registered services.
+//!
+//! A registration is tested against the limits, then stored, and only then applied. So a refusal
+//! has nothing to undo. Changes that wait together are stored together.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use swim_cluster::internal::file::is_unconfirmed;
+use swim_cluster::internal::lock;
+use swim_transport::internal::boxed;
+use tokio::time::sleep;
+
+use super::lists::{Lists, wanted};
+use super::{NO_RESPONSE, Sources, check_count};
+use crate::error::CatalogError;
+use crate::local::edits::Edit;
+use crate::local::storage::{Entry, Turn};
+use crate::service::{MAINTENANCE_CHECK, Service};
+
+/// Maximum size of the checks of all registered services, in MiB. The limits of keys bound the rest
+/// of a service. Stored services are restored even above this limit.
+const MAX_CHECK_MEBIBYTES: usize = 32;
+/// Time in which a burst of changes can grow. A fast disk would write all services for each few.
+const GATHER_TIME: Duration = Duration::from_millis(10);
+
+impl Sources {
+    /// Adds, replaces or removes a registered service.
+    pub(crate) async fn change(
+        self: Arc<Self>,
+        id: String,
+        service: Option<Service>,
+    ) -> Result<(), CatalogError> {
+        if self.is_configured(&id) {
+            return Err(CatalogError::Configured(id));
+        }
+        if let Some(service) = &service {
+            service.validate_registration()?;
+            self.refuse_configured_checks(service)?;
+        }
+        let entry = service.map(|service| Arc::new(Entry::new(service)));
+        let mut outcome = lock(&self.waiting).push(id, entry);
+        let decided = async {
+            loop {
+                let turn = tokio::select! {
+                    biased;
+                    result = &mut outcome => return result,
+                    turn = self.disk.turn() => turn,
+                };
+                // The task goes on when the disk answers, so that memory then agrees with it.
+                tokio::spawn(boxed(Arc::clone(&self).commit_waiting(turn)));
+            }
+        };
+        if let Some(Ok(result)) = self.disk.unless_hanging(decided).await {
+            return result;
+        }
+        match lock(&self.waiting).withdraw(outcome) {
+            true => Err(CatalogError::Storage(NO_RESPONSE.to_owned())),
+            false => Err(CatalogError::OutcomeOpen(NO_RESPONSE.to_owned())),
+        }
+    }
+
+    async fn commit_waiting(self: Arc<Self>, turn: Turn) {
+        if lock(&self.waiting).has_several() {
+            sleep(GATHER_TIME).await;
+        }
+        let group = lock(&self.waiting).take_group(&lock(&self.lists).stored);
+        self.commit(turn, group).await;
+    }
+
+    /// Stores and applies the edits that are within the limits, and refuses the others.
+    pub(super) async fn commit(&self, mut turn: Turn, group: Vec<Edit>) {
+        let group = self.refuse_large_checks(self.refuse_invalid(group));
+        let group = self.refuse_oversized(group).await;
+        if group.is_empty() {
+            return;
+        }
+        let next = lock(&self.lists).edited(&group);
+        let written = turn.write(next).await.map_err(|error| match is_unconfirmed(&error) {
+            true => CatalogError::OutcomeOpen(error.to_string()),
+            false => CatalogError::Storage(error.to_string()),
+        });
+        if written.is_ok() {
+            self.apply_stored(&group).await;
+        }
+        group.into_iter().for_each(|edit| edit.finish(written.clone()));
+        self.needs_repair.notify_one();
+    }
+
+    /// Returns the edits that the list of stored services allows.
+    fn refuse_invalid(&self, group: Vec<Edit>) -> Vec<Edit> {
+        let Lists { stored, unread, .. } = &*lock(&self.lists);
+        let (mut accepted, mut count) = (Vec::new(), stored.services.len());
+        for edit in group {
+            let checked = match (unread, &edit.entry) {
+                (Some(why), _) => Err(CatalogError::Storage(why.clone())),
+                _ if stored.services.contains_key(&edit.id) => Ok(()),
+                (None, None) => Err(CatalogError::Unknown(edit.id.clone())),
+                (None, Some(_)) => {
+                    count += 1;
+                    check_count(count)
+                }
+            };
+            match checked {
+                Ok(()) => accepted.push(edit),
+                refusal => edit.finish(refusal),
+            }
+        }
+        accepted
+    }
+
+    /// Returns the edits whose checks fit into the limit, or do not grow.
+    fn refuse_large_checks(&self, group: Vec<Edit>) -> Vec<Edit> {
+        let services = &lock(&self.lists).stored.services;
+        let size = |entry: Option<&Arc<Entry>>| entry.map_or(0, |it| it.size_of_checks);
+        let used = services.values().map(|it| it.size_of_checks).sum();
+        let (mut accepted, mut room) =
+            (Vec::new(), (MAX_CHECK_MEBIBYTES << 20).saturating_sub(used));
+        for edit in group {
+            let growth = size(edit.entry.as_ref()).saturating_sub(size(services.get(&edit.id)));
+            if growth <= room {
+                room -= growth;
+                accepted.push(edit);
+            } else {
+                edit.finish(Err(CatalogError::Invalid(format!(
+                    "the checks of all added services have at most {MAX_CHECK_MEBIBYTES} MiB: \
+                     remove services, or shorten the notes, headers and bodies of checks"
+                ))));
+            }
+        }
+        accepted
+    }
+
+    /// Returns the edits that fit into this member's keys. Earlier ones get the room first.
+    async fn refuse_oversized(&self, group: Vec<Edit>) -> Vec<Edit> {
+        let next = lock(&self.lists).edited(&group);
+        let changes = Vec::from_iter(group.iter().map(|edit| wanted(&edit.id, None, &next)));
+        if self.registry.check(&changes).await.is_ok() {
+            return group;
+        }
+        let (mut accepted, mut fitting) = (Vec::new(), Vec::new());
+        for (edit, change) in group.into_iter().zip(changes) {
+            fitting.push(change);
+            match self.registry.check(&fitting).await {
+                Ok(()) => accepted.push(edit),
+                Err(error) => {
+                    fitting.pop();
+                    edit.finish(Err(error.into()));
+                }
+            }
+        }
+        accepted
+    }
+
+    async fn apply_stored(&self, group: &[Edit]) {
+        let _applying = self.applying.lock().await;
+        let changes = {
+            // Edited again, because maintenance may have changed during the write.
+            let mut lists = lock(&self.lists);
+            lists.stored = lists.edited(group);
+            group.iter().for_each(|edit| _ = lists.unfit.remove(&edit.id));
+            Vec::from_iter(group.iter().map(|edit| lists.wanted(&edit.id)))
+        };
+        // Other keys may have taken the room meanwhile. The services are stored, so they wait.
+        if let Err(error) = self.registry.apply(&changes).await {
+            let mut lists = lock(&self.lists);
+            lists.unfit.extend(changes.into_iter().map(|it| it.id));
+            lists.limit = error.to_string();
+        }
+        // A program that restarts and registers again gets the whole time to recover.
+        group.iter().for_each(|edit| self.registry.postpone_removal(&edit.id));
+    }
+
+    /// Refuses a check with the ID of a configured one. Consul's clients know a check only by its ID.
+    fn refuse_configured_checks(&self, service: &Service) -> Result<(), CatalogError> {
+        let lists = lock(&self.lists);
+        for check in (0..service.checks.len()).map(|at| service.check_id(at)) {
+            let maintained = check.strip_prefix(MAINTENANCE_CHECK);
+            let is_owner =
+                |it: &Service| maintained == Some(it.id()) || it.find_check(&check).is_some();
+            if let Some(owner) = lists.configured.values().find(|it| is_owner(it)) {
+                return Err(CatalogError::Invalid(format!(
+                    "the configured service {:?} has a check with the ID {check:?}: set another ID",
+                    owner.id()
+                )));
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,78 @@
+//! Removes the services that have been critical for too long.
+
+use swim_cluster::internal::lock;
+use tokio::time::sleep;
+
+use super::lists::wanted;
+use super::{LOG_TARGET, RETRY_PAUSE, Sources};
+use crate::error::CatalogError;
+use crate::local::edits::Edits;
+use crate::local::storage::Stored;
+
+impl Sources {
+    /// Removes each service with a check that has been critical for its `remove_after`. Never
+    /// returns.
+    pub(crate) async fn remove_critical(&self) {
+        loop {
+            let ids = self.registry.next_removals().await;
+            // The services stay critical meanwhile, so no client gets them.
+            if self.remove_due(ids).await.is_err() {
+                sleep(RETRY_PAUSE).await;
+            }
+        }
+    }
+
+    async fn remove_due(&self, ids: Vec<String>) -> Result<(), CatalogError> {
+        let (is_due, mut registered) =
+            (|id: &String| self.registry.is_due_for_removal(id), Vec::new());
+        for id in ids.into_iter().filter(is_due) {
+            if self.is_configured(&id) {
+                self.remove_configured_if_due(&id).await?;
+            } else {
+                registered.push(id);
+            }
+        }
+        if registered.is_empty() {
+            return Ok(());
+        }
+        let (turn, mut edits) = (self.disk.turn().await, Edits::default());
+        // Checked again, because a service may have been registered anew during the wait.
+        registered.retain(is_due);
+        let outcomes = Vec::from_iter(registered.iter().map(|id| edits.push(id.clone(), None)));
+        let group = edits.take_group(&lock(&self.lists).stored);
+        self.commit(turn, group).await;
+        for (id, mut outcome) in registered.iter().zip(outcomes) {
+            // The services outside the group are still due in the next round.
+            if let Ok(result) = outcome.try_recv() {
+                result?;
+                log_removal(id);
+            }
+        }
+        Ok(())
+    }
+
+    async fn remove_configured_if_due(&self, id: &str) -> Result<(), CatalogError> {
+        let _applying = self.applying.lock().await;
+        if !self.registry.is_due_for_removal(id) {
+            return Ok(());
+        }
+        {
+            let mut lists = lock(&self.lists);
+            lists.configured.remove(id);
+            lists.configuration.retain(|service| service.id() != id);
+            // A stored service that it has hidden runs if there is room.
+            if lists.stored.services.contains_key(id) {
+                lists.unfit.insert(id.to_owned());
+                self.needs_repair.notify_one();
+            }
+        }
+        self.registry.apply(&[wanted(id, None, &Stored::default())]).await?;
+        log_removal(id);
+        Ok(())
+    }
+}
+
+fn log_removal(id: &str) {
+    let service = id.escape_debug();
+    tracing::warn!(target: LOG_TARGET, %service, "service removed: it was critical for too long");
+}

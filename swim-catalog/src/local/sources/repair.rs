@@ -1,0 +1,159 @@
+//! Makes the files and the running services agree with the lists, at the start and after errors.
+
+use std::sync::Arc;
+
+use swim_cluster::internal::lock;
+use swim_transport::internal::boxed;
+use tokio::time::timeout;
+
+use super::{Hidden, LOG_TARGET, NO_RESPONSE, RETRY_PAUSE, Sources};
+use crate::local::registry::Wanted;
+use crate::local::storage::Turn;
+use crate::record::encode_plain;
+use crate::service::Service;
+
+impl Sources {
+    /// Writes what the files lack. After an error, [`repair`](Self::repair) tries again.
+    pub(crate) async fn save(self: Arc<Self>) -> Result<(), String> {
+        let mut saved = None;
+        if let Some(mut turn) = self.disk.unless_hanging(self.disk.turn()).await {
+            let sources = Arc::clone(&self);
+            let write = tokio::spawn(boxed(async move { sources.write(&mut turn).await }));
+            saved = self.disk.unless_hanging(write).await.and_then(Result::ok);
+        }
+        let saved = saved.unwrap_or_else(|| Err(NO_RESPONSE.to_owned()));
+        saved.inspect_err(|_| self.needs_repair.notify_one())
+    }
+
+    async fn write(&self, turn: &mut Turn) -> Result<(), String> {
+        let stored = {
+            let lists = lock(&self.lists);
+            lists.unread.clone().map_or_else(|| Ok(lists.stored.clone()), Err)?
+        };
+        let written = turn.write(stored).await.map_err(|error| error.to_string());
+        let before = std::mem::replace(&mut lock(&self.lists).unwritten, written.clone().err());
+        match (&written, before) {
+            (Err(why), None) => {
+                tracing::error!(target: LOG_TARGET, "changes of services are not stored yet: {why}");
+            }
+            (Ok(()), Some(_)) => {
+                tracing::info!(target: LOG_TARGET, "all changes of services are stored now");
+            }
+            _ => {}
+        }
+        written
+    }
+
+    /// Reads the files unless that is done, and runs their services.
+    pub(crate) async fn restore(&self) {
+        let mut turn = self.disk.turn().await;
+        if lock(&self.lists).unread.is_none() {
+            return;
+        }
+        let (mut stored, damage) = match turn.read().await {
+            Ok(read) => read,
+            Err(error) => {
+                if lock(&self.lists).unread.replace(error.to_string()) != Some(error.to_string()) {
+                    tracing::error!(
+                        target: LOG_TARGET,
+                        "the stored services are not restored yet: {error}"
+                    );
+                }
+                return;
+            }
+        };
+        let _applying = self.applying.lock().await;
+        let (configuration, host_maintenance) = {
+            let mut lists = lock(&self.lists);
+            stored.maintenance.retain(|id, _| !lists.ended.contains(id));
+            stored.maintenance.append(&mut lists.stored.maintenance);
+            if lists.overrides_host {
+                stored.host_maintenance = lists.stored.host_maintenance.take();
+            }
+            let is_shown = |id: &&String| !lists.configured.contains_key(*id);
+            lists.unfit = stored.services.keys().filter(is_shown).cloned().collect();
+            (lists.stored, lists.damage, lists.unread) = (stored, damage, None);
+            (lists.configuration.clone(), lists.stored.host_maintenance.clone())
+        };
+        // This fails only if the node has stopped.
+        let _ = self.registry.set_host_maintenance(host_maintenance).await;
+        // The configuration gets its room first. `configure` reports if it has none.
+        self.admit(self.changes_for(&configuration, Hidden::Waits)).await;
+        self.registry.reports.end_restore();
+        self.problems()
+            .iter()
+            .for_each(|it| tracing::error!(target: LOG_TARGET, "{}", it.escape_debug()));
+    }
+
+    /// Runs as many of the unfit services as the limits allow, the smallest first. They are
+    /// published in one write with `changes`, so that no member sees only a part after a restart.
+    pub(super) async fn admit(&self, mut changes: Vec<Wanted>) {
+        let mut waiting: Vec<Wanted> = {
+            let lists = lock(&self.lists);
+            lists.unfit.iter().map(|id| lists.wanted(id)).collect()
+        };
+        let size = |it: &Service| encode_plain(it).len() + it.id().len();
+        waiting.sort_by_cached_key(|wanted| wanted.service.as_deref().map(size));
+        if self.registry.check(&changes).await.is_err() {
+            changes.clear();
+        }
+        let (mut fitting, mut step) = (changes.len(), waiting.len());
+        changes.append(&mut waiting);
+        while step > 0 {
+            match self.registry.check(&changes[..fitting + step]).await {
+                Ok(()) => fitting += step,
+                Err(error) => {
+                    lock(&self.lists).limit = error.to_string();
+                    step /= 2;
+                }
+            }
+            step = step.min(changes.len() - fitting);
+        }
+        changes.truncate(fitting);
+        let applied = self.registry.apply(&changes).await;
+        let mut lists = lock(&self.lists);
+        match applied {
+            Ok(()) => changes.iter().for_each(|wanted| _ = lists.unfit.remove(&wanted.id)),
+            Err(error) => lists.limit = error.to_string(),
+        }
+    }
+
+    /// Makes the files and the running services agree with the lists. Never returns.
+    pub(crate) async fn repair(&self) {
+        loop {
+            {
+                let _applying = self.applying.lock().await;
+                self.admit(Vec::new()).await;
+            }
+            let is_written = self.write(&mut self.disk.turn().await).await.is_ok();
+            if is_written && lock(&self.lists).unfit.is_empty() {
+                self.needs_repair.notified().await;
+            } else {
+                let _ = timeout(RETRY_PAUSE, self.needs_repair.notified()).await;
+                self.restore().await;
+            }
+        }
+    }
+
+    pub(crate) fn problems(&self) -> Vec<String> {
+        let lists = lock(&self.lists);
+        let unwritten =
+            self.disk.is_hanging().then_some(NO_RESPONSE).or(lists.unwritten.as_deref());
+        let mut problems = Vec::from_iter(match (&lists.unread, unwritten) {
+            (Some(why), _) => Some(format!("the stored services are not restored yet: {why}")),
+            (None, why) => why.map(|why| format!("changes of services are not stored yet: {why}")),
+        });
+        problems.extend_from_slice(&lists.damage);
+        for (id, entry) in &lists.stored.services {
+            let why = match &entry.service {
+                Err(why) => why,
+                Ok(_) if lists.unfit.contains(id) => &lists.limit,
+                Ok(_) => continue,
+            };
+            if !lists.configured.contains_key(id) {
+                problems.push(format!("the stored service {id:?} does not run: {why}"));
+            }
+        }
+        problems
+    }
+}
