@@ -5,11 +5,11 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use crate::support::{
-    Raw, addr, alive, builder, four_with_restricted_first, gossip_of, hosts, spawn, until,
+    Raw, addr, alive, builder, four_with_restricted_first, gossip_of, hosts, over, spawn, until,
 };
 use swim_cluster::Node;
 use swim_core::{Digest, GossipMessage, MemberState, MemberUpdate};
-use swim_transport::Network;
+use swim_transport::{Direction, Faulty, Network, Protocol};
 
 const WHILE: Duration = Duration::from_secs(60);
 /// Time that an answer takes here.
@@ -200,6 +200,35 @@ async fn member_refused_by_admit_is_rarely_compared() {
         let held = agents[0].members().get("n4").map(|held| held.metadata.len());
         assert_eq!(held, (!refused_at_once).then_some(0));
     }
+}
+
+/// A long answer comes in two parts. The first has only refused members, but the second could have
+/// others.
+#[tokio::test(start_paused = true)]
+async fn partial_answer_stops_no_comparison() {
+    let network = Network::new();
+    let transport = Faulty::new(network.bind(addr(1)).unwrap(), 1);
+    let faults = transport.faults();
+    let refusing = over(transport, 1).admit(|it| match it.metadata.contains_key("note") {
+        true => Err("a note".to_owned()),
+        false => Ok(()),
+    });
+    let refusing = refusing.spawn().await.unwrap();
+    let mut others = vec![spawn(&network, 2).await];
+    alive(&refusing, 2).await;
+    faults.block_protocol(Protocol::Tcp, Direction::Both);
+    for number in 3..=10 {
+        let agent = builder(&network, number).metadata([("note", "x".repeat(400))]);
+        others.push(agent.join([addr(2).to_string()]).spawn().await.unwrap());
+    }
+    alive(&others[0], 10).await;
+    let before = withheld(&refusing).await;
+    tokio::time::sleep(2 * WHILE).await;
+    assert_eq!(withheld(&refusing).await, before);
+
+    faults.unblock_protocol(Protocol::Tcp);
+    tokio::time::sleep(2 * WHILE).await;
+    assert!(withheld(&refusing).await > before, "a whole answer stops the comparisons");
 }
 
 /// A member that was refused because the table was full is accepted when there is room, although no

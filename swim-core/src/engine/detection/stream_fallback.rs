@@ -268,7 +268,9 @@ impl<P: Profile, O: Output<P>> Prober<'_, P, O> {
         if first.is_empty() || rest.is_empty() {
             return self.cx.transmit(back, Message::Delta { updates, wanted }, self.out);
         }
-        self.cx.transmit(back, Message::Delta { updates: first, wanted: &[] }, self.out);
+        // A receiver takes a `Delta` that wants nothing for the whole difference, and stops comparing
+        // if it rejects all its records. So this one wants a version that hardly any member has.
+        self.cx.transmit(back, Message::Delta { updates: first, wanted: &[0] }, self.out);
         self.cx.transmit(back, Message::Delta { updates: rest, wanted }, self.out);
     }
 }
