@@ -13,9 +13,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use swim_node::MemberEvent;
 use swim_node::extension::{Context, Revision};
 use swim_node::swim_core::{EventKind, MemberId, MemberState};
+use swim_node::{MemberEvent, MemberView};
 
 use crate::fetch::Fetcher;
 use crate::frame::{Frame, Heads, Page, Scope};
@@ -118,16 +118,17 @@ impl FirstFetch {
         if self.is_done() && cx.peer_count() > 0 {
             return;
         }
-        let (member, hash) = (MemberId::from(event.name.as_str()), hash_name(&event.name));
+        let hash = hash_name(&event.name);
         if cx.is_peer(&event.name) {
             self.peers.insert(hash);
         }
         if !self.is_synced() {
+            let member = MemberId::from(event.name.as_str());
             if !event.state.is_some_and(MemberState::is_live) {
                 self.silent.remove(&member);
             }
             if event.kind == EventKind::Died && self.peers.contains(&hash) {
-                self.dead.insert(member.clone());
+                self.dead.insert(member);
             } else if event.kind != EventKind::Forgotten || event.reason.is_removal() {
                 self.dead.remove(&member);
             }
@@ -275,7 +276,9 @@ impl FirstFetch {
 /// may cost a connection, so a large cluster adds only members of other zones.
 fn further_sample(cx: &Context<'_>, tree: &Tree) -> Vec<MemberId> {
     if cx.peer_count() <= FEW_PEERS {
-        return cx.peers().to_vec();
+        // After `cx.peers()`, each further join would cost O(n), however large the cluster grows.
+        let names = cx.members().views().iter().map(MemberView::name);
+        return names.filter(|name| cx.is_peer(name)).map(MemberId::from).collect();
     }
     let children = tree.children(Reach::All).into_iter().map(|(member, _)| member);
     children.filter(|member| tree.is_in_other_zone(member)).cloned().collect()

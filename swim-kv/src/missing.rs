@@ -2,7 +2,7 @@
 //!
 //! An entry outlasts the fetches of its version. It ends only when the copy advances.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -32,6 +32,8 @@ struct Version {
 #[derive(Debug, Default)]
 pub(crate) struct Missing {
     versions: BTreeMap<Arc<str>, Version>,
+    /// The departed owners whose copies are stale.
+    overdue: BTreeSet<Arc<str>>,
     next_check: Option<Instant>,
 }
 
@@ -62,6 +64,7 @@ impl Missing {
     /// Notes that a version has arrived, is above a limit, or does not exist.
     pub(crate) fn remove(&mut self, store: &mut Store, member: &str) {
         if self.versions.remove(member).is_some() {
+            self.overdue.remove(member);
             store.set_freshness(member, Freshness::Current);
         }
     }
@@ -73,6 +76,11 @@ impl Missing {
             self.remove(store, member);
         } else if version.deadline.is_none() {
             store.set_freshness(member, Freshness::Stale);
+            if has_departed(cx, member) {
+                self.overdue.insert(member.into());
+            } else {
+                self.overdue.remove(member);
+            }
         } else if has_departed(cx, member) || store.has_dropped(member) {
             store.set_freshness(member, Freshness::Awaited);
         }
@@ -85,8 +93,8 @@ impl Missing {
     }
 
     /// Returns true if the last version of a departed member does not arrive.
-    pub(crate) fn is_last_version_overdue(&self, cx: &Context<'_>) -> bool {
-        self.versions.iter().any(|(member, it)| it.deadline.is_none() && has_departed(cx, member))
+    pub(crate) fn is_last_version_overdue(&self) -> bool {
+        !self.overdue.is_empty()
     }
 
     pub(crate) fn next_timeout(&self) -> Option<Instant> {
@@ -112,7 +120,9 @@ impl Missing {
                 continue;
             }
             store.set_freshness(member, Freshness::Stale);
-            if !has_departed(cx, member) && !std::mem::replace(&mut is_logged, true) {
+            if has_departed(cx, member) {
+                self.overdue.insert(Arc::clone(member));
+            } else if !std::mem::replace(&mut is_logged, true) {
                 let member = member.escape_debug();
                 let why = "the keys of this member do not arrive: is TCP to this host blocked?";
                 tracing::warn!(target: "swim_kv::fetch", %member, "{why}");

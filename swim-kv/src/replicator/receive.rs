@@ -60,7 +60,7 @@ impl Replicator {
     }
 
     fn handle_check(&mut self, cx: &mut Context<'_>, from: &MemberId, theirs: Check) {
-        let lacks_last_version = self.missing.is_last_version_overdue(cx);
+        let lacks_last_version = self.missing.is_last_version_overdue();
         let scope = if lacks_last_version { Scope::All } else { self.settling.scope() };
         let difference = self.store.table().check(scope).difference(theirs);
         if difference.is_none() {
