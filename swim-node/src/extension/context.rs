@@ -156,6 +156,9 @@ impl Context<'_> {
     }
 
     /// Returns true if a member is one of the [`peers`](Self::peers), without their list. O(1).
+    ///
+    /// One packet can change several members. During their calls of `on_member`, this already has
+    /// all changes, while the list and the count may lack those whose calls are still to come.
     pub fn is_peer(&self, member: &str) -> bool {
         self.slot.peers.contains(self.env, member)
     }
