@@ -24,7 +24,10 @@ const RETURN_TIME: Duration = Duration::from_secs(3);
 
 /// Time for which a member that restarts without a leave keeps its instances, until it publishes the
 /// new ones. A run without services publishes nothing.
-const RESTART_TIME: Duration = Duration::from_secs(5);
+///
+/// The announcement of the new keys may be lost. So this outlasts the 12 s in which an idle node
+/// compares its keys.
+const RESTART_TIME: Duration = Duration::from_secs(15);
 
 /// The keys and addresses that the index shows.
 #[derive(Default)]
