@@ -45,12 +45,8 @@ def verdicts() -> Entries:
     crashes = {n: run.cell(time, disturbance="one process crashes") for n, run in runs.items()}
     yield Budget(table, "one process crashes", crashes)
     yield Passage("simulated members report a `kill -9` |", [crashes[1000]], "README.md")
-    for row in ("half of the hosts fall silent", "nine tenths fall silent"):
+    for row in ("half of the hosts fall silent", "nine tenths fall silent", "three quarters crash"):
         yield Budget(table, row, by_size(time, row))
-    # The figure for 300 is that of 0.5.0, which reported a mass crash sooner. So it is not plotted.
-    mass_crash = by_size(time, "three quarters crash")
-    yield Budget(table, "three quarters crash", {n: mass_crash[n] for n in (12, 100)})
-    yield Budget(table, "three quarters of 300 crash", {300: mass_crash[300]})
 
     small = sim("crash --nodes 4,12,100 --seeds 100 --against swim-engine")
     large = sim("crash --nodes 1000 --seeds 12 --against swim", is_slow=True)
