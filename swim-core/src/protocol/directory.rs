@@ -119,18 +119,20 @@ impl Directory {
     }
 
     /// Returns the live member at an address, or else a member there for which `counts` is true.
+    /// The lowest index wins among equals, so a live node finds itself at its own address.
     pub(super) fn at_of(
         &self,
         cards: &[Card],
         address: &SocketAddr,
         counts: impl Fn(MemberIdx) -> bool,
     ) -> Option<MemberIdx> {
-        let hash = self.hasher.address(address);
-        let there = |at: u32| card(cards, at).filter(|member| member.address == *address);
-        let live = |&at: &u32| there(at).is_some_and(|member| member.state.is_live());
-        let any = |&at: &u32| there(at).is_some() && counts(MemberIdx(at));
-        let found = self.by_address.find(hash, live).or_else(|| self.by_address.find(hash, any));
-        found.copied().map(MemberIdx)
+        let rank = |&at: &u32| {
+            let member = card(cards, at).filter(|member| member.address == *address)?;
+            let is_gone = !member.state.is_live();
+            (!is_gone || counts(MemberIdx(at))).then_some((is_gone, at))
+        };
+        let candidates = self.by_address.iter_hash(self.hasher.address(address));
+        candidates.filter_map(rank).min().map(|(_, at)| MemberIdx(at))
     }
 
     /// Updates the index of addresses after a profile was added or changed.

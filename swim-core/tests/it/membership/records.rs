@@ -71,3 +71,18 @@ fn only_their_own_codec_gets_received_bytes() {
     assert_eq!(MetadataRef::from(&stored).as_received(own), Some(&b"a1b2"[..]));
     assert_eq!(MetadataRef::from(&stored).as_received(value_first), None);
 }
+
+#[test]
+fn shared_address_always_yields_the_same_member() {
+    // Each table has other hash keys, and reorders its entries when it grows.
+    for _ in 0..100 {
+        let mut lone = Lone::knowing(1, unchecked());
+        for node in 2..20 {
+            lone.gossip(1, vec![MemberUpdate { id: id(node), ..alive(node % 2) }]);
+            assert_eq!(lone.state(node), Some(MemberState::Alive));
+        }
+        for first in 0..2 {
+            assert_eq!(lone.protocol.member_at(&addr(first)).unwrap().id, id(first));
+        }
+    }
+}
