@@ -200,6 +200,10 @@ impl<P: Profile> Engine<P> {
         let mut answer = Vec::new();
         for update in own_last(self.cx.table.me, limit, updates) {
             let rumor = update.rumor;
+            if self.shows_missed_refutation(&rumor) {
+                self.merger(out).apply_record(now, &origin, update);
+                continue;
+            }
             if self.is_reported_failure(&rumor) {
                 self.probe_reported(now, &origin, &rumor, out);
                 continue;
@@ -223,6 +227,15 @@ impl<P: Profile> Engine<P> {
         answer.sort_unstable_by_key(|rumor| rumor.member);
         answer.dedup_by_key(|rumor| rumor.member);
         self.send_delta(source, &answer, &[], out);
+    }
+
+    /// Returns true if a suspect has refuted this node's suspicion, and is suspected anew. The last
+    /// probe would reveal that too, and the tolerated pause would start again only then.
+    fn shows_missed_refutation(&self, rumor: &Rumor) -> bool {
+        rumor.state == MemberState::Suspect
+            && self.cx.checks_verdicts()
+            && self.state(rumor.member) == Some(MemberState::Suspect)
+            && self.incarnation_of(rumor.member) < Some(rumor.incarnation)
     }
 
     /// Returns true if an update reports the failure of a member that is live here. The other side
