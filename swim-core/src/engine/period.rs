@@ -65,17 +65,20 @@ impl<P: Profile> Engine<P> {
             let room = self.room_beside(0, true);
             self.gossiper(out).repeat_suspicions(member, room);
             // Gossip rarely meets the one bridge through which the suspects could refute.
-            let interval = self.cx.config.probe_interval;
-            let bridge = self.detection.contacts.useful_relays(now, interval).next();
-            if let Some(bridge) =
-                bridge.filter(|&it| self.cx.table.state(it) == Some(MemberState::Alive))
-            {
+            if let Some(bridge) = self.bridge(now) {
                 self.gossiper(out).repeat_suspicions(bridge, room);
             }
         }
         if self.must_resume_search(now) {
             self.search_for_failures(now, out);
         }
+    }
+
+    /// Returns the relay that has last reached a member that this node did not, if it is Alive.
+    pub(super) fn bridge(&self, now: Time) -> Option<MemberIdx> {
+        let interval = self.cx.config.probe_interval;
+        let relay = self.detection.contacts.useful_relays(now, interval).next();
+        relay.filter(|&it| self.cx.table.state(it) == Some(MemberState::Alive))
     }
 
     /// Returns another target if `member` is the only suspect. Its monitors ping it already, and a

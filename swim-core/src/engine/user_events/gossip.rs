@@ -253,8 +253,21 @@ impl<P: Profile> Engine<P> {
             let rounds =
                 (self.event_retransmit_weight() / SENT).div_ceil(self.cx.config.fanout as u32);
             self.user_events.queue.early_rounds = rounds;
+            self.send_to_bridge(now, stamp, out);
         }
         self.arm_spread(now, out);
+    }
+
+    /// Sends an own event to the bridge too, because all of its gossip may go to members that this
+    /// node does not reach. The many rounds of a burst meet the bridge anyway.
+    fn send_to_bridge<O: Output<P>>(&mut self, now: Time, stamp: Stamp, out: &mut O) {
+        if self.user_events.queue.len() <= FEW
+            && let Some(bridge) = self.bridge(now)
+            && let Some(notice) = self.user_events.archive.notice(stamp)
+        {
+            let notice = gossiped(notice, self.max_gossiped_len());
+            self.transmit_notices(Dest::Member(bridge), NoticeMessage::Tell(&[notice]), out);
+        }
     }
 
     /// Handles an event that this node has already received; see `count_repetition`.

@@ -34,6 +34,14 @@ fn answer_to_a_query_also_takes_that_relay() {
 }
 
 #[test]
+fn own_event_goes_to_that_relay_first() {
+    let (mut lone, relay) = bridged();
+    let actions = lone.protocol.send_event("deploy", []).unwrap();
+    lone.act(actions);
+    assert!(matches!(lone.sent[..], [(_, to, GossipMessage::Notices { .. })] if to == relay));
+}
+
+#[test]
 fn bridge_keeps_two_groups_alive() {
     for seed in 0..3 {
         let mut cluster = Cluster::converged(seed, 12, Options::lan());
