@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use swim_core::{MemberState, Time};
+use swim_core::{MemberIdx, MemberState, Time};
 
 use super::history::History;
 use super::judge::violation::Violation;
@@ -11,8 +11,16 @@ use super::notation::ranges;
 use super::schedule::{Hosts, Schedule};
 use crate::nodes::identity::member_named;
 
-/// Equal changes of several lists within this time share a line.
+/// Equal changes of several lists within this time share a line, if that keeps the order of the
+/// changes in each list.
 const SAME_MOMENT: Duration = Duration::from_millis(500);
+
+/// A change in the list of one host.
+struct Change {
+    text: String,
+    at: Time,
+    host: MemberIdx,
+}
 
 /// Returns the lines up to a violation and about its subject, or all lines.
 pub(super) fn of(schedule: &Schedule, history: &History, violation: Option<&Violation>) -> String {
@@ -30,27 +38,13 @@ pub(super) fn of(schedule: &Schedule, history: &History, violation: Option<&Viol
             if violation.is_none_or(|it| it.subject == member_named(&listing.name)) {
                 let state = listing.state.map_or("reaped", MemberState::as_str);
                 let reason = listing.reason.map_or("Stored".to_owned(), |it| format!("{it:?}"));
-                changes.push((
-                    format!("{} is {state} ({reason})", listing.name),
-                    listing.at,
-                    process.host,
-                ));
+                let text = format!("{} is {state} ({reason})", listing.name);
+                changes.push(Change { text, at: listing.at, host: process.host });
             }
         }
     }
-    changes.sort_by_key(|(_, at, _)| *at);
-    let mut groups: Vec<(Time, &str, Hosts)> = Vec::new();
-    let mut latest_group = BTreeMap::<&str, usize>::new();
-    for (change, at, host) in &changes {
-        match latest_group.get(change.as_str()).map(|&place| &mut groups[place]) {
-            Some((start, _, hosts)) if *at < *start + SAME_MOMENT => hosts.extend([*host]),
-            _ => {
-                latest_group.insert(change, groups.len());
-                groups.push((*at, change, Hosts::from([*host])));
-            }
-        }
-    }
-    for (at, change, hosts) in groups {
+    changes.sort_by_key(|change| change.at);
+    for (at, change, hosts) in grouped(&changes) {
         lines.push((at, format!("    {change} at {}", ranges(&hosts))));
     }
 
@@ -63,4 +57,44 @@ pub(super) fn of(schedule: &Schedule, history: &History, violation: Option<&Viol
         format!("{:8.2} s  {text}\n", at.since(Time::ZERO).as_secs_f64())
     };
     lines.iter().map(line).collect()
+}
+
+/// Returns the time, the text and the hosts of each line. The changes are sorted by time.
+fn grouped(changes: &[Change]) -> Vec<(Time, &str, Hosts)> {
+    let mut groups: Vec<(Time, &str, Hosts)> = Vec::new();
+    let mut latest_of_text = BTreeMap::<&str, usize>::new();
+    let mut latest_of_host = BTreeMap::new();
+    for Change { text, at, host } in changes {
+        let can_join = |&place: &usize| {
+            *at < groups[place].0 + SAME_MOMENT && latest_of_host.get(host) < Some(&place)
+        };
+        let open = latest_of_text.get(text.as_str()).copied().filter(can_join);
+        let place = open.unwrap_or_else(|| {
+            groups.push((*at, text, Hosts::new()));
+            groups.len() - 1
+        });
+        groups[place].2.insert(*host);
+        latest_of_text.insert(text, place);
+        latest_of_host.insert(*host, place);
+    }
+    groups
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn shared_lines_keep_the_order_of_each_list() {
+        let change = |(text, at, host): (&str, u64, u32)| Change {
+            text: text.to_owned(),
+            at: Time(at),
+            host: MemberIdx(host),
+        };
+        let changes =
+            [("alive", 1, 0), ("dead", 2, 1), ("alive", 3, 2), ("alive", 4, 1)].map(change);
+        let line = |(_, text, hosts): &(Time, &str, Hosts)| format!("{text} at {}", ranges(hosts));
+        let lines: Vec<_> = grouped(&changes).iter().map(line).collect();
+        assert_eq!(lines, ["alive at 0,2", "dead at 1", "alive at 1"]);
+    }
 }
