@@ -186,7 +186,7 @@ impl<P: Profile> Engine<P> {
     /// Merges the records that differ and sends those that the other side wants.
     ///
     /// A member that only the other side holds as live receives its record and refutes it. If the
-    /// other side reports the failure of a member that is live here, this node probes the member.
+    /// other side reports the failure of a member that is Alive here, this node probes the member.
     pub(crate) fn handle_delta<O: Output<P>>(
         &mut self,
         now: Time,
@@ -201,7 +201,10 @@ impl<P: Profile> Engine<P> {
         for update in own_last(self.cx.table.me, limit, updates) {
             let rumor = update.rumor;
             if self.shows_missed_refutation(&rumor) {
+                // Without accusers it would be gossiped as Alive, and undo the verdicts of others.
+                let origin = UpdateOrigin { spread: false, ..origin };
                 self.merger(out).apply_record(now, &origin, update);
+                self.gossiper(out).dequeue(rumor.member);
                 continue;
             }
             if self.is_reported_failure(&rumor) {
@@ -230,7 +233,7 @@ impl<P: Profile> Engine<P> {
     }
 
     /// Returns true if a suspect has refuted this node's suspicion, and is suspected anew. The last
-    /// probe would reveal that too, and the tolerated pause would start again only then.
+    /// probe can reveal that too, but the tolerated pause would then start again much later.
     fn shows_missed_refutation(&self, rumor: &Rumor) -> bool {
         rumor.state == MemberState::Suspect
             && self.cx.checks_verdicts()

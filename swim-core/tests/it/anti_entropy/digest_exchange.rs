@@ -96,6 +96,8 @@ fn comparison_reveals_missed_refutation_of_a_suspect() {
     lone.receive(1, GossipMessage::Delta { updates, wanted: vec![] });
     let member = lone.protocol.member(&id(5)).unwrap();
     assert_eq!((member.state, member.incarnation), (MemberState::Suspect, 1));
+    lone.run(2.0);
+    assert_eq!(lone.gossip_about(5, MemberState::Alive), [], "the refutation is outdated");
 }
 
 #[test]
