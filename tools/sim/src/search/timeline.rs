@@ -66,7 +66,7 @@ fn grouped(changes: &[Change]) -> Vec<(Time, &str, Hosts)> {
     let mut latest_of_host = BTreeMap::new();
     for Change { text, at, host } in changes {
         let can_join = |&place: &usize| {
-            *at < groups[place].0 + SAME_MOMENT && latest_of_host.get(host) < Some(&place)
+            *at < groups[place].0 + SAME_MOMENT && latest_of_host.get(host) <= Some(&place)
         };
         let open = latest_of_text.get(text.as_str()).copied().filter(can_join);
         let place = open.unwrap_or_else(|| {
@@ -92,7 +92,8 @@ mod tests {
             host: MemberIdx(host),
         };
         let changes =
-            [("alive", 1, 0), ("dead", 2, 1), ("alive", 3, 2), ("alive", 4, 1)].map(change);
+            [("alive", 1, 0), ("dead", 2, 1), ("alive", 3, 2), ("alive", 3, 2), ("alive", 4, 1)]
+                .map(change);
         let line = |(_, text, hosts): &(Time, &str, Hosts)| format!("{text} at {}", ranges(hosts));
         let lines: Vec<_> = grouped(&changes).iter().map(line).collect();
         assert_eq!(lines, ["alive at 0,2", "dead at 1", "alive at 1"]);
