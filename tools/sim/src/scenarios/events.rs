@@ -1,6 +1,6 @@
 //! Scenario `events`: delivery time and traffic of user events.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
 use swim_core::{MemberIdx, MemberState, Stamp, Time};
@@ -53,7 +53,9 @@ pub struct EventsOutcome {
     pub all: Option<f64>,
     /// Seconds until all had received the slowest event.
     pub slowest: Option<f64>,
-    /// Events that a node received twice, or after one that they had caused.
+    /// Events that a node received twice.
+    pub repeated: u64,
+    /// Events that a node received after one that they had caused.
     pub disorder: u64,
     /// Number of times that a member suspected another.
     pub suspicions: u64,
@@ -70,8 +72,8 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(10);
 #[derive(Debug)]
 struct Delivery {
     at: Time,
-    /// Number of other members that received the event.
-    receivers: u32,
+    /// The other members that received the event.
+    receivers: HashSet<MemberIdx>,
     half: Option<f64>,
     all: Option<f64>,
 }
@@ -87,6 +89,7 @@ struct DeliveryLog {
     latest: HashMap<(MemberIdx, MemberIdx), Stamp>,
     origins: HashMap<u64, MemberIdx>,
     complete: usize,
+    repeated: u64,
     disorder: u64,
     suspicions: u64,
     deaths: u64,
@@ -95,15 +98,19 @@ struct DeliveryLog {
 impl DeliveryLog {
     fn record(&mut self, now: Time, at: MemberIdx, stamp: Stamp) {
         let Some(&origin) = self.origins.get(&stamp.id) else { return };
+        let Some(delivery) = self.deliveries.get_mut(&stamp.id) else { return };
+        if !delivery.receivers.insert(at) {
+            self.repeated += 1;
+            return;
+        }
         let before = self.latest.insert((at, origin), stamp);
         self.disorder += u64::from(before.is_some_and(|before| before >= stamp));
-        let Some(delivery) = self.deliveries.get_mut(&stamp.id) else { return };
-        delivery.receivers += 1;
+        let receivers = delivery.receivers.len() as u32;
         let seconds = now.since(delivery.at).as_secs_f64();
-        if delivery.receivers == self.others.div_ceil(2) {
+        if receivers == self.others.div_ceil(2) {
             delivery.half = Some(seconds);
         }
-        if delivery.receivers == self.others {
+        if receivers == self.others {
             delivery.all = Some(seconds);
             self.complete += 1;
         }
@@ -152,7 +159,7 @@ impl Experiment for Events {
             world.observer.complete == world.observer.deliveries.len()
         });
         let log = &world.observer;
-        let received: u64 = log.deliveries.values().map(|it| u64::from(it.receivers)).sum();
+        let received: usize = log.deliveries.values().map(|it| it.receivers.len()).sum();
         let expected = log.deliveries.len() as f64 * f64::from(log.others);
         let node_seconds = f64::from(self.nodes) * self.length.as_secs_f64();
         EventsOutcome {
@@ -161,6 +168,7 @@ impl Experiment for Events {
             half: log.percentile(50, |delivery| delivery.half),
             all: log.percentile(50, |delivery| delivery.all),
             slowest: log.percentile(100, |delivery| delivery.all),
+            repeated: log.repeated,
             disorder: log.disorder,
             suspicions: log.suspicions,
             deaths: log.deaths,
@@ -179,7 +187,7 @@ impl Events {
         world
             .observer
             .deliveries
-            .insert(stamp.id, Delivery { at, receivers: 0, half: None, all: None });
+            .insert(stamp.id, Delivery { at, receivers: HashSet::new(), half: None, all: None });
         true
     }
 }
@@ -217,7 +225,8 @@ fn events(settings: &Settings) -> Report {
         ("half heard it", "s"),
         ("all heard it", "s"),
         ("slowest", "s"),
-        ("twice or out of order", ""),
+        ("twice", ""),
+        ("out of order", ""),
         ("suspicions", ""),
         ("deaths", ""),
         ("sent", "B/s/node"),
@@ -235,6 +244,7 @@ fn events(settings: &Settings) -> Report {
             mean(&runs, 2, |it| or_never(it.half)),
             mean(&runs, 2, |it| or_never(it.all)),
             mean(&runs, 2, |it| or_never(it.slowest)),
+            total(&runs, |it| it.repeated),
             total(&runs, |it| it.disorder),
             total(&runs, |it| it.suspicions),
             total(&runs, |it| it.deaths),

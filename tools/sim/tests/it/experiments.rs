@@ -62,6 +62,7 @@ fn events_reach_all_members_once_and_in_order() {
     let events = Events { nodes: 16, network: network(), count: 200, length, bytes: 64, limit };
     let outcome = run(&events, 1);
     assert_eq!((outcome.delivered, outcome.rejected, outcome.disorder), (1.0, 0, 0), "{outcome:?}");
+    assert_eq!(outcome.repeated, 0);
     assert!(outcome.half <= outcome.all && outcome.all <= outcome.slowest, "{outcome:?}");
     assert!(outcome.all.is_some_and(|seconds| seconds < 2.0), "{outcome:?}");
     assert_eq!((outcome.suspicions, outcome.deaths), (0, 0));
