@@ -78,7 +78,7 @@ pub const NAMES: [&str; 12] = [
 ];
 
 /// Prefix of the names of contenders without one mechanism.
-pub(crate) const WITHOUT: &str = "swim-without-";
+const WITHOUT: &str = "swim-without-";
 
 /// Maximum cluster size for whole nodes, which then take about 3 GB. Larger clusters run on the
 /// bare engine.

@@ -3,7 +3,6 @@
 //!
 //! To add a measurement, copy a file such as `crash.rs`, and add its scenario to `ALL`.
 
-mod ablation;
 mod agreement;
 mod anomalies;
 mod anti_entropy;
@@ -102,7 +101,6 @@ pub static ALL: &[&Scenario] = &[
     &udp_blocked::UDP_BLOCKED,
     &anti_entropy::ANTI_ENTROPY,
     &rolling::ROLLING,
-    &ablation::ABLATION,
     &load::LOAD,
     &convergence::CONVERGENCE,
 ];

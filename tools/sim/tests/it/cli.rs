@@ -57,9 +57,7 @@ fn every_scenario_prints_tables() {
         // Long scenarios run with the smallest clusters that they accept.
         match row["scenario"].as_str().expect("a name") {
             "events" => quick_report(&["events", "--nodes", "12", "--length", "2s"]),
-            name @ ("ablation" | "lifeguard" | "lifeguard-table") => {
-                quick_report(&[name, "--nodes", "16"])
-            }
+            name @ ("lifeguard" | "lifeguard-table") => quick_report(&[name, "--nodes", "16"]),
             name => quick_report(&[name]),
         };
     }

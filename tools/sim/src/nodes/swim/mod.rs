@@ -15,7 +15,6 @@ use swim_core::{
 };
 
 pub use packet::{Item, Mark, NoticeItem, SwimPacket};
-pub(crate) use setup::MECHANISMS;
 pub use setup::Setup;
 
 use super::identity::{epoch, incarnation};

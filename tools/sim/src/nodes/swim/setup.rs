@@ -21,7 +21,7 @@ pub struct Setup {
 type Switch = fn(&mut Mechanisms) -> &mut bool;
 
 /// Mechanisms by name.
-pub(crate) const MECHANISMS: [(&str, Switch); 21] = [
+const MECHANISMS: [(&str, Switch); 21] = [
     ("repeated_pings", |it| &mut it.repeated_pings),
     ("learned_timeout", |it| &mut it.learned_timeout),
     ("early_suspicion", |it| &mut it.early_suspicion),
