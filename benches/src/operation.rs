@@ -41,8 +41,8 @@ pub enum Operation {
     IdleSecond,
     /// Learns the view of all members as a new node that has requested it.
     Learn,
-    /// Learns a view that the node has not requested, and queues it for gossip: `swim` up to 4,096
-    /// members of it, foca all.
+    /// Learns a view that the node has not requested. foca queues all of it for gossip. `swim`
+    /// queues a few members, and spreads the rest by later comparisons, which are not measured.
     LearnAndGossip,
     /// Decodes a ping with eight updates.
     Decode,

@@ -68,7 +68,8 @@ fn change_reaches_the_snapshot() {
 
 #[test]
 fn only_an_unrequested_view_is_gossiped() {
-    for (joins, waiting) in [(true, 0), (false, 99)] {
+    // The rest of such a burst spreads by comparisons of views.
+    for (joins, waiting) in [(true, 0), (false, 16)] {
         let node = Harness::<Agent>::learned(100, joins).0.node;
         assert_eq!((node.core().members().len(), node.waiting()), (101, waiting));
     }
