@@ -67,6 +67,7 @@ pub struct TimeLimits {
 /// gossip. Updates on pings and acks are piggyback and do not count. Updates sent to the member
 /// that they are about do not count either: every suspect or dead member is notified, however many
 /// there are. Nor does a node's own leave, which also goes to the seeds that it has just asked.
+/// A period can start in the same call, and its one datagram to a bridge is no part of the round.
 #[derive(Debug)]
 pub struct Fanout {
     max: usize,
@@ -91,11 +92,25 @@ fn is_gossip_to_others(at: MemberIdx, sent: &Sent<SwimPacket>) -> bool {
     packets::is_gossip(sent) && counts
 }
 
+/// Returns the position of the datagram that repeats the suspicions to a bridge, after a ping.
+fn datagram_to_bridge(sent: &[Sent<SwimPacket>]) -> Option<usize> {
+    let has_only_repetitions = |sent: &Sent<SwimPacket>| {
+        let mut rumors = packets::rumors(&sent.packet);
+        packets::is_gossip(sent)
+            && rumors.all(|rumor| rumor.state == MemberState::Suspect && rumor.age.is_none())
+    };
+    (1..sent.len()).find(|&at| packets::is_ping(&sent[at - 1]) && has_only_repetitions(&sent[at]))
+}
+
 impl<N: Node<Packet = SwimPacket>> Observer<N> for Fanout {
     fn node_called(&mut self, moment: Moment<'_>, at: MemberIdx, _: &N, io: &Io<SwimPacket>) {
         self.reached.clear();
-        let gossip = io.sent.iter().filter(|sent| is_gossip_to_others(at, sent));
-        self.reached.extend(gossip.map(|sent| sent.to));
+        let to_bridge = datagram_to_bridge(&io.sent);
+        for (position, sent) in io.sent.iter().enumerate() {
+            if Some(position) != to_bridge && is_gossip_to_others(at, sent) {
+                self.reached.insert(sent.to);
+            }
+        }
         let (reached, max) = (self.reached.len(), self.max);
         if reached > max {
             self.violations.add(moment.now, at, at, || {
