@@ -5,6 +5,8 @@
 //! cluster's traffic with `NodeBuilder::seal`.
 //!
 //! `cargo run -p swim-cluster --features conformance --example http_upgrade`
+//!
+//! Each node needs its own IP. On macOS, first add 127.0.0.2 and 127.0.0.3 as aliases of `lo0`.
 
 use std::collections::HashMap;
 use std::io;

@@ -1,6 +1,8 @@
 //! A cluster on a network that carries only datagrams. QUIC adds the streams that nodes need.
 //!
 //! `cargo run -p swim-quic --example datagrams_only`
+//!
+//! Each node needs its own IP. On macOS, first add 127.0.0.2 and 127.0.0.3 as aliases of `lo0`.
 
 use std::error::Error;
 use std::io;

@@ -7,11 +7,13 @@ use swim_cluster::conformance::Check;
 mod datagrams_only;
 
 #[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs the many loopback addresses of Linux")]
 async fn cluster_works_over_datagrams_with_quic() {
     datagrams_only::with_quic().await.unwrap().assert_passed_without(&[Check::CrashEvidence]);
 }
 
 #[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs the many loopback addresses of Linux")]
 async fn join_over_bare_datagrams_names_the_cause() {
     let report = datagrams_only::without_quic().await;
     assert_eq!(report.failed(), [Check::Join], "{report}");
