@@ -186,7 +186,7 @@ impl<P: Profile> Engine<P> {
     /// Merges the records that differ and sends those that the other side wants.
     ///
     /// A member that only the other side holds as live receives its record and refutes it. If the
-    /// other side reports the failure of a member that is Alive here, this node probes the member.
+    /// other side reports the failure of a member that is live here, this node probes the member.
     pub(crate) fn handle_delta<O: Output<P>>(
         &mut self,
         now: Time,
@@ -200,13 +200,6 @@ impl<P: Profile> Engine<P> {
         let mut answer = Vec::new();
         for update in own_last(self.cx.table.me, limit, updates) {
             let rumor = update.rumor;
-            if self.shows_missed_refutation(&rumor) {
-                // Without accusers it would be gossiped as Alive, and undo the verdicts of others.
-                let origin = UpdateOrigin { spread: false, ..origin };
-                self.merger(out).apply_record(now, &origin, update);
-                self.gossiper(out).dequeue(rumor.member);
-                continue;
-            }
             if self.is_reported_failure(&rumor) {
                 self.probe_reported(now, &origin, &rumor, out);
                 continue;
@@ -230,15 +223,6 @@ impl<P: Profile> Engine<P> {
         answer.sort_unstable_by_key(|rumor| rumor.member);
         answer.dedup_by_key(|rumor| rumor.member);
         self.send_delta(source, &answer, &[], out);
-    }
-
-    /// Returns true if a suspect has refuted this node's suspicion, and is suspected anew. The last
-    /// probe can reveal that too, but the tolerated pause would then start again much later.
-    fn shows_missed_refutation(&self, rumor: &Rumor) -> bool {
-        rumor.state == MemberState::Suspect
-            && self.cx.checks_verdicts()
-            && self.state(rumor.member) == Some(MemberState::Suspect)
-            && self.incarnation_of(rumor.member) < Some(rumor.incarnation)
     }
 
     /// Returns true if an update reports the failure of a member that is live here. The other side

@@ -2,8 +2,8 @@
 
 use swim_core::{Digest, GossipMessage, Mechanisms, MemberState, MemberUpdate, Options};
 
-use crate::support::lone::{Lone, alive, claim};
-use crate::support::{id, with};
+use crate::support::lone::{Lone, claim};
+use crate::support::with;
 
 #[test]
 fn views_are_compared_every_interval() {
@@ -85,19 +85,6 @@ fn suspicion_newer_than_a_leave_is_not_answered() {
     let updates = vec![MemberUpdate { incarnation: 1, ..claim(5, MemberState::Suspect) }];
     lone.receive(1, GossipMessage::Delta { updates, wanted: vec![] });
     assert!(!lone.sent.iter().any(|(.., it)| matches!(it, GossipMessage::Delta { .. })));
-}
-
-#[test]
-fn comparison_reveals_missed_refutation_of_a_suspect() {
-    let mut lone = Lone::settled(8, Options::default());
-    lone.silence(5);
-    lone.gossip(2, vec![claim(5, MemberState::Suspect)]);
-    let updates = vec![MemberUpdate { incarnation: 1, state: MemberState::Suspect, ..alive(5) }];
-    lone.receive(1, GossipMessage::Delta { updates, wanted: vec![] });
-    let member = lone.protocol.member(&id(5)).unwrap();
-    assert_eq!((member.state, member.incarnation), (MemberState::Suspect, 1));
-    lone.run(2.0);
-    assert_eq!(lone.gossip_about(5, MemberState::Alive), [], "the refutation is outdated");
 }
 
 #[test]
