@@ -17,6 +17,7 @@ mod discovery;
 mod engine;
 mod faults;
 mod frame;
+mod inquiry;
 mod invariants;
 mod keyring_file;
 mod kv;
@@ -40,6 +41,7 @@ pub use config_file::config_file;
 pub use discovery::discovery;
 pub use engine::engine;
 pub use frame::frame;
+pub use inquiry::inquiry;
 pub use keyring_file::keyring_file;
 pub use kv::kv;
 pub use node::node;
@@ -64,6 +66,7 @@ pub const TARGETS: &[(&str, Target)] = &[
     ("cluster", cluster),
     ("node", node),
     ("requests", requests),
+    ("inquiry", inquiry),
     ("kv", kv),
     ("agent", agent),
     ("discovery", discovery),
