@@ -42,6 +42,16 @@ fn own_event_goes_to_that_relay_first() {
 }
 
 #[test]
+fn burst_of_events_spares_that_relay() {
+    let (mut lone, relay) = bridged();
+    for _ in 0..100 {
+        let actions = lone.protocol.send_event("deploy", []).unwrap();
+        lone.act(actions);
+    }
+    assert_eq!(lone.sent.iter().filter(|(_, to, _)| *to == relay).count(), 16);
+}
+
+#[test]
 fn bridge_keeps_two_groups_alive() {
     for seed in 0..3 {
         let mut cluster = Cluster::converged(seed, 12, Options::lan());
