@@ -53,8 +53,7 @@ impl<T: Transport, C: Codec> NodeBuilder<T, C> {
         configure(&mut settings, Box::new(|cluster| Ok(Box::new(codec(cluster)?))))?;
         #[cfg(feature = "kv")]
         settings.kv.install(&mut settings.core)?;
-        settings.core.extensions.append(&mut settings.core.optional_extensions);
-        settings.core.check().map_err(SpawnError::from_start)
+        settings.core.check_with_optional_extensions().map_err(SpawnError::from_start)
     }
 }
 

@@ -171,6 +171,19 @@ impl Config {
         Ok(())
     }
 
+    /// Like [`check`](Self::check), but the optional extensions must be usable too. For
+    /// `swim-cluster`.
+    #[doc(hidden)]
+    pub fn check_with_optional_extensions(&self) -> Result<(), StartError> {
+        let codec = self.codec()?;
+        let protocol = self.protocol(&*codec)?;
+        let all = self.extensions.iter().chain(&self.optional_extensions);
+        let ids = Vec::from_iter(all.map(|extension| extension.id()));
+        announcement::list(&ids, &*codec, &self.protocol_options(&*codec))?;
+        protocol.build()?;
+        Ok(())
+    }
+
     /// Checks that an address is in the allowed networks. The error is a part of a message of
     /// `swim-cluster`.
     #[doc(hidden)]
@@ -240,20 +253,24 @@ impl Config {
         )
     }
 
-    /// Returns the builder of the protocol, which checks the remaining settings.
-    pub(crate) fn protocol(&self, codec: &dyn Codec) -> Result<swim_core::Builder, StartError> {
-        if self.max_members == 0 {
-            return Err(StartError::NoRoom);
-        }
+    fn protocol_options(&self, codec: &dyn Codec) -> Options {
         let mut envelope = BytesMut::new();
         codec.start(&mut envelope);
-        let mut options = Options {
+        Options {
             timers: Timers::Owned,
             events: true,
             envelope: envelope.len() + self.encryption().overhead(),
             boot_epoch: self.boot_epoch(),
             ..self.options.clone()
-        };
+        }
+    }
+
+    /// Returns the builder of the protocol, which checks the remaining settings.
+    pub(crate) fn protocol(&self, codec: &dyn Codec) -> Result<swim_core::Builder, StartError> {
+        if self.max_members == 0 {
+            return Err(StartError::NoRoom);
+        }
+        let mut options = self.protocol_options(codec);
         let mut metadata = self.metadata.clone();
         if let Some(stored) = &self.stored {
             options.event_clock = options.event_clock.max(stored.event_clock);

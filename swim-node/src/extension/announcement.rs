@@ -70,7 +70,8 @@ pub(crate) fn of(
     Ok(announced)
 }
 
-fn list(
+/// Returns the value that announces all these extensions, if they can run together.
+pub(crate) fn list(
     ids: &[ExtensionId],
     codec: &dyn Codec,
     options: &Options,

@@ -3,6 +3,7 @@
 mod calls;
 mod delivery;
 mod departed;
+mod extensions;
 mod joins;
 mod large;
 mod members;
