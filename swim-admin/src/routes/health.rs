@@ -34,7 +34,7 @@ pub struct HealthBody {
 /// Describes the error after [`TIMEOUT`].
 pub(crate) const NO_RESPONSE: &str = "The protocol did not respond within 2 seconds.";
 
-/// Stands for the failed seeds where they must not be named.
+/// Stands for failed seeds and rejected certificates where they must not be named.
 const SEE_INFO: &str = "see swim info";
 
 pub(crate) fn describe_alive() -> Operation {
@@ -47,17 +47,24 @@ pub(crate) fn describe_alive() -> Operation {
 
 /// Responds with 200 while the protocol runs with a usable certificate. Restart the agent on any
 /// other status.
-pub(crate) async fn alive(State(admin): Shared) -> Result<Json<HealthBody>, ApiError> {
-    match rejected_certificate(&info(&admin).await?) {
+pub(crate) async fn alive(
+    State(admin): Shared,
+    Extension(right): Extension<Right>,
+) -> Result<Json<HealthBody>, ApiError> {
+    match rejected_certificate(&info(&admin).await?, right >= Right::Read) {
         Some(why) => Err(ApiError::unavailable(why)),
         None => Ok(Json(HealthBody { status: "ok".to_owned(), isolated_since: None })),
     }
 }
 
-/// Returns why members do not accept the certificate of this agent, if they do not.
-fn rejected_certificate(info: &Info) -> Option<String> {
+/// Returns why members do not accept the certificate of this agent, if they do not. The details
+/// have the certificate's subject, which is usually the member's name.
+fn rejected_certificate(info: &Info, is_trusted: bool) -> Option<String> {
     match &info.certificate_problem {
-        Some(CertificateProblem::Rejected(why)) => Some(why.clone()),
+        Some(CertificateProblem::Rejected(why)) if is_trusted => Some(why.clone()),
+        Some(CertificateProblem::Rejected(_)) => {
+            Some(format!("members reject the certificate of this agent: {SEE_INFO}"))
+        }
         _ => None,
     }
 }
@@ -81,10 +88,7 @@ pub(crate) async fn ready(
 ) -> Result<Json<HealthBody>, ApiError> {
     let info = info(&admin).await?;
     let isolated_since = info.isolation.map(|isolation| rfc3339(isolation.since));
-    let is_trusted = right >= Right::Read;
-    let error =
-        if is_trusted { detailed_error(&admin, &info) } else { readyz_error(&admin, &info) };
-    match error {
+    match error(&admin, &info, right >= Right::Read) {
         Some(reason) => Err(ApiError::unavailable(reason)),
         None => Ok(Json(HealthBody { status: "ready".to_owned(), isolated_since })),
     }
@@ -93,18 +97,16 @@ pub(crate) async fn ready(
 /// Returns the reason for which `/readyz` responds with 503, if it does. By default, an isolated
 /// agent stays ready. The reason has no names or addresses, because `/readyz` needs no token.
 pub(crate) fn readyz_error(admin: &Admin, info: &Info) -> Option<String> {
-    error(admin, info, SEE_INFO)
+    error(admin, info, false)
 }
 
-/// Returns the same as [`readyz_error`], but names the seeds that have not answered, with reasons.
+/// Returns the same as [`readyz_error`], but names failed seeds and a rejected certificate.
 pub(crate) fn detailed_error(admin: &Admin, info: &Info) -> Option<String> {
-    let seeds: Vec<String> = info.unanswered_seeds.iter().map(Unanswered::to_string).collect();
-    let seeds = seeds.join("; ");
-    error(admin, info, if seeds.is_empty() { SEE_INFO } else { &seeds })
+    error(admin, info, true)
 }
 
-fn error(admin: &Admin, info: &Info, seeds: &str) -> Option<String> {
-    let unready = reason(info, seeds);
+fn error(admin: &Admin, info: &Info, is_trusted: bool) -> Option<String> {
+    let unready = reason(info, is_trusted);
     match info.isolation {
         Some(isolation) if unready.is_none() && admin.settings.unready_when_isolated => {
             let since = rfc3339(isolation.since);
@@ -131,16 +133,16 @@ pub(crate) async fn awaited_members(admin: &Admin) -> Vec<String> {
     info(admin).await.map(|it| it.members_awaited.names).unwrap_or_default()
 }
 
-/// Returns the reason why the agent is not ready, if it is not. `seeds` describes the seeds that
-/// have not answered.
+/// Returns the reason why the agent is not ready, if it is not. Only a trusted client gets names
+/// and addresses.
 ///
 /// An agent that has lost contact with its cluster stays ready. It still serves its member list,
 /// and removing it from a load balancer would not bring the other members back.
-fn reason(info: &Info, seeds: &str) -> Option<String> {
+fn reason(info: &Info, is_trusted: bool) -> Option<String> {
     if info.leaving {
         return Some("the agent is leaving".to_owned());
     }
-    if let Some(why) = rejected_certificate(info) {
+    if let Some(why) = rejected_certificate(info, is_trusted) {
         return Some(why);
     }
     if info.lost_addr.is_some() {
@@ -165,6 +167,8 @@ fn reason(info: &Info, seeds: &str) -> Option<String> {
     if info.joined {
         return Some("no member has confirmed yet that it reaches this agent".to_owned());
     }
+    let seeds = Vec::from_iter(info.unanswered_seeds.iter().map(Unanswered::to_string)).join("; ");
+    let seeds = if is_trusted && !seeds.is_empty() { &seeds } else { SEE_INFO };
     let attempts = info.join_attempts.unwrap_or_default();
     Some(format!("no seed has answered the join yet ({attempts} failed attempts): {seeds}"))
 }

@@ -14,7 +14,7 @@ pub(crate) fn get(agent: &Agent, path: &str) -> (u16, String, String) {
     get_with_token(agent, path, "")
 }
 
-fn get_with_token(agent: &Agent, path: &str, token: &str) -> (u16, String, String) {
+pub(crate) fn get_with_token(agent: &Agent, path: &str, token: &str) -> (u16, String, String) {
     let config = ureq::Agent::config_builder().http_status_as_error(false).proxy(None).build();
     let request = config.new_agent().get(format!("http://{}{path}", agent.http));
     let mut request = request.header("accept", "application/openmetrics-text");

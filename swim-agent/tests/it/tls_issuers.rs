@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
 use crate::common::{Agent, assert_fails, directory, stderr, stdout, swim, until};
+use crate::metrics::get_with_token;
 
 /// `issue NAME ISSUER [OPTIONS]` writes a certificate and its key.
 const FUNCTIONS: &str = r#"
@@ -55,11 +56,11 @@ fn check(dir: &Path, more: &[&str]) -> Output {
     swim(&[&["tls", "check"][..], &FILES, more].concat()).current_dir(dir).output().unwrap()
 }
 
-fn start(dir: &Path) -> Agent {
+fn start(dir: &Path, further_flags: &[&str]) -> Agent {
     let files = FILES
         .map(|it| if it.contains('.') { dir.join(it).display().to_string() } else { it.into() });
     let flags: Vec<_> = files.iter().map(String::as_str).chain(["--transport=quic"]).collect();
-    Agent::start("a", &flags)
+    Agent::start("a", &[&flags, further_flags].concat())
 }
 
 fn get(agent: &Agent, path: &str) -> (u16, String) {
@@ -124,7 +125,7 @@ fn check_describes_a_chain_of_rsa_keys() {
 fn revoked_agent_is_unhealthy_and_says_why() {
     let Some(dir) = authority("revoked") else { return };
     shell(&dir, "issue a ca $P256 $SAN");
-    let agent = start(&dir);
+    let agent = start(&dir, &[]);
     assert!(agent.ok(&["info"]).contains("expires in 364d"));
     shell(&dir, "revoke a");
     agent.process.signal(rustix::process::Signal::HUP);
@@ -135,6 +136,20 @@ fn revoked_agent_is_unhealthy_and_says_why() {
     }
     assert!(get(&agent, "/metrics").1.contains("\nswim_certificate_rejected 1"));
     assert_fails(&check(&dir, &[]), 1, "is revoked");
+}
+
+#[test]
+fn probes_name_the_certificate_only_with_the_token() {
+    let Some(dir) = authority("probes") else { return };
+    shell(&dir, "issue a ca $P256 $SAN; umask 077; echo s3cr3t > token");
+    let agent = start(&dir, &["--http-token-file", dir.join("token").to_str().unwrap()]);
+    shell(&dir, "revoke a");
+    agent.process.signal(rustix::process::Signal::HUP);
+    for path in ["/healthz", "/readyz"] {
+        until("it is named", || get_with_token(&agent, path, "s3cr3t").2.contains("CN=a"));
+        let (status, body) = get(&agent, path);
+        assert!(status == 503 && body.contains("certificate") && !body.contains("CN="), "{body}");
+    }
 }
 
 #[test]
@@ -154,7 +169,7 @@ fn expired_certificate_is_no_invalid_configuration() {
 fn reload_reports_a_refused_certificate() {
     let Some(dir) = authority("refused") else { return };
     shell(&dir, "issue a ca $P256 $SAN");
-    let agent = start(&dir);
+    let agent = start(&dir, &[]);
     shell(&dir, "issue b ca $P256 $SAN; revoke b; mv b.key a.key; mv b.pem a.pem");
     let output = agent.run(&["reload"]);
     assert_eq!(output.status.code(), Some(1));
