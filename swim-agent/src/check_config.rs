@@ -42,10 +42,9 @@ struct CheckReport<'a> {
 }
 
 /// Checks the files and prints their errors.
-pub(crate) fn run(Args { files, format, mut flags }: Args) -> Result<(), Failure> {
-    if !files.is_empty() {
-        flags.set_all("config", files);
-    }
+pub(crate) fn run(Args { mut files, format, mut flags }: Args) -> Result<(), Failure> {
+    files.extend(flags.get("config").cloned());
+    flags.set_all("config", files);
     let file = Vec::from_iter(flags.get("config").map(|path| path.to_string_lossy())).join(", ");
     let (mut errors, lines, warnings) =
         match settings::load(&flags.with_environment(), Scope::Start) {

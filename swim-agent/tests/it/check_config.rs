@@ -145,6 +145,14 @@ fn value_above_its_limit_is_named_with_file() {
 }
 
 #[test]
+fn paths_and_the_flag_are_both_checked() {
+    let (good, bad) = (file("both-good.toml", "name = 'a'"), file("both-bad.toml", "bnd = 1"));
+    for (path, flag) in [(&good, &bad), (&bad, &good)] {
+        assert_fails(&run(&["check-config", path, "--config", flag]), 2, "unknown field `bnd`");
+    }
+}
+
+#[test]
 fn conflicting_settings_are_reported_with_their_lines() {
     let path = file("clash-check.toml", "[protocol]\nprobe_timeout = 3000\nmetadata_limit = 721\n");
     let errors = stderr(&run(&["check-config", &path]));
