@@ -12,6 +12,8 @@ use super::failure::Failure;
 
 /// Time limit for the output of a command that has ended. A detached process keeps the pipes open.
 const REST_TIME: Duration = Duration::from_millis(50);
+/// A character takes up to four bytes.
+const KEPT_BYTES: u64 = 4 * MAX_OUTPUT as u64;
 
 /// Returns how the command has ended, and the start of its output.
 pub(super) async fn run(text: &str) -> Result<(ExitStatus, String), Failure> {
@@ -46,7 +48,19 @@ pub(super) async fn run(text: &str) -> Result<(ExitStatus, String), Failure> {
 async fn read(pipe: Option<impl AsyncRead + Unpin>, output: &mut Vec<u8>) {
     if let Some(mut pipe) = pipe {
         // The exit code decides, whatever happens to the output.
-        let _ = (&mut pipe).take(MAX_OUTPUT as u64).read_to_end(output).await;
+        let _ = (&mut pipe).take(KEPT_BYTES).read_to_end(output).await;
         let _ = copy(&mut pipe, &mut sink()).await;
+    }
+}
+
+#[cfg(all(test, unix))]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn limit_of_the_output_counts_characters() {
+        let text = "€".repeat(MAX_OUTPUT);
+        let output = run(&format!("printf %s {text}")).await.ok().map(|(_, output)| output);
+        assert_eq!(output, Some(text));
     }
 }
