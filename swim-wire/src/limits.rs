@@ -19,7 +19,8 @@ pub(crate) const CLUSTER_BYTES: usize = 64;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Limits {
     /// Bytes of a packet; default 16 MiB, at most 4 GiB - 1, the maximum of a frame header. This
-    /// also limits a `Sync`, which has the names, addresses and metadata of all members.
+    /// also limits a `Sync`, which has the names, addresses and metadata of all members. A node of
+    /// `swim-cluster` reads at most 16 MiB in any case.
     pub packet_bytes: usize,
     /// Messages in a packet, unknown kinds included; default 1,024.
     pub messages: usize,

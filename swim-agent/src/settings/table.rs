@@ -52,7 +52,7 @@ settings! {
         /// Address to which other members send, as behind NAT: an IP address, an interface or a
         /// host name, each with or without :PORT.
         advertise: Option<String> =
-            optional(text("IP|IFACE|HOST", values::advertise), "the bound address");
+            optional(text("IP|IFACE|HOST", values::advertise), "the bound address, or one of this host");
         /// Seeds: members through which the agent joins. It tries them until one answers. The
         /// default port is 7946. srv:NAME looks up SRV records, and mdns:NAME searches the network
         /// segment.
@@ -224,7 +224,7 @@ pub(crate) static TUNABLES: LazyLock<Vec<Tunable>> = LazyLock::new(|| {
         /// Time between two probes. In a probe, the agent pings one member to check that it is
         /// alive.
         probe_interval = millis() => gossip.base.probe_interval;
-        /// Longest wait for the answer to a ping; at most `probe_interval`.
+        /// Longest wait of a healthy agent for the answer to a ping; at most `probe_interval`.
         probe_timeout = millis() => gossip.base.probe_timeout;
         /// Number of members that the agent asks to ping a member that did not answer, 0 to 8.
         indirect_probes = number() => gossip.base.indirect_probes;
@@ -249,7 +249,8 @@ pub(crate) static TUNABLES: LazyLock<Vec<Tunable>> = LazyLock::new(|| {
         /// Time between two comparisons of the member list with that of a random member. They
         /// repair lost updates; 0 turns them off.
         anti_entropy_interval = millis() => gossip.anti_entropy_interval;
-        /// Time between two attempts to reconnect to a failed member.
+        /// Time between two attempts to reconnect to failed members. The pause for one member
+        /// doubles, up to 12 times this time.
         reconnect_interval or healing_interval = millis() => healing_interval;
         /// Time until a member that died or left is removed from the member table. Until then, its
         /// entry stops old updates from bringing it back.

@@ -121,7 +121,7 @@ struct Definition {
     /// Time after which a check has failed [default: the interval, at most 5s].
     #[arg(long, value_name = "TIME", requires = "check", value_parser = duration::parse)]
     check_timeout: Option<Duration>,
-    /// Failures in a row after which a check fails [default: 1].
+    /// Failures in a row after which a healthy check fails [default: 1].
     #[arg(long, value_name = "N", requires = "check")]
     check_failures: Option<u8>,
     /// Successes in a row after which a check passes [default: 1].
