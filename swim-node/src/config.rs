@@ -178,7 +178,11 @@ impl Config {
         let codec = self.codec()?;
         let protocol = self.protocol(&*codec)?;
         let all = self.extensions.iter().chain(&self.optional_extensions);
-        let ids = Vec::from_iter(all.map(|extension| extension.id()));
+        let mut ids = Vec::from_iter(all.map(|extension| extension.id()));
+        // Requests take their room before the optional extensions.
+        if self.requests && !self.optional_extensions.is_empty() {
+            ids.push(requests::ID);
+        }
         announcement::list(&ids, &*codec, &self.protocol_options(&*codec))?;
         protocol.build()?;
         Ok(())
