@@ -13,7 +13,7 @@ use crate::settings::{self, Flags, Problem, Rejected, Scope, Severity};
 /// Check configuration files and list all errors with their lines.
 #[derive(Debug, clap::Args)]
 #[command(mut_args = hide_settings)]
-#[command(after_help = "The flags and variables of `swim agent` apply too.")]
+#[command(after_help = "The flags and variables of `swim agent` apply too, except SWIM_CONFIG.")]
 pub(crate) struct Args {
     /// Configuration files of `swim agent`, or their directories.
     #[arg(value_name = "FILE.toml", value_hint = ValueHint::AnyPath)]

@@ -47,7 +47,7 @@ pub(super) struct Shares {
     pub(super) checks: usize,
 }
 
-/// The optional listeners. One that is off leaves its share to the checks.
+/// The optional listeners. One that is off leaves its share to Consul's API and the checks.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Listeners {
     pub(super) dns: bool,

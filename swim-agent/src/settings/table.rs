@@ -51,8 +51,10 @@ settings! {
             optional(listener(DEFAULT_PORT), "127.0.0.1, or the address that reaches the seeds");
         /// Address to which other members send, as behind NAT: an IP address, an interface or a
         /// host name, each with or without :PORT.
-        advertise: Option<String> =
-            optional(text("IP|IFACE|HOST", values::advertise), "the bound address, or one of this host");
+        advertise: Option<String> = optional(
+            text("IP|IFACE|HOST", values::advertise),
+            "the bound address, or an address of this host"
+        );
         /// Seeds: members through which the agent joins. It tries them until one answers. The
         /// default port is 7946. srv:NAME looks up SRV records, and mdns:NAME searches the network
         /// segment.
@@ -231,7 +233,7 @@ pub(crate) static TUNABLES: LazyLock<Vec<Tunable>> = LazyLock::new(|| {
         /// Factor for the time that a member stays `suspect` before it is `dead`, 1 to 1,000.
         suspicion_multiplier = number() => gossip.base.suspicion_multiplier;
         /// An unconfirmed suspicion lasts this many times as long as a fully confirmed one, 1 to
-        /// 100.
+        /// 100. A silent member gets at least `tolerate_pause` in both cases.
         suspicion_ratio = number() => suspicion_ratio;
         /// A suspicion is fully confirmed when this many other members share it, 0 to 3.
         confirmations = number() => confirmations;
@@ -249,8 +251,8 @@ pub(crate) static TUNABLES: LazyLock<Vec<Tunable>> = LazyLock::new(|| {
         /// Time between two comparisons of the member list with that of a random member. They
         /// repair lost updates; 0 turns them off.
         anti_entropy_interval = millis() => gossip.anti_entropy_interval;
-        /// Time between two attempts to reconnect to failed members. The pause for one member
-        /// doubles, up to 12 times this time.
+        /// Time between two attempts to reconnect to failed members. The delay for one member
+        /// doubles, up to 12 intervals.
         reconnect_interval or healing_interval = millis() => healing_interval;
         /// Time until a member that died or left is removed from the member table. Until then, its
         /// entry stops old updates from bringing it back.

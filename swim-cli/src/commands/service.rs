@@ -118,7 +118,7 @@ struct Definition {
     /// Time between two checks [default: 10s].
     #[arg(long, value_name = "TIME", requires = "check", value_parser = duration::parse)]
     check_interval: Option<Duration>,
-    /// Time after which a check has failed [default: the interval, at most 5s].
+    /// Time after which a check has failed [default: 5s, or the interval if that is shorter].
     #[arg(long, value_name = "TIME", requires = "check", value_parser = duration::parse)]
     check_timeout: Option<Duration>,
     /// Failures in a row after which a healthy check fails [default: 1].

@@ -80,7 +80,7 @@ pub struct Check {
     #[serde(with = "crate::time", skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "_schemas", schemars(with = "crate::time::Text"))]
     pub interval: Option<Duration>,
-    /// Time after which a run has failed. Default: the interval, at most 5 s.
+    /// Time after which a run has failed. Default: 5 s, or the interval if that is shorter.
     #[serde(with = "crate::time", skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "_schemas", schemars(with = "crate::time::Text"))]
     pub timeout: Option<Duration>,
