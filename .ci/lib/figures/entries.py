@@ -230,12 +230,13 @@ def keys() -> Entries:
         yield Budget("idle traffic relative to swim among 10, by members", row, idle)
 
     small, large = both("bytes that it has received"), both("9 MB from 10 members")
-    yield Passage("all members have a new key |", both("one key is seen by all"))
-    yield Passage("9 MB of ten members |", [small[0], large[0], small[1], large[1]])
+    # chitchat takes no seed for its choice of peers, so only our times repeat.
+    yield Passage("all members have a new key |", both("one key is seen by all")[:1])
+    yield Passage("9 MB of ten members |", [small[0], large[0]])
     yield Passage("heap for 1 MB of keys |", both("heap for 1 MB of data"))
     yield Passage("writes 100 bytes a second |", both("sent per member"))
-    table, (ours, theirs) = "delivery of keys and requests", both("with 5 % loss")
-    yield Budget(table, "seconds for 1 MB at 5 % loss", {"swim": ours, "chitchat": theirs})
+    table = "delivery of keys and requests"
+    yield Budget(table, "seconds for 1 MB at 5 % loss", {"swim": both("with 5 % loss")[0]})
 
     test = "cargo test --release -p swim-cluster --features kv --test it delivery"
     delivery = Command(f"{test} -- --ignored --nocapture", is_slow=True)
