@@ -1,7 +1,7 @@
-//! Tests of the commands that contact no agent: `check-config`, `version` and `completions`.
+//! Tests of `swim check-config`.
 #![cfg(unix)]
 
-use crate::common::{Agent, assert_fails, file, run, stderr, stdout, swim};
+use crate::common::{Agent, assert_fails, file, run, stderr, stdout};
 use serde_json::{Value, json};
 
 const WRONG: &str = r#"name = ""
@@ -453,30 +453,6 @@ fn unreadable_file_is_named() {
     let steering = file("steering-check.toml", "bind = \"\u{202e}\u{200b}\"\n");
     let errors = stderr(&run(&["check-config", &steering]));
     assert!(errors.contains("\\u{202e}") && !errors.contains('\u{202e}'), "{errors}");
-}
-
-#[test]
-fn version_includes_the_wire_version() {
-    let text = stdout(&run(&["version"]));
-    assert!(text.starts_with(&format!("swim {}, wire version 1.", env!("CARGO_PKG_VERSION"))));
-    let body: Value =
-        serde_json::from_str(&stdout(&run(&["version", "--format", "json"]))).unwrap();
-    assert_eq!(body["version"], env!("CARGO_PKG_VERSION"));
-    assert!(body["wire_version"]["major"] == 1 && body["wire_version"]["minor"].is_u64());
-    assert_fails(&run(&["version", "--format", "yaml"]), 2, "'yaml'");
-}
-
-#[test]
-fn completions_exist_for_every_shell() {
-    for shell in ["bash", "zsh", "fish", "elvish", "powershell"] {
-        let script = stdout(&run(&["completions", shell]));
-        assert!(script.contains("check-config") && script.contains("token-file"), "{shell}");
-    }
-    assert_fails(&run(&["completions", "tcsh"]), 2, "'tcsh'");
-    assert_fails(&run(&["completions"]), 2, "SHELL");
-    let full = crate::common::failing_output();
-    let output = swim(&["completions", "bash"]).stdout(full).output().unwrap();
-    assert_fails(&output, 1, "standard output");
 }
 
 #[cfg(unix)]

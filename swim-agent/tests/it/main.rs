@@ -47,6 +47,7 @@ mod quic;
 mod reload;
 mod rights;
 mod round_trip;
+mod self_description;
 #[cfg(feature = "catalog")]
 mod service_screens;
 #[cfg(feature = "catalog")]
