@@ -33,6 +33,8 @@ def open_sample(program: Path, release: Release, folder: Path, faketime: Path | 
         peer.start()
         owner.start()
         wait("the owner rejoins without seeds", lambda: peer.states().get("owner") == "alive")
+        if release.is_since("0.6.0") and not sample.misses_member(owner):
+            raise Failure("the mark of a missing member is lost")
         if release.is_since("0.4.0"):
             wait("the maintenance stays", lambda: sample.MAINTENANCE in owner.text("/v1/services"))
             send(owner, "POST", "/v1/maintenance", on=False)

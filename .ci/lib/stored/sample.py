@@ -9,6 +9,7 @@ maintenance, which hides those answers until it ends. The keys protect no real c
 | `peer` | runs, with a key and a service | runs without them |
 | `absent` | runs | is gone |
 | `crashed` | is dead, and had the only instance of a service | is gone |
+| `missed`, since 0.6.0 | is missing since an earlier restart | is gone |
 """
 
 from __future__ import annotations
@@ -23,7 +24,7 @@ from lib.releases import Release
 
 # The files have these addresses.
 MEMBERS = ("owner", "peer", "absent", "crashed")
-ADDRESSES = {name: f"127.0.81.{number}" for number, name in enumerate(MEMBERS, 1)}
+ADDRESSES = {name: f"127.0.81.{number}" for number, name in enumerate((*MEMBERS, "missed"), 1)}
 MAINTENANCE = "new kernel"
 REPORT_EVENT = (
     "echo $SWIM_EVENT $SWIM_KV_ACTION $SWIM_KV_KEY $SWIM_SERVICE_STATUS $SWIM_SERVICE_ID $(cat)"
@@ -50,6 +51,13 @@ def owner(lab: Lab, release: Release) -> Agent:
 def has_handled(lab: Lab, *words: str) -> bool:
     """Returns true if the owner's handler has got an event with all these words."""
     return has_line(lab.folder / "events.log", *words)
+
+
+def misses_member(agent: Agent) -> bool:
+    """Returns true if the owner lists `missed` as missing, and does not await it."""
+    info = agent.get("/v1/info")
+    missing, awaited = (info[key]["names"] for key in ("members_missing", "members_awaited"))
+    return "missed" in missing and "missed" not in awaited
 
 
 def shown(agent: Agent, release: Release) -> dict[str, Any]:
