@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use swim_core::Options;
 use swim_node::{Config, Extension};
@@ -460,6 +460,13 @@ impl<T: Transport, C: Codec> NodeBuilder<T, C> {
     /// protocol.
     pub fn failed_retention(mut self, time: Duration) -> Self {
         self.settings.core.failed_retention = time;
+        self
+    }
+
+    /// Replaces the wall clock, so that the stored times of members age on virtual time.
+    #[doc(hidden)]
+    pub fn system_clock(mut self, now: fn() -> SystemTime) -> Self {
+        self.settings.core.system_clock = Some(now);
         self
     }
 

@@ -111,7 +111,6 @@ async fn start(
     // Each lookup of the seeds asks again.
     config.is_local = |ip| is_local(ip) == Ok(true);
     config.monotonic_clock = Some(driver::now);
-    config.system_clock = Some(SystemTime::now);
 
     let announcement = settings.discovery.start(local_addr, config.address, &resolver)?;
     let discovery_seed = settings.discovery.seed();
@@ -190,7 +189,7 @@ fn configure(
     let config = &mut settings.core;
     config.name = settings.name.take().or_else(host_name).ok_or(SpawnError::HostName)?;
     config.codec = Some(make_codec(&config.cluster)?.into());
-    config.started = SystemTime::now();
+    config.started = config.system_clock.get_or_insert(SystemTime::now)();
     check_seeds(&config.seeds, missing_feature)?;
     settings.discovery.check()?;
     for seed in config.seeds.iter().filter_map(|seed| seed.parse().ok()) {

@@ -16,6 +16,9 @@ use tokio::task::{JoinError, JoinHandle};
 
 use super::boxed;
 
+/// Name of a runtime in which [`spawn`] uses no thread. Work on a thread ends at a random point
+/// among the tasks, so a test with data directories would not repeat.
+pub const REPEATABLE_RUNTIME: &str = "swim-repeatable";
 /// Pause between two attempts to get a thread for work that is queued.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
@@ -66,7 +69,9 @@ pub fn try_spawn<R: Send + 'static>(
 }
 
 fn start(runtime: &Handle, work: Work) -> JoinHandle<Output> {
-    try_start(runtime, work).unwrap_or_else(|work| runtime.spawn(async { work() }))
+    let is_repeatable = runtime.name() == Some(REPEATABLE_RUNTIME);
+    let started = if is_repeatable { Err(work) } else { try_start(runtime, work) };
+    started.unwrap_or_else(|work| runtime.spawn(async { work() }))
 }
 
 fn try_start(runtime: &Handle, work: Work) -> Result<JoinHandle<Output>, Work> {
