@@ -6,7 +6,7 @@ use crate::plan::{Millis, Plan, SECOND};
 /// The timeline has the first and the last half of so many records.
 const MAX_RECORDS: usize = 40;
 
-fn seconds(time: Millis) -> String {
+pub(crate) fn seconds(time: Millis) -> String {
     format!("{:7.3} s", time as f64 / SECOND as f64)
 }
 

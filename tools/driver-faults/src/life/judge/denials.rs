@@ -1,0 +1,102 @@
+//! An answer lacks a member only where the table allows that.
+
+use super::agent::Agent;
+use super::table::{EXCHANGE_TIME, SLACK, Situation};
+use crate::life::history::{Answer, Name, Question, Sample};
+use crate::life::plan::Members;
+use crate::plan::Member;
+
+pub(super) fn check(agent: Agent<'_>, sample: &Sample) -> Option<(&'static str, String)> {
+    let all: Members = agent.all().map(|it| it.life.member).collect();
+    sample.answered().find_map(|(question, answer)| {
+        let mut lacking = all.difference(&answer.members).filter(|it| question.is_about(**it));
+        lacking.find_map(|&member| {
+            let kind = objection(agent, sample, question, answer, member)?;
+            Some((kind, format!("{question:?} lacks n{member}")))
+        })
+    })
+}
+
+/// Returns the reason why the answer must have this member, or be an error.
+fn objection(
+    agent: Agent<'_>,
+    sample: &Sample,
+    question: Question,
+    answer: &Answer,
+    member: Member,
+) -> Option<&'static str> {
+    if member == agent.life.member {
+        return Some("denial of an own instance");
+    }
+    if agent.peers().any(|(it, time)| it.life.member == member && time > EXCHANGE_TIME) {
+        return Some("denial of a peer");
+    }
+    if is_known_to_peer(agent, member) {
+        return Some("denial of what a peer knows");
+    }
+    if question.name() == Some(Name::Web) && answer.is_stale {
+        let is_dropped = sample.has_service_of(member) && agent.list().live.contains(&member);
+        return (is_dropped && had_peer_lately(agent)).then_some("denial early in an isolation");
+    }
+    let has_absent = !sample.missing.is_empty() || !agent.list().dead.is_empty();
+    match agent.situation() {
+        Situation::NotJoined => Some("denial without a join"),
+        Situation::LoneSeed if has_absent && matches!(question, Question::Dns(_)) => {
+            Some("denial by DNS of a lone seed")
+        }
+        Situation::LoneSeed if question.name().is_some() && is_stored_as_dead(agent, member) => {
+            Some("denial of a stored instance")
+        }
+        _ => is_late(agent, member).then_some("denial of a late member"),
+    }
+}
+
+/// Each agent counts the pause itself, so its own verdict may come before that of its peer.
+fn is_known_to_peer(agent: Agent<'_>, member: Member) -> bool {
+    let gives = |peer: Agent<'_>| peer.time_while(|_, it| it.has_service_of(member));
+    agent.latest_of(member).age() > EXCHANGE_TIME + SLACK
+        && !agent.list().dead.contains(&member)
+        && !agent.list().left.contains(&member)
+        && agent.peers().any(|(peer, time)| {
+            gives(peer).min(time) > EXCHANGE_TIME && peer.time_knowing() > EXCHANGE_TIME
+        })
+}
+
+fn had_peer_lately(agent: Agent<'_>) -> bool {
+    let mut recent =
+        agent.samples().take_while(|it| agent.now - it.at < agent.plan.isolation_time());
+    recent.any(|it| it.is_current() && agent.at(it.at).time_in_touch() > Some(SLACK))
+}
+
+/// Returns true if the former process had the instances of the member, and then saw it die.
+fn is_stored_as_dead(agent: Agent<'_>, member: Member) -> bool {
+    let Some(former) = agent.former().map(|it| it.at(it.life.time.end)) else { return false };
+    let Some(dead_for) = former.time_with(|it| it.dead.contains(&member)) else { return false };
+    let before = former.at(former.now - dead_for);
+    dead_for > SLACK
+        && agent.list().dead.contains(&member)
+        && before.samples().next().is_some_and(|it| it.has_service_of(member))
+        && before.latest_of(member).age() > EXCHANGE_TIME
+}
+
+/// Returns true if the member was live at the stop, and the agent has no reason to give it up.
+fn is_late(agent: Agent<'_>, member: Member) -> bool {
+    if !agent.former().is_some_and(|it| it.list().live.contains(&member)) {
+        return false;
+    }
+    let has_seen_end = |it: Agent<'_>| {
+        it.lists().any(|(_, list)| list.dead.contains(&member) || list.left.contains(&member))
+    };
+    // A peer passes on that another one knows the cluster, so that one may have stopped since.
+    let may_know_better = |peer: Agent<'_>| {
+        let last = peer.at(peer.now.min(peer.life.time.end));
+        let is_old = last.age() >= agent.plan.wait_in_touch();
+        let lacks = |it: &Sample| !it.has_service_of(member) || !it.is_current();
+        let mut since_start = peer.samples().take_while(|it| it.at >= agent.life.time.start);
+        agent.has_met(peer.life.member)
+            && (since_start.any(lacks) && (is_old || peer.lineage().any(has_seen_end)))
+    };
+    let has_waited = agent.age() >= agent.plan.lone_time()
+        || agent.first_contact().is_some_and(|at| agent.now - at >= agent.plan.tolerate_pause);
+    !has_waited && !has_seen_end(agent) && !agent.others().any(may_know_better)
+}

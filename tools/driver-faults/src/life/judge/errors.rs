@@ -1,0 +1,48 @@
+//! No error lasts longer than the table allows.
+
+use super::agent::Agent;
+use super::table::{EXCHANGE_TIME, JOIN_TIME, SLACK, Situation};
+use crate::life::history::{Question, Sample};
+
+pub(super) fn check(agent: Agent<'_>, sample: &Sample) -> Option<(&'static str, String)> {
+    let mut errors = sample.answers.iter().filter(|(_, answer)| answer.is_none());
+    errors.find_map(|(it, _)| Some((objection(agent, *it)?, format!("{it:?} is an error"))))
+}
+
+/// Returns the reason why the agent owes an answer.
+fn objection(agent: Agent<'_>, question: Question) -> Option<&'static str> {
+    if agent.samples().skip(1).any(Sample::is_current) {
+        return Some("error after current answers");
+    }
+    if agent.age() < JOIN_TIME + SLACK {
+        return None;
+    }
+    if agent.has_restarted() && question.name().is_some() && question.is_about(agent.life.member) {
+        return Some("error for an own instance");
+    }
+    let (plan, former) = (agent.plan, agent.live_at_stop());
+    if let Some(in_touch) = agent.time_in_touch() {
+        let steady = || agent.peers().filter(|(_, time)| *time > EXCHANGE_TIME).map(|(it, _)| it);
+        let is_back = |member| steady().any(|it| it.life.member == member);
+        if steady().any(|peer| peer.time_knowing() > EXCHANGE_TIME) {
+            return Some("error although a peer knows the cluster");
+        }
+        if former.union(&agent.list().live).all(|member| is_back(*member)) {
+            return Some("error although no member is late");
+        }
+        return (in_touch > plan.wait_in_touch() + EXCHANGE_TIME)
+            .then_some("error after the pause");
+    }
+    match agent.situation() {
+        Situation::NotJoined | Situation::MaybeRejected => None,
+        _ if matches!(question, Question::Dns(_)) => None,
+        Situation::LoneSeed if former.is_empty() => Some("error of the last survivor"),
+        Situation::LoneSeed => {
+            (agent.age() > plan.lone_time() + SLACK).then_some("error of a lone seed")
+        }
+        Situation::Joined => {
+            let is_over = agent.time_without_peers() > plan.lone_time() + EXCHANGE_TIME;
+            is_over.then_some("error after the loss of all peers")
+        }
+    }
+}

@@ -1,0 +1,102 @@
+//! Hosts that are gone disappear from the answers, and later from `swim members` and `swim info`.
+
+use super::agent::Agent;
+use super::table::{DETECTION_TIME, EXCHANGE_TIME, JOIN_TIME, SLACK, Situation};
+use crate::life::history::{Name, Question, Sample};
+use crate::life::plan::Ending;
+use crate::plan::{Member, Millis};
+
+pub(super) fn check_answers(agent: Agent<'_>, sample: &Sample) -> Option<(&'static str, String)> {
+    let (plan, peers) = (agent.plan, Vec::from_iter(agent.peers()));
+    let detection = plan.tolerate_pause + DETECTION_TIME;
+    // Consul's list of nodes has the dead members too.
+    sample.answered().filter(|(it, _)| *it != Question::Nodes).find_map(|(question, answer)| {
+        answer.members.iter().filter(|it| **it != agent.life.member).find_map(|&member| {
+            let kind = match peers.iter().find(|(it, _)| it.life.member == member) {
+                Some((peer, time)) => {
+                    let is_right = answer.addresses.contains(&peer.life.address.ip());
+                    let is_wrong = !is_right && !answer.addresses.is_empty();
+                    (is_wrong && *time > EXCHANGE_TIME).then_some("former address")
+                }
+                None if peers.is_empty() => {
+                    let is_due = agent.time_without_peers() > plan.isolation_time() + EXCHANGE_TIME;
+                    let has_own = question.name() == Some(Name::Web);
+                    (is_due && has_own).then_some("lost host beside an own instance")
+                }
+                None => {
+                    let time = time_out_of_reach(agent, member).min(agent.time_in_touch()?);
+                    (time > detection).then_some("lost host after the pause")
+                }
+            };
+            Some((kind?, format!("{question:?} has n{member}")))
+        })
+    })
+}
+
+fn time_out_of_reach(agent: Agent<'_>, member: Member) -> Millis {
+    agent.time_while(|agent, _| {
+        !agent.others().any(|it| it.life.member == member && agent.time_in_reach(it).is_some())
+    })
+}
+
+pub(super) fn check_members(agent: Agent<'_>, sample: &Sample) -> Option<(&'static str, String)> {
+    if matches!(agent.situation(), Situation::NotJoined | Situation::MaybeRejected) {
+        return None;
+    }
+    let plan = agent.plan;
+    if !sample.awaited.is_empty()
+        && (agent.time_in_touch() > Some(plan.wait_in_touch() + EXCHANGE_TIME)
+            || agent.time_without_peers() > plan.wait_alone() + EXCHANGE_TIME)
+    {
+        return Some(("wait without an end", format!("it awaits {:?}", sample.awaited)));
+    }
+    sample.missing.union(&agent.list().dead).find_map(|&member| {
+        let kind = if time_given_up(agent, member) > plan.dead_retention + plan.failed_retention {
+            "member outlasts both retentions"
+        } else if !sample.awaited.contains(&member) && has_peer_seen_leave(agent, member) {
+            "retired member counts as failed"
+        } else {
+            return None;
+        };
+        Some((kind, format!("n{member} is missing or dead")))
+    })
+}
+
+/// Returns for how long the member has been dead or missing, across restarts.
+fn time_given_up(agent: Agent<'_>, member: Member) -> Millis {
+    let mut since = agent.now;
+    for process in agent.lineage() {
+        let unseen_for = process.time_with(|list| !list.live.contains(&member)).unwrap_or(0);
+        for sample in process.samples() {
+            let is_dead = process.at(sample.at).list().dead.contains(&member);
+            if agent.now - sample.at > unseen_for || !is_dead && !sample.missing.contains(&member) {
+                return agent.now - since;
+            }
+            if is_dead || !sample.awaited.contains(&member) {
+                since = sample.at;
+            }
+        }
+    }
+    agent.now - since
+}
+
+/// Returns true if the member left for good while the agent was off, and the agent has spent its
+/// wait with a peer that saw that.
+fn has_peer_seen_leave(agent: Agent<'_>, member: Member) -> bool {
+    let retired = agent.latest_of(member).life;
+    let (left, start) = (retired.time.end, agent.life.time.start);
+    let was_live = agent.former().is_some_and(|it| it.list().live.contains(&member));
+    let has_seen = |it: Agent<'_>| {
+        it.life.time.contains(&left)
+            && it.at(left.saturating_sub(1).max(it.life.time.start)).list().live.contains(&member)
+            && it.at(left + SLACK).list().left.contains(&member)
+    };
+    was_live
+        && retired.ending == Ending::Leave
+        && left < start
+        && !agent.has_met(member)
+        && agent
+            .at(start + JOIN_TIME)
+            .peers()
+            .any(|(peer, time)| time > JOIN_TIME - SLACK && peer.lineage().any(has_seen))
+}

@@ -1,0 +1,76 @@
+//! The situations and the times of the manual's table of answers.
+
+use super::agent::Agent;
+use crate::life::plan::Plan;
+use crate::plan::{Millis, SECOND};
+
+/// A restarted agent that finds nobody gives its own instances after this time.
+pub(super) const JOIN_TIME: Millis = 10 * SECOND;
+/// Allowance for a timer, which may wait for the next protocol period.
+pub(super) const SLACK: Millis = 3 * SECOND;
+/// Allowance for an exchange with a random peer. Idle members compare their keys every 12 s.
+pub(super) const EXCHANGE_TIME: Millis = 15 * SECOND;
+/// Allowance for probes and suspicion, in addition to the tolerated pause.
+pub(super) const DETECTION_TIME: Millis = 30 * SECOND;
+
+impl Plan {
+    /// The wait of an agent that is in touch with a member.
+    pub(super) fn wait_in_touch(&self) -> Millis {
+        self.tolerate_pause.max(JOIN_TIME)
+    }
+
+    /// The wait of an agent that reaches nobody.
+    pub(super) fn wait_alone(&self) -> Millis {
+        self.tolerate_pause.max(300 * SECOND)
+    }
+
+    /// The time without lists of a seed that finds none of its live members.
+    pub(super) fn lone_time(&self) -> Millis {
+        self.tolerate_pause.max(120 * SECOND)
+    }
+
+    /// The time after which an isolated agent prefers its own instances.
+    pub(super) fn isolation_time(&self) -> Millis {
+        self.tolerate_pause.max(60 * SECOND)
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Situation {
+    /// It has found nobody, and is no seed or is rejected.
+    NotJoined,
+    /// It is a seed, and has found nobody.
+    LoneSeed,
+    /// One of those two: a seed with another key was in reach only at times.
+    MaybeRejected,
+    /// It has listed another member since its start.
+    Joined,
+}
+
+impl Agent<'_> {
+    pub(super) fn situation(self) -> Situation {
+        if self.first_contact().is_some() {
+            return Situation::Joined;
+        }
+        let (own, start) = (self.life, self.life.time.start);
+        let with_other_key = || {
+            let seeds =
+                self.others().map(|it| it.life).filter(|it| own.seeds.contains(&it.address));
+            seeds.filter(|it| it.time.end > start && (it.has_wrong_key || own.has_wrong_key))
+        };
+        let rejects = |seed| self.plan.linked_since(own, seed, self.now) == Some(start);
+        if !own.is_seed() || with_other_key().any(rejects) {
+            Situation::NotJoined
+        } else if with_other_key().next().is_some() {
+            Situation::MaybeRejected
+        } else {
+            Situation::LoneSeed
+        }
+    }
+
+    /// Returns for how long it has surely known the cluster.
+    pub(super) fn time_knowing(self) -> Millis {
+        let old_for = self.age().saturating_sub(self.plan.wait_in_touch());
+        old_for.min(self.time_while(|_, it| it.awaited.is_empty() && it.is_current()))
+    }
+}
