@@ -2,6 +2,9 @@
 //! which every member restarted reunites without seeds.
 //!
 //! Before the node gives up its awaited members, a last round asks each of them once more.
+//!
+//! A remembered host may have moved to another cluster of the same name, or this host may have. A
+//! request would merge the two. So a node asks [fewer members](Scope) once it has found a cluster.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -33,6 +36,28 @@ struct RememberedMember {
     attempts: u32,
 }
 
+/// The remembered members that a node still asks after it has found a cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Scope {
+    /// It is the oldest process, and gathers a cluster that was stopped with leaves.
+    Everybody,
+    /// An older process has done that, so only awaited and failed members are left.
+    Expected,
+    /// Its seeds have led to a cluster whose oldest process it does not remember. It has moved.
+    Nobody,
+}
+
+impl Scope {
+    fn has(self, absence: Option<Absence>) -> bool {
+        match self {
+            Self::Everybody => true,
+            // A member without an entry is in the protocol's table.
+            Self::Expected => matches!(absence, None | Some(Absence::Awaited | Absence::Failed)),
+            Self::Nobody => false,
+        }
+    }
+}
+
 /// The join through the members from before the restart.
 #[derive(Debug)]
 pub(crate) struct Rejoin {
@@ -43,6 +68,8 @@ pub(crate) struct Rejoin {
     pause: Duration,
     /// Number of the first members that the last round has yet to ask.
     last_round: usize,
+    /// `None` until the node has found other members.
+    scope: Option<Scope>,
     /// Until then, a node that has found nobody is not ready, and its user events are queued.
     ready_delay_end: Option<Instant>,
 }
@@ -61,6 +88,7 @@ impl Rejoin {
             next_attempt,
             pause: PAUSES[0],
             last_round: 0,
+            scope: None,
             ready_delay_end: next_attempt.map(|_| now + MIN_WAIT),
         }
     }
@@ -99,6 +127,7 @@ impl Rejoin {
         }
         self.members.retain(|member| match absence(&member.name) {
             _ if is_member(&member.address) => false,
+            absence if self.scope.is_some_and(|scope| !scope.has(absence)) => false,
             Some(Absence::Removed) => false,
             Some(Absence::Awaited) => true,
             _ => is_single_node || member.attempts < MAX_ATTEMPTS,
@@ -106,7 +135,14 @@ impl Rejoin {
         self.asking.clear();
         let most = self.last_round.clamp(ADDRESSES_PER_ATTEMPT, ADDRESSES_IN_LAST_ROUND);
         self.last_round = self.last_round.saturating_sub(most);
-        let sample = self.members.len().min(most);
+        // Awaited members get a head start, because their answer can narrow the scope.
+        let is_first = |it: &&RememberedMember| {
+            is_single_node && it.attempts == 0 && absence(&it.name) == Some(Absence::Awaited)
+        };
+        let sample = match self.members.iter().take(most).take_while(is_first).count() {
+            0 => self.members.len().min(most),
+            first => first,
+        };
         for member in self.members.iter_mut().take(sample) {
             member.attempts += 1;
             self.asking.push(member.address);
@@ -159,13 +195,27 @@ impl Rejoin {
         self.ready_delay_end = None;
     }
 
+    /// Returns the scope in the cluster that this node has just found. O(n).
+    fn choose_scope(&self, env: &Env, is_seed: bool) -> Scope {
+        let own = env.protocol.local_record().incarnation;
+        let live = env.protocol.records().filter(|it| it.state.is_live());
+        let older = live.filter(|it| it.incarnation >> u32::BITS < own >> u32::BITS);
+        let Some(oldest) = older.min_by_key(|it| it.incarnation) else { return Scope::Everybody };
+        let is_remembered = self.members.iter().any(|it| it.name == oldest.id.as_str());
+        if is_seed || is_remembered { Scope::Expected } else { Scope::Nobody }
+    }
+
     /// Chooses the next remembered members, if an attempt is due, and returns whether it was.
-    pub(super) fn handle_timeout(&mut self, env: &mut Env) -> bool {
+    pub(super) fn handle_timeout(&mut self, env: &mut Env, is_seed: bool) -> bool {
         self.ready_delay_end.take_if(|end| *end <= env.now);
         if env.unlisted.take_last_attempt(env.now) && self.next_attempt.is_some() {
             let is_awaited = |name: &str| env.unlisted.absence(name) == Some(Absence::Awaited);
             let time = self.start_last_round(env.now, is_awaited);
             env.unlisted.set_overtime(time);
+        }
+        let is_due = self.next_attempt.is_some_and(|at| at <= env.now);
+        if is_due && self.scope.is_none() && !env.is_single_node {
+            self.scope = Some(self.choose_scope(env, is_seed));
         }
         let is_member = |address: &SocketAddr| has_live_member(&env.protocol, address);
         self.start_attempt(env.now, env.is_single_node, is_member, |name| {
@@ -174,7 +224,7 @@ impl Rejoin {
     }
 }
 
-/// Returns the members to rejoin through: live ones first, then dead ones, then those that left.
+/// Returns the members to rejoin through: live ones first, then missing, dead and left ones.
 /// The order within a group is random, so that the nodes of a restarted cluster do not all ask the
 /// same member.
 pub(super) fn in_order(
@@ -182,7 +232,7 @@ pub(super) fn in_order(
     random: &mut Random,
 ) -> Vec<(String, SocketAddr)> {
     members.retain(|(_, place)| place.standing != Standing::Removed);
-    members.sort_by_cached_key(|(_, place)| (place.standing, random.word()));
+    members.sort_by_cached_key(|(_, place)| (place.standing, place.is_missing(), random.word()));
     members.into_iter().map(|(name, place)| (name.clone(), place.address)).collect()
 }
 

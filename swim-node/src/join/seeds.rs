@@ -108,6 +108,11 @@ impl SeedJoin {
         self.addresses.seeds()
     }
 
+    /// Returns true if this node may start a cluster: it is one of its seeds, or has none.
+    pub(super) fn is_seed(&self) -> bool {
+        self.configured().is_empty() || self.cluster_start.is_seed
+    }
+
     /// Starts again with other seeds. A node that has joined stays joined.
     pub(super) fn replace(&mut self, seeds: Vec<String>, now: Instant) {
         let mut next = Self::new(self.own_address.clone(), seeds, self.random.fork(), now);

@@ -8,7 +8,7 @@ use swim_transport::Network;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::membership::state::unused_dir;
-use crate::support::{addr, alive, buffered, builder, options};
+use crate::support::{addr, alive, buffered, options};
 
 const SECOND: Duration = Duration::from_secs(1);
 const PAUSE: Duration = Duration::from_secs(30);
@@ -35,10 +35,17 @@ impl Hosts {
     }
 
     async fn start(&mut self, number: u8) -> Node {
+        self.start_with_seed(number, 1).await
+    }
+
+    async fn start_with_seed(&mut self, number: u8, seed: u8) -> Node {
         self.starts += 1;
         let options =
             Options { boot_epoch: self.starts, dead_retention: 5_000, ..options(number.into()) };
-        let builder = builder(&self.network, number).options(options).tolerate_pause(PAUSE);
+        let transport = buffered(self.network.bind(addr(number)).expect("a free address"));
+        let builder = Node::builder().name(format!("n{number}")).transport(transport);
+        let seeds = (seed != number).then(|| addr(seed).to_string());
+        let builder = builder.join(seeds).options(options).tolerate_pause(PAUSE);
         builder.data_dir(self.folder.join(number.to_string())).spawn().await.expect("a node")
     }
 
@@ -202,4 +209,24 @@ async fn outdated_removal_hides_no_later_absence() {
     let (first, _second) = (hosts.start(1).await, hosts.start(2).await);
     end_of_wait(&first).await;
     assert_eq!(unlisted(&first).await, [&[][..], &["n3"], &[]]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn restarts_keep_a_moved_host_apart() {
+    for keeps_directory in [false, true] {
+        let test = format!("moved-{keeps_directory}");
+        let (mut hosts, [first, second, moving]) = Hosts::cluster(&test).await;
+        let other_seed = hosts.start_with_seed(4, 4).await;
+        moving.leave().await.unwrap();
+        if !keeps_directory {
+            std::fs::remove_dir_all(hosts.folder.join("3")).unwrap();
+        }
+        sleep(PAUSE).await;
+        let _moved = hosts.start_with_seed(3, 4).await;
+        let _second = hosts.restart(second, 2).await;
+        sleep(PAUSE).await;
+        let first = hosts.restart(first, 1).await;
+        sleep(10 * PAUSE).await;
+        assert_eq!([&first, &other_seed].map(|it| it.members().live_count()), [2, 2], "{test}");
+    }
 }
