@@ -457,7 +457,8 @@ impl<T: Transport, C: Codec> NodeBuilder<T, C> {
 
     /// Sets how long a member that died stays in [`Members::failed`](crate::Members::failed).
     /// Default: 24 hours, counted from its death. Zero turns the list off. It does not affect the
-    /// protocol.
+    /// protocol. A member that is missing after a restart expires after the same time, but not
+    /// before a tombstone would.
     pub fn failed_retention(mut self, time: Duration) -> Self {
         self.settings.core.failed_retention = time;
         self

@@ -109,4 +109,5 @@ pub use {swim_core, swim_wire};
 #[doc(hidden)]
 pub mod internal {
     pub use crate::shared_list::{Comparison, Position, SharedList, pairs};
+    pub use crate::unlisted::Former;
 }

@@ -19,7 +19,7 @@ pub struct Stored {
     /// Lowest boot epoch of this start. It must be above that of the last one.
     pub epoch: u32,
     /// The `epoch` of the start before this one. Without it, a member that
-    /// [is missing](Place::is_missing) is awaited again.
+    /// [is missing](Place::is_missing) is awaited again, unless it has [`Place::missing_since`].
     pub former_epoch: u32,
     /// Lamport clock of user events.
     pub event_clock: u64,
@@ -71,37 +71,59 @@ pub struct Place {
     /// Time of the last change, as Unix time in seconds. For a member that
     /// [is missing](Self::is_missing), it is `u64::MAX` less the [epoch](Stored::epoch) of the run.
     pub since: u64,
+    /// The Unix time in seconds at which the member went missing. If the caller does not store it,
+    /// the member's retention begins again at each start.
+    pub missing_since: Option<u64>,
 }
 
 impl Place {
     /// Creates an entry from its stored fields.
     pub fn new(address: SocketAddr, standing: Standing, since: u64) -> Self {
-        Self { address, standing, since }
+        Self { address, standing, since, missing_since: None }
     }
 
     /// Returns true if the member was live before an earlier restart, and was awaited in vain.
     /// Releases before 0.6.0 take it for any other live member.
     pub fn is_missing(&self) -> bool {
-        self.standing == Standing::Live && self.since >= Self::missing(self.address, u32::MAX).since
+        self.standing == Standing::Live && self.since >= missing_mark(u32::MAX)
     }
 
-    pub(crate) fn missing(address: SocketAddr, epoch: u32) -> Self {
-        Self::new(address, Standing::Live, u64::MAX - u64::from(epoch))
+    /// Returns the entry of a member that went missing at `time`, for the run with this epoch.
+    pub(crate) fn missing(address: SocketAddr, epoch: u32, time: SystemTime) -> Self {
+        let missing_since = Some(unix_seconds(time));
+        Self { address, standing: Standing::Live, since: missing_mark(epoch), missing_since }
+    }
+
+    /// Returns true if the member was still missing at the end of the run with this epoch.
+    ///
+    /// Releases before 0.6.0 keep the mark of a member that returns. They neither renew its epoch
+    /// nor keep its time, so each of these shows that no such release has run since.
+    pub(crate) fn is_missing_after(&self, epoch: u32) -> bool {
+        self.is_missing() && (self.missing_since.is_some() || self.since == missing_mark(epoch))
     }
 
     /// Returns the time of the last change on both clocks. A clock that was set back since does not
-    /// make it lie in the future.
+    /// make it lie in the future. A mark without a time counts as new.
     pub(crate) fn changed(&self, clock: &NodeClock) -> (Instant, SystemTime) {
         let (now, system_now) = (clock.now(), clock.system_time());
-        let time = UNIX_EPOCH.checked_add(Duration::from_secs(self.since));
+        let since = self.missing_since.unwrap_or(self.since);
+        let time = UNIX_EPOCH.checked_add(Duration::from_secs(since));
         let time = time.map_or(system_now, |time| time.min(system_now));
         let age = system_now.duration_since(time).unwrap_or_default();
         (now.checked_sub(age).unwrap_or(now), time)
     }
 
     pub(crate) fn at_time(address: SocketAddr, standing: Standing, time: SystemTime) -> Self {
-        Self::new(address, standing, time.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs())
+        Self::new(address, standing, unix_seconds(time))
     }
+}
+
+fn missing_mark(epoch: u32) -> u64 {
+    u64::MAX - u64::from(epoch)
+}
+
+fn unix_seconds(time: SystemTime) -> u64 {
+    time.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs()
 }
 
 impl From<MemberState> for Standing {

@@ -92,7 +92,7 @@ settings! {
         /// Leave the cluster at SIGINT. The systemd unit restarts the agent with that signal, so
         /// with false, a restart is a pause and a shutdown is a leave.
         leave_on_interrupt: Option<bool> = optional(boolean(), "that of leave_on_stop");
-        /// How long a member that died stays listed as dead. With 0s, it is listed for some
+        /// How long a dead or missing member stays listed. With 0s, it is listed for some
         /// minutes.
         failed_retention: Duration = value(time("0s"..="720h"), "24h");
     }

@@ -23,7 +23,8 @@
 //! | 5 | clock | Lamport clock of user events |
 //! | 6 | series | epoch of the first start since a release without this record has run |
 //!
-//! A live member whose time is 2^64 - 1 less a boot epoch [is missing](Place::is_missing).
+//! A live member whose time is 2^64 - 1 less a boot epoch [is missing](Place::is_missing). A
+//! further field says since when. Releases before 0.7.0 drop that field at their start.
 //!
 //! Unknown kinds and fields are skipped, so that older releases can read files of newer ones. A
 //! file with another major version in its header is rejected.

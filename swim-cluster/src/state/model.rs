@@ -33,9 +33,13 @@ impl State {
     pub(super) fn holds(&self, record: &Record) -> bool {
         match record {
             Record::Member(Remembered { name, place }) => {
-                let without_time =
-                    |it: &Place| (it.address, it.standing, it.is_missing().then_some(it.since));
-                self.members.get(name).map(without_time) == Some(without_time(place))
+                self.members.get(name).is_some_and(|it| {
+                    // A death or a leave keeps its first time. A live member gets the latest one, which
+                    // outdates the leaves that peers have stored before.
+                    let is_same_state =
+                        it.address == place.address && it.standing == place.standing;
+                    it == place || is_same_state && it.standing != Standing::Live
+                })
             }
             Record::Metadata(overlay) => *overlay == self.overlay,
             Record::Epoch(epoch) => *epoch <= self.epoch,

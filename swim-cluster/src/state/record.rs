@@ -66,6 +66,8 @@ struct MemberBody {
     /// Unix time in seconds.
     #[prost(uint64, tag = "4")]
     since: u64,
+    #[prost(uint64, optional, tag = "5")]
+    missing_since: Option<u64>,
 }
 
 /// A stored member with its name.
@@ -132,6 +134,7 @@ impl From<&Remembered> for MemberBody {
                 _ => u32::MAX,
             },
             since: member.place.since,
+            missing_since: member.place.missing_since,
         }
     }
 }
@@ -146,7 +149,8 @@ impl MemberBody {
             3 => Standing::Removed,
             _ => return None,
         };
-        let place = Place::new(address, standing, self.since);
+        let mut place = Place::new(address, standing, self.since);
+        place.missing_since = self.missing_since;
         Some(Remembered { name: self.name, place })
     }
 }
@@ -158,11 +162,14 @@ mod tests {
     fn each() -> Vec<Record> {
         let texts = |key: &str, value: &str| BTreeMap::from([(key.to_owned(), value.to_owned())]);
         let place = Place::new("[::1]:7946".parse().unwrap(), Standing::Left, 7);
+        let mut missing = Place::new(place.address, Standing::Live, u64::MAX - 3);
+        missing.missing_since = Some(5);
         vec![
             Record::Owner { name: "a b\n\u{1f980}".to_owned(), cluster: "prod".to_owned() },
             Record::Epoch(u32::MAX),
             Record::Metadata(Overlay::from_parts(texts("", "x"), texts("k", ""))),
             Record::Member(Remembered { name: "b".to_owned(), place }),
+            Record::Member(Remembered { name: "c".to_owned(), place: missing }),
             Record::Clock(u64::MAX),
             Record::Series(3),
         ]

@@ -110,3 +110,15 @@ impl Missing {
     /// Largest number of names in the list.
     pub const NAMED: usize = 16;
 }
+
+/// Writes the escaped names, as in `a, b and 20 more`.
+impl std::fmt::Display for Missing {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let names = Vec::from_iter(self.names.iter().map(|it| it.escape_debug().to_string()));
+        f.write_str(&names.join(", "))?;
+        match self.count.saturating_sub(names.len()) {
+            0 => Ok(()),
+            more => write!(f, " and {more} more"),
+        }
+    }
+}

@@ -141,6 +141,11 @@ impl Context<'_> {
         self.env.unlisted.has_awaited() && self.env.time < Time::ZERO + MIN_WAIT
     }
 
+    /// Returns the time within which a running member would have shown up.
+    pub(crate) fn return_time(&self) -> Duration {
+        MIN_WAIT.max(self.env.protocol.tolerated_pause())
+    }
+
     pub(crate) fn unlisted(&self) -> &Unlisted {
         &self.env.unlisted
     }

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use swim_core::Time;
 use swim_wire::Messages;
@@ -43,11 +43,12 @@ impl NodeCore {
         let host = HostClocks { monotonic: config.monotonic_clock, system: config.system_clock };
         let clock = NodeClock::new(now, config.started, host);
         let codec = config.codec()?;
+        let tombstone_retention = Duration::from_millis(config.options.dead_retention);
         let mut env = Env {
             now,
             time: Time::ZERO,
             protocol: config.protocol(&*codec)?.unix_time(origin).clock(clock.clone()).build()?,
-            unlisted: Unlisted::new(config.failed_retention, clock.clone()),
+            unlisted: Unlisted::new(config.failed_retention, tombstone_retention, clock.clone()),
             clock: clock.clone(),
             transport: Arc::clone(&config.transport),
             encryption: config.encryption(),

@@ -12,6 +12,7 @@ use crate::diagnostics::round_trip::{self, RoundTrip};
 use crate::diagnostics::status::Status;
 use crate::error::RoundTripError;
 use crate::node::NodeCore;
+use crate::unlisted::Former;
 use crate::view::members::Members;
 
 /// The state of the node. These methods cause no outputs.
@@ -122,6 +123,12 @@ impl NodeCore {
     /// since.
     pub fn missing(&self, name: &str) -> Option<SocketAddr> {
         self.env.unlisted.unseen_address(name)
+    }
+
+    /// Returns what this node may lack of the members that it remembers. O(1).
+    #[doc(hidden)]
+    pub fn former(&self) -> Former {
+        self.env.unlisted.former(self.env.now)
     }
 
     /// Returns the other members that left in the last hour, at most 1,024.

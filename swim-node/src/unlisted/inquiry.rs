@@ -7,7 +7,10 @@
 //! A member can come back after its leave or its removal. So each state has an age, and a peer keeps
 //! quiet about what may be older than the asker's knowledge.
 //!
-//! A question and an answer are each a byte for their kind, followed by [`Item`]s.
+//! A peer that knows the cluster also confirms that the awaited members are absent. Further waiting
+//! would teach the asker nothing, so its clients get the same answers as those of the peer.
+//!
+//! Each frame is a byte for its kind. In a question and an answer, [`Item`]s follow.
 
 use std::time::{Duration, Instant};
 
@@ -20,6 +23,7 @@ use crate::view::member_view::MemberView;
 
 const QUESTION: u8 = 0;
 const ANSWER: u8 = 1;
+const CONFIRMATION: u8 = 2;
 /// The states in the order of their numbers on the wire.
 const STATES: [Absence; 5] =
     [Absence::Awaited, Absence::Missing, Absence::Failed, Absence::Left, Absence::Removed];
@@ -72,9 +76,9 @@ fn report<'a>(cx: &Context<'_>, asked: Item<'a>) -> Option<Item<'a>> {
         let is_gone = asked.absence == Absence::Awaited && unlisted.is_unknown_gone(cx.now());
         return item(Absence::Left, cx.now()).filter(|_| is_gone);
     };
-    // The asker does not know when it last saw an unseen member. But this node would have seen the
-    // member's return, unless it has restarted since.
-    let is_current = cx.now() - entry.since <= asked.age
+    // Even after an older step, this node would have seen the member's return, unless it has
+    // restarted since.
+    let is_current = cx.now() - entry.since < asked.age
         || asked.absence != Absence::Failed && entry.since > unlisted.started;
     match entry.absence {
         Absence::Failed => item(Absence::Failed, entry.since),
@@ -83,6 +87,20 @@ fn report<'a>(cx: &Context<'_>, asked: Item<'a>) -> Option<Item<'a>> {
         Absence::Left | Absence::Expired if is_current => item(Absence::Left, entry.since),
         _ => None,
     }
+}
+
+/// Returns true if a question is about awaited members, and this node knows that they are absent.
+fn can_confirm(cx: &Context<'_>, question: &[u8]) -> bool {
+    let own = cx.unlisted();
+    let is_live = |it: Item<'_>| cx.record(it.name).is_some_and(|it| it.state.is_live());
+    if !items(question).any(|it| it.absence == Absence::Awaited) || items(question).any(is_live) {
+        return false;
+    }
+    // A node without a data directory awaits nobody, but may have just restarted too.
+    let is_established = own.joined.is_some_and(|since| cx.now() - since >= cx.return_time());
+    // A stored death says nothing about a member that the asker has seen since.
+    let is_explained = |asked: Item<'_>| report(cx, asked).is_some_and(|it| it.age < asked.age);
+    own.is_confirmed || !own.is_starting() && (is_established || items(question).all(is_explained))
 }
 
 fn push_item(frame: &mut Vec<u8>, Item { name, absence, age }: Item<'_>) {
@@ -147,6 +165,9 @@ impl Inquiry {
     }
 
     fn answer(cx: &mut Context<'_>, peer: &MemberId, question: &[u8]) {
+        if can_confirm(cx, question) {
+            let _ = cx.deliver(peer, &[CONFIRMATION], Need::BestEffort);
+        }
         let mut frame = vec![ANSWER];
         for asked in items(question) {
             if let Some(item) = report(cx, asked).filter(|it| is_news(asked.absence, it.absence)) {
@@ -182,6 +203,7 @@ impl Extension for Inquiry {
             _ if frame.len() > usize::from(u16::MAX) => {}
             Some((&QUESTION, question)) => Self::answer(cx, from, question),
             Some((&ANSWER, answer)) => self.handle_answer(cx, from, answer),
+            Some((&CONFIRMATION, _)) => cx.unlisted_mut().is_confirmed = true,
             _ => {}
         }
     }

@@ -7,6 +7,8 @@
 //!                     └────── left or removed ───────────┘
 //! ```
 //!
+//! A missing member also expires, without having failed.
+//!
 //! A member loses its entry when it is live again. No entry counts for a ring, and only a failed
 //! member for a quorum. [`wait`] decides when an awaited member is missing, and [`inquiry`] asks
 //! other members for the other steps that this node has not seen.
@@ -35,12 +37,31 @@ use wait::Wait;
 /// Time in which the host of a member that has left may only be rebooting.
 const RECENT_LEAVE: Duration = Duration::from_secs(3_600);
 
+/// The most that a node may lack of the members that it remembers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Former {
+    /// It remembers none.
+    Nobody,
+    /// They have left or expired.
+    Gone,
+    /// Some are dead or missing, or a peer that knows the cluster lacks them too.
+    Absent,
+    /// Some were live at the stop, and may only be late. The node has looked for them for so long.
+    Late(Duration),
+}
+
 /// The table, and the rules by which its entries change. Each change is O(log n).
 pub(crate) struct Unlisted {
     table: Table,
     /// The last records of the failed members, which snapshots share.
     pub(crate) failed: FailedList,
     failed_retention: Duration,
+    /// A missing member is listed for as long as a dead one, whose tombstone may last longer.
+    missing_retention: Duration,
+    /// Since when this node is ready. Before that, the absence of others means nothing.
+    joined: Option<Instant>,
+    /// Whether a peer that knows the cluster has confirmed the absence of the awaited members.
+    is_confirmed: bool,
     /// `None` once this node knows what has become of its former members, or has given up.
     wait: Option<Wait>,
     /// Whether `failed` or `wait` has changed since the last snapshot.
@@ -59,11 +80,18 @@ pub(crate) struct Unlisted {
 
 impl Unlisted {
     /// Lists each member that dies for `failed_retention`.
-    pub(crate) fn new(failed_retention: Duration, clock: NodeClock) -> Self {
+    pub(crate) fn new(
+        failed_retention: Duration,
+        tombstone_retention: Duration,
+        clock: NodeClock,
+    ) -> Self {
         Self {
             table: Table::default(),
             failed: FailedList::default(),
             failed_retention,
+            missing_retention: failed_retention.max(tombstone_retention),
+            joined: None,
+            is_confirmed: false,
             wait: None,
             has_changed: false,
             unstored: Vec::new(),
@@ -77,27 +105,28 @@ impl Unlisted {
 
     /// Adds the members from before the restart, and begins to wait for them.
     pub(crate) fn restore(&mut self, stored: &Stored, allowed: &Allowed, pause: Duration) {
-        self.wait = Some(Wait::new(pause, self.started));
         (self.has_changed, self.epoch) = (true, stored.epoch);
         for (name, place) in &stored.members {
-            let (absence, since) = match place.standing {
+            let (since, time) = place.changed(&self.clock);
+            let absence = match place.standing {
                 Standing::Live if !allowed.has(&place.address) => continue,
-                // An older release keeps the mark of a member that returns. So the mark counts
-                // for one start, and each run renews it.
-                Standing::Live if *place == Place::missing(place.address, stored.former_epoch) => {
-                    self.set(name, place.address, Absence::Missing, Duration::ZERO);
-                    continue;
+                Standing::Live if place.is_missing_after(stored.former_epoch) => {
+                    let place = Place::missing(place.address, self.epoch, time);
+                    self.unstored.push(Change::Member { name: name.clone(), place });
+                    Absence::Missing
                 }
-                Standing::Live => (Absence::Awaited, self.started),
+                Standing::Live => Absence::Awaited,
                 Standing::Dead => {
                     self.add_failed(MemberView::dead(name, place, &self.clock));
                     continue;
                 }
-                Standing::Left => (Absence::Left, place.changed(&self.clock).0),
-                Standing::Removed => (Absence::Removed, place.changed(&self.clock).0),
+                Standing::Left => Absence::Left,
+                Standing::Removed => Absence::Removed,
             };
             self.put(name, Entry { address: place.address, absence, since });
         }
+        self.expire(self.started);
+        self.wait = Some(Wait::new(pause, &self.wanted(), self.started));
     }
 
     fn put(&mut self, name: &str, entry: Entry) {
@@ -155,14 +184,13 @@ impl Unlisted {
     fn set(&mut self, name: &str, address: SocketAddr, absence: Absence, age: Duration) {
         let time = self.clock.system_time().checked_sub(age).unwrap_or(UNIX_EPOCH);
         let place = match absence {
-            Absence::Awaited | Absence::Missing => Place::missing(address, self.epoch),
+            Absence::Awaited | Absence::Missing => Place::missing(address, self.epoch, time),
             Absence::Failed | Absence::Expired => Place::at_time(address, Standing::Dead, time),
             Absence::Left => Place::at_time(address, Standing::Left, time),
             Absence::Removed => Place::at_time(address, Standing::Removed, time),
         };
         self.unstored.push(Change::Member { name: name.to_owned(), place });
         match place.standing {
-            Standing::Live => self.put(name, Entry { address, absence, since: self.started }),
             Standing::Dead => self.add_failed(MemberView::dead(name, &place, &self.clock)),
             _ => {
                 let since = self.clock.now().checked_sub(age).unwrap_or(self.started);
@@ -171,14 +199,15 @@ impl Unlisted {
         }
     }
 
-    /// Stops listing the members that died too long ago.
+    /// Stops listing the members that died or went missing too long ago.
     pub(crate) fn expire(&mut self, now: Instant) {
-        while !self.failed.is_empty() {
-            let Some((since, name)) = self.table.oldest(Absence::Failed).next() else { return };
-            if now - *since < self.failed_retention {
-                return;
-            }
-            let name = name.clone();
+        while let Some((name, age)) =
+            self.table.overdue(Absence::Missing, self.missing_retention, now)
+        {
+            self.resolve(&name, Absence::Expired, age);
+        }
+        while let Some((name, _)) = self.table.overdue(Absence::Failed, self.failed_retention, now)
+        {
             let Some(entry) = self.table.get(&name) else { return };
             self.put(&name, Entry { absence: Absence::Expired, ..entry });
         }
@@ -188,17 +217,24 @@ impl Unlisted {
         self.wait.is_some()
     }
 
-    /// Ends the wait if its time is over, or if the node `is_ready` and lacks no member.
-    pub(crate) fn follow_wait(&mut self, is_ready: bool, is_in_touch: bool, now: Instant) {
+    /// Returns true until this node is ready and its wait is over.
+    pub(crate) fn is_starting(&self) -> bool {
+        self.joined.is_none() || self.is_waiting()
+    }
+
+    /// Ends the wait of a node that `is_ready`, if its time is over or it lacks no member.
+    pub(crate) fn follow_start(&mut self, is_ready: bool, is_in_touch: bool, now: Instant) {
+        self.joined = is_ready.then(|| self.joined.unwrap_or(now));
         // A node that was cut off before its restart has given up the others in error.
         let lacks_members = self.has_awaited()
             || !is_in_touch && (self.has_unseen() || self.table.count(Absence::Failed) > 0);
-        let Some(wait) = &mut self.wait else { return };
-        wait.set_contact(is_in_touch, now);
-        if (lacks_members || !is_ready) && now < wait.end() {
-            return;
-        }
-        (self.wait, self.has_changed) = (None, true);
+        let is_over = |wait: &mut Wait| {
+            wait.set_contact(is_ready && is_in_touch, now);
+            is_ready && (!lacks_members || wait.end() <= now)
+        };
+        let Some(wait) = self.wait.take_if(is_over) else { return };
+        wait.log_end(&self.summary(&[Absence::Awaited]), now);
+        self.has_changed = true;
         for (_, name) in Vec::from_iter(self.table.oldest(Absence::Awaited).cloned()) {
             self.resolve(&name, Absence::Missing, Duration::ZERO);
         }
@@ -225,7 +261,7 @@ impl Unlisted {
 
     #[inline]
     pub(crate) fn next_timeout(&self) -> Option<Instant> {
-        self.wait.as_ref().map(Wait::next_timeout)
+        self.wait.as_ref().filter(|_| self.joined.is_some()).map(Wait::next_timeout)
     }
 }
 
@@ -240,6 +276,17 @@ impl Unlisted {
     fn is_unknown_gone(&self, now: Instant) -> bool {
         let has_expired = |death| now - death >= self.failed_retention;
         self.has_evicted && self.evicted_death.is_none_or(has_expired)
+    }
+
+    pub(crate) fn former(&self, now: Instant) -> Former {
+        match &self.wait {
+            Some(wait) if self.has_awaited() && !self.is_confirmed => {
+                Former::Late(wait.lasted(now))
+            }
+            _ if self.has_unseen() || !self.failed.is_empty() => Former::Absent,
+            _ if self.table.is_empty() => Former::Nobody,
+            _ => Former::Gone,
+        }
     }
 
     pub(crate) fn has_awaited(&self) -> bool {
@@ -263,10 +310,15 @@ impl Unlisted {
 
     /// Returns the members for which the wait goes on.
     pub(crate) fn awaited(&self) -> Missing {
-        match self.wait {
-            None => Missing::default(),
-            Some(_) if self.has_awaited() => self.summary(&[Absence::Awaited]),
-            Some(_) => self.summary(&[Absence::Missing, Absence::Failed]),
+        if self.is_waiting() { self.wanted() } else { Missing::default() }
+    }
+
+    /// Returns the members that keep a node without contact waiting.
+    fn wanted(&self) -> Missing {
+        if self.has_awaited() {
+            self.summary(&[Absence::Awaited])
+        } else {
+            self.summary(&[Absence::Missing, Absence::Failed])
         }
     }
 
@@ -326,7 +378,7 @@ mod tests {
             let place = Place::new(([127, 0, 0, 1], 1).into(), standing, now - age);
             stored.members.insert(format!("n{age}"), place);
         }
-        let mut unlisted = Unlisted::new(24 * HOUR, clock);
+        let mut unlisted = Unlisted::new(24 * HOUR, Duration::ZERO, clock);
         unlisted.restore(&stored, &Allowed::new(&[]), Duration::ZERO);
         unlisted
     }
@@ -347,20 +399,48 @@ mod tests {
         assert_eq!(unlisted.reasons().len(), 3);
     }
 
+    /// Restores a mark of the run `epoch`, after the run 7. Only today's marks have an `age`.
+    fn with_mark(epoch: u32, age: Option<Duration>) -> Unlisted {
+        let clock = NodeClock::for_tests();
+        let time = clock.system_time() - age.unwrap_or_default();
+        let mut place = Place::missing(([127, 0, 0, 1], 1).into(), epoch, time);
+        place.missing_since = age.and(place.missing_since);
+        let members = BTreeMap::from([("lost".to_owned(), place)]);
+        let stored = Stored { former_epoch: 7, epoch: 8, members, ..Stored::default() };
+        let mut unlisted = Unlisted::new(24 * HOUR, Duration::ZERO, clock);
+        unlisted.restore(&stored, &Allowed::new(&[]), Duration::ZERO);
+        unlisted
+    }
+
+    fn absence_after(unlisted: &mut Unlisted, time: Duration) -> Option<Absence> {
+        unlisted.clock.advance(time);
+        unlisted.expire(unlisted.clock.now());
+        unlisted.absence("lost")
+    }
+
     #[test]
     fn mark_of_an_earlier_run_means_nothing() {
-        let mut stored = Stored { former_epoch: 7, epoch: 8, ..Stored::default() };
-        for (name, epoch) in [("current", 7), ("earlier", 6)] {
-            stored
-                .members
-                .insert(name.to_owned(), Place::missing(([127, 0, 0, 1], 1).into(), epoch));
-        }
-        let mut unlisted = Unlisted::new(HOUR, NodeClock::for_tests());
-        unlisted.restore(&stored, &Allowed::new(&[]), Duration::ZERO);
-        assert_eq!(
-            (unlisted.awaited().names, unlisted.unseen().count),
-            (vec!["earlier".into()], 2)
-        );
+        assert_eq!(with_mark(6, None).absence("lost"), Some(Absence::Awaited));
+    }
+
+    #[test]
+    fn mark_without_a_time_begins_its_retention() {
+        let mut unlisted = with_mark(7, None);
+        assert_eq!(absence_after(&mut unlisted, 23 * HOUR), Some(Absence::Missing));
+        assert_eq!(absence_after(&mut unlisted, HOUR), Some(Absence::Expired));
+    }
+
+    #[test]
+    fn missing_member_expires_across_restarts() {
+        // A start that fails raises the epoch too.
+        let mut unlisted = with_mark(6, Some(22 * HOUR));
+        let time = unlisted.clock.system_time() - 22 * HOUR;
+        let place = Place::missing(([127, 0, 0, 1], 1).into(), 8, time);
+        assert_eq!(unlisted.unstored, [Change::Member { name: "lost".to_owned(), place }]);
+        assert_eq!(absence_after(&mut unlisted, HOUR), Some(Absence::Missing));
+        assert_eq!(absence_after(&mut unlisted, HOUR), Some(Absence::Expired));
+        assert!(unlisted.failed.is_empty() && !unlisted.has_unseen());
+        assert!(unlisted.reasons().contains_key("lost"), "it guards a change of keys");
     }
 
     #[test]

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::SocketAddr;
 use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use crate::stored::MAX_GONE;
 
@@ -17,7 +17,7 @@ pub(crate) enum Absence {
     Missing,
     /// It died and was reaped. Users still see it.
     Failed,
-    /// It failed longer ago than users see.
+    /// It failed or went missing longer ago than users see.
     Expired,
     Left,
     /// An operator has forced it to leave.
@@ -29,7 +29,7 @@ impl Absence {
     /// failures.
     fn limit(self) -> usize {
         match self {
-            // The member table of the run before has limited them.
+            // Each run adds at most its member table, and they expire.
             Self::Awaited | Self::Missing => usize::MAX,
             Self::Failed | Self::Left | Self::Removed => 1_024,
             Self::Expired => MAX_GONE,
@@ -46,7 +46,7 @@ impl Absence {
 pub(super) struct Entry {
     pub(super) address: SocketAddr,
     pub(super) absence: Absence,
-    /// The time of the death or the leave. For an unseen member, it is the start of this node.
+    /// When it died, left or went missing. For an awaited member, when it last became live.
     pub(super) since: Instant,
 }
 
@@ -62,6 +62,23 @@ pub(super) struct Table {
 impl Table {
     pub(super) fn get(&self, name: &str) -> Option<Entry> {
         self.entries.get(name).copied()
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.entries.is_empty()
+    }
+
+    /// Returns the oldest member in a state with its age, if that has reached `retention`.
+    #[inline]
+    pub(super) fn overdue(
+        &self,
+        absence: Absence,
+        retention: Duration,
+        now: Instant,
+    ) -> Option<(Arc<str>, Duration)> {
+        let (since, name) = self.by_state[absence as usize].first()?;
+        let age = now - *since;
+        (age >= retention).then(|| (Arc::clone(name), age))
     }
 
     pub(super) fn count(&self, absence: Absence) -> usize {
@@ -134,8 +151,6 @@ impl Table {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use super::*;
 
     #[test]

@@ -2,8 +2,11 @@
 //!
 //! Their absence means something only while this node reaches others. So the tolerated pause counts
 //! from the contact with any member. A node that reaches nobody may be cut off, and waits much longer.
+//! The wait of a node that has not joined has no end.
 
 use std::time::{Duration, Instant};
+
+use crate::diagnostics::status::Missing;
 
 /// Shortest wait, whatever the pause is. A node that finds nobody is not ready until then.
 pub(crate) const MIN_WAIT: Duration = Duration::from_secs(10);
@@ -22,11 +25,42 @@ pub(super) struct Wait {
     last_attempt: Instant,
     /// Further time for the last attempt, if it cannot ask all members at once.
     pub(super) overtime: Duration,
+    /// A node with a new data directory only waits for its join, and logs nothing about that.
+    has_members: bool,
 }
 
 impl Wait {
-    pub(super) fn new(pause: Duration, now: Instant) -> Self {
-        Self { pause, started: now, contact: None, last_attempt: now, overtime: Duration::ZERO }
+    pub(super) fn new(pause: Duration, members: &Missing, now: Instant) -> Self {
+        let has_members = members.count > 0;
+        if has_members {
+            log!(INFO, "this agent awaits the members from before its restart: {members}");
+        }
+        Self {
+            pause,
+            started: now,
+            contact: None,
+            last_attempt: now,
+            overtime: Duration::ZERO,
+            has_members,
+        }
+    }
+
+    /// Logs the end, with the members that were awaited in vain.
+    pub(super) fn log_end(&self, missing: &Missing, now: Instant) {
+        let seconds = self.lasted(now).as_secs();
+        if missing.count > 0 {
+            log!(
+                WARN,
+                "this agent no longer awaits members, after {seconds} s; these have not returned: \
+                 {missing}; start them, or remove them with swim force-leave"
+            );
+        } else if self.has_members {
+            log!(INFO, "this agent no longer awaits members, after {seconds} s");
+        }
+    }
+
+    pub(super) fn lasted(&self, now: Instant) -> Duration {
+        now - self.started
     }
 
     pub(super) fn set_contact(&mut self, is_in_touch: bool, now: Instant) {
@@ -81,7 +115,7 @@ mod tests {
         for (pause, ends) in
             [(0, [300, 10, 300, 101]), (30, [300, 33, 300, 131]), (600, [601, 603, 601, 701])]
         {
-            let mut wait = Wait::new(pause * SECOND, start);
+            let mut wait = Wait::new(pause * SECOND, &Missing::default(), start);
             let found =
                 [(false, 1), (true, 2), (false, 5), (true, 100)].map(|(is_in_touch, at)| {
                     wait.set_contact(is_in_touch, start + at * SECOND);
@@ -94,7 +128,7 @@ mod tests {
     #[test]
     fn own_standstill_is_no_part_of_the_pause() {
         let start = Instant::now();
-        let mut wait = Wait::new(30 * SECOND, start);
+        let mut wait = Wait::new(30 * SECOND, &Missing::default(), start);
         wait.set_contact(true, start);
         wait.skip(50 * SECOND, start + 60 * SECOND);
         assert_eq!(wait.next_timeout(), start + 80 * SECOND);

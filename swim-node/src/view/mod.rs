@@ -216,10 +216,10 @@ impl View {
     #[inline]
     pub(crate) fn publish_unlisted(&mut self, env: &mut Env, is_ready: impl FnOnce(&Env) -> bool) {
         env.unlisted.expire(env.now);
-        if env.unlisted.is_waiting() && !env.is_leaving {
+        if env.unlisted.is_starting() && !env.is_leaving {
             let is_in_touch = !env.is_single_node && !self.members.is_isolated();
             let is_ready = is_ready(env);
-            env.unlisted.follow_wait(is_ready, is_in_touch, env.now);
+            env.unlisted.follow_start(is_ready, is_in_touch, env.now);
         }
         if !env.unlisted.unstored.is_empty() {
             std::mem::take(&mut env.unlisted.unstored).into_iter().for_each(|it| env.store(it));

@@ -51,6 +51,20 @@ fn is_reported_as_left(cluster: &mut Cluster, member: usize) -> bool {
 }
 
 #[test]
+fn restarted_peer_reports_only_a_later_leave() {
+    for (left_ago, seen_ago, has_left) in [(100, 200, true), (200, 100, false), (100, 100, false)] {
+        let stored = [(0, Standing::Left, left_ago), (1, Standing::Live, seen_ago)];
+        let mut cluster = Cluster::new(stored.map(|(number, standing, ago)| {
+            let mut config = restarted(number, [(0, standing)]);
+            config.started += ago * SECOND;
+            config
+        }));
+        cluster.run(30 * SECOND);
+        assert_eq!(cluster.nodes[1].missing(&name(0)).is_none(), has_left, "{left_ago} {seen_ago}");
+    }
+}
+
+#[test]
 fn evicted_failure_is_no_leave_until_it_expires() {
     let mut cluster = Cluster::new([restarted(0, (0..=LIMIT).map(|it| (it, Standing::Dead)))]);
     assert!(cluster.nodes[0].members().get_failed(&name(0)).is_none());

@@ -164,7 +164,8 @@ impl Members {
     ///
     /// This ends when the node has joined, and each of them is back or known to have left. Otherwise
     /// it ends when the node has been in touch with any member for the tolerated pause, but not in
-    /// its first ten seconds. A node that reaches nobody waits for five minutes, or a longer pause.
+    /// its first ten seconds. A seed that reaches nobody waits for five minutes, or a longer pause.
+    /// The wait of a node that has not joined has no end.
     pub fn awaits_members(&self) -> bool {
         self.awaits_members
     }
