@@ -96,6 +96,17 @@ fn removed_member_is_not_contacted_after_restart() {
 }
 
 #[test]
+fn refused_name_does_not_stop_the_others() {
+    let mut agents = cluster(&["a", "b", "c"]);
+    agents[1..].iter_mut().for_each(|agent| agent.process.kill());
+    let output = agents[0].run(&["force-leave", "b", "typo", "c", "b"]);
+    assert_eq!(output.status.code(), Some(1));
+    assert_eq!(String::from_utf8_lossy(&output.stdout).lines().count(), 2);
+    assert_eq!(crate::common::stderr(&output), "error: no member is named \"typo\"\n");
+    agents[0].until_states("a:alive b:left c:left");
+}
+
+#[test]
 fn invalid_force_leave_is_rejected_in_one_line() {
     let agents = cluster(&["a", "b"]);
     let a = &agents[0];

@@ -1,4 +1,6 @@
-//! `swim force-leave`: removes a failed member from the cluster.
+//! `swim force-leave`: removes failed members from the cluster.
+
+use std::collections::HashSet;
 
 use swim_admin::routes::force_leave::{ForceLeaveBody, ForceLeaveRequest};
 
@@ -6,13 +8,15 @@ use crate::client::{Client, address};
 use crate::output;
 use crate::output::failure::Failure;
 
-/// Mark a failed member as left. If the member is still running, it rejoins.
+const ROUTE: &str = "/v1/force-leave";
+
+/// Mark failed or missing members as left. A member that is still running rejoins.
 #[derive(clap::Args)]
 pub struct Args {
-    /// Name of the member.
-    #[arg(value_name = "NAME", value_parser = address::member_name)]
-    name: String,
-    /// Also remove the member from the member lists.
+    /// Names of the members. A name that the agent refuses does not stop the others.
+    #[arg(value_name = "NAME", required = true, value_parser = address::member_name)]
+    names: Vec<String>,
+    /// Also remove the members from the member lists.
     #[arg(long)]
     prune: bool,
     #[command(flatten)]
@@ -20,12 +24,23 @@ pub struct Args {
 }
 
 pub(crate) fn run(args: &Args) -> Result<(), Failure> {
-    send(&args.client, &ForceLeaveRequest { name: args.name.clone(), prune: args.prune })
+    let (mut seen, mut refusals, mut printed) = (HashSet::new(), Vec::new(), Ok(()));
+    for name in args.names.iter().filter(|name| seen.insert(*name)) {
+        let request = ForceLeaveRequest { name: name.clone(), prune: args.prune };
+        match args.client.post(ROUTE, &request) {
+            // A closed pipe must not leave the other members in the cluster.
+            Ok(answer) => printed = printed.and_then(|()| answer.print(to_text)),
+            Err(Failure::Failed(why)) => refusals.push(why),
+            Err(failure) => return Err(failure),
+        }
+    }
+    refusals.dedup();
+    if refusals.is_empty() { printed } else { Err(Failure::Failed(refusals.join("; "))) }
 }
 
 /// Sends one request. The agent answers immediately.
 pub(crate) fn send(client: &Client, request: &ForceLeaveRequest) -> Result<(), Failure> {
-    client.post("/v1/force-leave", request)?.print(to_text)
+    client.post(ROUTE, request)?.print(to_text)
 }
 
 fn to_text(body: &ForceLeaveBody) -> String {
